@@ -121,7 +121,7 @@ fn a_switchover_survives_faults_at_every_request_and_command() {
 
 #[test]
 fn a_failover_survives_faults_at_every_request_and_command() {
-    let namespace = Namespace::alone("failover-sweep");
+    let namespace = Namespace::new("failover-sweep");
     let report = start(&namespace);
     let nodes = ["db-0", "db-1"].map(|pod| Node::new(row(&report, pod)["node"].as_str().expect("node")));
     let _uncordoned = nodes.each_ref().map(Node::uncordoned_at_end);

@@ -1,5 +1,4 @@
-//! `promote --failover` on real databases: exactly the announced data is lost. Needs a cluster of its own, because nodes are
-//! cordoned.
+//! `promote --failover` on real databases: exactly the announced data is lost.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +53,7 @@ pub(crate) fn numbers(namespace: &Namespace, pod: &str) -> BTreeSet<u64> {
 
 #[test]
 fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transactions() {
-    let namespace = Namespace::alone("failover");
+    let namespace = Namespace::new("failover");
     let report = start(&namespace);
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
     let _uncordoned = node.uncordoned_at_end();
@@ -118,7 +117,7 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
 
 #[test]
 fn a_primary_whose_node_fails_rejoins_as_a_standby() {
-    let namespace = Namespace::alone("failover-node");
+    let namespace = Namespace::new("failover-node");
     let report = start(&namespace);
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
     let _uncordoned = node.uncordoned_at_end();

@@ -1,9 +1,8 @@
 //! The program on a real cluster: real controllers, scheduler, kubelets and databases.
 //!
-//! Run by `tests/live/run`, which starts clusters, or by hand as root, for nodes lose power and volumes fill up:
-//! `tests/cluster/cluster up --network-storage`, then
-//! `eval "$(tests/cluster/cluster env)" && cargo test --test live MODULE::TEST`. Each test is a process of its own.
-//! Tests that stop nodes or prevent scheduling use `Namespace::alone`.
+//! `tests/live/run` starts clusters and runs the tests. To run one manually, as root: `tests/cluster/cluster up --network-storage`, then
+//! `eval "$(tests/cluster/cluster env)" && cargo test --test live MODULE::TEST`. A test has its cluster to itself: most of them cordon or
+//! stop nodes.
 //! `LIVE_SCREENS=1` with `--nocapture` prints the screens of broken things, to be looked at.
 #![expect(clippy::panic, clippy::print_stdout, reason = "a test fails by panicking and prints what it proves")]
 

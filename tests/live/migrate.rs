@@ -1,5 +1,4 @@
-//! `migrate` on real nodes: a member moves to another node with the data of its volume, and no other member is down. Needs a cluster of its own,
-//! because nodes are cordoned.
+//! `migrate` on real nodes: a member moves to another node with the data of its volume, and no other member is down.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -131,7 +130,7 @@ fn impossible_migrations_are_refused(namespace: &Namespace, source: &str) {
 #[test]
 fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     the_mover_is_there();
-    let namespace = Namespace::alone("migrate");
+    let namespace = Namespace::new("migrate");
     let report = start(&namespace);
     until_led_by(&namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-2"));
@@ -237,7 +236,7 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
 #[test]
 fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied() {
     the_mover_is_there();
-    let namespace = Namespace::alone("migrate-back");
+    let namespace = Namespace::new("migrate-back");
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "db-2"));
     let target = another(&source.name);
@@ -308,7 +307,7 @@ fn case(way: &Way<'_>, to: &str, (at, fault, back): Case) -> bool {
 #[test]
 fn a_migration_survives_faults_at_every_request_and_command() {
     the_mover_is_there();
-    let namespace = Namespace::alone("migrate-sweep");
+    let namespace = Namespace::new("migrate-sweep");
     let report = start(&namespace);
     odd_files(&namespace, "db-2");
     let before = listing(&namespace, "db-2");

@@ -1,5 +1,4 @@
-//! Faults after the PVC was rebound. The numbers are those of docs/migrate-faults.md. Needs a cluster of its own, because nodes are
-//! cordoned.
+//! Faults after the PVC was rebound. The numbers are those of docs/migrate-faults.md.
 
 use crate::migrate::{another, node_of, the_mover_is_there};
 use crate::migrate_faults::Move;
@@ -9,7 +8,8 @@ use crate::support::{Namespace, Node, Running, Watched, proves, run};
 /// The StatefulSet of `migrate_plain`. Its members do not stop while one file exists, and are not ready on the node that another file names.
 fn set() -> String {
     let ends = "'trap exit TERM; while";
-    let lingers = "'end() { while [ -e /data/lingers ]; do date >>/data/dates; done; exit; }; trap end TERM; while";
+    let lingers =
+        "'end() { while [ -e /data/lingers ]; do date >>/data/dates; usleep 2000; done; exit; }; trap end TERM; while";
     let ready = "env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
           readinessProbe: {exec: {command: [sh, -c, 'test ! -e /data/not-on-$NODE']}, periodSeconds: 1}
           securityContext: {allow";
@@ -70,7 +70,7 @@ fn has_everything(namespace: &Namespace, watched: Watched<'_>) {
 
 #[test]
 fn faults_at_the_end_of_a_migration_lose_no_data() {
-    let namespace = Namespace::alone("after");
+    let namespace = Namespace::new("after");
     let nodes = begin(&namespace);
     let _uncordoned = nodes.each_ref().map(Node::uncordoned_at_end);
     let watched = Watched::begin(&namespace);

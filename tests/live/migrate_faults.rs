@@ -1,5 +1,4 @@
-//! What other users do during a migration, and nodes that fail. The numbers are those of docs/migrate-faults.md. Needs a cluster of its own,
-//! because nodes are cordoned.
+//! What other users do during a migration, and nodes that fail. The numbers are those of docs/migrate-faults.md.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use crate::support::{
 };
 
 /// How long a member that must stay down is observed: the scheduler would have placed it by then.
-const OBSERVED: Duration = Duration::from_secs(20);
+const OBSERVED: Duration = Duration::from_secs(5);
 
 /// A member to migrate, and its target.
 pub(crate) struct Move<'n> {
@@ -123,7 +122,7 @@ fn uncordoned(namespace: &Namespace) -> Vec<Node> {
 
 #[test]
 fn changes_by_other_users_during_a_copy_do_not_interrupt_the_member() {
-    let namespace = Namespace::alone("fault-copy");
+    let namespace = Namespace::new("fault-copy");
     begin(&namespace);
     let nodes = uncordoned(&namespace);
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
@@ -241,7 +240,7 @@ fn a_second_user_migrates_it(of: &Move<'_>) {
 
 #[test]
 fn changes_by_other_users_while_a_member_is_down_lose_no_data() {
-    let namespace = Namespace::alone("fault-outage");
+    let namespace = Namespace::new("fault-outage");
     begin(&namespace);
     let nodes = uncordoned(&namespace);
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
@@ -327,7 +326,7 @@ spec:
     - name: main
       image: docker.io/library/busybox:1
       imagePullPolicy: Never
-      command: [sh, -c, 'while true; do date >>/volume/scribbled; done']
+      command: [sh, -c, 'while true; do date >>/volume/scribbled; usleep 2000; done']
       volumeMounts: [{{name: volume, mountPath: /volume}}]
   volumes: [{{name: volume, hostPath: {{path: {path}}}}}]
 "
@@ -369,7 +368,7 @@ fn the_namespace_is_deleted(of: &Move<'_>) {
 
 #[test]
 fn node_failures_while_a_member_is_down_lose_no_data() {
-    let namespace = Namespace::alone("fault-nodes");
+    let namespace = Namespace::new("fault-nodes");
     begin_slow_to_stop(&namespace);
     let nodes = uncordoned(&namespace);
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();

@@ -1,5 +1,4 @@
-//! `migrate` of a StatefulSet of an unknown engine, in a namespace with the restricted Pod Security Standard. Needs a cluster of its own,
-//! because nodes are cordoned.
+//! `migrate` of a StatefulSet of an unknown engine, in a namespace with the restricted Pod Security Standard.
 
 use crate::migrate::{another, node_of, the_mover_is_there};
 use crate::support::{Namespace, Node, Running, Watched, eventually, proves, run};
@@ -32,7 +31,7 @@ spec:
         - name: main
           image: docker.io/library/busybox:1
           imagePullPolicy: Never
-          command: [sh, -c, 'trap exit TERM; while true; do date >>/data/dates; sync; usleep 100000; done']
+          command: [sh, -c, 'trap exit TERM; while true; do date >>/data/dates; usleep 300000; done']
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: data, mountPath: /data}, {name: logs, mountPath: /logs}]
   volumeClaimTemplates:
@@ -83,7 +82,7 @@ fn stays_down(namespace: &Namespace, target: &str) {
 #[test]
 fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
     the_mover_is_there();
-    let namespace = Namespace::alone("plain");
+    let namespace = Namespace::new("plain");
     let label = "pod-security.kubernetes.io/enforce=restricted";
     run("kubectl", &["label", "namespace", &namespace.name, label]).ok();
     namespace.apply(SET);

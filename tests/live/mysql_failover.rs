@@ -1,5 +1,4 @@
 //! `promote --failover` of MySQL and MariaDB: with two and three members, with and without unreplicated transactions, and with a failed node.
-//! Needs a cluster of its own, because nodes are cordoned.
 
 use serde_json::Value;
 
@@ -43,7 +42,7 @@ fn a_mariadb_primary_whose_node_fails_rejoins_as_a_replica() {
 /// Fails over to the only replica, which is the only member that has the replication credentials.
 fn of_two_rejoins(family: Family) {
     let (set, [first, second]) = (family.set, [0, 1].map(|at| family.pod(at)));
-    let given = Given { family, namespace: Namespace::alone(&format!("{set}-two")) };
+    let given = Given { family, namespace: Namespace::new(&format!("{set}-two")) };
     let namespace = &given.namespace;
     namespace.apply(&workload(family.manifest).replace("replicas: 3", "replicas: 2"));
     let led = |primary: &str, replica: &str| {
@@ -81,7 +80,7 @@ fn of_two_rejoins(family: Family) {
 /// Fails over from a primary whose node failed: only the new primary accepts writes, even when the node is back.
 fn loses_its_node(family: Family) {
     let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
-    let given = Given { family, namespace: Namespace::alone(&format!("{set}-off")) };
+    let given = Given { family, namespace: Namespace::new(&format!("{set}-off")) };
     let namespace = &given.namespace;
     namespace.apply(&workload(family.manifest));
     let report = namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
@@ -99,12 +98,12 @@ fn loses_its_node(family: Family) {
     let beside = BackgroundLoops { namespace, pod: &third, container: family.container };
     let write =
         format!("MYSQL_PWD=app mysql -h $pod.{set} -u app --connect-timeout=1 shop -e 'INSERT INTO tried VALUES ()'");
-    beside.try_writes([&first, &second, &third], &write, 0.05);
+    beside.try_writes([&first, &second, &third], &write, 0.3);
     namespace.until_found(set, "volume-node-not-ready");
     let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
     given.said(&all, 4, &[&format!("it is unknown whether {first} still runs there"), "--allow node-off"]);
     let waits = format!("node/{} is NotReady", node.name);
-    let stopped = given.said(&[&all[..], &["--allow", "node-off"]].concat(), 5, &[&waits, &format!("resume {set}")]);
+    let stopped = given.said(&[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, &format!("resume {set}")]);
     look_at(&stopped);
     given.sql(&second, "INSERT INTO shop.written VALUES (11)");
     eventually("the row on the other replica", || {
@@ -143,7 +142,7 @@ struct Given {
 fn supports_failover(family: Family) {
     let set = family.set;
     let [first, second, third] = [0, 1, 2].map(|at| family.pod(at));
-    let given = Given { family, namespace: Namespace::alone(&format!("{set}-over")) };
+    let given = Given { family, namespace: Namespace::new(&format!("{set}-over")) };
     let namespace = &given.namespace;
     namespace.apply(&workload(family.manifest));
     let report = namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));

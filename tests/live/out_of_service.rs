@@ -1,5 +1,5 @@
 //! `migrate` of members whose node is off: after a time without heartbeat and a confirmation, the node gets the out-of-service taint, and the
-//! volumes are reattached. Needs the storage class `network` and a cluster of its own.
+//! volumes are reattached. Needs the storage class `network`.
 
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ fn lodger(namespace: &Namespace, node: &Node) {
 
 #[test]
 fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_again() {
-    let namespace = Namespace::alone("off");
+    let namespace = Namespace::new("off");
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "db-2"));
     let _in_service = source.in_service_at_end();
@@ -150,7 +150,7 @@ fn grant(namespace: &Namespace, account: &str, role: &str, named: &str) -> [Made
 
 #[test]
 fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
-    let namespace = Namespace::alone("off-role");
+    let namespace = Namespace::new("off-role");
     let claim = "        accessModes: [ReadWriteOnce]";
     let manifest = plain_set("box", 1, "");
     assert!(manifest.contains(claim), "{manifest}");

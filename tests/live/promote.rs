@@ -28,18 +28,13 @@ impl Writer {
             export PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=2 PGOPTIONS='-c statement_timeout=3000'
             # A pod that moved to another node with its network does not close its connections.
             timeouts='tcp_user_timeout=3000 keepalives_idle=1 keepalives_interval=1 keepalives_count=3'
-            n=0
-            while :; do
-              for host in db-rw db-0.db db-rw db-1.db db-rw db-2.db; do
-                n=$((n + 1))
-                if psql -XAtq "host=$host user=postgres dbname=postgres $timeouts" -c "INSERT INTO written VALUES ($n, '$host')" 2>/dev/null; then
-                  echo "$n"
-                fi
-                # Without a pause it would use both cores. It ends with its reader: otherwise the next writer would find its numbers in use.
-                read -rt 0.05
-                [ $? -gt 128 ] || exit
-              done
-            done"#;
+            # Ends with the standard input. The last digit of a number identifies its connection.
+            pause() { read -rt "$1"; [ $? -gt 128 ]; }
+            statements() { while pause 0.1; do echo "INSERT INTO written VALUES (${EPOCHREALTIME/./}$1, '$2') RETURNING n;" || return; done; }
+            # Connections stay open: a new one for each write would use half a core.
+            write() { while pause 0.3; do statements "$@" | psql -XAtq "host=$2 user=postgres dbname=postgres $timeouts" $3 2>/dev/null; done; }
+            for ordinal in 0 1 2; do write $ordinal db-$ordinal.db <&0 & done
+            write 3 db-rw --set=ON_ERROR_STOP=1"#;
         let mut child = command("kubectl")
             .args(["exec", "-i", "-n", &namespace.name, pod, "-c", "postgres", "--", "bash", "-c", script])
             .stdin(Stdio::piped())

@@ -1,5 +1,4 @@
-//! `migrate` of members with network volumes: a driver detaches them from one node and attaches them to another. Needs the storage class `network`
-//! and a cluster of its own, because nodes are cordoned.
+//! `migrate` of members with network volumes: a driver detaches them from one node and attaches them to another. Needs the storage class `network`.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +35,7 @@ fn uncordon(nodes: &[Node]) {
 
 #[test]
 fn members_are_migrated_with_network_volumes() {
-    let namespace = Namespace::alone("reattach");
+    let namespace = Namespace::new("reattach");
     start(&namespace);
     a_replica_is_migrated_while_clients_write(&namespace);
     a_primary_switches_over_first(&namespace);

@@ -1,5 +1,4 @@
-//! `migrate --strategy rebuild`: a replica starts on another node with an empty volume and resyncs; its old volume is kept. Needs a cluster of its
-//! own, because nodes are cordoned.
+//! `migrate --strategy rebuild`: a replica starts on another node with an empty volume and resyncs; its old volume is kept.
 
 use serde_json::Value;
 
@@ -35,7 +34,7 @@ fn nothing_left(namespace: &Namespace, node: &Node) {
 
 #[test]
 fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
-    let namespace = Namespace::alone("rebuild");
+    let namespace = Namespace::new("rebuild");
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "redis-2"));
     let _uncordoned = source.uncordoned_at_end();
@@ -87,7 +86,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
 
 #[test]
 fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
-    let namespace = Namespace::alone("rebuild-stray");
+    let namespace = Namespace::new("rebuild-stray");
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "redis-0"));
     let _uncordoned = source.uncordoned_at_end();
@@ -117,7 +116,7 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
 
 #[test]
 fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
-    let namespace = Namespace::alone("rebuild-off");
+    let namespace = Namespace::new("rebuild-off");
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "redis-2"));
     let _in_service = source.in_service_at_end();

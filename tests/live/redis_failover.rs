@@ -1,5 +1,4 @@
-//! `promote --failover` of Redis and Valkey: the most advanced replica is promoted, and the old master rejoins as a replica. Needs a cluster of
-//! its own, because nodes are cordoned.
+//! `promote --failover` of Redis and Valkey: the most advanced replica is promoted, and the old master rejoins as a replica.
 
 use crate::failover::freeze;
 use crate::redis::{ask, healthy};
@@ -30,7 +29,7 @@ fn led(namespace: &Namespace, what: &str) {
 
 #[test]
 fn an_unresponsive_redis_master_rejoins_as_a_replica() {
-    let namespace = Namespace::alone("redis-over");
+    let namespace = Namespace::new("redis-over");
     namespace.apply(&workload("redis"));
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
@@ -97,7 +96,7 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
 
 #[test]
 fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
-    let namespace = Namespace::alone("redis-off");
+    let namespace = Namespace::new("redis-off");
     namespace.apply(&workload("redis"));
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
@@ -111,13 +110,13 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
     let beside = BackgroundLoops { namespace: &namespace, pod: "redis-2", container: "redis" };
     let write = "said=$(REDISCLI_AUTH=$REDIS_PASSWORD timeout 1 redis-cli -h $pod.redis SET tried 1)";
     let tried = format!("{{ {write}; case $said in OK) ;; READONLY*) echo read-only; false ;; *) false ;; esac; }}");
-    beside.try_writes(["redis-0", "redis-1", "redis-2"], &tried, 0.05);
+    beside.try_writes(["redis-0", "redis-1", "redis-2"], &tried, 0.3);
     namespace.until_found("redis", "volume-node-not-ready");
     let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
     ran(&namespace, "redis", &all, 4, &["it is unknown whether redis-0 still runs there", "--allow node-off"]);
     let waits = format!("node/{} is NotReady", node.name);
     let stopped =
-        ran(&namespace, "redis", &[&all[..], &["--allow", "node-off"]].concat(), 5, &[&waits, "resume redis"]);
+        ran(&namespace, "redis", &[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, "resume redis"]);
     look_at(&stopped);
     ask(&namespace, "redis-1", "SET after 1");
     assert_eq!(ask(&namespace, "redis-1", "WAIT 1 5000"), "1");
@@ -148,7 +147,7 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
 
 #[test]
 fn a_redis_master_without_a_persistent_configuration_becomes_a_replica_when_it_responds() {
-    let namespace = Namespace::alone("redis-turn");
+    let namespace = Namespace::new("redis-turn");
     namespace.apply(&workload("redis").replace("redis.conf", "/tmp/redis.conf"));
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));

@@ -13,9 +13,7 @@ pub(crate) fn watch(namespace: &Namespace, pause: f32) -> BackgroundLoops<'_> {
     namespace.sql("db-0", "CREATE TABLE written (n bigint PRIMARY KEY); CREATE TABLE tried (pod text)");
     let beside = BackgroundLoops { namespace, pod: "db-2", container: "postgres" };
     let psql = "PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=1 psql -d postgres -U postgres -XAtq";
-    beside.begin(&format!(
-        "n=$((${{n-0}} + 1)); {psql} -h db-rw -c \"INSERT INTO written VALUES ($n)\" && echo $n >>/tmp/acknowledged; sleep {pause}"
-    ));
+    beside.write(&format!("{psql} -h db-rw"), "INSERT INTO written VALUES ($n) RETURNING n;");
     beside.try_writes_of_postgres(["db-0", "db-1", "db-2"], psql, "db", pause);
     beside.until_written(20);
     beside

@@ -36,7 +36,7 @@ node_start() { # N
   groups_make "node-$n/pods" # required by the kubelet
   if network_storage_wanted; then network_storage_node_start "$n" "${enter[@]}"; fi
   service "node-$n/kubelet" "${enter[@]}" "${RESTARTED[@]}" /opt/kubelet --kubeconfig=/var/lib/node/kubeconfig --config=/var/lib/node/kubelet.yaml \
-    --cert-dir=/var/lib/node/pki --hostname-override="node-$n" --node-ip="$(node_ip "$n")" \
+    --housekeeping-interval=60s --cert-dir=/var/lib/node/pki --hostname-override="node-$n" --node-ip="$(node_ip "$n")" \
     --node-labels="topology.kubernetes.io/region=local,topology.kubernetes.io/zone=$(zone "$n")"
   service "node-$n/kube-proxy" "${enter[@]}" /opt/kube-proxy --config=/var/lib/node/proxy.yaml
 }
@@ -103,6 +103,10 @@ version = 2
 [plugins."io.containerd.grpc.v1.cri"]
   restrict_oom_score_adj = true
   sandbox_image = "docker.io/local/pause:1"
+  # crun needs a fraction of the CPU time of runc for each exec and probe.
+  [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
+    runtime_type = "io.containerd.runc.v2"
+    options = {BinaryName = "crun"}
   [plugins."io.containerd.grpc.v1.cri".registry]
     config_path = "/var/lib/node/registries"
   [plugins."io.containerd.grpc.v1.cri".cni]

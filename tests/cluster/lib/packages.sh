@@ -2,7 +2,7 @@
 # The requirements of the machine, with one message that lists what is missing.
 
 # command=package
-NEEDED=(containerd=containerd runc=runc /usr/lib/cni/bridge=containernetworking-plugins busybox=busybox-static ip=iproute2 nft=nftables
+NEEDED=(containerd=containerd crun=crun /usr/lib/cni/bridge=containernetworking-plugins busybox=busybox-static ip=iproute2 nft=nftables
   conntrack=conntrack openssl=openssl python3=python3 mmdebstrap=mmdebstrap nsenter=util-linux flock=util-linux sysctl=procps)
 # For images with a pom.xml: their servers run on Java.
 NEEDED_JAVA=(mvn=maven javac=default-jdk-headless)

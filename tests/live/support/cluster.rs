@@ -1,6 +1,9 @@
 //! The test cluster: its script, node failures, and the cleanup after killed runs.
 
+use std::cell::LazyCell;
+use std::fs::File;
 use std::path::Path;
+use std::time::Instant;
 
 use super::{eventually, run};
 
@@ -10,7 +13,7 @@ const MARK: &str = "kubectl-stateful-live";
 /// The cluster-scoped kinds that tests create.
 const MARKED: &str = "namespaces,persistentvolumes,clusterroles,clusterrolebindings,storageclasses";
 
-pub(super) fn name() -> String {
+fn name() -> String {
     std::env::var("KUBECTL_STATEFUL_CLUSTER").unwrap_or_else(|_| "stateful".to_owned())
 }
 
@@ -154,8 +157,21 @@ pub(crate) fn network_volumes() -> String {
     script(&["volumes"])
 }
 
-/// Deletes the objects of killed runs, and repairs their nodes. Nobody else may use the cluster meanwhile.
-pub(super) fn sweep() {
+/// Waits until no other test uses the cluster, and keeps it until the thread of this test ends.
+pub(super) fn lock() {
+    thread_local!(static LOCK: LazyCell<File> = LazyCell::new(|| {
+        let start = Instant::now();
+        let file = File::create(format!("{}/{}.lock", env!("CARGO_TARGET_TMPDIR"), name())).expect("a lock file");
+        file.lock().expect("the lock of the cluster");
+        println!("waited {} s for the cluster", start.elapsed().as_secs());
+        sweep();
+        file
+    }));
+    LOCK.with(|lock| _ = LazyCell::force(lock));
+}
+
+/// Deletes the objects of killed runs, and repairs their nodes.
+fn sweep() {
     let query = format!(
         "jsonpath={{range .items[*]}}{{.kind}}/{{.metadata.name}} {{.metadata.labels.{MARK}}}{{\"\\n\"}}{{end}}"
     );
@@ -178,8 +194,8 @@ fn mend_nodes() {
         if line.contains("true") {
             run("kubectl", &["uncordon", &node.name]).ok();
         }
-        if line.contains("out-of-service") {
-            drop(node.in_service_at_end());
+        for taint in line.split(' ').filter(|key| key.contains("out-of-service") || key.contains("kubectl-stateful")) {
+            run("kubectl", &["taint", "nodes", &node.name, &format!("{taint}-")]).ok();
         }
         if !line.ends_with("True") {
             node.start();

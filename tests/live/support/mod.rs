@@ -4,7 +4,6 @@ mod background;
 mod cases;
 mod change;
 mod cluster;
-mod cluster_lock;
 mod proxy;
 mod report;
 mod switchovers;
@@ -14,6 +13,7 @@ mod way;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -22,7 +22,6 @@ pub(crate) use background::{BackgroundLoops, two_at_once};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
 pub(crate) use cluster::{Made, Node, network_volumes};
-use cluster_lock::Mode;
 pub(crate) use proxy::{Fault, Gate, Proxy};
 pub(crate) use report::{codes, finding, row, rows, short};
 pub(crate) use switchovers::there_and_back;
@@ -34,6 +33,9 @@ const LIMIT: Duration = Duration::from_secs(240);
 
 /// The minimum pause between two checks.
 const PAUSE: Duration = Duration::from_millis(500);
+
+/// The start of the first test of this process.
+static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// Maximum characters of output in a failure message.
 const SHOWN: usize = 2000;
@@ -90,7 +92,7 @@ pub(crate) fn look_at(screen: &str) {
 
 /// Prints what a test has proved, in one line.
 pub(crate) fn proves(what: impl std::fmt::Display) {
-    println!("proved: {what}");
+    println!("proved after {} s: {what}", START.elapsed().as_secs());
 }
 
 /// Prepares a command with this build of the program first on PATH, where kubectl finds plugins.
@@ -130,18 +132,10 @@ pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T, Stri
 }
 
 impl Namespace {
-    /// Creates a namespace for a test that runs in parallel to others.
+    /// Locks the cluster, and creates a namespace.
     pub(crate) fn new(test: &str) -> Self {
-        Self::create(test, Mode::Shared)
-    }
-
-    /// Creates a namespace for a test that stops nodes or prevents scheduling. No other test uses the cluster meanwhile.
-    pub(crate) fn alone(test: &str) -> Self {
-        Self::create(test, Mode::Exclusive)
-    }
-
-    fn create(test: &str, mode: Mode) -> Self {
-        cluster_lock::lock(mode);
+        cluster::lock();
+        LazyLock::force(&START);
         let name = format!("live-{test}-{}", std::process::id());
         run("kubectl", &["create", "namespace", &name]).ok();
         cluster::mark("namespace", &name);
@@ -198,7 +192,8 @@ impl Namespace {
 
     fn try_report(&self, set: &str, flags: &[&str]) -> Result<Value, String> {
         let arguments: Vec<&str> = ["status", set, "-o", "json"].into_iter().chain(flags.iter().copied()).collect();
-        let ran = self.stateful(&arguments);
+        // Reports are polled, and kubectl needs more CPU time to start than the plugin needs to run.
+        let ran = run("kubectl-stateful", &[&arguments[..], &["-n", &self.name]].concat());
         let json: Result<Value, _> = serde_json::from_str(&ran.stdout);
         json.map(|list| list["items"][0].clone()).map_err(|error| format!("{error}: {}", ran.everything()))
     }
