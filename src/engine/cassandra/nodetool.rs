@@ -5,11 +5,11 @@ use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
 /// Finds nodetool, port and credentials inside the container, and runs one command.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("probe.sh"));
 
 /// Starts the decommission.
 const DECOMMISSION: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("leave.sh"));
+    concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("decommission.sh"));
 
 /// Last line of complete output.
 const END: &str = "end";

@@ -14,7 +14,7 @@ use crate::plan::{Effect, Pin};
 const ID: &str = "elasticsearch";
 
 /// Queries the local node over HTTP.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
 /// Changes the settings of the cluster.
 const CHANGE: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("change.sh"));

@@ -15,7 +15,7 @@ const SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("../sections.sh"),
     include_str!("tool.sh"),
-    include_str!("ask.sh")
+    include_str!("probe.sh")
 );
 
 /// Creates the probes.

@@ -30,7 +30,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 const ID: &str = "mongodb";
 
 /// Queries a member, or changes the members through the primary.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("probe.sh"));
 
 /// The engine, for the list of engines.
 pub(super) const ENGINE: System = System {

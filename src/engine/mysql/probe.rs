@@ -7,7 +7,7 @@ use crate::model::{ContainerName, Probe};
 pub(super) const ID: &str = "mysql";
 
 /// Finds the client, user and password inside the container, then queries the tables.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("ask.sh"), include_str!("status.sh"));
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
 /// Builds the probe. It opens two connections with the server's own client.
 pub(super) fn probe(container: &ContainerName) -> Probe {
@@ -16,6 +16,6 @@ pub(super) fn probe(container: &ContainerName) -> Probe {
 
 /// Builds the command of a script that changes something, or whose output another command reads.
 pub(super) fn change(script: &str, words: &[&str]) -> Vec<String> {
-    let client = concat!(include_str!("../env_or_file.sh"), include_str!("ask.sh"), include_str!("words.sh"));
+    let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("statements.sh"));
     change_argv(&[client, script].concat(), words)
 }

@@ -7,7 +7,7 @@ use crate::engine::sections::Sections;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
 /// Queries the server.
-const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("client.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
 /// Id of the probe.
 const ID: &str = "nats";

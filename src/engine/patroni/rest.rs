@@ -13,7 +13,7 @@ use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 const ID: &str = "patroni";
 
 /// Queries `/patroni` and `/cluster` inside the container; reading needs no credentials.
-const SCRIPT: &str = concat!(include_str!("reach.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("probe.sh"));
 
 /// Builds the query.
 pub(super) fn probe(container: &ContainerName) -> Probe {

@@ -7,10 +7,10 @@ use crate::model::{ContainerName, Probe};
 pub(in crate::engine) const ID: &str = "postgres";
 
 /// Finds the server, user and password inside the container, and runs `psql`.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("probe.sh"));
 
 /// Returns one JSON document on one line.
-const STATEMENT: &str = include_str!("ask.sql");
+const STATEMENT: &str = include_str!("probe.sql");
 
 /// Builds the query: one process in the container, one connection, one statement.
 pub(in crate::engine) fn probe(container: &ContainerName) -> Probe {

@@ -17,7 +17,7 @@ const STATUS: &str = "rabbitmq";
 /// Id of the probe for the queues.
 const QUEUES: &str = "rabbitmq-queues";
 
-const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("probe.sh"));
 
 /// Creates the probes.
 pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {

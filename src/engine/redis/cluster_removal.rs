@@ -131,7 +131,7 @@ fn step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, own: &Node) -> Opt
             pod: Pin::of(&probed.pod.meta),
             container: request.container.clone()?,
             words: format!("remove {name} from the cluster and delete its data (CLUSTER FORGET, RESET, FLUSHALL)"),
-            argv: change(include_str!("leave.sh"), &["server", &own.id]),
+            argv: change(include_str!("remove-node.sh"), &["server", &own.id]),
         },
         applied_when: AppliedWhen::Observed(left.clone()),
         ensures: vec![left],

@@ -11,15 +11,15 @@ pub(super) const ID: &str = "redis";
 pub(super) const SENTINEL_ID: &str = "redis-sentinel";
 
 /// Queries the server.
-const ASK: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("ask.sh"));
+const ASK: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
 /// Queries the sentinel.
 const ASK_SENTINEL: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("sentinel.sh"));
+    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe-sentinel.sh"));
 
 /// Builds the command of a script that changes something; the first argument is `server` or `sentinel`.
 pub(super) fn change(script: &str, words: &[&str]) -> Vec<String> {
-    let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("order.sh"));
+    let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("change.sh"));
     change_argv(&[client, script].concat(), words)
 }
 

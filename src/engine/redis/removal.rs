@@ -139,7 +139,7 @@ fn forget(
             pod: Pin::of(&probed.pod.meta),
             container,
             words: format!("make the sentinel of {pod} forget {} (SENTINEL RESET {name})", own.name()),
-            argv: change(include_str!("reset.sh"), &["sentinel", name]),
+            argv: change(include_str!("reset-sentinel.sh"), &["sentinel", name]),
         },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![Check::Engine(EngineCheck::new("forgotten", &about, words))],

@@ -34,7 +34,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 const ID: &str = "rethinkdb";
 
 /// Reads the system tables, or sends another query.
-const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("probe.sh"));
 
 /// The engine, for the list of engines.
 pub(super) const ENGINE: System = System {

@@ -19,7 +19,7 @@ use universe::{Row, Universe};
 const ID: &str = "yugabytedb";
 
 /// Queries the masters, or runs a `yb-admin` command.
-const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("ask.sh"));
+const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("probe.sh"));
 
 /// How a workload is recognised as YugabyteDB. Ports 9042 and 7000 could also be Cassandra.
 const FINGERPRINT: Fingerprint = Fingerprint {

@@ -8,7 +8,7 @@ use crate::engine::voting_group::RaftRole;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
 /// Queries the server, or runs ZooKeeper's own client.
-pub(super) const SCRIPT: &str = concat!(include_str!("srvr.sh"), include_str!("ask.sh"));
+pub(super) const SCRIPT: &str = concat!(include_str!("srvr.sh"), include_str!("probe.sh"));
 
 /// Id of the probe.
 pub(super) const ID: &str = "zookeeper";

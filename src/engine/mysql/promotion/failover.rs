@@ -66,7 +66,7 @@ pub(in crate::engine::mysql) fn measure_data_loss(
     let (file, _) = candidate.logs.last()?;
     let (name, _) = file.rsplit_once('.')?;
     let has = candidate.known()?.to_string();
-    let script = if candidate.is_mariadb() { include_str!("remains-mariadb.sh") } else { include_str!("remains.sh") };
+    let script = if candidate.is_mariadb() { include_str!("measure-data-loss-mariadb.sh") } else { include_str!("measure-data-loss.sh") };
     Some(Probe { id: DATA_LOSS_PROBE, container: place.container.clone(), argv: probe_argv(script, &[name, &has]) })
 }
 

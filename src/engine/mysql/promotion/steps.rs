@@ -60,7 +60,7 @@ pub(super) fn rehearse(switchover: &Switchover<'_>) -> Step {
     let (host, port) = address_of(switchover);
     let effect = Effect::Pipe {
         from: to.process(change(include_str!("account.sh"), &[])),
-        into: from.process(change(include_str!("rehearse.sh"), &[host, port])),
+        into: from.process(change(include_str!("test-connection.sh"), &[host, port])),
         words: format!("check that {} can connect to {} as its replica", name(from), name(to)),
     };
     step(
@@ -90,7 +90,7 @@ pub(super) fn fence(switchover: &Switchover<'_>) -> Step {
 pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.promoting.candidate);
     let effect = Effect::Pipe {
-        from: from.process(change(include_str!("executed.sh"), &[])),
+        from: from.process(change(include_str!("executed-gtids.sh"), &[])),
         into: to.process(change(include_str!("catch-up.sh"), &[])),
         words: format!("wait for {} to apply all transactions of {}", name(to), name(from)),
     };
@@ -107,7 +107,7 @@ pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
 pub(super) fn wait(switchover: &Switchover<'_>) -> Option<Step> {
     let to = &switchover.promoting.candidate;
     let switch = semi_sync_settings::of_candidate(switchover)?;
-    let set = |is_on| change(include_str!("switch.sh"), &semi_sync_settings::arguments(&[(switch.name, is_on)]));
+    let set = |is_on| change(include_str!("set-variables.sh"), &semi_sync_settings::arguments(&[(switch.name, is_on)]));
     let words = format!("enable semi-synchronous replication on {}, as on {}", name(to), name(switchover.from));
     let back = to.command(format!("disable semi-synchronous replication on {}", name(to)), set(false));
     let waits =
@@ -124,11 +124,11 @@ pub(super) fn demote(switchover: &Switchover<'_>) -> Step {
     let before: Switches = after.iter().map(|(name, is_on)| (*name, !is_on)).collect();
     let effect = Effect::Pipe {
         from: credentials(to),
-        into: from.process(change(include_str!("turn.sh"), &demote_arguments(host, port, &after))),
+        into: from.process(change(include_str!("demote.sh"), &demote_arguments(host, port, &after))),
         words: format!("make {} replicate from {}{}", name(from), name(to), semi_sync_settings::words(&after)),
     };
     let words = format!("stop replication on {}{}", name(from), semi_sync_settings::words(&before));
-    let back = from.command(words, change(include_str!("unturn.sh"), &semi_sync_settings::arguments(&before)));
+    let back = from.command(words, change(include_str!("reset-replica.sh"), &semi_sync_settings::arguments(&before)));
     let undo = Undo::by(back, AppliedWhen::Idempotent, Vec::new());
     let confirms =
         || check("confirms", &[("pod", name(from))], format!("{} acknowledges received transactions", name(from)));
@@ -145,9 +145,9 @@ fn demote_arguments<'t>(host: &'t str, port: &'t str, switches: &[(&'static str,
 /// The candidate becomes writable.
 pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.promoting.candidate);
-    let effect = to.command(format!("promote {}", name(to)), change(include_str!("lead.sh"), &[]));
+    let effect = to.command(format!("promote {}", name(to)), change(include_str!("promote.sh"), &[]));
     let stay = Reversal {
-        effect: to.command(format!("keep {} as a replica", name(to)), change(include_str!("stay.sh"), &[])),
+        effect: to.command(format!("keep {} as a replica", name(to)), change(include_str!("cancel-promotion.sh"), &[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![follows(to, from)],
     };
@@ -174,7 +174,7 @@ pub(super) fn follow(place: &MemberServer, to: &MemberServer, server: &Server) -
     let words = format!("make {} replicate from {}", name(place), name(to));
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
     step(
-        place.command(words, change(include_str!("follow.sh"), &[host, port])),
+        place.command(words, change(include_str!("change-source.sh"), &[host, port])),
         AppliedWhen::Idempotent,
         vec![follows(place, to)],
         Undo::NotNeeded { why: "replicas always replicate from the current primary".to_owned() },
@@ -185,7 +185,7 @@ pub(super) fn follow(place: &MemberServer, to: &MemberServer, server: &Server) -
 /// The candidate becomes writable in a failover, once it has all transactions that any remaining member has.
 pub(super) fn promote_without_primary(to: &MemberServer, from: &str) -> Step {
     let stay = Reversal {
-        effect: to.command(format!("keep {} as a replica", name(to)), change(include_str!("stay.sh"), &[])),
+        effect: to.command(format!("keep {} as a replica", name(to)), change(include_str!("cancel-promotion.sh"), &[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![fenced(name(to))],
     };
@@ -198,7 +198,7 @@ pub(super) fn promote_without_primary(to: &MemberServer, from: &str) -> Step {
     Step {
         requires: vec![check("received", &about, words)],
         ..step(
-            to.command(format!("promote {}", name(to)), change(include_str!("lead.sh"), &[])),
+            to.command(format!("promote {}", name(to)), change(include_str!("promote.sh"), &[])),
             AppliedWhen::Observed(primary(to)),
             vec![primary(to)],
             Undo::PointOfNoReturn { by: Box::new(stay), why },
@@ -210,7 +210,7 @@ pub(super) fn promote_without_primary(to: &MemberServer, from: &str) -> Step {
 /// Builds the command of the helper pod that configures a failed primary to start read-only.
 pub(super) fn start_read_only(family: &Server) -> Vec<String> {
     let text =
-        if family.is_mariadb() { include_str!("read-only-options.sh") } else { include_str!("stay-read-only.sh") };
+        if family.is_mariadb() { include_str!("start-read-only-mariadb.sh") } else { include_str!("start-read-only.sh") };
     change_argv(text, &[HELPER_INPUT])
 }
 
@@ -221,14 +221,14 @@ pub(super) fn credentials(replica: &MemberServer) -> Process {
 
 /// Builds the command that prints the credentials that `keep.sh` saved.
 pub(super) fn saved_credentials(place: &MemberServer) -> Process {
-    place.process(change(include_str!("kept.sh"), &[]))
+    place.process(change(include_str!("read-saved-credentials.sh"), &[]))
 }
 
 /// Saves the replication credentials of the only replica: its promotion deletes them, and no other member has them.
 pub(super) fn save_credentials(to: &MemberServer, from: &str) -> Step {
     let effect = Effect::Pipe {
         from: credentials(to),
-        into: to.process(change(include_str!("keep.sh"), &[])),
+        into: to.process(change(include_str!("save-credentials.sh"), &[])),
         words: format!("save the replication credentials of {} for {from}", name(to)),
     };
     let undo = Undo::by(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new());
@@ -243,7 +243,7 @@ pub(super) fn delete_saved_credentials(to: &MemberServer) -> Step {
 
 fn delete_saved_effect(to: &MemberServer) -> Effect {
     let words = format!("delete the saved replication credentials on {}", name(to));
-    to.command(words, change(include_str!("forget-kept.sh"), &[]))
+    to.command(words, change(include_str!("delete-saved-credentials.sh"), &[]))
 }
 
 /// The failed primary replicates from the new one once its pod runs again. With unreplicated transactions it is left alone.
@@ -260,7 +260,7 @@ pub(super) fn rejoin(failed: &FailedPrimary, connects: Process, to: &MemberServe
         member: failed.pod.clone(),
         container: failed.container.clone(),
         words: format!("make {from} replicate from {}{}", name(to), semi_sync_settings::words(&switches)),
-        argv: change(include_str!("turn.sh"), &demote_arguments(host, port, &switches)),
+        argv: change(include_str!("demote.sh"), &demote_arguments(host, port, &switches)),
     };
     Step {
         when: When::UnlessApplied,
@@ -289,7 +289,7 @@ pub(super) fn of_group(switchover: &Switchover<'_>) -> Promotion {
     };
     let choose = |place: &MemberServer, uuid: &str| {
         let words = format!("make {} the primary of the group", name(place));
-        place.command(words, change(include_str!("choose.sh"), &[uuid, &GROUP_SECONDS.to_string()]))
+        place.command(words, change(include_str!("set-group-primary.sh"), &[uuid, &GROUP_SECONDS.to_string()]))
     };
     let undo = Undo::by(choose(from, old), AppliedWhen::Observed(primary(from)), vec![primary(from)]);
     let lead = step(choose(to, new), AppliedWhen::Observed(primary(to)), vec![primary(to)], undo, FOLLOW_LIMIT);

@@ -20,7 +20,7 @@ const FOLLOW_LIMIT: Limit = Limit::seconds(180);
 /// Concatenates the scripts of a command.
 macro_rules! script {
     ($($name:literal),+) => {
-        concat!(include_str!("../../env_or_file.sh"), include_str!("../reach.sh"), $(include_str!($name)),+)
+        concat!(include_str!("../../env_or_file.sh"), include_str!("../client.sh"), $(include_str!($name)),+)
     };
 }
 
@@ -43,7 +43,7 @@ pub(super) fn rehearse(place: &MemberServer) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: place.command(words, change_argv(script!("order.sh", "rehearse.sh"), &[])),
+        effect: place.command(words, change_argv(script!("post.sh", "test-api-access.sh"), &[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: "a check changes nothing".to_owned() },
@@ -56,12 +56,12 @@ pub(super) fn switch(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.promoting.candidate);
     let names = [switchover.leader.as_str(), switchover.candidate.as_str()];
     let order = serde_json::json!({ "leader": switchover.leader, "candidate": switchover.candidate }).to_string();
-    let argv_of = change_argv(script!("order.sh", "leads.sh", "switch.sh"), &[names[0], names[1], &order]);
+    let argv_of = change_argv(script!("post.sh", "leader.sh", "switchover.sh"), &[names[0], names[1], &order]);
     let settled = Effect::Poll {
         pod: from.pod.clone(),
         container: from.container.clone(),
         words: format!("check that {} remains the leader and no switchover is pending", name(from)),
-        argv: change_argv(script!("leads.sh", "stay.sh"), &names),
+        argv: change_argv(script!("leader.sh", "wait-for-switchover-expiry.sh"), &names),
     };
     let by = Reversal { effect: settled, applied_when: AppliedWhen::Idempotent, ensures: vec![leads(from)] };
     let why = format!("switch back with `kubectl stateful promote --to {}`", name(from));
@@ -84,7 +84,7 @@ pub(super) fn follow(switchover: &Switchover<'_>) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: to.poll(words, change_argv(script!("streams.sh"), &[&switchover.candidate])),
+        effect: to.poll(words, change_argv(script!("wait-for-replicas.sh"), &[&switchover.candidate])),
         applied_when: AppliedWhen::Idempotent,
         ensures: others().map(|place| streams(name(place), to)).collect(),
         undo: Undo::NotNeeded { why: "replicas must replicate from the current leader".to_owned() },
@@ -96,12 +96,12 @@ pub(super) fn follow(switchover: &Switchover<'_>) -> Step {
 pub(super) fn take_over(left: &PatroniFailover<'_>) -> Step {
     let (from, to) = (left.lost.pod.as_str(), &left.promoting.candidate);
     let order = serde_json::json!({ "candidate": left.candidate }).to_string();
-    let argv = change_argv(script!("order.sh", "leads.sh", "fail-over.sh"), &[&left.candidate, &order]);
+    let argv = change_argv(script!("post.sh", "leader.sh", "failover.sh"), &[&left.candidate, &order]);
     let lapsed = Effect::Poll {
         pod: to.pod.clone(),
         container: to.container.clone(),
         words: format!("check that {} remains a replica and no failover is pending", name(to)),
-        argv: change_argv(script!("leads.sh", "lapse.sh"), &[&left.candidate]),
+        argv: change_argv(script!("leader.sh", "wait-for-failover-expiry.sh"), &[&left.candidate]),
     };
     let by = Reversal { effect: lapsed, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() };
     let why = format!("data that exists only on {from} is discarded, and {from} is no longer the leader");
@@ -126,7 +126,7 @@ pub(super) fn follow_without(left: &PatroniFailover<'_>) -> Step {
         requires: Vec::new(),
         effect: to.poll(
             format!("wait for {} to stream from {}", few(&followers), name(to)),
-            change_argv(script!("streams.sh"), &[&left.candidate, lost]),
+            change_argv(script!("wait-for-replicas.sh"), &[&left.candidate, lost]),
         ),
         applied_when: AppliedWhen::Idempotent,
         ensures: followers.iter().map(|pod| streams(pod, to)).collect(),

@@ -61,7 +61,7 @@ pub(in crate::engine) fn measure_data_loss(
     let OldPrimary::Failed(FailedPrimary { server: Some(place), .. }) = &request.old_primary else { return None };
     let candidate = server(answers, &request.candidate.pod.name).ok()?;
     let has = candidate.has()?;
-    let argv = probe_argv(include_str!("remains.sh"), &[&has.to_string()]);
+    let argv = probe_argv(include_str!("measure-data-loss.sh"), &[&has.to_string()]);
     Some(Probe { id: DATA_LOSS_PROBE, container: place.container.clone(), argv })
 }
 

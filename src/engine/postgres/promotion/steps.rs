@@ -29,7 +29,7 @@ const CHECKPOINT_BYTES: u32 = 24 + 2 + 88;
 /// Seconds that a promotion may take.
 const PROMOTE_SECONDS: u32 = 60;
 
-const TAKE_OVER: &str = include_str!("take-over.sql");
+const TAKE_OVER: &str = include_str!("wait-for-wal-end.sql");
 const PROMOTE: &str = include_str!("promote.sql");
 
 fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, limit: Limit) -> Step {
@@ -81,10 +81,10 @@ pub(super) fn set_rule(to: &MemberServer, rule: &str) -> Step {
     let words = format!("set synchronous_standby_names = '{rule}' on {}", to.pod.name);
     let back = format!("restore synchronous_standby_names on {}", to.pod.name);
     step(
-        to.command(words, change(include_str!("confirm.sh"), &[rule])),
+        to.command(words, change(include_str!("set-sync-standbys.sh"), &[rule])),
         AppliedWhen::Idempotent,
         Vec::new(),
-        Undo::by(to.command(back, change(include_str!("unconfirm.sh"), &[])), AppliedWhen::Idempotent, Vec::new()),
+        Undo::by(to.command(back, change(include_str!("restore-sync-standbys.sh"), &[])), AppliedWhen::Idempotent, Vec::new()),
         SETTING_LIMIT,
     )
 }
@@ -96,7 +96,7 @@ fn configure_return(switchover: &Switchover<'_>, fast: bool) -> Step {
     let (host, port) = address_of(switchover);
     let (name, slot) = (switchover.name_of_old(), switchover.slot_of_old().unwrap_or_default());
     let path = if fast { "fast" } else { "safe" };
-    let tell = change(include_str!("return.sh"), &[&host, &port, &name, &slot, path]);
+    let tell = change(include_str!("configure-standby.sh"), &[&host, &port, &name, &slot, path]);
     let effect = Effect::Pipe {
         from: to.process(show),
         into: from.process(tell),
@@ -105,7 +105,7 @@ fn configure_return(switchover: &Switchover<'_>, fast: bool) -> Step {
     let words = format!("configure {} as the primary, and restart it if it is a standby", from.pod.name);
     let primary = check("primary", &[("pod", &from.pod.name)], format!("{} is the primary", from.pod.name));
     let back =
-        Undo::by(from.poll(words, change(include_str!("primary.sh"), &[])), AppliedWhen::Idempotent, vec![primary]);
+        Undo::by(from.poll(words, change(include_str!("restore-primary.sh"), &[])), AppliedWhen::Idempotent, vec![primary]);
     step(effect, AppliedWhen::Idempotent, Vec::new(), back, RETURN_LIMIT)
 }
 
@@ -220,7 +220,7 @@ pub(super) fn follow(place: &MemberServer, to: &str, (host, port): &(String, Str
     step(
         place.command(
             format!("make {} replicate from {to}", place.pod.name),
-            change(include_str!("follow.sh"), &[host, port, slot]),
+            change(include_str!("change-primary.sh"), &[host, port, slot]),
         ),
         AppliedWhen::Idempotent,
         vec![follows(&place.pod.name, to)],
@@ -239,7 +239,7 @@ fn wait_for_return(switchover: &Switchover<'_>) -> Step {
     step(
         from.poll(
             format!("wait for {} to restart as a standby of {to}", from.pod.name),
-            change(include_str!("watch.sh"), &[]),
+            change(include_str!("wait-for-standby.sh"), &[]),
         ),
         AppliedWhen::Idempotent,
         vec![follows(&from.pod.name, to)],
@@ -257,7 +257,7 @@ pub(super) fn settled(primary: &str) -> Check {
 fn clean_up_old_primary(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.promoting.candidate.pod.name);
     let names = switchover.leftover_slots();
-    let argv = change(include_str!("tidy.sh"), &names.iter().map(String::as_str).collect::<Vec<_>>());
+    let argv = change(include_str!("clean-up-old-primary.sh"), &names.iter().map(String::as_str).collect::<Vec<_>>());
     let dropped = if names.is_empty() { String::new() } else { format!(" and {}", slot_names(&names)) };
     let settled = settled(to);
     let gone = (!names.is_empty()).then(|| slots("slots-gone", &from.pod.name, &names));
@@ -274,7 +274,7 @@ fn clean_up_old_primary(switchover: &Switchover<'_>) -> Step {
 pub(super) fn verify(request: &PromotionRequest<'_>, port: &str) -> Option<Step> {
     let (to, host) = (&request.candidate, request.verify_host.as_ref()?);
     Some(step(
-        to.poll(format!("test a write through {host}"), change(include_str!("verify.sh"), &[host, port])),
+        to.poll(format!("test a write through {host}"), change(include_str!("verify-write.sh"), &[host, port])),
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::NotNeeded { why: "the test write leaves no data".to_owned() },

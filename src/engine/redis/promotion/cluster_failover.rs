@@ -24,7 +24,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         switchover.subject(from).and_then(|probed| probed.node()).map(|node| slots(node.slots)).unwrap_or_default();
     let take = |place: &MemberServer| {
         let words = format!("promote {} (CLUSTER FAILOVER)", place.pod.name);
-        place.command(words, change(include_str!("take-over.sh"), &["server"]))
+        place.command(words, change(include_str!("cluster-failover.sh"), &["server"]))
     };
     let undo = Undo::by(take(from), AppliedWhen::Observed(leads(from)), vec![leads(from), follows(to, from)]);
     let lead = Step {

@@ -31,7 +31,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     }
     let (to, from) = (&failover.promoting.candidate, failover.lost.pod.as_str());
     let words = format!("promote {} (CLUSTER FAILOVER FORCE)", to.pod.name);
-    let lead = failover.promote(to.command(words, change(include_str!("take-over.sh"), &["server", "FORCE"])), LIMIT);
+    let lead = failover.promote(to.command(words, change(include_str!("cluster-failover.sh"), &["server", "FORCE"])), LIMIT);
     let ensures = lead.ensures.into_iter().chain(beside(failover).map(|(place, _)| follows(place, to))).collect();
     Promotion {
         notes: vec![

@@ -193,7 +193,7 @@ impl<'a> Failover<'a> {
         let file = self.file();
         let rejoin = file.map(|file| Rejoin {
             words: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
-            argv: change_argv(include_str!("come-back.sh"), &[HELPER_INPUT, file, host, port]),
+            argv: change_argv(include_str!("configure-replica.sh"), &[HELPER_INPUT, file, host, port]),
             input: to.process(change(include_str!("role.sh"), &["server"])),
             port: None,
             limit: HELPER_POD_LIMIT,
@@ -205,7 +205,7 @@ impl<'a> Failover<'a> {
         let places: Vec<&MemberServer> = self.siblings.iter().map(|(place, _)| *place).collect();
         let tries = places.iter().map(|place| rehearse(place, to, host, port));
         let words = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
-        let lead = self.promote(to.command(words, change(include_str!("lead.sh"), &["server"])), COMMAND_LIMIT);
+        let lead = self.promote(to.command(words, change(include_str!("promote.sh"), &["server"])), COMMAND_LIMIT);
         let without_rejoin = self.without_steps();
         Promotion {
             notes: self.notes(file.is_some()),
@@ -278,7 +278,7 @@ impl<'a> Failover<'a> {
         let name = &to.pod.name;
         let stay = Reversal {
             effect: to
-                .command(format!("keep {name} as a replica"), change(include_str!("stay-behind.sh"), &["server"])),
+                .command(format!("keep {name} as a replica"), change(include_str!("check-still-replica.sh"), &["server"])),
             applied_when: AppliedWhen::Idempotent,
             ensures: Vec::new(),
         };
@@ -296,7 +296,7 @@ impl<'a> Failover<'a> {
         let words = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
         let arguments = ["server", &format!("{from}{domain}"), port, host, port];
         step(
-            to.poll(words, change(include_str!("turn.sh"), &arguments)),
+            to.poll(words, change(include_str!("demote.sh"), &arguments)),
             AppliedWhen::Idempotent,
             vec![follows_by_name(from, to)],
             Undo::Impossible { why: format!("{from} must not remain a second master beside {}", to.pod.name) },

@@ -61,7 +61,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
 /// The old master tests its replication credentials on the candidate before anything is changed.
 pub(super) fn rehearse(from: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
     let words = format!("check that {} can connect to {} as its replica", name(from), name(to));
-    let effect = from.command(words, change(include_str!("rehearse.sh"), &["server", host, port]));
+    let effect = from.command(words, change(include_str!("test-connection.sh"), &["server", host, port]));
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -74,7 +74,7 @@ pub(super) fn rehearse(from: &MemberServer, to: &MemberServer, host: &str, port:
 /// A member saves its configuration, including its role.
 pub(super) fn rewrite(place: &MemberServer) -> Step {
     let words = format!("check that {} can save its configuration (CONFIG REWRITE)", name(place));
-    let effect = place.command(words, change(include_str!("rewrite.sh"), &["server"]));
+    let effect = place.command(words, change(include_str!("rewrite-config.sh"), &["server"]));
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -87,9 +87,9 @@ pub(super) fn rewrite(place: &MemberServer) -> Step {
 /// The master switches roles with the candidate.
 fn hand_over(from: &MemberServer, to: &MemberServer, (host, port): &(String, String)) -> Step {
     let words = format!("switch the master from {} to {} (FAILOVER)", name(from), name(to));
-    let effect = from.command(words, change(include_str!("hand-over.sh"), &["server", host, port, HAND_OVER_MS]));
+    let effect = from.command(words, change(include_str!("switchover.sh"), &["server", host, port, HAND_OVER_MS]));
     let stay = Reversal {
-        effect: from.poll(format!("keep {} as the master", name(from)), change(include_str!("stay.sh"), &["server"])),
+        effect: from.poll(format!("keep {} as the master", name(from)), change(include_str!("cancel-switchover.sh"), &["server"])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![leads(from)],
     };
@@ -103,7 +103,7 @@ fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let to = &switchover.promoting.candidate;
     let words = format!("save the new role of {} (CONFIG REWRITE)", name(to));
     let written = step(
-        to.command(words, change(include_str!("rewrite.sh"), &["server"])),
+        to.command(words, change(include_str!("rewrite-config.sh"), &["server"])),
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::NotNeeded { why: "it only saves the current configuration".to_owned() },
@@ -117,7 +117,7 @@ fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
 pub(super) fn follow(place: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
     let words = format!("make {} replicate from {}", name(place), name(to));
     step(
-        place.command(words, change(include_str!("follow.sh"), &["server", host, port])),
+        place.command(words, change(include_str!("change-master.sh"), &["server", host, port])),
         AppliedWhen::Idempotent,
         vec![follows(place, to)],
         Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() },

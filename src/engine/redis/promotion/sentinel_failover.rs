@@ -84,14 +84,14 @@ fn usable_sentinel<'s>(failover: &'s Failover<'_>) -> Option<Sentinel<'s>> {
     all.iter().find_map(|subject| {
         let [watched] = subject.sentinel.as_ref()?.as_ref().ok()?.as_slice() else { return None };
         watched.replicas.iter().find(|replica| candidate.is_at(&replica.host))?;
-        let argv = change(include_str!("fail-over.sh"), &["sentinel", &watched.name]);
+        let argv = change(include_str!("sentinel-failover.sh"), &["sentinel", &watched.name]);
         let process = Process { pod: Pin::of(&subject.pod.meta), container: recognise::sentinel(subject.pod)?, argv };
         Some(Sentinel { subject, process })
     })
 }
 
 fn set_priority(to: &MemberServer, words: String, value: &str) -> Effect {
-    to.command(words, change(include_str!("prefer.sh"), &["server", value]))
+    to.command(words, change(include_str!("set-priority.sh"), &["server", value]))
 }
 
 /// Makes the sentinel prefer the candidate.

@@ -74,7 +74,7 @@ fn sentinel_of_master<'c>(switchover: &'c Switchover<'_>) -> Option<Sentinel<'c>
     all.sort_by_key(|(probed, _)| probed.name() != switchover.from.pod.name);
     all.into_iter().find_map(|(subject, said)| {
         let watched = said.as_ref().ok()?.first()?;
-        let argv = change(include_str!("tell.sh"), &["sentinel", &watched.name]);
+        let argv = change(include_str!("sentinel-failover-on-request.sh"), &["sentinel", &watched.name]);
         let process = Process { pod: Pin::of(&subject.pod.meta), container: recognise::sentinel(subject.pod)?, argv };
         Some(Sentinel { process, pod: subject.name() })
     })
@@ -145,7 +145,7 @@ pub(super) fn first<'s>(
 /// Makes sentinels prefer the candidate.
 fn prefer(to: &MemberServer, priority: u32) -> Step {
     let name = &to.pod.name;
-    let set = |words: String, value: &str| to.command(words, change(include_str!("prefer.sh"), &["server", value]));
+    let set = |words: String, value: &str| to.command(words, change(include_str!("set-priority.sh"), &["server", value]));
     let back = set(format!("restore replica-priority {priority} on {name}"), &priority.to_string());
     Step {
         when: When::Always,
@@ -165,7 +165,7 @@ fn replace(switchover: &Switchover<'_>, candidate: &[String; 2], teller: &Sentin
     let pairs = others.flat_map(|one| [one.host.as_str(), one.port.as_str()]);
     let words: Vec<&str> = ["server"].into_iter().chain(candidate.iter().map(String::as_str)).chain(pairs).collect();
     let effect = Effect::Coordinate {
-        waits: from.process(change(include_str!("hold.sh"), &words)),
+        waits: from.process(change(include_str!("pause-and-demote.sh"), &words)),
         acts: teller.process.clone(),
         words: format!(
             "pause writes on {} while the sentinel of {} promotes {}",
@@ -174,7 +174,7 @@ fn replace(switchover: &Switchover<'_>, candidate: &[String; 2], teller: &Sentin
     };
     let stay = Reversal {
         effect: from
-            .poll(format!("keep {} as the master", from.pod.name), change(include_str!("stay.sh"), &["server"])),
+            .poll(format!("keep {} as the master", from.pod.name), change(include_str!("cancel-switchover.sh"), &["server"])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![leads(from), watched(from)],
     };
@@ -198,7 +198,7 @@ fn restore(switchover: &Switchover<'_>, priority: u32) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: to.command(words, change(include_str!("prefer.sh"), &["server", &priority.to_string()])),
+        effect: to.command(words, change(include_str!("set-priority.sh"), &["server", &priority.to_string()])),
         applied_when: AppliedWhen::Idempotent,
         ensures: std::iter::once(watched(to)).chain(others.map(|place| follows(place, to))).collect(),
         undo: Undo::NotNeeded { why: "it restores the original value".to_owned() },
