@@ -44,20 +44,23 @@ pub struct Cli {
 
 /// Runs the program with these arguments; `now` reads the clock.
 #[must_use]
-pub fn main(words: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
-    if let Some(typed) = completion_request(&words) {
+pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
+    if let Some(typed) = completion_request(&args) {
         let ui = Ui::of_process(Settings::default());
-        return finish(ui.print(&complete::answer(Cli::command(), typed)).map(|_| ()).map_err(Failure::from), &ui);
+        return finish(
+            ui.print(&complete::render_completions(Cli::command(), typed)).map(|_| ()).map_err(Failure::from),
+            &ui,
+        );
     }
     if std::env::var_os(VARIABLE).is_some() {
-        let mut typed: Vec<OsString> = words.iter().skip_while(|word| *word != "--").skip(2).cloned().collect();
+        let mut typed: Vec<OsString> = args.iter().skip_while(|word| *word != "--").skip(2).cloned().collect();
         typed.pop();
-        CompleteEnv::with_factory(|| complete::with_names(Cli::command(), &typed)).var(VARIABLE).complete();
+        CompleteEnv::with_factory(|| complete::add_name_completers(Cli::command(), &typed)).var(VARIABLE).complete();
     }
-    let cli = match Cli::try_parse_from(words) {
+    let cli = match Cli::try_parse_from(args) {
         Ok(cli) => cli,
         Err(error) => {
-            // Help goes to stdout and is a success, usage errors go to stderr. A closed pipe is no error.
+            // Help goes to stdout and is a success, usage errors go to stderr. A closed pipe is not an error.
             let _ = error.print();
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(FailureKind::Usage.exit_code()));
         }
@@ -96,10 +99,10 @@ fn finish(outcome: Result<(), Failure>, ui: &Ui) -> ExitCode {
 }
 
 /// The words to complete. kubectl asks through the name of the program or through its first argument.
-fn completion_request(words: &[OsString]) -> Option<Vec<OsString>> {
-    let started_as = Path::new(words.first()?).file_stem()?;
+fn completion_request(args: &[OsString]) -> Option<Vec<OsString>> {
+    let started_as = Path::new(args.first()?).file_stem()?;
     if started_as == COMPLETER {
-        return Some(words[1..].to_vec());
+        return Some(args[1..].to_vec());
     }
-    (words.get(1)? == "__complete").then(|| words[2..].to_vec())
+    (args.get(1)? == "__complete").then(|| args[2..].to_vec())
 }

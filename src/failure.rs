@@ -17,7 +17,7 @@ pub enum FailureKind {
     /// The run stopped before its end and can be resumed.
     Stopped,
     /// Another run holds the lock of the StatefulSet, or is unfinished.
-    Held,
+    Locked,
     /// The cluster or the file cannot be read, or a permission is missing; nothing was changed.
     Unreachable,
     /// `status --check` found warnings or critical findings.
@@ -33,7 +33,7 @@ impl FailureKind {
         Self::Usage,
         Self::Refused,
         Self::Stopped,
-        Self::Held,
+        Self::Locked,
         Self::Unreachable,
         Self::Findings,
         Self::Interrupted,
@@ -47,7 +47,7 @@ impl FailureKind {
             Self::Usage => 2,
             Self::Refused => 4,
             Self::Stopped => 5,
-            Self::Held => 6,
+            Self::Locked => 6,
             Self::Unreachable => 7,
             Self::Findings => 8,
             Self::Interrupted => 130,
@@ -67,13 +67,13 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Makes a failure without a hint.
+    /// Creates a failure without a hint.
     #[must_use]
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), hints: Vec::new() }
     }
 
-    /// Makes a failure that prints nothing: only its exit code matters.
+    /// Creates a failure that prints nothing: only its exit code matters.
     #[must_use]
     pub fn silent(kind: FailureKind) -> Self {
         Self::new(kind, "")
@@ -130,7 +130,7 @@ impl From<ArchiveError> for Failure {
             ArchiveError::Unreadable { .. } | ArchiveError::TooLarge { .. } => {
                 Self::new(FailureKind::Unreachable, message)
             }
-            ArchiveError::Malformed { .. } | ArchiveError::NothingInIt { .. } => {
+            ArchiveError::Malformed { .. } | ArchiveError::NoStatefulSets { .. } => {
                 Self::new(FailureKind::Unreachable, message).hint(
                     "create one with `kubectl stateful snapshot -A > dump.json`, \
                      or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`",

@@ -84,16 +84,16 @@ pub(crate) fn bytes(number: u64) -> String {
     }
 }
 
-/// A share in whole percent. `0%` means empty and `100%` full. `None` if `of` is 0.
-pub(crate) fn percent(used: u64, of: u64) -> Option<String> {
+/// A share in whole percent. `0%` means empty and `100%` full. `None` if `total` is 0.
+pub(crate) fn percent(used: u64, total: u64) -> Option<String> {
     let exact = u128::from(used) * 100;
-    let rounded = (exact + u128::from(of) / 2).checked_div(u128::from(of))?;
-    let honest = match rounded {
+    let rounded = (exact + u128::from(total) / 2).checked_div(u128::from(total))?;
+    let clamped = match rounded {
         0 if used > 0 => 1,
-        100 if used < of => 99,
+        100 if used < total => 99,
         other => other,
     };
-    Some(format!("{honest}%"))
+    Some(format!("{clamped}%"))
 }
 
 /// A duration in seconds, written like kubectl's ages: `45s`, `4m5s`, `2h5m`, `3d`. Negative ones, from clocks that differ, are `0s`.
@@ -145,8 +145,8 @@ mod tests {
     #[test]
     fn long_lists_end_with_the_number_of_omitted_names() {
         let names = ["a", "b", "c", "d", "e"];
-        let said: Vec<_> = (0..=5).map(|end| few(&names[..end])).collect();
-        assert_eq!(said, ["", "a", "a and b", "a, b and c", "a, b, c and 1 more", "a, b, c and 2 more"]);
+        let lists: Vec<_> = (0..=5).map(|end| few(&names[..end])).collect();
+        assert_eq!(lists, ["", "a", "a and b", "a, b and c", "a, b, c and 1 more", "a, b, c and 2 more"]);
     }
 
     #[test]
@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn percent_never_rounds_to_empty_or_full() {
-        let shares = [(1, 1000), (999, 1000), (0, 1000), (1000, 1000)].map(|(used, of)| percent(used, of));
+        let shares = [(1, 1000), (999, 1000), (0, 1000), (1000, 1000)].map(|(used, total)| percent(used, total));
         assert_eq!(shares.each_ref().map(|share| share.as_deref()), ["1%", "99%", "0%", "100%"].map(Some));
         assert_eq!(percent(1, 0), None);
     }

@@ -9,17 +9,17 @@ use std::sync::atomic::Ordering;
 use rustix::fs::{FallocateFlags, OFlags};
 use rustix::io::Errno;
 
-use super::block::{self, SIZE, Stretch};
+use super::block::{self, BlockReader, SIZE};
 use super::channel::{Channel, unexpected};
 use super::check::read_back;
-use super::fault::{Fault, Shown};
+use super::fault::{DisplayPath, Fault};
 use super::frame::Frame;
 use super::listing::Listing;
 use super::root::Root;
 use super::session::Session;
 
 /// The file written last. The next block usually belongs to it, too.
-struct Open {
+struct OpenFile {
     at: u32,
     file: OwnedFd,
     size: u64,
@@ -29,24 +29,24 @@ struct Open {
 /// Serves a data connection until the sender closes it.
 pub(super) fn serve(channel: &mut Channel, session: &Session) -> Result<(), Fault> {
     let listing = session.listing()?;
-    let root = session.root.another();
+    let root = session.root.clone_for_thread();
     let mut open = None;
     let mut touched = HashSet::new();
     loop {
-        let answer = match channel.receive()? {
+        let response = match channel.receive()? {
             Frame::Block { file, index, parts, bytes } => {
                 touched.insert(file);
-                let open = opened(&mut open, &root, listing, file)?;
+                let open = open_cached(&mut open, &root, listing, file)?;
                 write(open, index, &parts, bytes)?;
                 session.written.fetch_add(bytes.len() as u64, Ordering::Relaxed);
                 continue;
             }
             Frame::Holes { file, blocks } => {
                 touched.insert(file);
-                punch(opened(&mut open, &root, listing, file)?, &blocks)?;
+                punch_holes(open_cached(&mut open, &root, listing, file)?, &blocks)?;
                 continue;
             }
-            Frame::Ask { file, blocks } => {
+            Frame::RequestHashes { file, blocks } => {
                 // The file may be open for writing; it is opened separately for reading.
                 Frame::Hashes(hashes(&root, listing, file, blocks)?)
             }
@@ -59,12 +59,17 @@ pub(super) fn serve(channel: &mut Channel, session: &Session) -> Result<(), Faul
             Frame::Bye => return Ok(()),
             other => return Err(unexpected(&other)),
         };
-        channel.send(&answer)?;
+        channel.send(&response)?;
         channel.flush()?;
     }
 }
 
-fn opened<'o>(open: &'o mut Option<Open>, root: &Root, listing: &Listing, at: u32) -> Result<&'o Open, Fault> {
+fn open_cached<'o>(
+    open: &'o mut Option<OpenFile>,
+    root: &Root,
+    listing: &Listing,
+    at: u32,
+) -> Result<&'o OpenFile, Fault> {
     if open.as_ref().is_some_and(|open| open.at != at) {
         *open = None;
     }
@@ -72,31 +77,31 @@ fn opened<'o>(open: &'o mut Option<Open>, root: &Root, listing: &Listing, at: u3
         let (entry, size) = listing.file(at)?;
         let (file, _) =
             root.file(&entry.path, OFlags::WRONLY).map_err(|errno| Fault::at("write to", &entry.path, errno))?;
-        *open = Some(Open { at, file, size, path: entry.path.clone() });
+        *open = Some(OpenFile { at, file, size, path: entry.path.clone() });
     }
     open.as_ref().ok_or_else(|| Fault::protocol("no file is open"))
 }
 
-fn outside(open: &Open) -> Fault {
-    Fault::protocol(format!("invalid block of {}: beyond its end", Shown(&open.path)))
+fn out_of_bounds(open: &OpenFile) -> Fault {
+    Fault::protocol(format!("invalid block of {}: beyond its end", DisplayPath(&open.path)))
 }
 
-fn write(open: &Open, index: u32, parts: &[Range<u32>], bytes: &[u8]) -> Result<(), Fault> {
+fn write(open: &OpenFile, index: u32, parts: &[Range<u32>], bytes: &[u8]) -> Result<(), Fault> {
     let failed = |errno| Fault::at("write to", &open.path, errno);
     let length = u32::try_from(block::length(open.size, index)).unwrap_or(SIZE);
     let start = block::offset(index);
     let (mut at, mut rest) = (0, bytes);
     for part in parts {
         if part.start < at || part.end <= part.start || part.end > length {
-            return Err(outside(open));
+            return Err(out_of_bounds(open));
         }
-        let (now, later) = rest.split_at_checked(part.len()).ok_or_else(|| outside(open))?;
+        let (chunk, later) = rest.split_at_checked(part.len()).ok_or_else(|| out_of_bounds(open))?;
         clear(open, start + u64::from(at), part.start - at)?;
-        pwrite(&open.file, now, start + u64::from(part.start)).map_err(failed)?;
+        pwrite(&open.file, chunk, start + u64::from(part.start)).map_err(failed)?;
         (at, rest) = (part.end, later);
     }
     if !rest.is_empty() {
-        return Err(outside(open));
+        return Err(out_of_bounds(open));
     }
     clear(open, start + u64::from(at), length - at)
 }
@@ -114,9 +119,9 @@ fn pwrite(file: &OwnedFd, bytes: &[u8], offset: u64) -> Result<(), Errno> {
     Ok(())
 }
 
-fn punch(open: &Open, blocks: &Range<u32>) -> Result<(), Fault> {
+fn punch_holes(open: &OpenFile, blocks: &Range<u32>) -> Result<(), Fault> {
     if blocks.start >= blocks.end || blocks.end > block::count(open.size) {
-        return Err(outside(open));
+        return Err(out_of_bounds(open));
     }
     let mut at = block::offset(blocks.start);
     let end = block::offset(blocks.end).min(open.size);
@@ -129,25 +134,25 @@ fn punch(open: &Open, blocks: &Range<u32>) -> Result<(), Fault> {
 }
 
 /// Turns a range into a hole, or into zeros if the file system does not support holes.
-fn clear(open: &Open, offset: u64, length: u32) -> Result<(), Fault> {
+fn clear(open: &OpenFile, offset: u64, length: u32) -> Result<(), Fault> {
     if length == 0 {
         return Ok(());
     }
     let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     let cleared = match rustix::fs::fallocate(&open.file, flags, offset, length.into()) {
-        Err(Errno::OPNOTSUPP) => zeros(&open.file, offset, length),
+        Err(Errno::OPNOTSUPP) => write_zeros(&open.file, offset, length),
         cleared => cleared,
     };
     cleared.map_err(|errno| Fault::at("write to", &open.path, errno))
 }
 
-fn zeros(file: &OwnedFd, offset: u64, length: u32) -> Result<(), Errno> {
+fn write_zeros(file: &OwnedFd, offset: u64, length: u32) -> Result<(), Errno> {
     let block = vec![0; SIZE as usize];
     let mut done = 0;
     while done < length {
-        let now = (length - done).min(SIZE);
-        pwrite(file, &block[..now as usize], offset + u64::from(done))?;
-        done += now;
+        let chunk = (length - done).min(SIZE);
+        pwrite(file, &block[..chunk as usize], offset + u64::from(done))?;
+        done += chunk;
     }
     Ok(())
 }
@@ -156,10 +161,13 @@ fn hashes(root: &Root, listing: &Listing, file: u32, blocks: Range<u32>) -> Resu
     let (entry, size) = listing.file(file)?;
     let failed = |errno| Fault::at("read", &entry.path, errno);
     if blocks.start >= blocks.end || blocks.end > block::count(size) || blocks.len() > block::UNIT as usize {
-        return Err(Fault::protocol(format!("invalid request for hashes of {}: beyond its end", Shown(&entry.path))));
+        return Err(Fault::protocol(format!(
+            "invalid request for hashes of {}: beyond its end",
+            DisplayPath(&entry.path)
+        )));
     }
     let (file, _) = root.file(&entry.path, OFlags::RDONLY).map_err(failed)?;
-    let stretch = Stretch::of(&file, size, blocks.clone()).map_err(failed)?;
+    let reader = BlockReader::of(&file, size, blocks.clone()).map_err(failed)?;
     let mut buffer = Vec::new();
-    blocks.map(|index| stretch.hash(index, &mut buffer).map_err(failed)).collect()
+    blocks.map(|index| reader.hash(index, &mut buffer).map_err(failed)).collect()
 }

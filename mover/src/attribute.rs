@@ -8,9 +8,9 @@ use rustix::io::Errno;
 use super::root::entry_path;
 
 /// The kernel's limits for the list of names and for a value (`XATTR_LIST_MAX`, `XATTR_SIZE_MAX`).
-const LARGEST: usize = 65_536;
+const MAX_XATTR_BYTES: usize = 65_536;
 /// Buffer size that is sufficient for nearly all attributes.
-const USUAL: usize = 1_024;
+const INITIAL_BUFFER_BYTES: usize = 1_024;
 /// The kubelet sets this label for each pod, so that of the source is meaningless on the target.
 const NOT_COPIED: &[u8] = b"security.selinux";
 
@@ -20,14 +20,14 @@ pub(super) type Attributes = Vec<(Vec<u8>, Vec<u8>)>;
 /// Reads all attributes that are visible to this process.
 pub(super) fn read(directory: &OwnedFd, name: &[u8]) -> Result<Attributes, Errno> {
     let path = entry_path(directory, name);
-    let names = match sized(|buffer| rustix::fs::llistxattr(path.as_slice(), buffer)) {
+    let names = match read_with_growing_buffer(|buffer| rustix::fs::llistxattr(path.as_slice(), buffer)) {
         // The file system does not support attributes.
         Err(Errno::OPNOTSUPP) => return Ok(Attributes::new()),
         names => names?,
     };
     let mut attributes = Attributes::new();
     for name in names.split(|byte| *byte == 0).filter(|name| !name.is_empty() && *name != NOT_COPIED) {
-        match sized(|buffer| rustix::fs::lgetxattr(path.as_slice(), name, buffer)) {
+        match read_with_growing_buffer(|buffer| rustix::fs::lgetxattr(path.as_slice(), name, buffer)) {
             Ok(value) => attributes.push((name.to_vec(), value)),
             // Removed since the names were listed.
             Err(Errno::NODATA) => {}
@@ -38,11 +38,11 @@ pub(super) fn read(directory: &OwnedFd, name: &[u8]) -> Result<Attributes, Errno
     Ok(attributes)
 }
 
-fn sized(call: impl Fn(&mut [u8]) -> Result<usize, Errno>) -> Result<Vec<u8>, Errno> {
-    let mut small = [0; USUAL];
+fn read_with_growing_buffer(call: impl Fn(&mut [u8]) -> Result<usize, Errno>) -> Result<Vec<u8>, Errno> {
+    let mut small = [0; INITIAL_BUFFER_BYTES];
     match call(&mut small) {
         Err(Errno::RANGE) => {
-            let mut large = vec![0; LARGEST];
+            let mut large = vec![0; MAX_XATTR_BYTES];
             let length = call(&mut large)?;
             large.truncate(length);
             Ok(large)
@@ -51,13 +51,13 @@ fn sized(call: impl Fn(&mut [u8]) -> Result<usize, Errno>) -> Result<Vec<u8>, Er
     }
 }
 
-/// Adds, changes and removes attributes until they equal `wanted`.
-pub(super) fn write(directory: &OwnedFd, name: &[u8], wanted: &Attributes, found: &Attributes) -> Result<(), Errno> {
+/// Adds, changes and removes attributes until they equal `desired`.
+pub(super) fn write(directory: &OwnedFd, name: &[u8], desired: &Attributes, found: &Attributes) -> Result<(), Errno> {
     let path = entry_path(directory, name);
-    for (attribute, _) in found.iter().filter(|(attribute, _)| !wanted.iter().any(|(other, _)| other == attribute)) {
+    for (attribute, _) in found.iter().filter(|(attribute, _)| !desired.iter().any(|(other, _)| other == attribute)) {
         rustix::fs::lremovexattr(path.as_slice(), attribute.as_slice())?;
     }
-    for (attribute, value) in wanted.iter().filter(|pair| !found.contains(pair)) {
+    for (attribute, value) in desired.iter().filter(|pair| !found.contains(pair)) {
         rustix::fs::lsetxattr(path.as_slice(), attribute.as_slice(), value, XattrFlags::empty())?;
     }
     Ok(())

@@ -43,7 +43,7 @@ pub(super) fn length(size: u64, index: u32) -> usize {
 
 /// A range of an open file with its data and holes.
 #[derive(Debug)]
-pub(super) struct Stretch<'f> {
+pub(super) struct BlockReader<'f> {
     file: &'f OwnedFd,
     size: u64,
     data: Vec<Range<u64>>,
@@ -59,7 +59,7 @@ pub(super) enum Contents {
     Short,
 }
 
-impl<'f> Stretch<'f> {
+impl<'f> BlockReader<'f> {
     /// Finds the holes in these blocks. `size` is the expected size of the file.
     pub(super) fn of(file: &'f OwnedFd, size: u64, blocks: Range<u32>) -> Result<Self, Errno> {
         let end = offset(blocks.end).min(size);
@@ -93,7 +93,7 @@ impl<'f> Stretch<'f> {
         buffer.resize(length, 0);
         let mut parts = Vec::new();
         for range in self.data[first..].iter().take_while(|range| range.start < end) {
-            let part = within(start, range.start.max(start))..within(start, range.end.min(end));
+            let part = offset_in_block(start, range.start.max(start))..offset_in_block(start, range.end.min(end));
             let into = &mut buffer[part.start as usize..part.end as usize];
             if !fill(self.file, into, start + u64::from(part.start))? {
                 return Ok(Contents::Short);
@@ -113,7 +113,7 @@ impl<'f> Stretch<'f> {
     }
 }
 
-fn within(start: u64, at: u64) -> u32 {
+fn offset_in_block(start: u64, at: u64) -> u32 {
     u32::try_from(at - start).unwrap_or(SIZE)
 }
 
@@ -136,7 +136,7 @@ mod tests {
     use std::os::fd::OwnedFd;
     use std::os::unix::fs::FileExt;
 
-    use super::{Contents, HOLE, SIZE, Stretch, UNKNOWN, count, hash, length};
+    use super::{BlockReader, Contents, HOLE, SIZE, UNKNOWN, count, hash, length};
 
     #[test]
     fn blocks_cover_the_whole_file_and_no_more() {
@@ -154,15 +154,15 @@ mod tests {
         file.set_len(size).unwrap();
         file.write_all_at(b"x", u64::from(SIZE) + 5).unwrap();
         let file: OwnedFd = file.into();
-        let stretch = Stretch::of(&file, size, 0..5).unwrap();
+        let reader = BlockReader::of(&file, size, 0..5).unwrap();
         let mut buffer = Vec::new();
-        assert_eq!(stretch.hash(0, &mut buffer).unwrap(), HOLE);
-        let Contents::Data(parts) = stretch.read(1, &mut buffer).unwrap() else { panic!("no data") };
+        assert_eq!(reader.hash(0, &mut buffer).unwrap(), HOLE);
+        let Contents::Data(parts) = reader.read(1, &mut buffer).unwrap() else { panic!("no data") };
         assert!(parts[0].contains(&5));
         assert_eq!((buffer.len(), buffer[5]), (SIZE as usize, b'x'));
-        assert_eq!(stretch.hash(1, &mut buffer).unwrap(), hash(&buffer));
-        assert_eq!(stretch.hash(4, &mut buffer).unwrap(), HOLE);
+        assert_eq!(reader.hash(1, &mut buffer).unwrap(), hash(&buffer));
+        assert_eq!(reader.hash(4, &mut buffer).unwrap(), HOLE);
         rustix::fs::ftruncate(&file, u64::from(SIZE) + 6).unwrap();
-        assert_eq!(stretch.hash(1, &mut buffer).unwrap(), UNKNOWN);
+        assert_eq!(reader.hash(1, &mut buffer).unwrap(), UNKNOWN);
     }
 }

@@ -20,7 +20,7 @@ impl Time {
     }
 
     /// Returns the time this many seconds earlier.
-    pub(super) fn less(self, seconds: i64) -> Self {
+    pub(super) fn minus_seconds(self, seconds: i64) -> Self {
         Self { seconds: self.seconds.saturating_sub(seconds), ..self }
     }
 

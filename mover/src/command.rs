@@ -14,7 +14,7 @@ use super::progress::EventWriter;
 use super::{manifest, pass, receive};
 
 /// Longest accepted order, in bytes.
-const LONGEST_ORDER: u64 = 64 * 1024;
+const MAX_ORDER_BYTES: u64 = 64 * 1024;
 
 /// Copy a volume between two pods, for `kubectl stateful migrate`; reads its order as one line of JSON from stdin
 #[derive(Debug, Parser)]
@@ -37,8 +37,8 @@ enum Command {
 }
 
 /// Runs the mover with these arguments.
-pub fn main(words: Vec<OsString>, orders: impl BufRead, out: Box<dyn Write + Send>) -> ExitCode {
-    let cli = match Cli::try_parse_from(words) {
+pub fn main(args: Vec<OsString>, stdin: impl BufRead, out: Box<dyn Write + Send>) -> ExitCode {
+    let cli = match Cli::try_parse_from(args) {
         Ok(cli) => cli,
         Err(error) => {
             // Help goes to stdout and is a success. A closed stdout is not an error.
@@ -46,53 +46,53 @@ pub fn main(words: Vec<OsString>, orders: impl BufRead, out: Box<dyn Write + Sen
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2));
         }
     };
-    let voice = EventWriter::new(out);
-    match voice.with_heartbeat(|| run(cli.command, orders, &voice)) {
+    let events = EventWriter::new(out);
+    match events.with_heartbeat(|| run(cli.command, stdin, &events)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(fault) => {
-            voice.write(&Event::Failed { kind: fault.kind, message: fault.message });
+            events.write(&Event::Failed { kind: fault.kind, message: fault.message });
             ExitCode::FAILURE
         }
     }
 }
 
-fn run(command: Command, orders: impl BufRead, voice: &EventWriter) -> Result<(), Fault> {
+fn run(command: Command, stdin: impl BufRead, events: &EventWriter) -> Result<(), Fault> {
     match command {
         Command::Send => {
-            let order: SendOrder = order(orders)?;
-            same_version(&order.version)?;
-            pass::send(&order, voice)
+            let order: SendOrder = read_order(stdin)?;
+            require_same_version(&order.version)?;
+            pass::send(&order, events)
         }
         Command::Verify => {
-            let order: SendOrder = order(orders)?;
-            same_version(&order.version)?;
-            pass::verify_only(&order, voice)
+            let order: SendOrder = read_order(stdin)?;
+            require_same_version(&order.version)?;
+            pass::verify_only(&order, events)
         }
         Command::Receive => {
-            let order: ReceiveOrder = order(orders)?;
-            same_version(&order.version)?;
-            receive::receive(&order, voice)
+            let order: ReceiveOrder = read_order(stdin)?;
+            require_same_version(&order.version)?;
+            receive::receive(&order, events)
         }
         Command::Manifest => {
-            let order: ManifestOrder = order(orders)?;
-            same_version(&order.version)?;
-            manifest::manifest(&order, voice)
+            let order: ManifestOrder = read_order(stdin)?;
+            require_same_version(&order.version)?;
+            manifest::manifest(&order, events)
         }
     }
 }
 
-fn order<T: DeserializeOwned>(orders: impl BufRead) -> Result<T, Fault> {
+fn read_order<T: DeserializeOwned>(stdin: impl BufRead) -> Result<T, Fault> {
     let mut line = String::new();
     // Reads one line, not all of stdin: exec may keep stdin open while the mover runs.
-    orders.take(LONGEST_ORDER).read_line(&mut line).map_err(|error| unreadable(&error.to_string()))?;
-    serde_json::from_str(&line).map_err(|error| unreadable(&error.to_string()))
+    stdin.take(MAX_ORDER_BYTES).read_line(&mut line).map_err(|error| invalid_order(&error.to_string()))?;
+    serde_json::from_str(&line).map_err(|error| invalid_order(&error.to_string()))
 }
 
-fn unreadable(why: &str) -> Fault {
+fn invalid_order(why: &str) -> Fault {
     Fault::new(FaultKind::Order, format!("invalid order on stdin: {why}"))
 }
 
-fn same_version(version: &str) -> Result<(), Fault> {
+fn require_same_version(version: &str) -> Result<(), Fault> {
     if version == VERSION {
         return Ok(());
     }

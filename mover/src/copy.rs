@@ -6,25 +6,25 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
-use super::block::{self, Contents, HOLE, Hash, Stretch, UNIT, UNKNOWN};
+use super::block::{self, BlockReader, Contents, HOLE, Hash, UNIT, UNKNOWN};
 use super::channel::{Channel, unexpected};
 use super::entry::Kind;
 use super::event::FaultKind;
-use super::fault::{Fault, Shown};
+use super::fault::{DisplayPath, Fault};
 use super::frame::Frame;
 use super::order::PassKind;
-use super::progress::Tally;
+use super::progress::ProgressCounters;
 use super::root::Root;
 use super::throttle::Throttle;
-use super::walk::Seen;
+use super::walk::ScannedEntry;
 
-/// What is known about a file on the target.
+/// The known state of a file on the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Basis {
     /// The file was just created: it is one hole.
     Nothing,
     /// The file has unknown contents: request its hashes.
-    Ask,
+    RequestHashes,
     /// Blocks with these hashes; later blocks are unknown.
     Known(Vec<Hash>),
 }
@@ -34,7 +34,7 @@ pub(super) enum Basis {
 pub(super) struct Task<'a> {
     /// Its index in the listing.
     pub(super) at: u32,
-    pub(super) seen: &'a Seen,
+    pub(super) scanned: &'a ScannedEntry,
     pub(super) basis: Basis,
 }
 
@@ -50,11 +50,11 @@ pub(super) struct Copied {
 
 impl Task<'_> {
     pub(super) fn size(&self) -> u64 {
-        if let Kind::File { size, .. } = self.seen.entry.kind { size } else { 0 }
+        if let Kind::File { size, .. } = self.scanned.entry.kind { size } else { 0 }
     }
 
     fn path(&self) -> &[u8] {
-        &self.seen.entry.path
+        &self.scanned.entry.path
     }
 }
 
@@ -62,9 +62,9 @@ impl Task<'_> {
 #[derive(Debug)]
 pub(super) struct Copy<'a> {
     pub(super) root: &'a Root,
-    pub(super) care: PassKind,
+    pub(super) pass_kind: PassKind,
     pub(super) throttle: &'a Throttle,
-    pub(super) tally: &'a Tally,
+    pub(super) counters: &'a ProgressCounters,
 }
 
 struct Unit {
@@ -77,29 +77,32 @@ impl Copy<'_> {
     pub(super) fn run(&self, channels: &mut [Channel], tasks: &[Task<'_>]) -> Result<Vec<Copied>, Fault> {
         let mut copied = vec![Copied::default(); tasks.len()];
         let mut units = Vec::new();
-        let mut open = Vec::new();
+        let mut pending_units = Vec::new();
         for (number, (task, copied)) in tasks.iter().zip(&mut copied).enumerate() {
             let count = block::count(task.size());
             copied.blocks = vec![UNKNOWN; count as usize];
-            open.push(AtomicU32::new(count.div_ceil(UNIT)));
+            pending_units.push(AtomicU32::new(count.div_ceil(UNIT)));
             let starts = (0..count).step_by(UNIT as usize);
             units.extend(starts.map(|first| Unit { task: number, blocks: first..(first + UNIT).min(count) }));
-            self.tally.files.fetch_add(u64::from(count == 0), Ordering::Relaxed);
+            self.counters.files.fetch_add(u64::from(count == 0), Ordering::Relaxed);
         }
         let (next, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
         let results = std::thread::scope(|scope| {
             let workers: Vec<_> = channels
                 .iter_mut()
                 .map(|channel| {
-                    let (units, open, next, stop) = (&units, &open, &next, &stop);
+                    let (units, pending_units, next, stop) = (&units, &pending_units, &next, &stop);
                     scope.spawn(move || {
-                        let done = self.work(channel, tasks, units, open, next, stop);
+                        let done = self.run_worker(channel, tasks, units, pending_units, next, stop);
                         stop.fetch_or(done.is_err(), Ordering::Relaxed);
                         done
                     })
                 })
                 .collect();
-            workers.into_iter().map(|worker| worker.join().unwrap_or_else(|_| Err(died()))).collect::<Vec<_>>()
+            workers
+                .into_iter()
+                .map(|worker| worker.join().unwrap_or_else(|_| Err(thread_panicked())))
+                .collect::<Vec<_>>()
         });
         for result in results {
             for (unit, part) in result? {
@@ -113,24 +116,24 @@ impl Copy<'_> {
         Ok(copied)
     }
 
-    fn work(
+    fn run_worker(
         &self,
         channel: &mut Channel,
         tasks: &[Task<'_>],
         units: &[Unit],
-        open: &[AtomicU32],
+        pending_units: &[AtomicU32],
         next: &AtomicUsize,
         stop: &AtomicBool,
     ) -> Result<Vec<(usize, Copied)>, Fault> {
-        let root = self.root.another();
+        let root = self.root.clone_for_thread();
         let (mut done, mut buffer) = (Vec::new(), Vec::new());
         while !stop.load(Ordering::Relaxed) {
             let number = next.fetch_add(1, Ordering::Relaxed);
             let Some(unit) = units.get(number) else { break };
             let task = &tasks[unit.task];
-            done.push((number, self.unit(&root, channel, task, unit.blocks.clone(), &mut buffer, stop)?));
-            let last = open[unit.task].fetch_sub(1, Ordering::Relaxed) == 1;
-            self.tally.files.fetch_add(u64::from(last), Ordering::Relaxed);
+            done.push((number, self.copy_unit(&root, channel, task, unit.blocks.clone(), &mut buffer, stop)?));
+            let last = pending_units[unit.task].fetch_sub(1, Ordering::Relaxed) == 1;
+            self.counters.files.fetch_add(u64::from(last), Ordering::Relaxed);
         }
         channel.send(&Frame::Written)?;
         match channel.receive()? {
@@ -139,7 +142,7 @@ impl Copy<'_> {
         }
     }
 
-    fn unit(
+    fn copy_unit(
         &self,
         root: &Root,
         channel: &mut Channel,
@@ -152,82 +155,82 @@ impl Copy<'_> {
         let failed = |errno| Fault::at("read", task.path(), errno);
         let (file, found) = match root.file(task.path(), OFlags::RDONLY) {
             Err(Errno::NOENT | Errno::NXIO | Errno::LOOP | Errno::NOTDIR) => {
-                self.unsettle(task, &mut part)?;
+                self.mark_changed(task, &mut part)?;
                 return Ok(part);
             }
             opened => opened.map_err(failed)?,
         };
-        if (found.stx_size, found.stx_ino) != (task.size(), task.seen.inode) {
-            self.unsettle(task, &mut part)?;
+        if (found.stx_size, found.stx_ino) != (task.size(), task.scanned.inode) {
+            self.mark_changed(task, &mut part)?;
         }
-        let stretch = Stretch::of(&file, task.size(), blocks.clone()).map_err(failed)?;
-        let known = known(channel, task, &blocks)?;
+        let reader = BlockReader::of(&file, task.size(), blocks.clone()).map_err(failed)?;
+        let known = target_hashes(channel, task, &blocks)?;
         let mut holes = blocks.start..blocks.start;
         for (number, index) in blocks.enumerate() {
             if stop.load(Ordering::Relaxed) {
                 break;
             }
             let before = known.get(number).copied();
-            let contents = stretch.read(index, buffer).map_err(failed)?;
+            let contents = reader.read(index, buffer).map_err(failed)?;
             let length = block::length(task.size(), index);
-            self.tally.bytes.fetch_add(length as u64, Ordering::Relaxed);
+            self.counters.bytes.fetch_add(length as u64, Ordering::Relaxed);
             let parts = match contents {
                 Contents::Short => {
-                    self.unsettle(task, &mut part)?;
+                    self.mark_changed(task, &mut part)?;
                     continue;
                 }
                 Contents::Hole => {
                     part.blocks[number] = HOLE;
                     if before.is_some_and(|before| before != HOLE) {
-                        send_holes(channel, task, &mut part, &mut holes, index)?;
+                        queue_hole(channel, task, &mut part, &mut holes, index)?;
                     }
                     continue;
                 }
                 Contents::Data(parts) => parts,
             };
-            self.tally.read.fetch_add(length as u64, Ordering::Relaxed);
-            self.throttle.pay(length);
+            self.counters.read.fetch_add(length as u64, Ordering::Relaxed);
+            self.throttle.consume(length);
             part.blocks[number] = block::hash(buffer);
             if before != Some(part.blocks[number]) {
                 let sent = send_block(channel, task, index, parts, buffer)?;
-                self.tally.sent.fetch_add(sent, Ordering::Relaxed);
+                self.counters.sent.fetch_add(sent, Ordering::Relaxed);
                 extend(&mut part.sent, index);
             }
         }
-        send_rest(channel, task, &holes)?;
+        flush_holes(channel, task, &holes)?;
         Ok(part)
     }
 
     /// A live pass leaves such a file to the next pass. In a final pass it means that a process still writes.
-    fn unsettle(&self, task: &Task<'_>, part: &mut Copied) -> Result<(), Fault> {
+    fn mark_changed(&self, task: &Task<'_>, part: &mut Copied) -> Result<(), Fault> {
         part.unsettled = true;
-        match self.care {
+        match self.pass_kind {
             PassKind::Live => Ok(()),
-            PassKind::Final => Err(changing(task.path())),
+            PassKind::Final => Err(source_changed(task.path())),
         }
     }
 }
 
 /// The error for a file that changed although all writers are stopped.
-pub(super) fn changing(path: &[u8]) -> Fault {
-    let message = format!("{} changed although all writers should be stopped", Shown(path));
+pub(super) fn source_changed(path: &[u8]) -> Fault {
+    let message = format!("{} changed although all writers should be stopped", DisplayPath(path));
     Fault::new(FaultKind::Changing, message)
 }
 
 /// The error for a thread that panicked.
-pub(super) fn died() -> Fault {
+pub(super) fn thread_panicked() -> Fault {
     Fault::new(FaultKind::Io, "internal error: a thread of the mover panicked")
 }
 
-fn known(channel: &mut Channel, task: &Task<'_>, blocks: &Range<u32>) -> Result<Vec<Hash>, Fault> {
+fn target_hashes(channel: &mut Channel, task: &Task<'_>, blocks: &Range<u32>) -> Result<Vec<Hash>, Fault> {
     match &task.basis {
         Basis::Nothing => Ok(vec![HOLE; blocks.len()]),
         Basis::Known(hashes) => {
             let known = |index| hashes.get(index as usize).copied().unwrap_or(UNKNOWN);
             Ok(blocks.clone().map(known).collect())
         }
-        Basis::Ask => {
-            channel.send(&Frame::Ask { file: task.at, blocks: blocks.clone() })?;
+        Basis::RequestHashes => {
+            channel.send(&Frame::RequestHashes { file: task.at, blocks: blocks.clone() })?;
             match channel.receive()? {
                 Frame::Hashes(hashes) if hashes.len() == blocks.len() => Ok(hashes),
                 other => Err(unexpected(&other)),
@@ -244,7 +247,7 @@ fn extend(ranges: &mut Vec<Range<u32>>, index: u32) {
 }
 
 /// Adds a hole to the pending range, and sends that range first if the hole does not extend it.
-fn send_holes(
+fn queue_hole(
     channel: &mut Channel,
     task: &Task<'_>,
     part: &mut Copied,
@@ -256,12 +259,12 @@ fn send_holes(
         holes.end += 1;
         return Ok(());
     }
-    send_rest(channel, task, holes)?;
+    flush_holes(channel, task, holes)?;
     *holes = index..index + 1;
     Ok(())
 }
 
-fn send_rest(channel: &mut Channel, task: &Task<'_>, holes: &Range<u32>) -> Result<(), Fault> {
+fn flush_holes(channel: &mut Channel, task: &Task<'_>, holes: &Range<u32>) -> Result<(), Fault> {
     if holes.start < holes.end { channel.send(&Frame::Holes { file: task.at, blocks: holes.clone() }) } else { Ok(()) }
 }
 
@@ -272,7 +275,7 @@ fn send_block(
     parts: Vec<Range<u32>>,
     buffer: &mut [u8],
 ) -> Result<u64, Fault> {
-    if channel.interrupted() {
+    if channel.peer_has_failed() {
         return Err(match channel.receive() {
             Ok(frame) => unexpected(&frame),
             Err(fault) => fault,

@@ -17,7 +17,7 @@ pub(super) enum Kind {
     File {
         size: u64,
         /// The index in the listing of the first name of the same inode; none if this is the first.
-        leader: Option<u32>,
+        first_link: Option<u32>,
     },
     Symlink {
         target: Vec<u8>,
@@ -91,7 +91,7 @@ impl Kind {
         let device = |node| Self::Device { node, major: found.stx_rdev_major, minor: found.stx_rdev_minor };
         Some(match FileType::from_raw_mode(found.stx_mode.into()) {
             FileType::Directory => Self::Directory,
-            FileType::RegularFile => Self::File { size: found.stx_size, leader: None },
+            FileType::RegularFile => Self::File { size: found.stx_size, first_link: None },
             FileType::Symlink => Self::Symlink { target },
             FileType::Fifo => Self::Fifo,
             FileType::CharacterDevice => device(Node::Character),
@@ -102,7 +102,7 @@ impl Kind {
     }
 
     /// Returns whether an existing entry can be reused for the other one instead of being created again.
-    pub(super) fn same_make(&self, other: &Self) -> bool {
+    pub(super) fn is_reusable_for(&self, other: &Self) -> bool {
         matches!((self, other), (Self::File { .. }, Self::File { .. })) || self == other
     }
 }
@@ -113,8 +113,8 @@ impl Entry {
         to.bytes(&self.path);
         match &self.kind {
             Kind::Directory => _ = to.u8(0),
-            Kind::File { size, leader: None } => _ = to.u8(1).u64(*size),
-            Kind::File { size, leader: Some(leader) } => _ = to.u8(2).u64(*size).u32(*leader),
+            Kind::File { size, first_link: None } => _ = to.u8(1).u64(*size),
+            Kind::File { size, first_link: Some(first_link) } => _ = to.u8(2).u64(*size).u32(*first_link),
             Kind::Symlink { target } => _ = to.u8(3).bytes(target),
             Kind::Fifo => _ = to.u8(4),
             Kind::Device { node: Node::Character, major, minor } => _ = to.u8(5).u32(*major).u32(*minor),
@@ -134,8 +134,8 @@ impl Entry {
         let path = from.bytes()?.to_vec();
         let kind = match from.u8()? {
             0 => Kind::Directory,
-            1 => Kind::File { size: from.u64()?, leader: None },
-            2 => Kind::File { size: from.u64()?, leader: Some(from.u32()?) },
+            1 => Kind::File { size: from.u64()?, first_link: None },
+            2 => Kind::File { size: from.u64()?, first_link: Some(from.u32()?) },
             3 => Kind::Symlink { target: from.bytes()?.to_vec() },
             4 => Kind::Fifo,
             5 => Kind::Device { node: Node::Character, major: from.u32()?, minor: from.u32()? },

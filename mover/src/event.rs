@@ -60,7 +60,7 @@ pub enum ChangeRule {
     Content,
 }
 
-/// What a volume contains.
+/// Statistics of a volume's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Contents {
@@ -155,7 +155,7 @@ pub enum Event {
     Running,
     /// The source was listed.
     Scanned {
-        /// What the source contains.
+        /// Statistics of the source.
         contents: Contents,
         /// How changed files are found.
         rule: ChangeRule,
@@ -186,7 +186,7 @@ pub enum Event {
     },
     /// The result of `manifest`.
     Manifest {
-        /// What the volume contains.
+        /// Statistics of the volume.
         contents: Contents,
         /// Digest over the names, types, modes, owners, times, attributes and contents of all files, if requested.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -196,7 +196,7 @@ pub enum Event {
     Failed {
         /// The error code.
         kind: FaultKind,
-        /// The error message, as a lower-case fragment.
+        /// The error message, in lower case and without a final period.
         message: String,
     },
 }

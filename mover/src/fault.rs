@@ -12,14 +12,14 @@ use super::event::FaultKind;
 pub(super) struct Fault {
     /// The error code.
     pub(super) kind: FaultKind,
-    /// The message, as a lower-case fragment.
+    /// The message, in lower case and without a final period.
     pub(super) message: String,
 }
 
 /// Prints a path inside a volume: the root as `.`, invalid UTF-8 with replacement characters.
-pub(super) struct Shown<'a>(pub(super) &'a [u8]);
+pub(super) struct DisplayPath<'a>(pub(super) &'a [u8]);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for DisplayPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_empty() { f.write_str(".") } else { f.write_str(&String::from_utf8_lossy(self.0)) }
     }
@@ -42,18 +42,18 @@ impl Fault {
     }
 
     /// A system call for a path inside the volume failed.
-    pub(super) fn at(doing: &str, path: &[u8], errno: Errno) -> Self {
-        Self::system(&format!("{doing} {}", Shown(path)), errno)
+    pub(super) fn at(action: &str, path: &[u8], errno: Errno) -> Self {
+        Self::system(&format!("{action} {}", DisplayPath(path)), errno)
     }
 
     /// A system call failed.
-    pub(super) fn system(doing: &str, errno: Errno) -> Self {
+    pub(super) fn system(action: &str, errno: Errno) -> Self {
         let kind = match errno {
             Errno::NOSPC | Errno::DQUOT => FaultKind::NoRoom,
             Errno::ACCESS | Errno::PERM => FaultKind::Permission,
             Errno::OPNOTSUPP => FaultKind::Unsupported,
             _ => FaultKind::Io,
         };
-        Self::new(kind, format!("cannot {doing}: {}", std::io::Error::from(errno)))
+        Self::new(kind, format!("cannot {action}: {}", std::io::Error::from(errno)))
     }
 }

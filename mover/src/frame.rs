@@ -11,9 +11,9 @@ use super::fault::Fault;
 use super::order::PassKind;
 
 /// Maximum length of a frame, in bytes: well above any valid frame, low enough to protect the memory.
-pub(super) const LONGEST: u32 = 8 * 1024 * 1024;
+pub(super) const MAX_FRAME_BYTES: u32 = 8 * 1024 * 1024;
 /// Size at which a batch of entries, or of files to read back, is sent.
-pub(super) const BATCH: usize = 256 * 1024;
+pub(super) const BATCH_BYTES: usize = 256 * 1024;
 
 /// Purpose of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,12 +54,12 @@ pub(super) enum Frame<'a> {
     /// End of the listing.
     Listed,
     /// Files that the target already had.
-    Have(Vec<ExistingFile>),
+    Existing(Vec<ExistingFile>),
     /// The target's tree is reconciled; `removed` entries were deleted.
-    Shaped { removed: u64 },
+    Reconciled { removed: u64 },
     /// Requests the hashes of blocks on the target.
-    Ask { file: u32, blocks: Range<u32> },
-    /// Response to `Ask`.
+    RequestHashes { file: u32, blocks: Range<u32> },
+    /// Response to `RequestHashes`.
     Hashes(Vec<Hash>),
     /// A block: the ranges that are not holes, and their data.
     Block { file: u32, index: u32, parts: Vec<Range<u32>>, bytes: &'a [u8] },
@@ -67,8 +67,8 @@ pub(super) enum Frame<'a> {
     Holes { file: u32, blocks: Range<u32> },
     /// End of the data on this connection. The receiver returns it after it has written everything.
     Written,
-    /// Requests hard links, metadata and a sync; `thorough` syncs every file on its own, for a final pass.
-    Settle { thorough: bool },
+    /// Requests hard links, metadata and a sync; `sync_each_file` syncs every file on its own, for a final pass.
+    Settle { sync_each_file: bool },
     /// Response to `Settle`.
     Settled,
     /// Requests to read blocks back from the disk.
@@ -103,13 +103,13 @@ impl Frame<'_> {
         let start = out.len();
         let mut to = Encoder(std::mem::take(out));
         to.u32(0);
-        self.values(&mut to);
+        self.encode_body(&mut to);
         *out = to.0;
         let length = u32::try_from(out.len() - start - 4).unwrap_or(u32::MAX);
         out[start..start + 4].copy_from_slice(&length.to_le_bytes());
     }
 
-    fn values(&self, to: &mut Encoder) {
+    fn encode_body(&self, to: &mut Encoder) {
         match self {
             Self::Hello { version, stream } => _ = to.u8(1).bytes(version.as_bytes()).u32(*stream),
             Self::Failed(fault) => {
@@ -131,14 +131,14 @@ impl Frame<'_> {
                 }
             }
             Self::Listed => _ = to.u8(5),
-            Self::Have(files) => {
+            Self::Existing(files) => {
                 to.u8(6).count(files.len());
-                for had in files {
-                    to.u32(had.file).u64(had.size).time(had.modified);
+                for existing in files {
+                    to.u32(existing.file).u64(existing.size).time(existing.modified);
                 }
             }
-            Self::Shaped { removed } => _ = to.u8(7).u64(*removed),
-            Self::Ask { file, blocks } => _ = to.u8(8).u32(*file).u32(blocks.start).u32(blocks.end),
+            Self::Reconciled { removed } => _ = to.u8(7).u64(*removed),
+            Self::RequestHashes { file, blocks } => _ = to.u8(8).u32(*file).u32(blocks.start).u32(blocks.end),
             Self::Hashes(hashes) => to.u8(9).hashes(hashes),
             Self::Block { file, index, parts, bytes } => {
                 to.u8(10).u32(*file).u32(*index).count(parts.len());
@@ -149,7 +149,7 @@ impl Frame<'_> {
             }
             Self::Holes { file, blocks } => _ = to.u8(11).u32(*file).u32(blocks.start).u32(blocks.end),
             Self::Written => _ = to.u8(12),
-            Self::Settle { thorough } => _ = to.u8(13).u8(u8::from(*thorough)),
+            Self::Settle { sync_each_file } => _ = to.u8(13).u8(u8::from(*sync_each_file)),
             Self::Settled => _ = to.u8(14),
             Self::Verify(portions) => {
                 to.u8(15).count(portions.len());
@@ -188,25 +188,25 @@ impl<'a> Frame<'a> {
                 Self::Failed(Fault::new(FAULTS.get(kind).copied().unwrap_or(FaultKind::Io), from.text()?))
             }
             3 => Self::Begin { purpose: purpose(from.u8()?)?, allocated: from.u64()?, inodes: from.u64()? },
-            4 => Self::Entries(many(&mut from, Entry::decode)?),
+            4 => Self::Entries(decode_list(&mut from, Entry::decode)?),
             5 => Self::Listed,
-            6 => Self::Have(many(&mut from, |from| {
+            6 => Self::Existing(decode_list(&mut from, |from| {
                 Ok(ExistingFile { file: from.u32()?, size: from.u64()?, modified: from.time()? })
             })?),
-            7 => Self::Shaped { removed: from.u64()? },
-            8 => Self::Ask { file: from.u32()?, blocks: from.u32()?..from.u32()? },
+            7 => Self::Reconciled { removed: from.u64()? },
+            8 => Self::RequestHashes { file: from.u32()?, blocks: from.u32()?..from.u32()? },
             9 => Self::Hashes(hashes(&mut from)?),
             11 => Self::Holes { file: from.u32()?, blocks: from.u32()?..from.u32()? },
             12 => Self::Written,
-            13 => Self::Settle { thorough: from.u8()? != 0 },
+            13 => Self::Settle { sync_each_file: from.u8()? != 0 },
             14 => Self::Settled,
-            15 => Self::Verify(many(&mut from, |from| {
+            15 => Self::Verify(decode_list(&mut from, |from| {
                 let path = from.bytes()?.to_vec();
                 Ok(Portion { path, size: from.u64()?, first: from.u32()?, hashes: hashes(from)? })
             })?),
-            16 => Self::Verified(many(&mut from, |from| Ok((from.u32()?, from.u32()?)))?),
+            16 => Self::Verified(decode_list(&mut from, |from| Ok((from.u32()?, from.u32()?)))?),
             17 => Self::Check,
-            18 => Self::Checked { count: from.u64()?, examples: many(&mut from, Decoder::text)? },
+            18 => Self::Checked { count: from.u64()?, examples: decode_list(&mut from, Decoder::text)? },
             19 => Self::Bye,
             other => return Err(Fault::protocol(format!("unknown message type {other}"))),
         };
@@ -216,7 +216,7 @@ impl<'a> Frame<'a> {
 
     fn block(mut from: Decoder<'a>) -> Result<Self, Fault> {
         let (file, index) = (from.u32()?, from.u32()?);
-        let parts = many(&mut from, |from| Ok(from.u32()?..from.u32()?))?;
+        let parts = decode_list(&mut from, |from| Ok(from.u32()?..from.u32()?))?;
         Ok(Self::Block { file, index, parts, bytes: from.rest() })
     }
 }
@@ -230,7 +230,7 @@ fn purpose(number: u8) -> Result<Purpose, Fault> {
     }
 }
 
-fn many<'a, T>(
+fn decode_list<'a, T>(
     from: &mut Decoder<'a>,
     mut one: impl FnMut(&mut Decoder<'a>) -> Result<T, Fault>,
 ) -> Result<Vec<T>, Fault> {
@@ -240,7 +240,7 @@ fn many<'a, T>(
 
 /// Decodes hashes written by [`Encoder::hashes`].
 pub(super) fn hashes(from: &mut Decoder<'_>) -> Result<Vec<Hash>, Fault> {
-    many(from, |from| {
+    decode_list(from, |from| {
         let mut hash = Hash::default();
         hash.copy_from_slice(from.take(size_of::<Hash>())?);
         Ok(hash)

@@ -5,15 +5,15 @@ use rustix::fs::fstatvfs;
 use super::event::FaultKind;
 use super::fault::Fault;
 use super::root::Root;
-use super::walk::Seen;
+use super::walk::ScannedEntry;
 
 /// The same tree takes more space on some file systems: 1/20 is added.
 const MARGIN: u64 = 20;
 
 /// Refuses a copy that does not fit. Space that the target already uses for the copy counts as free.
-pub(super) fn check(root: &Root, there: &[Seen], allocated: u64, inodes: u64) -> Result<(), Fault> {
-    let free = fstatvfs(root.own()).map_err(|errno| Fault::system("read the free space of the target", errno))?;
-    let used = there.iter().map(|seen| seen.allocated / u64::from(seen.names.max(1))).sum();
+pub(super) fn check(root: &Root, existing: &[ScannedEntry], allocated: u64, inodes: u64) -> Result<(), Fault> {
+    let free = fstatvfs(root.fd()).map_err(|errno| Fault::system("read the free space of the target", errno))?;
+    let used = existing.iter().map(|scanned| scanned.allocated / u64::from(scanned.names.max(1))).sum();
     let as_root = rustix::process::geteuid().is_root();
     let blocks = if as_root { free.f_bfree } else { free.f_bavail };
     let available = blocks.saturating_mul(free.f_frsize);
@@ -26,7 +26,7 @@ pub(super) fn check(root: &Root, there: &[Seen], allocated: u64, inodes: u64) ->
     }
     // Some file systems create inodes on demand and report a total of 0.
     if free.f_files > 0
-        && let Some(missing) = missing(inodes, there.len() as u64, free.f_ffree)
+        && let Some(missing) = missing(inodes, existing.len() as u64, free.f_ffree)
     {
         let message =
             format!("the target has {} free inodes, the source needs {inodes}: {missing} more required", free.f_ffree);
@@ -35,8 +35,8 @@ pub(super) fn check(root: &Root, there: &[Seen], allocated: u64, inodes: u64) ->
     Ok(())
 }
 
-fn missing(wanted: u64, used: u64, available: u64) -> Option<u64> {
-    let more = wanted.saturating_sub(used);
+fn missing(desired: u64, used: u64, available: u64) -> Option<u64> {
+    let more = desired.saturating_sub(used);
     let more = more.saturating_add(more / MARGIN);
     (more > available).then(|| more - available)
 }

@@ -19,7 +19,7 @@ use super::entry::Kind;
 use super::event::FaultKind;
 use super::fault::Fault;
 use super::frame::hashes;
-use super::walk::Seen;
+use super::walk::ScannedEntry;
 
 /// Magic number with the version of the format.
 const MAGIC: &[u8; 8] = b"KSMOVER1";
@@ -38,22 +38,22 @@ pub(super) struct Record {
 
 impl Record {
     /// Creates a record from the metadata before the file is read.
-    pub(super) fn of(seen: &Seen) -> Self {
-        let size = if let Kind::File { size, .. } = seen.entry.kind { size } else { 0 };
-        let (modified, changed) = (seen.entry.metadata.modified, seen.changed);
-        Self { size, inode: seen.inode, modified, changed, blocks: Vec::new(), unverified: Vec::new() }
+    pub(super) fn of(scanned: &ScannedEntry) -> Self {
+        let size = if let Kind::File { size, .. } = scanned.entry.kind { size } else { 0 };
+        let (modified, changed) = (scanned.entry.metadata.modified, scanned.changed);
+        Self { size, inode: scanned.inode, modified, changed, blocks: Vec::new(), unverified: Vec::new() }
     }
 
     /// Returns whether the metadata is unchanged and all hashes are known.
-    pub(super) fn matches(&self, seen: &Seen) -> bool {
-        let now = Self::of(seen);
+    pub(super) fn matches(&self, scanned: &ScannedEntry) -> bool {
+        let now = Self::of(scanned);
         (now.size, now.inode, now.modified, now.changed) == (self.size, self.inode, self.modified, self.changed)
             && self.blocks.len() == block::count(self.size) as usize
             && !self.blocks.contains(&UNKNOWN)
     }
 
     /// Marks blocks as sent but not read back.
-    pub(super) fn doubt(&mut self, blocks: Range<u32>) {
+    pub(super) fn mark_unverified(&mut self, blocks: Range<u32>) {
         let at = self.unverified.partition_point(|range| range.end < blocks.start);
         let mut joined = blocks;
         while let Some(next) = self.unverified.get(at).filter(|next| next.start <= joined.end) {
@@ -68,7 +68,7 @@ impl Record {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Index {
     /// Start of the last pass.
-    pub(super) began: Time,
+    pub(super) started: Time,
     /// Identifies the volume: the index of another volume is ignored.
     pub(super) volume: u64,
     pub(super) records: HashMap<Vec<u8>, Record>,
@@ -77,7 +77,7 @@ pub(super) struct Index {
 impl Index {
     fn encode(&self) -> Vec<u8> {
         let mut to = Encoder(MAGIC.to_vec());
-        to.time(self.began).u64(self.volume).u64(self.records.len() as u64);
+        to.time(self.started).u64(self.volume).u64(self.records.len() as u64);
         for (path, record) in &self.records {
             to.bytes(path).u64(record.size).u64(record.inode).time(record.modified).time(record.changed);
             to.hashes(&record.blocks);
@@ -99,7 +99,7 @@ impl Index {
         if from.take(MAGIC.len())? != MAGIC {
             return Err(damaged());
         }
-        let mut index = Self { began: from.time()?, volume: from.u64()?, records: HashMap::new() };
+        let mut index = Self { started: from.time()?, volume: from.u64()?, records: HashMap::new() };
         for _ in 0..from.u64()? {
             let path = from.bytes()?.to_vec();
             let mut record = Record { size: from.u64()?, inode: from.u64()?, ..Record::default() };
@@ -118,7 +118,7 @@ impl Index {
 
 /// The index of an earlier pass.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct LoadedIndex {
     pub(super) index: Index,
     /// Whether the last pass completed. If not, the target may have newer data than the index.
     pub(super) trusted: bool,
@@ -134,23 +134,23 @@ pub(super) struct IndexFile {
 impl IndexFile {
     /// Locks the file.
     pub(super) fn at(path: &Path) -> Result<Self, Fault> {
-        let lock = beside(path, "lock");
-        let file = File::create(&lock).map_err(|error| failed("write", &lock, &error))?;
+        let lock = with_suffix(path, "lock");
+        let file = File::create(&lock).map_err(|error| index_error("write", &lock, &error))?;
         rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| Fault::new(FaultKind::Busy, format!("another mover uses the index {}", path.display())))?;
         Ok(Self { path: path.to_owned(), _lock: file })
     }
 
     /// Reads the index of an earlier pass. A damaged index is ignored.
-    pub(super) fn load(&self, volume: u64) -> Result<Option<Found>, Fault> {
-        for (path, trusted) in [(self.path.clone(), true), (beside(&self.path, "open"), false)] {
+    pub(super) fn load(&self, volume: u64) -> Result<Option<LoadedIndex>, Fault> {
+        for (path, trusted) in [(self.path.clone(), true), (with_suffix(&self.path, "open"), false)] {
             match fs::read(&path) {
                 Ok(bytes) => {
                     let index = Index::decode(&bytes).ok().filter(|index| index.volume == volume);
-                    return Ok(index.map(|index| Found { index, trusted }));
+                    return Ok(index.map(|index| LoadedIndex { index, trusted }));
                 }
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => return Err(failed("read", &path, &error)),
+                Err(error) => return Err(index_error("read", &path, &error)),
             }
         }
         Ok(None)
@@ -158,27 +158,27 @@ impl IndexFile {
 
     /// Marks the index as invalid until the pass completes.
     pub(super) fn open(&self) -> Result<(), Fault> {
-        let renamed = fs::rename(&self.path, beside(&self.path, "open")).and_then(|()| self.sync());
+        let renamed = fs::rename(&self.path, with_suffix(&self.path, "open")).and_then(|()| self.sync());
         match renamed {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            renamed => renamed.map_err(|error| failed("rename", &self.path, &error)),
+            renamed => renamed.map_err(|error| index_error("rename", &self.path, &error)),
         }
     }
 
     /// Writes a valid index.
     pub(super) fn save(&self, index: &Index) -> Result<(), Fault> {
-        let new = beside(&self.path, "new");
+        let new = with_suffix(&self.path, "new");
         let written = File::create(&new).and_then(|mut file| {
             file.write_all(&index.encode())?;
             file.sync_all()?;
             fs::rename(&new, &self.path)?;
             self.sync()?;
-            match fs::remove_file(beside(&self.path, "open")) {
+            match fs::remove_file(with_suffix(&self.path, "open")) {
                 Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
                 _ => Ok(()),
             }
         });
-        written.map_err(|error| failed("write", &self.path, &error))
+        written.map_err(|error| index_error("write", &self.path, &error))
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -187,15 +187,15 @@ impl IndexFile {
     }
 }
 
-fn beside(path: &Path, end: &str) -> PathBuf {
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");
-    name.push(end);
+    name.push(suffix);
     name.into()
 }
 
-fn failed(doing: &str, path: &Path, error: &io::Error) -> Fault {
-    Fault::new(FaultKind::Io, format!("cannot {doing} the index {}: {error}", path.display()))
+fn index_error(action: &str, path: &Path, error: &io::Error) -> Fault {
+    Fault::new(FaultKind::Io, format!("cannot {action} the index {}: {error}", path.display()))
 }
 
 #[cfg(test)]
@@ -215,7 +215,7 @@ mod tests {
             unverified: vec![0..1, 2..3],
         };
         let records = [(b"base/\xff".to_vec(), record), (b"empty".to_vec(), Record::default())].into();
-        Index { began: time, volume: 77, records }
+        Index { started: time, volume: 77, records }
     }
 
     #[test]
@@ -233,19 +233,19 @@ mod tests {
 
     #[test]
     fn an_index_is_trusted_only_after_a_completed_pass() {
-        let place = tempfile::TempDir::new().unwrap();
-        let path = place.path().join("index");
-        let shelf = IndexFile::at(&path).unwrap();
-        assert!(shelf.load(77).unwrap().is_none());
-        shelf.open().unwrap();
-        shelf.save(&index()).unwrap();
-        let found = shelf.load(77).unwrap().unwrap();
+        let directory = tempfile::TempDir::new().unwrap();
+        let path = directory.path().join("index");
+        let index_file = IndexFile::at(&path).unwrap();
+        assert!(index_file.load(77).unwrap().is_none());
+        index_file.open().unwrap();
+        index_file.save(&index()).unwrap();
+        let found = index_file.load(77).unwrap().unwrap();
         assert!(found.trusted && found.index == index());
-        assert!(shelf.load(78).unwrap().is_none(), "another volume");
-        shelf.open().unwrap();
-        assert!(!shelf.load(77).unwrap().unwrap().trusted);
-        shelf.save(&index()).unwrap();
-        assert!(shelf.load(77).unwrap().unwrap().trusted);
+        assert!(index_file.load(78).unwrap().is_none(), "another volume");
+        index_file.open().unwrap();
+        assert!(!index_file.load(77).unwrap().unwrap().trusted);
+        index_file.save(&index()).unwrap();
+        assert!(index_file.load(77).unwrap().unwrap().trusted);
         assert_eq!(IndexFile::at(&path).unwrap_err().kind, FaultKind::Busy);
     }
 
@@ -253,10 +253,10 @@ mod tests {
     fn unverified_ranges_are_merged() {
         let mut record = Record::default();
         for blocks in [5..6, 1..2, 9..12, 2..3, 6..9] {
-            record.doubt(blocks);
+            record.mark_unverified(blocks);
         }
         assert_eq!(record.unverified, [1..3, 5..12]);
-        record.doubt(0..20);
+        record.mark_unverified(0..20);
         assert_eq!((record.unverified.len(), record.unverified[0].clone()), (1, 0..20));
     }
 }

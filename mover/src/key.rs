@@ -5,7 +5,7 @@
 use std::fmt;
 
 use ring::rand::SystemRandom;
-use ring::signature::{Ed25519KeyPair, KeyPair};
+use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::hex;
@@ -28,14 +28,14 @@ pub struct NoRandomness;
 
 /// The key pair of one mover for one session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OneTime {
+pub struct KeyPair {
     /// The private key, for this mover only.
     pub private: PrivateKey,
     /// The public key, for the other mover.
     pub public: PublicKey,
 }
 
-impl OneTime {
+impl KeyPair {
     /// Generates a new pair.
     pub fn generate() -> Result<Self, NoRandomness> {
         let document = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).map_err(|_| NoRandomness)?;
@@ -103,17 +103,17 @@ impl<'de> Deserialize<'de> for PrivateKey {
 
 #[cfg(test)]
 mod tests {
-    use super::{OneTime, PrivateKey, PublicKey};
+    use super::{KeyPair, PrivateKey, PublicKey};
 
     #[test]
     fn a_key_pair_survives_json_and_debug_output_hides_it() {
-        let pair = OneTime::generate().unwrap();
+        let pair = KeyPair::generate().unwrap();
         let private = serde_json::to_string(&pair.private).unwrap();
         assert_eq!(serde_json::from_str::<PrivateKey>(&private).unwrap(), pair.private);
         let public = serde_json::to_string(&pair.public).unwrap();
         assert_eq!(serde_json::from_str::<PublicKey>(&public).unwrap(), pair.public);
         assert!(!format!("{pair:?}").contains(&private[1..20]));
-        assert_ne!(OneTime::generate().unwrap().public, pair.public);
+        assert_ne!(KeyPair::generate().unwrap().public, pair.public);
         assert_eq!(pair.public.spki().len(), 44);
     }
 

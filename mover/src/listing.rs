@@ -1,7 +1,7 @@
 //! The source's listing on the receiver: sorted, complete, and without a path that points outside the volume.
 
 use super::entry::{Entry, Kind};
-use super::fault::{Fault, Shown};
+use super::fault::{DisplayPath, Fault};
 
 /// The expected contents of the volume.
 #[derive(Debug, Default)]
@@ -10,7 +10,7 @@ pub(super) struct Listing(Vec<Entry>);
 impl Listing {
     /// Checks the entries: sorted by path, parent directories first, hard links after the file they refer to.
     pub(super) fn accept(entries: Vec<Entry>) -> Result<Self, Fault> {
-        let wrong = |entry: &Entry, why: &str| Err(Fault::protocol(format!("{} {why}", Shown(&entry.path))));
+        let wrong = |entry: &Entry, why: &str| Err(Fault::protocol(format!("{} {why}", DisplayPath(&entry.path))));
         for (at, entry) in entries.iter().enumerate() {
             if at == 0 {
                 if !entry.path.is_empty() || entry.kind != Kind::Directory {
@@ -25,20 +25,20 @@ impl Listing {
             if !entry.path.split(|byte| *byte == b'/').all(named) {
                 return wrong(entry, "is not a valid path inside a volume");
             }
-            let holder =
+            let parent =
                 entry.path.iter().rposition(|byte| *byte == b'/').map_or(&[][..], |slash| &entry.path[..slash]);
-            if find(&entries[..at], holder).is_none_or(|(_, holder)| holder.kind != Kind::Directory) {
+            if find(&entries[..at], parent).is_none_or(|(_, parent)| parent.kind != Kind::Directory) {
                 return wrong(entry, "has no parent directory in the listing");
             }
             match entry.kind {
                 Kind::Socket => return wrong(entry, "is a socket; sockets are not copied"),
-                Kind::File { leader: Some(leader), .. } => {
-                    let first = entries[..at].get(leader as usize).map(|first| &first.kind);
-                    if !matches!(first, Some(Kind::File { leader: None, .. })) {
+                Kind::File { first_link: Some(first_link), .. } => {
+                    let first = entries[..at].get(first_link as usize).map(|first| &first.kind);
+                    if !matches!(first, Some(Kind::File { first_link: None, .. })) {
                         return wrong(entry, "is a hard link to an entry that is not an earlier file");
                     }
                 }
-                Kind::File { leader: None, .. }
+                Kind::File { first_link: None, .. }
                 | Kind::Directory
                 | Kind::Symlink { .. }
                 | Kind::Fifo
@@ -62,10 +62,10 @@ impl Listing {
     pub(super) fn file(&self, at: u32) -> Result<(&Entry, u64), Fault> {
         match self.0.get(at as usize) {
             Some(entry) => {
-                if let Kind::File { size, leader: None } = entry.kind {
+                if let Kind::File { size, first_link: None } = entry.kind {
                     return Ok((entry, size));
                 }
-                Err(Fault::protocol(format!("{} has no contents of its own", Shown(&entry.path))))
+                Err(Fault::protocol(format!("{} has no contents of its own", DisplayPath(&entry.path))))
             }
             None => Err(Fault::protocol(format!("entry {at} is not in the listing"))),
         }
@@ -86,8 +86,8 @@ mod tests {
         Entry { path: path.to_vec(), kind, metadata: Metadata::default() }
     }
 
-    fn file(leader: Option<u32>) -> Kind {
-        Kind::File { size: 0, leader }
+    fn file(first_link: Option<u32>) -> Kind {
+        Kind::File { size: 0, first_link }
     }
 
     #[test]

@@ -4,59 +4,63 @@ use std::collections::BTreeSet;
 
 use rustix::fs::OFlags;
 
-use super::block::{self, Contents as Found, Stretch};
+use super::block::{self, BlockReader, Contents as Found};
 use super::codec::Encoder;
 use super::entry::{Entry, Kind, Metadata};
 use super::event::{Contents, Event};
-use super::fault::{Fault, Shown};
+use super::fault::{DisplayPath, Fault};
 use super::order::ManifestOrder;
 use super::progress::EventWriter;
 use super::root::Root;
-use super::walk::{Seen, Vanishing, link, walk};
+use super::walk::{OnVanished, ScannedEntry, resolve_hard_links, walk};
 
 /// Maximum number of links listed as examples.
-const EXAMPLES: usize = 10;
+const MAX_EXAMPLES: usize = 10;
 
 /// Lists a volume and prints its manifest. A digest requires that all writers are stopped.
-pub(super) fn manifest(order: &ManifestOrder, voice: &EventWriter) -> Result<(), Fault> {
+pub(super) fn manifest(order: &ManifestOrder, events: &EventWriter) -> Result<(), Fault> {
     let root = Root::open(&order.root)?;
-    let mut seen = walk(&root, if order.digest { Vanishing::Fault } else { Vanishing::Allowed })?;
-    let sockets = without_sockets(&mut seen);
-    link(&mut seen);
-    let digest = if order.digest { Some(digest(&root, &seen)?) } else { None };
-    voice.write(&Event::Manifest { contents: contents(&seen, sockets), digest });
+    let mut scanned = walk(&root, if order.digest { OnVanished::Fault } else { OnVanished::Allowed })?;
+    let sockets = remove_sockets(&mut scanned);
+    resolve_hard_links(&mut scanned);
+    let digest = if order.digest { Some(digest(&root, &scanned)?) } else { None };
+    events.write(&Event::Manifest { contents: contents(&scanned, sockets), digest });
     Ok(())
 }
 
 /// Removes sockets from a listing and returns their number.
-pub(super) fn without_sockets(seen: &mut Vec<Seen>) -> u64 {
-    let before = seen.len();
-    seen.retain(|one| one.entry.kind != Kind::Socket);
-    (before - seen.len()) as u64
+pub(super) fn remove_sockets(scanned: &mut Vec<ScannedEntry>) -> u64 {
+    let before = scanned.len();
+    scanned.retain(|one| one.entry.kind != Kind::Socket);
+    (before - scanned.len()) as u64
 }
 
 /// Counts the entries of a listing.
-pub(super) fn contents(seen: &[Seen], sockets: u64) -> Contents {
+pub(super) fn contents(scanned: &[ScannedEntry], sockets: u64) -> Contents {
     let mut contents = Contents { sockets, ..Contents::default() };
     let (mut owners, mut groups) = (BTreeSet::new(), BTreeSet::new());
-    for one in seen {
+    for one in scanned {
         owners.insert(one.entry.metadata.owner);
         groups.insert(one.entry.metadata.group);
-        let mut further = false;
+        let mut is_extra_link = false;
         match &one.entry.kind {
             Kind::Directory => contents.directories += 1,
-            Kind::File { size, leader } => {
+            Kind::File { size, first_link } => {
                 contents.files += 1;
-                further = leader.is_some();
-                contents.links += u64::from(further);
-                contents.bytes += if further { 0 } else { *size };
+                is_extra_link = first_link.is_some();
+                contents.links += u64::from(is_extra_link);
+                contents.bytes += if is_extra_link { 0 } else { *size };
             }
             Kind::Symlink { target } => {
                 contents.symlinks += 1;
-                if leaves(&one.entry.path, target) {
+                if points_outside(&one.entry.path, target) {
                     contents.leaving += 1;
-                    if contents.leaving_examples.len() < EXAMPLES {
-                        contents.leaving_examples.push(format!("{} -> {}", Shown(&one.entry.path), Shown(target)));
+                    if contents.leaving_examples.len() < MAX_EXAMPLES {
+                        contents.leaving_examples.push(format!(
+                            "{} -> {}",
+                            DisplayPath(&one.entry.path),
+                            DisplayPath(target)
+                        ));
                     }
                 }
             }
@@ -64,7 +68,7 @@ pub(super) fn contents(seen: &[Seen], sockets: u64) -> Contents {
             Kind::Device { .. } => contents.devices += 1,
             Kind::Socket => contents.sockets += 1,
         }
-        if !further {
+        if !is_extra_link {
             contents.inodes += 1;
             contents.allocated_bytes += one.allocated;
         }
@@ -75,7 +79,7 @@ pub(super) fn contents(seen: &[Seen], sockets: u64) -> Contents {
 }
 
 /// Returns whether a symbolic link points outside the volume, judging by its text only.
-fn leaves(path: &[u8], target: &[u8]) -> bool {
+fn points_outside(path: &[u8], target: &[u8]) -> bool {
     if target.starts_with(b"/") {
         return true;
     }
@@ -91,32 +95,32 @@ fn leaves(path: &[u8], target: &[u8]) -> bool {
     false
 }
 
-fn digest(root: &Root, seen: &[Seen]) -> Result<String, Fault> {
-    let mut whole = blake3::Hasher::new();
-    for one in seen {
+fn digest(root: &Root, scanned: &[ScannedEntry]) -> Result<String, Fault> {
+    let mut hasher = blake3::Hasher::new();
+    for one in scanned {
         // The access time is not part of the digest.
         let accessed = super::clock::Time::default();
         let metadata = Metadata { accessed, ..one.entry.metadata.clone() };
         let mut line = Encoder::default();
         Entry { metadata, ..one.entry.clone() }.encode(&mut line);
-        whole.update(&line.0);
-        if let Kind::File { size, leader: None } = one.entry.kind {
-            let content = file(root, &one.entry.path, size)?;
-            whole.update(content.as_bytes());
+        hasher.update(&line.0);
+        if let Kind::File { size, first_link: None } = one.entry.kind {
+            let content = hash_file(root, &one.entry.path, size)?;
+            hasher.update(content.as_bytes());
         }
     }
-    Ok(whole.finalize().to_string())
+    Ok(hasher.finalize().to_string())
 }
 
-fn file(root: &Root, path: &[u8], size: u64) -> Result<blake3::Hash, Fault> {
+fn hash_file(root: &Root, path: &[u8], size: u64) -> Result<blake3::Hash, Fault> {
     let failed = |errno| Fault::at("read", path, errno);
     let (file, _) = root.file(path, OFlags::RDONLY).map_err(failed)?;
-    let stretch = Stretch::of(&file, size, 0..block::count(size)).map_err(failed)?;
+    let reader = BlockReader::of(&file, size, 0..block::count(size)).map_err(failed)?;
     let mut content = blake3::Hasher::new();
     let mut buffer = Vec::new();
     for index in 0..block::count(size) {
-        match stretch.read(index, &mut buffer).map_err(failed)? {
-            Found::Short => return Err(super::copy::changing(path)),
+        match reader.read(index, &mut buffer).map_err(failed)? {
+            Found::Short => return Err(super::copy::source_changed(path)),
             Found::Hole => _ = content.update(&vec![0; block::length(size, index)]),
             Found::Data(_) => _ = content.update(&buffer),
         }
@@ -126,7 +130,7 @@ fn file(root: &Root, path: &[u8], size: u64) -> Result<blake3::Hash, Fault> {
 
 #[cfg(test)]
 mod tests {
-    use super::leaves;
+    use super::points_outside;
 
     #[test]
     fn links_that_point_outside_the_volume_are_recognised() {
@@ -141,7 +145,7 @@ mod tests {
             (b"a", b"", false),
         ];
         for (path, target, expected) in cases {
-            assert_eq!(leaves(path, target), expected, "{path:?} -> {target:?}");
+            assert_eq!(points_outside(path, target), expected, "{path:?} -> {target:?}");
         }
     }
 }

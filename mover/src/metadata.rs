@@ -10,28 +10,30 @@ use super::attribute;
 use super::entry::{Entry, Kind, Metadata};
 use super::fault::Fault;
 use super::root::entry_path;
-use super::walk::{Seen, look};
+use super::walk::{ScannedEntry, scan_entry};
 
 /// Returns whether an entry is the root of the volume and owned by another user, as provisioners create it for pods that do not run as
 /// root. This process must not set its times.
-pub(super) fn is_given(entry: &Entry) -> bool {
-    let own = rustix::process::geteuid();
-    entry.path.is_empty() && !own.is_root() && entry.metadata.owner != own.as_raw()
+pub(super) fn is_foreign_root(entry: &Entry) -> bool {
+    let euid = rustix::process::geteuid();
+    entry.path.is_empty() && !euid.is_root() && entry.metadata.owner != euid.as_raw()
 }
 
 /// Sets everything that differs from `found`, the current state of the entry.
-pub(super) fn set(directory: &OwnedFd, name: &[u8], wanted: &Entry, found: Seen) -> Result<(), Fault> {
-    let path = wanted.path.as_slice();
-    let is_link = matches!(wanted.kind, Kind::Symlink { .. });
+pub(super) fn set(directory: &OwnedFd, name: &[u8], desired: &Entry, found: ScannedEntry) -> Result<(), Fault> {
+    let path = desired.path.as_slice();
+    let is_link = matches!(desired.kind, Kind::Symlink { .. });
     let mut found = found.entry.metadata;
-    let goal = &wanted.metadata;
+    let goal = &desired.metadata;
     if (found.owner, found.group) != (goal.owner, goal.group) {
-        give(directory, name, goal).map_err(|errno| {
-            let doing = format!("change to owner {} and group {}:", goal.owner, goal.group);
-            Fault::at(&doing, path, errno)
+        chown(directory, name, goal).map_err(|errno| {
+            let action = format!("change to owner {} and group {}:", goal.owner, goal.group);
+            Fault::at(&action, path, errno)
         })?;
-        found =
-            look(directory, name, path).map_err(|errno| Fault::at("read the metadata of", path, errno))?.entry.metadata;
+        found = scan_entry(directory, name, path)
+            .map_err(|errno| Fault::at("read the metadata of", path, errno))?
+            .entry
+            .metadata;
     }
     if found.mode != goal.mode && !is_link {
         chmod(directory, name, goal.mode).map_err(|errno| Fault::at("set the mode of", path, errno))?;
@@ -40,18 +42,18 @@ pub(super) fn set(directory: &OwnedFd, name: &[u8], wanted: &Entry, found: Seen)
         attribute::write(directory, name, &goal.attributes, &found.attributes)
             .map_err(|errno| Fault::at("set the extended attributes of", path, errno))?;
     }
-    if found.modified != goal.modified && !is_given(wanted) {
-        date(directory, name, goal).map_err(|errno| Fault::at("set the times of", path, errno))?;
+    if found.modified != goal.modified && !is_foreign_root(desired) {
+        set_times(directory, name, goal).map_err(|errno| Fault::at("set the times of", path, errno))?;
     }
     Ok(())
 }
 
-fn give(directory: &OwnedFd, name: &[u8], goal: &Metadata) -> Result<(), Errno> {
+fn chown(directory: &OwnedFd, name: &[u8], goal: &Metadata) -> Result<(), Errno> {
     let (owner, group) = (Uid::from_raw(goal.owner), Gid::from_raw(goal.group));
     rustix::fs::chownat(directory, name, Some(owner), Some(group), AtFlags::SYMLINK_NOFOLLOW)
 }
 
-fn date(directory: &OwnedFd, name: &[u8], goal: &Metadata) -> Result<(), Errno> {
+fn set_times(directory: &OwnedFd, name: &[u8], goal: &Metadata) -> Result<(), Errno> {
     let times = Timestamps { last_access: goal.accessed.timespec(), last_modification: goal.modified.timespec() };
     rustix::fs::utimensat(directory, name, &times, AtFlags::SYMLINK_NOFOLLOW)
 }

@@ -11,117 +11,117 @@ use rustls::ClientConfig;
 use super::channel::{Channel, unexpected};
 use super::clock::{Moment, Time};
 use super::codec::Encoder;
-use super::copy::{Basis, Copied, Copy, Task, changing};
+use super::copy::{Basis, Copied, Copy, Task, source_changed};
 use super::entry::Kind;
 use super::event::{ChangeRule, Event, FaultKind, Outcome, Seconds, Stage};
 use super::fault::Fault;
-use super::frame::{BATCH, ExistingFile, Frame, Purpose};
-use super::index::{Found, Index, IndexFile, Record};
-use super::manifest::{contents, without_sockets};
+use super::frame::{BATCH_BYTES, ExistingFile, Frame, Purpose};
+use super::index::{Index, IndexFile, LoadedIndex, Record};
+use super::manifest::{contents, remove_sockets};
 use super::order::{Extent, PassKind, SendOrder};
-use super::progress::{EventWriter, Tally};
+use super::progress::{EventWriter, ProgressCounters};
 use super::root::{Root, stat};
 use super::session::inodes;
 use super::throttle::Throttle;
 use super::tls;
 use super::verify::{amount, verify};
-use super::walk::{Seen, Vanishing, link, walk};
+use super::walk::{OnVanished, ScannedEntry, resolve_hard_links, walk};
 
 /// Timeout for connecting to the receiver.
-const CONNECT: Duration = Duration::from_secs(15);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of data connections: more would only compete for the same disk.
-pub(super) const MOST_STREAMS: u32 = 32;
+pub(super) const MAX_STREAMS: u32 = 32;
 /// How often differing blocks are sent again before the pass fails.
-const REPAIRS: u32 = 2;
+const MAX_REPAIRS: u32 = 2;
 /// File systems on which every write updates a file time once dirty pages were flushed: ext4, XFS and Btrfs.
 const TRUSTED_TIMES: [u64; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
 
 /// A pass in progress.
 struct Pass<'a> {
     order: &'a SendOrder,
-    voice: &'a EventWriter,
+    events: &'a EventWriter,
     root: Root,
-    lead: Channel,
+    control: Channel,
     streams: Vec<Channel>,
-    seen: &'a [Seen],
+    scanned: &'a [ScannedEntry],
     rule: ChangeRule,
     throttle: Throttle,
-    tally: Tally,
+    counters: ProgressCounters,
     outcome: Outcome,
-    watch: Moment,
+    stopwatch: Moment,
 }
 
 /// Runs one pass.
-pub(super) fn send(order: &SendOrder, voice: &EventWriter) -> Result<(), Fault> {
+pub(super) fn send(order: &SendOrder, events: &EventWriter) -> Result<(), Fault> {
     let root = Root::open(&order.root)?;
-    let volume = volume(&root)?;
-    let shelf = IndexFile::at(&order.index)?;
-    let mut watch = Moment::now();
-    let began = Time::now();
-    rustix::fs::syncfs(root.own()).map_err(|errno| Fault::system("flush the source's file system", errno))?;
-    let rule = rule(&root)?;
-    let (seen, sockets) = list(&root, order.pass)?;
-    let contents = contents(&seen, sockets);
-    voice.write(&Event::Scanned { contents: contents.clone(), rule });
-    let found = shelf.load(volume)?;
-    let scan = watch.lap();
+    let volume = volume_id(&root)?;
+    let index_file = IndexFile::at(&order.index)?;
+    let mut stopwatch = Moment::now();
+    let started = Time::now();
+    rustix::fs::syncfs(root.fd()).map_err(|errno| Fault::system("flush the source's file system", errno))?;
+    let rule = change_rule(&root)?;
+    let (scanned, sockets) = list(&root, order.pass)?;
+    let contents = contents(&scanned, sockets);
+    events.write(&Event::Scanned { contents: contents.clone(), rule });
+    let found = index_file.load(volume)?;
+    let scan = stopwatch.lap();
     let config = tls::client(&order.key, &order.peer)?;
-    let lead = connect(order, &config, 0)?;
+    let control = connect(order, &config, 0)?;
     let mut pass = Pass {
         order,
-        voice,
+        events,
         root,
-        lead,
+        control,
         streams: Vec::new(),
-        seen: &seen,
+        scanned: &scanned,
         rule,
         throttle: Throttle::new(order.bytes_per_second),
-        tally: Tally::default(),
+        counters: ProgressCounters::default(),
         outcome: outcome(Some(order.pass), rule, Seconds { scan, ..Seconds::default() }),
-        watch,
+        stopwatch,
     };
-    shelf.open()?;
-    match pass.make(&config, contents.allocated_bytes, found) {
+    index_file.open()?;
+    match pass.run(&config, contents.allocated_bytes, found) {
         Ok(records) => {
-            shelf.save(&Index { began, volume, records })?;
+            index_file.save(&Index { started, volume, records })?;
             pass.end()?;
-            voice.write(&Event::Done(pass.outcome));
+            events.write(&Event::Done(pass.outcome));
             Ok(())
         }
         Err(fault) => {
-            pass.lead.fail(&fault);
+            pass.control.fail(&fault);
             Err(fault)
         }
     }
 }
 
 /// Makes the receiver read back the data sent. The source is not read.
-pub(super) fn verify_only(order: &SendOrder, voice: &EventWriter) -> Result<(), Fault> {
+pub(super) fn verify_only(order: &SendOrder, events: &EventWriter) -> Result<(), Fault> {
     let root = Root::open(&order.root)?;
-    let volume = volume(&root)?;
-    let shelf = IndexFile::at(&order.index)?;
-    let found = shelf.load(volume)?.filter(|found| found.trusted);
+    let volume = volume_id(&root)?;
+    let index_file = IndexFile::at(&order.index)?;
+    let found = index_file.load(volume)?.filter(|found| found.trusted);
     let mut index = found.map(|found| found.index).ok_or_else(|| {
         let message = "cannot verify: no pass has completed, so the expected data is unknown; run `send` first";
         Fault::new(FaultKind::Order, message)
     })?;
     let config = tls::client(&order.key, &order.peer)?;
-    let mut lead = connect(order, &config, 0)?;
-    lead.send(&Frame::Begin { purpose: Purpose::Verify, allocated: 0, inodes: 0 })?;
-    lead.send(&Frame::Listed)?;
-    match lead.receive()? {
-        Frame::Shaped { .. } => {}
+    let mut control = connect(order, &config, 0)?;
+    control.send(&Frame::Begin { purpose: Purpose::Verify, allocated: 0, inodes: 0 })?;
+    control.send(&Frame::Listed)?;
+    match control.receive()? {
+        Frame::Reconciled { .. } => {}
         other => return Err(unexpected(&other)),
     }
     let mut streams = connect_streams(order, &config)?;
-    let watch = Moment::now();
-    let tally = Tally::default();
+    let stopwatch = Moment::now();
+    let counters = ProgressCounters::default();
     let amount = amount(&index.records, order.verify);
-    let verified = tally.during(voice, Stage::Verify, amount, || {
-        verify(&mut streams, &mut index.records, order.verify, &tally.bytes)
+    let verified = counters.report_while(events, Stage::Verify, amount, || {
+        verify(&mut streams, &mut index.records, order.verify, &counters.bytes)
     })?;
-    shelf.save(&index)?;
-    for channel in streams.iter_mut().chain([&mut lead]) {
+    index_file.save(&index)?;
+    for channel in streams.iter_mut().chain([&mut control]) {
         channel.send(&Frame::Bye)?;
         channel.flush()?;
     }
@@ -132,9 +132,9 @@ pub(super) fn verify_only(order: &SendOrder, voice: &EventWriter) -> Result<(), 
         );
         return Err(Fault::new(FaultKind::Mismatch, message));
     }
-    let seconds = Seconds { verify: watch.elapsed_seconds(), ..Seconds::default() };
-    let outcome = Outcome { bytes_verified: verified.bytes, ..outcome(None, rule(&root)?, seconds) };
-    voice.write(&Event::Done(outcome));
+    let seconds = Seconds { verify: stopwatch.elapsed_seconds(), ..Seconds::default() };
+    let outcome = Outcome { bytes_verified: verified.bytes, ..outcome(None, change_rule(&root)?, seconds) };
+    events.write(&Event::Done(outcome));
     Ok(())
 }
 
@@ -154,87 +154,87 @@ fn outcome(pass: Option<PassKind>, rule: ChangeRule, seconds: Seconds) -> Outcom
     }
 }
 
-fn volume(root: &Root) -> Result<u64, Fault> {
-    let found = stat(root.own(), b".").map_err(|errno| Fault::system("read the metadata of the volume", errno))?;
+fn volume_id(root: &Root) -> Result<u64, Fault> {
+    let found = stat(root.fd(), b".").map_err(|errno| Fault::system("read the metadata of the volume", errno))?;
     Ok(found.stx_ino ^ (u64::from(found.stx_dev_major) << 48) ^ (u64::from(found.stx_dev_minor) << 32))
 }
 
-fn rule(root: &Root) -> Result<ChangeRule, Fault> {
+fn change_rule(root: &Root) -> Result<ChangeRule, Fault> {
     let found =
-        rustix::fs::fstatfs(root.own()).map_err(|errno| Fault::system("read the type of the file system", errno))?;
+        rustix::fs::fstatfs(root.fd()).map_err(|errno| Fault::system("read the type of the file system", errno))?;
     let kind = u64::try_from(found.f_type).unwrap_or_default();
     Ok(if TRUSTED_TIMES.contains(&kind) { ChangeRule::Times } else { ChangeRule::Content })
 }
 
-fn list(root: &Root, care: PassKind) -> Result<(Vec<Seen>, u64), Fault> {
-    let vanishing = match care {
-        PassKind::Live => Vanishing::Allowed,
-        PassKind::Final => Vanishing::Fault,
+fn list(root: &Root, pass_kind: PassKind) -> Result<(Vec<ScannedEntry>, u64), Fault> {
+    let vanishing = match pass_kind {
+        PassKind::Live => OnVanished::Allowed,
+        PassKind::Final => OnVanished::Fault,
     };
-    let mut seen = walk(root, vanishing)?;
-    let sockets = without_sockets(&mut seen);
-    link(&mut seen);
-    Ok((seen, sockets))
+    let mut scanned = walk(root, vanishing)?;
+    let sockets = remove_sockets(&mut scanned);
+    resolve_hard_links(&mut scanned);
+    Ok((scanned, sockets))
 }
 
 fn connect(order: &SendOrder, config: &Arc<ClientConfig>, stream: u32) -> Result<Channel, Fault> {
-    let tcp = TcpStream::connect_timeout(&order.connect, CONNECT)
+    let tcp = TcpStream::connect_timeout(&order.connect, CONNECT_TIMEOUT)
         .map_err(|error| Fault::connection(&format!("cannot connect to {}", order.connect), &error))?;
-    Channel::call(tcp, Arc::clone(config), stream)
+    Channel::connect(tcp, Arc::clone(config), stream)
 }
 
 fn connect_streams(order: &SendOrder, config: &Arc<ClientConfig>) -> Result<Vec<Channel>, Fault> {
-    (1..=order.streams.clamp(1, MOST_STREAMS)).map(|stream| connect(order, config, stream)).collect()
+    (1..=order.streams.clamp(1, MAX_STREAMS)).map(|stream| connect(order, config, stream)).collect()
 }
 
 impl<'a> Pass<'a> {
-    fn make(
+    fn run(
         &mut self,
         config: &Arc<ClientConfig>,
         allocated: u64,
-        found: Option<Found>,
+        found: Option<LoadedIndex>,
     ) -> Result<HashMap<Vec<u8>, Record>, Fault> {
-        let had = self.introduce(allocated)?;
-        self.outcome.seconds.reconcile = self.watch.lap();
+        let existing = self.send_listing(allocated)?;
+        self.outcome.seconds.reconcile = self.stopwatch.lap();
         self.streams = connect_streams(self.order, config)?;
-        let (mut records, tasks) = self.decide(found, &had);
+        let (mut records, tasks) = self.plan_tasks(found, &existing);
         self.copy(&tasks, &mut records)?;
         self.settle()?;
         if self.order.pass == PassKind::Final {
             self.verify(&mut records)?;
             self.compare()?;
-            self.look_again()?;
+            self.require_source_unchanged()?;
         }
-        self.outcome.bytes_read = self.tally.read.load(Ordering::Relaxed);
-        self.outcome.bytes_sent = self.tally.sent.load(Ordering::Relaxed);
+        self.outcome.bytes_read = self.counters.read.load(Ordering::Relaxed);
+        self.outcome.bytes_sent = self.counters.sent.load(Ordering::Relaxed);
         Ok(records)
     }
 
     /// Sends the listing and returns the files that the target already has.
-    fn introduce(&mut self, allocated: u64) -> Result<HashMap<u32, ExistingFile>, Fault> {
-        let entries = self.seen.iter().map(|seen| &seen.entry);
+    fn send_listing(&mut self, allocated: u64) -> Result<HashMap<u32, ExistingFile>, Fault> {
+        let entries = self.scanned.iter().map(|scanned| &scanned.entry);
         let inodes = inodes(entries.clone());
-        self.lead.send(&Frame::Begin { purpose: Purpose::Copy(self.order.pass), allocated, inodes })?;
+        self.control.send(&Frame::Begin { purpose: Purpose::Copy(self.order.pass), allocated, inodes })?;
         let (mut batch, mut size) = (Vec::new(), 0);
         for entry in entries {
             let mut one = Encoder::default();
             entry.encode(&mut one);
             size += one.0.len();
             batch.push(entry.clone());
-            if size >= BATCH {
-                self.lead.send(&Frame::Entries(std::mem::take(&mut batch)))?;
+            if size >= BATCH_BYTES {
+                self.control.send(&Frame::Entries(std::mem::take(&mut batch)))?;
                 size = 0;
             }
         }
-        self.lead.send(&Frame::Entries(batch))?;
-        self.lead.send(&Frame::Listed)?;
-        let mut had = HashMap::new();
+        self.control.send(&Frame::Entries(batch))?;
+        self.control.send(&Frame::Listed)?;
+        let mut existing = HashMap::new();
         loop {
-            match self.lead.receive()? {
-                Frame::Have(files) => had.extend(files.into_iter().map(|file| (file.file, file))),
-                Frame::Shaped { removed } => {
+            match self.control.receive()? {
+                Frame::Existing(files) => existing.extend(files.into_iter().map(|file| (file.file, file))),
+                Frame::Reconciled { removed } => {
                     self.outcome.removed = removed;
-                    return Ok(had);
+                    return Ok(existing);
                 }
                 other => return Err(unexpected(&other)),
             }
@@ -242,65 +242,67 @@ impl<'a> Pass<'a> {
     }
 
     /// Keeps the records of unchanged files and creates tasks for all others.
-    fn decide(
+    fn plan_tasks(
         &self,
-        found: Option<Found>,
-        had: &HashMap<u32, ExistingFile>,
+        found: Option<LoadedIndex>,
+        existing: &HashMap<u32, ExistingFile>,
     ) -> (HashMap<Vec<u8>, Record>, Vec<Task<'a>>) {
         let (mut before, trusted) = found.map_or_else(Default::default, |found| (found.index, found.trusted));
-        let since = before.began.less(self.order.write_seconds.into());
+        let since = before.started.minus_seconds(self.order.write_seconds.into());
         let (mut records, mut tasks) = (HashMap::new(), Vec::new());
-        for (at, seen) in (0_u32..).zip(self.seen) {
-            if !matches!(seen.entry.kind, Kind::File { leader: None, .. }) {
+        for (at, scanned) in (0_u32..).zip(self.scanned) {
+            if !matches!(scanned.entry.kind, Kind::File { first_link: None, .. }) {
                 continue;
             }
-            let record = before.records.remove(&seen.entry.path);
-            let had = had.get(&at);
+            let record = before.records.remove(&scanned.entry.path);
+            let existing = existing.get(&at);
             // A record is valid only if the target's file has the size and time that the last pass set.
-            let record = record
-                .filter(|record| had.is_some_and(|had| (had.size, had.modified) == (record.size, record.modified)));
-            let basis = match (record, had) {
-                (Some(record), _) if self.rule == ChangeRule::Times && unchanged(&record, seen, since) => {
-                    records.insert(seen.entry.path.clone(), record);
+            let record = record.filter(|record| {
+                existing.is_some_and(|existing| (existing.size, existing.modified) == (record.size, record.modified))
+            });
+            let basis = match (record, existing) {
+                (Some(record), _) if self.rule == ChangeRule::Times && is_unchanged(&record, scanned, since) => {
+                    records.insert(scanned.entry.path.clone(), record);
                     continue;
                 }
                 (Some(record), _) if trusted => {
                     let basis = Basis::Known(record.blocks.clone());
-                    records.insert(seen.entry.path.clone(), record);
+                    records.insert(scanned.entry.path.clone(), record);
                     basis
                 }
-                (_, Some(_)) => Basis::Ask,
+                (_, Some(_)) => Basis::RequestHashes,
                 (_, None) => Basis::Nothing,
             };
-            tasks.push(Task { at, seen, basis });
+            tasks.push(Task { at, scanned, basis });
         }
         (records, tasks)
     }
 
     fn copy(&mut self, tasks: &[Task<'_>], records: &mut HashMap<Vec<u8>, Record>) -> Result<(), Fault> {
-        let copy = Copy { root: &self.root, care: self.order.pass, throttle: &self.throttle, tally: &self.tally };
+        let copy =
+            Copy { root: &self.root, pass_kind: self.order.pass, throttle: &self.throttle, counters: &self.counters };
         let total = (tasks.len() as u64, tasks.iter().map(Task::size).sum());
         let streams = &mut self.streams;
-        let copied = self.tally.during(self.voice, Stage::Copy, total, || copy.run(streams, tasks))?;
+        let copied = self.counters.report_while(self.events, Stage::Copy, total, || copy.run(streams, tasks))?;
         self.outcome.files_read += tasks.len() as u64;
         for (task, copied) in tasks.iter().zip(copied) {
             self.outcome.files_changed += u64::from(!copied.sent.is_empty());
             self.outcome.unsettled += u64::from(copied.unsettled);
-            let path = &task.seen.entry.path;
+            let path = &task.scanned.entry.path;
             let record = record(task, copied, records.remove(path));
             records.insert(path.clone(), record);
         }
-        self.outcome.seconds.copy += self.watch.lap();
+        self.outcome.seconds.copy += self.stopwatch.lap();
         Ok(())
     }
 
     fn settle(&mut self) -> Result<(), Fault> {
-        self.lead.send(&Frame::Settle { thorough: self.order.pass == PassKind::Final })?;
-        match self.lead.receive()? {
+        self.control.send(&Frame::Settle { sync_each_file: self.order.pass == PassKind::Final })?;
+        match self.control.receive()? {
             Frame::Settled => {}
             other => return Err(unexpected(&other)),
         }
-        self.outcome.seconds.settle += self.watch.lap();
+        self.outcome.seconds.settle += self.stopwatch.lap();
         Ok(())
     }
 
@@ -309,37 +311,38 @@ impl<'a> Pass<'a> {
         let mut extent = self.order.verify;
         for round in 0.. {
             let amount = amount(records, extent);
-            let (streams, tally) = (&mut self.streams, Tally::default());
-            let verified =
-                tally.during(self.voice, Stage::Verify, amount, || verify(streams, records, extent, &tally.bytes))?;
-            self.outcome.seconds.verify += self.watch.lap();
+            let (streams, counters) = (&mut self.streams, ProgressCounters::default());
+            let verified = counters.report_while(self.events, Stage::Verify, amount, || {
+                verify(streams, records, extent, &counters.bytes)
+            })?;
+            self.outcome.seconds.verify += self.stopwatch.lap();
             self.outcome.bytes_verified += verified.bytes;
             if verified.different_blocks == 0 {
                 break;
             }
-            if round == REPAIRS {
+            if round == MAX_REPAIRS {
                 let message = format!(
-                    "{} blocks of {} files differ on the target from the data sent, after {REPAIRS} repairs",
+                    "{} blocks of {} files differ on the target from the data sent, after {MAX_REPAIRS} repairs",
                     verified.different_blocks, verified.different_files
                 );
                 return Err(Fault::new(FaultKind::Mismatch, message));
             }
             self.outcome.blocks_repaired += verified.different_blocks;
             extent = Extent::Unverified;
-            let tasks = self.repairs(records);
+            let tasks = self.repair_tasks(records);
             self.copy(&tasks, records)?;
             self.settle()?;
         }
         Ok(())
     }
 
-    fn repairs(&self, records: &HashMap<Vec<u8>, Record>) -> Vec<Task<'a>> {
+    fn repair_tasks(&self, records: &HashMap<Vec<u8>, Record>) -> Vec<Task<'a>> {
         let mut tasks = Vec::new();
-        for (at, seen) in (0_u32..).zip(self.seen) {
-            if matches!(seen.entry.kind, Kind::File { leader: None, .. })
-                && let Some(record) = records.get(&seen.entry.path).filter(|record| !record.matches(seen))
+        for (at, scanned) in (0_u32..).zip(self.scanned) {
+            if matches!(scanned.entry.kind, Kind::File { first_link: None, .. })
+                && let Some(record) = records.get(&scanned.entry.path).filter(|record| !record.matches(scanned))
             {
-                tasks.push(Task { at, seen, basis: Basis::Known(record.blocks.clone()) });
+                tasks.push(Task { at, scanned, basis: Basis::Known(record.blocks.clone()) });
             }
         }
         tasks
@@ -347,13 +350,13 @@ impl<'a> Pass<'a> {
 
     /// Makes the receiver compare its tree with the listing.
     fn compare(&mut self) -> Result<(), Fault> {
-        self.lead.send(&Frame::Check)?;
-        let differences = match self.lead.receive()? {
+        self.control.send(&Frame::Check)?;
+        let differences = match self.control.receive()? {
             Frame::Checked { count: 0, .. } => None,
             Frame::Checked { count, examples } => Some((count, examples)),
             other => return Err(unexpected(&other)),
         };
-        self.outcome.seconds.check += self.watch.lap();
+        self.outcome.seconds.check += self.stopwatch.lap();
         match differences {
             None => Ok(()),
             Some((count, examples)) => {
@@ -364,21 +367,22 @@ impl<'a> Pass<'a> {
     }
 
     /// Lists the source again: any change since the pass began means that a process still writes to it.
-    fn look_again(&mut self) -> Result<(), Fault> {
+    fn require_source_unchanged(&mut self) -> Result<(), Fault> {
         let (now, _) = list(&self.root, PassKind::Final)?;
-        self.outcome.seconds.scan += self.watch.lap();
-        let looks =
-            |seen: &'_ Seen| (seen.entry.path.clone(), seen.entry.kind.clone(), seen.inode, seen.changed, seen.names);
-        let moved = self.seen.iter().zip(&now).find(|(before, after)| looks(before) != looks(after));
+        self.outcome.seconds.scan += self.stopwatch.lap();
+        let fingerprint = |scanned: &'_ ScannedEntry| {
+            (scanned.entry.path.clone(), scanned.entry.kind.clone(), scanned.inode, scanned.changed, scanned.names)
+        };
+        let moved = self.scanned.iter().zip(&now).find(|(before, after)| fingerprint(before) != fingerprint(after));
         match moved {
-            Some((before, _)) => Err(changing(&before.entry.path)),
-            None if self.seen.len() != now.len() => Err(changing(b"")),
+            Some((before, _)) => Err(source_changed(&before.entry.path)),
+            None if self.scanned.len() != now.len() => Err(source_changed(b"")),
             None => Ok(()),
         }
     }
 
     fn end(&mut self) -> Result<(), Fault> {
-        for channel in self.streams.iter_mut().chain([&mut self.lead]) {
+        for channel in self.streams.iter_mut().chain([&mut self.control]) {
             channel.send(&Frame::Bye)?;
             channel.flush()?;
         }
@@ -387,28 +391,28 @@ impl<'a> Pass<'a> {
 }
 
 /// Returns whether a file is unchanged: same metadata, and times well before the pass that read it began.
-fn unchanged(record: &Record, seen: &Seen, since: Time) -> bool {
-    record.matches(seen) && seen.entry.metadata.modified < since && seen.changed < since
+fn is_unchanged(record: &Record, scanned: &ScannedEntry, since: Time) -> bool {
+    record.matches(scanned) && scanned.entry.metadata.modified < since && scanned.changed < since
 }
 
 /// Creates the record of a file that was read.
 fn record(task: &Task<'_>, copied: Copied, before: Option<Record>) -> Record {
-    let mut record = Record { blocks: copied.blocks, ..Record::of(task.seen) };
+    let mut record = Record { blocks: copied.blocks, ..Record::of(task.scanned) };
     match (&task.basis, before) {
         // Blocks that did not change keep their verification state.
         (Basis::Known(_), Some(before)) => before.unverified.into_iter().for_each(|range| {
             let end = range.end.min(u32::try_from(record.blocks.len()).unwrap_or(u32::MAX));
             if range.start < end {
-                record.doubt(range.start..end);
+                record.mark_unverified(range.start..end);
             }
         }),
         _ if !record.blocks.is_empty() => {
             let all = 0..u32::try_from(record.blocks.len()).unwrap_or(u32::MAX);
-            record.doubt(all);
+            record.mark_unverified(all);
         }
         _ => {}
     }
-    copied.sent.into_iter().for_each(|range| record.doubt(range));
+    copied.sent.into_iter().for_each(|range| record.mark_unverified(range));
     if copied.unsettled {
         // An impossible change time: the next pass reads the file in any case.
         record.changed = Time { seconds: i64::MIN, nanoseconds: 0 };

@@ -29,7 +29,7 @@ pub enum NoMover {
 }
 
 /// Finds the mover for an architecture (`amd64`, `arm64`) beside the plugin's real executable. krew installs only a symbolic link.
-pub fn beside(executable: &Path, architecture: &str) -> Result<PathBuf, NoMover> {
+pub fn find_mover(executable: &Path, architecture: &str) -> Result<PathBuf, NoMover> {
     let unreadable = |path: &Path, error| NoMover::Unreadable { path: path.to_owned(), error };
     let real = fs::canonicalize(executable).map_err(|error| unreadable(executable, error))?;
     let path = real.with_file_name(format!("kubectl-stateful-mover-linux-{architecture}"));
@@ -52,16 +52,16 @@ fn is_static(program: &[u8], architecture: &str) -> bool {
         "arm64" => 183,
         _ => return false,
     };
-    let half = |at: usize| program.get(at..at + 2).map(|bytes| usize::from(bytes[0]) | usize::from(bytes[1]) << 8);
+    let read_u16 = |at: usize| program.get(at..at + 2).map(|bytes| usize::from(bytes[0]) | usize::from(bytes[1]) << 8);
     let header = || {
-        let place = program.get(32..40)?.try_into().ok().map(u64::from_le_bytes)?;
-        Some((usize::try_from(place).ok()?, half(54)?, half(56)?))
+        let offset = program.get(32..40)?.try_into().ok().map(u64::from_le_bytes)?;
+        Some((usize::try_from(offset).ok()?, read_u16(54)?, read_u16(56)?))
     };
-    if !program.starts_with(b"\x7fELF\x02\x01") || half(18) != Some(machine) {
+    if !program.starts_with(b"\x7fELF\x02\x01") || read_u16(18) != Some(machine) {
         return false;
     }
-    let Some((place, size, count)) = header() else { return false };
-    let mut kinds = (0..count).map(|number| program.get(place + number * size..).and_then(|header| header.get(..4)));
+    let Some((offset, size, count)) = header() else { return false };
+    let mut kinds = (0..count).map(|number| program.get(offset + number * size..).and_then(|header| header.get(..4)));
     count > 0 && kinds.all(|kind| kind.is_some_and(|kind| kind != INTERPRETER))
 }
 
@@ -69,7 +69,7 @@ fn is_static(program: &[u8], architecture: &str) -> bool {
 mod tests {
     use std::fs;
 
-    use super::{NoMover, beside, is_static};
+    use super::{NoMover, find_mover, is_static};
 
     /// An ELF header with two program headers.
     fn elf(machine: u8, kinds: [u8; 2]) -> Vec<u8> {
@@ -94,15 +94,15 @@ mod tests {
     #[test]
     #[cfg(unix)]
     fn the_mover_is_found_beside_the_real_executable() {
-        let place = tempfile::TempDir::new().unwrap();
-        let (plugin, linked) = (place.path().join("kubectl-stateful"), place.path().join("bin"));
+        let directory = tempfile::TempDir::new().unwrap();
+        let (plugin, linked) = (directory.path().join("kubectl-stateful"), directory.path().join("bin"));
         fs::write(&plugin, b"").unwrap();
         std::os::unix::fs::symlink(&plugin, &linked).unwrap();
-        assert!(matches!(beside(&linked, "amd64"), Err(NoMover::Missing(_))));
-        let mover = place.path().join("kubectl-stateful-mover-linux-amd64");
+        assert!(matches!(find_mover(&linked, "amd64"), Err(NoMover::Missing(_))));
+        let mover = directory.path().join("kubectl-stateful-mover-linux-amd64");
         fs::write(&mover, b"#!/bin/sh").unwrap();
-        assert!(matches!(beside(&linked, "amd64"), Err(NoMover::Unfit { .. })));
+        assert!(matches!(find_mover(&linked, "amd64"), Err(NoMover::Unfit { .. })));
         fs::write(&mover, elf(62, [1, 1])).unwrap();
-        assert_eq!(beside(&linked, "amd64").unwrap(), fs::canonicalize(mover).unwrap());
+        assert_eq!(find_mover(&linked, "amd64").unwrap(), fs::canonicalize(mover).unwrap());
     }
 }

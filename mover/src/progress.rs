@@ -15,7 +15,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two events of a mover that reports nothing else.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
-/// Where events are written. Write errors are ignored: the copy continues between the pods when the plugin is gone.
+/// The output for events. Write errors are ignored: the copy continues between the pods when the plugin is gone.
 pub(super) struct EventWriter(Mutex<Box<dyn Write + Send>>);
 
 impl EventWriter {
@@ -50,7 +50,7 @@ impl EventWriter {
 
 /// Progress of a stage.
 #[derive(Debug, Default)]
-pub(super) struct Tally {
+pub(super) struct ProgressCounters {
     pub(super) files: AtomicU64,
     /// Bytes finished, including holes.
     pub(super) bytes: AtomicU64,
@@ -59,11 +59,11 @@ pub(super) struct Tally {
     pub(super) sent: AtomicU64,
 }
 
-impl Tally {
+impl ProgressCounters {
     /// Runs `work` and reports its progress against these totals of files and bytes.
-    pub(super) fn during<T>(
+    pub(super) fn report_while<T>(
         &self,
-        voice: &EventWriter,
+        events: &EventWriter,
         stage: Stage,
         (files_total, bytes_total): (u64, u64),
         work: impl FnOnce() -> T,
@@ -74,7 +74,7 @@ impl Tally {
                 let (mut moment, mut before) = (Moment::now(), 0);
                 while waiting.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                     let bytes = self.bytes.load(Ordering::Relaxed);
-                    voice.write(&Event::Progress {
+                    events.write(&Event::Progress {
                         stage,
                         files: self.files.load(Ordering::Relaxed),
                         files_total,

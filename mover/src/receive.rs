@@ -15,85 +15,85 @@ use super::clock::Moment;
 use super::event::{Event, FaultKind};
 use super::fault::Fault;
 use super::order::{ReceiveOrder, VERSION};
-use super::pass::MOST_STREAMS;
+use super::pass::MAX_STREAMS;
 use super::progress::EventWriter;
 use super::root::Root;
 use super::session::Session;
 use super::tls;
 
 /// Maximum number of connections, including unauthenticated ones: more than a sender needs, so that others cannot block it.
-const MOST_CONNECTIONS: u32 = 4 * MOST_STREAMS;
+const MAX_CONNECTIONS: u32 = 4 * MAX_STREAMS;
 /// How long to wait for the reason of a failed session, which another connection may report.
-const REASON: Duration = Duration::from_millis(500);
+const FAULT_REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// State shared by the threads that serve connections.
-struct Serving {
+struct ServerState {
     session: Session,
     config: Arc<ServerConfig>,
-    led: AtomicBool,
+    has_control: AtomicBool,
     connections: AtomicU32,
 }
 
 /// Messages from the thread that serves the control connection.
-enum Word {
-    Begun,
+enum SessionEvent {
+    Started,
     Ended(Result<(), Fault>),
 }
 
 /// Receives one session.
-pub(super) fn receive(order: &ReceiveOrder, voice: &EventWriter) -> Result<(), Fault> {
+pub(super) fn receive(order: &ReceiveOrder, events: &EventWriter) -> Result<(), Fault> {
     let root = Root::open(&order.root)?;
-    rustix::fs::flock(root.own(), FlockOperation::NonBlockingLockExclusive)
+    rustix::fs::flock(root.fd(), FlockOperation::NonBlockingLockExclusive)
         .map_err(|_| Fault::new(FaultKind::Busy, format!("another mover writes to {}", order.root.display())))?;
     let config = tls::server(&order.key, &order.peer)?;
     let listener = listen(order.listen)?;
     let port = listener.local_addr().map_err(|error| Fault::connection("cannot listen", &error))?.port();
-    voice.write(&Event::Listening { version: VERSION.to_owned(), port });
-    let serving = Arc::new(Serving {
+    events.write(&Event::Listening { version: VERSION.to_owned(), port });
+    let state = Arc::new(ServerState {
         session: Session::new(root),
         config,
-        led: AtomicBool::new(false),
+        has_control: AtomicBool::new(false),
         connections: AtomicU32::new(0),
     });
-    let (say, hear) = channel();
-    let accepting = Arc::clone(&serving);
+    let (sender, receiver) = channel();
+    let accepting = Arc::clone(&state);
     // The thread ends with the process; it holds nothing that needs cleanup.
-    std::thread::spawn(move || accept(&listener, &accepting, &say));
-    wait(&hear, order.wait_seconds).map_err(|fault| reason(&serving.session, fault))?;
-    let bytes = serving.session.written.load(Ordering::Relaxed);
-    voice.write(&Event::Received { bytes });
+    std::thread::spawn(move || accept(&listener, &accepting, &sender));
+    wait(&receiver, order.wait_seconds).map_err(|fault| root_cause(&state.session, fault))?;
+    let bytes = state.session.written.load(Ordering::Relaxed);
+    events.write(&Event::Received { bytes });
     Ok(())
 }
 
 /// A sender usually disconnects because one of its other connections failed. That reason is reported instead.
-fn reason(session: &Session, fault: Fault) -> Fault {
+fn root_cause(session: &Session, fault: Fault) -> Fault {
     if fault.kind != FaultKind::Connection {
         return fault;
     }
-    let patience = Moment::now();
-    while session.blamed().is_none() && patience.elapsed_seconds() < REASON.as_secs_f64() {
-        std::thread::sleep(REASON / 10);
+    let started = Moment::now();
+    while session.first_fault().is_none() && started.elapsed_seconds() < FAULT_REPORT_TIMEOUT.as_secs_f64() {
+        std::thread::sleep(FAULT_REPORT_TIMEOUT / 10);
     }
-    session.blamed().unwrap_or(fault)
+    session.first_fault().unwrap_or(fault)
 }
 
-fn wait(hear: &Receiver<Word>, seconds: u32) -> Result<(), Fault> {
-    let mut word = hear.recv_timeout(Duration::from_secs(seconds.into()));
-    while let Ok(Word::Begun) = word {
-        word = hear.recv().map_err(|_| RecvTimeoutError::Disconnected);
+fn wait(receiver: &Receiver<SessionEvent>, seconds: u32) -> Result<(), Fault> {
+    let mut event = receiver.recv_timeout(Duration::from_secs(seconds.into()));
+    while let Ok(SessionEvent::Started) = event {
+        event = receiver.recv().map_err(|_| RecvTimeoutError::Disconnected);
     }
-    match word {
-        Ok(Word::Ended(ended)) => ended,
+    match event {
+        Ok(SessionEvent::Ended(ended)) => ended,
         Err(RecvTimeoutError::Timeout) => Err(Fault::new(
             FaultKind::Connection,
             format!("no sender with the expected key connected within {seconds} s"),
         )),
-        Ok(Word::Begun) | Err(RecvTimeoutError::Disconnected) => Err(super::copy::died()),
+        Ok(SessionEvent::Started) | Err(RecvTimeoutError::Disconnected) => Err(super::copy::thread_panicked()),
     }
 }
 
-fn listen(wanted: Option<SocketAddr>) -> Result<TcpListener, Fault> {
-    let listener = match wanted {
+fn listen(desired: Option<SocketAddr>) -> Result<TcpListener, Fault> {
+    let listener = match desired {
         Some(address) => TcpListener::bind(address),
         // One socket for IPv6 and IPv4, unless the kernel has no IPv6.
         None => {
@@ -103,18 +103,18 @@ fn listen(wanted: Option<SocketAddr>) -> Result<TcpListener, Fault> {
     listener.map_err(|error| Fault::connection("cannot listen", &error))
 }
 
-fn accept(listener: &TcpListener, serving: &Arc<Serving>, say: &Sender<Word>) {
+fn accept(listener: &TcpListener, state: &Arc<ServerState>, sender: &Sender<SessionEvent>) {
     loop {
         match listener.accept() {
             Ok((tcp, _)) => {
-                if serving.connections.fetch_add(1, Ordering::Relaxed) >= MOST_CONNECTIONS {
-                    serving.connections.fetch_sub(1, Ordering::Relaxed);
+                if state.connections.fetch_add(1, Ordering::Relaxed) >= MAX_CONNECTIONS {
+                    state.connections.fetch_sub(1, Ordering::Relaxed);
                     continue;
                 }
-                let (serving, say) = (Arc::clone(serving), say.clone());
+                let (state, sender) = (Arc::clone(state), sender.clone());
                 std::thread::spawn(move || {
-                    serve(tcp, &serving, &say);
-                    serving.connections.fetch_sub(1, Ordering::Relaxed);
+                    serve(tcp, &state, &sender);
+                    state.connections.fetch_sub(1, Ordering::Relaxed);
                 });
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -124,31 +124,31 @@ fn accept(listener: &TcpListener, serving: &Arc<Serving>, say: &Sender<Word>) {
     }
 }
 
-fn serve(tcp: TcpStream, serving: &Serving, say: &Sender<Word>) {
-    let (mut channel, stream) = match Channel::answer(tcp, Arc::clone(&serving.config)) {
-        Ok(answered) => answered,
+fn serve(tcp: TcpStream, state: &ServerState, sender: &Sender<SessionEvent>) {
+    let (mut channel, stream) = match Channel::accept(tcp, Arc::clone(&state.config)) {
+        Ok(accepted) => accepted,
         // A sender with the expected key and another version ends the session. Unauthenticated clients do not.
         Err(fault) if fault.kind == FaultKind::Version => {
-            let _ = say.send(Word::Ended(Err(fault)));
+            let _ = sender.send(SessionEvent::Ended(Err(fault)));
             return;
         }
         Err(_) => return,
     };
     if stream > 0 {
-        if let Err(fault) = serving.session.carry(&mut channel) {
-            serving.session.blame(fault.clone());
+        if let Err(fault) = state.session.serve_data(&mut channel) {
+            state.session.record_fault(fault.clone());
             channel.fail(&fault);
         }
         return;
     }
-    if serving.led.swap(true, Ordering::Relaxed) {
+    if state.has_control.swap(true, Ordering::Relaxed) {
         channel.fail(&Fault::new(FaultKind::Busy, "another sender is already connected"));
         return;
     }
-    let _ = say.send(Word::Begun);
-    let ended = serving.session.lead(&mut channel);
+    let _ = sender.send(SessionEvent::Started);
+    let ended = state.session.serve_control(&mut channel);
     if let Err(fault) = &ended {
         channel.fail(fault);
     }
-    let _ = say.send(Word::Ended(ended));
+    let _ = sender.send(SessionEvent::Ended(ended));
 }

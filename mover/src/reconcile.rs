@@ -8,42 +8,42 @@ use rustix::io::Errno;
 
 use super::entry::{Entry, Kind, Node};
 use super::event::FaultKind;
-use super::fault::{Fault, Shown};
+use super::fault::{DisplayPath, Fault};
 use super::frame::ExistingFile;
 use super::listing::Listing;
-use super::metadata::{chmod, is_given};
+use super::metadata::{chmod, is_foreign_root};
 use super::root::Root;
-use super::walk::Seen;
+use super::walk::ScannedEntry;
 
 /// Modes that let a process without root access its own files. The final modes are set at the end of the pass.
-const OWN_FILE: u32 = 0o600;
-const OWN_DIRECTORY: u32 = 0o700;
+const PRIVATE_FILE_MODE: u32 = 0o600;
+const PRIVATE_DIRECTORY_MODE: u32 = 0o700;
 
-/// What the target had before.
+/// The result of reconciling the target.
 #[derive(Debug, Default)]
-pub(super) struct Shape {
+pub(super) struct Reconciliation {
     /// Files that already existed.
-    pub(super) had: Vec<ExistingFile>,
+    pub(super) existing_files: Vec<ExistingFile>,
     /// Number of removed entries.
     pub(super) removed: u64,
 }
 
-/// Refuses files whose owner this process cannot set, before anything is written. `own_directory` is the root of the volume: it may
+/// Refuses files whose owner this process cannot set, before anything is written. `root_entry` is the root of the volume: it may
 /// belong to another user if source and target have the same one.
-pub(super) fn owners(listing: &Listing, own_directory: &Seen) -> Result<(), Fault> {
-    let own = rustix::process::geteuid();
-    if own.is_root() {
+pub(super) fn check_owners(listing: &Listing, root_entry: &ScannedEntry) -> Result<(), Fault> {
+    let euid = rustix::process::geteuid();
+    if euid.is_root() {
         return Ok(());
     }
     let mut groups = rustix::process::getgroups().map_err(|errno| Fault::system("list the groups", errno))?;
     groups.push(rustix::process::getegid());
-    let there = &own_directory.entry.metadata;
+    let existing = &root_entry.entry.metadata;
     for entry in listing.entries() {
         let metadata = &entry.metadata;
-        if is_given(entry) && (metadata.owner, metadata.group) == (there.owner, there.group) {
+        if is_foreign_root(entry) && (metadata.owner, metadata.group) == (existing.owner, existing.group) {
             continue;
         }
-        let foreign = if metadata.owner != own.as_raw() {
+        let foreign = if metadata.owner != euid.as_raw() {
             format!("owner {}", metadata.owner)
         } else if !groups.contains(&Gid::from_raw(metadata.group)) {
             format!("group {}", metadata.group)
@@ -52,52 +52,56 @@ pub(super) fn owners(listing: &Listing, own_directory: &Seen) -> Result<(), Faul
         };
         let message = format!(
             "{} belongs to {foreign}: only root can set other owners and groups; this mover runs as user {}",
-            Shown(&entry.path),
-            own.as_raw()
+            DisplayPath(&entry.path),
+            euid.as_raw()
         );
         return Err(Fault::new(FaultKind::Permission, message));
     }
     Ok(())
 }
 
-/// Reconciles the tree; `there` is its current listing.
-pub(super) fn shape(root: &Root, listing: &Listing, there: &[Seen]) -> Result<Shape, Fault> {
-    let mut shape = Shape::default();
+/// Reconciles the tree; `existing` is its current listing.
+pub(super) fn reconcile(root: &Root, listing: &Listing, existing: &[ScannedEntry]) -> Result<Reconciliation, Fault> {
+    let mut result = Reconciliation::default();
     if !rustix::process::geteuid().is_root() {
-        let_in(root, there)?;
+        grant_owner_access(root, existing)?;
     }
-    let kept = clear(root, listing, there, &mut shape)?;
+    let kept = remove_stale(root, listing, existing, &mut result)?;
     for (at, entry) in (0_u32..).zip(listing.entries()).skip(1) {
-        if matches!(entry.kind, Kind::File { leader: Some(_), .. }) {
+        if matches!(entry.kind, Kind::File { first_link: Some(_), .. }) {
             // Hard links are created at the end, when the file they refer to exists.
             continue;
         }
         match (kept.get(&at), &entry.kind) {
-            (None, _) => make(root, entry)?,
-            (Some(seen), Kind::File { size, .. }) => {
-                let Kind::File { size: was, .. } = seen.entry.kind else { continue };
-                shape.had.push(ExistingFile { file: at, size: was, modified: seen.entry.metadata.modified });
-                if was != *size {
+            (None, _) => create_entry(root, entry)?,
+            (Some(scanned), Kind::File { size, .. }) => {
+                let Kind::File { size: old_size, .. } = scanned.entry.kind else { continue };
+                result.existing_files.push(ExistingFile {
+                    file: at,
+                    size: old_size,
+                    modified: scanned.entry.metadata.modified,
+                });
+                if old_size != *size {
                     resize(root, &entry.path, *size)?;
                 }
             }
             (Some(_), _) => {}
         }
     }
-    Ok(shape)
+    Ok(result)
 }
 
-fn let_in(root: &Root, there: &[Seen]) -> Result<(), Fault> {
-    for seen in there {
-        let needed = match seen.entry.kind {
-            Kind::Directory => OWN_DIRECTORY,
-            Kind::File { .. } => OWN_FILE,
+fn grant_owner_access(root: &Root, existing: &[ScannedEntry]) -> Result<(), Fault> {
+    for scanned in existing {
+        let needed = match scanned.entry.kind {
+            Kind::Directory => PRIVATE_DIRECTORY_MODE,
+            Kind::File { .. } => PRIVATE_FILE_MODE,
             Kind::Symlink { .. } | Kind::Fifo | Kind::Device { .. } | Kind::Socket => continue,
         };
-        let mode = seen.entry.metadata.mode;
+        let mode = scanned.entry.metadata.mode;
         if mode & needed != needed {
-            let path = &seen.entry.path;
-            let (directory, name) = root.holder(path).map_err(|errno| Fault::at("open", path, errno))?;
+            let path = &scanned.entry.path;
+            let (directory, name) = root.open_parent(path).map_err(|errno| Fault::at("open", path, errno))?;
             chmod(&directory, name, mode | needed).map_err(|errno| Fault::at("set the mode of", path, errno))?;
         }
     }
@@ -106,42 +110,43 @@ fn let_in(root: &Root, there: &[Seen]) -> Result<(), Fault> {
 
 /// Removes entries that are not listed, have another type, or are hard links to the wrong file. Returns the remaining entries by their
 /// index in the listing.
-fn clear<'s>(
+fn remove_stale<'s>(
     root: &Root,
     listing: &Listing,
-    there: &'s [Seen],
-    shape: &mut Shape,
-) -> Result<HashMap<u32, &'s Seen>, Fault> {
-    let mut kept: HashMap<u32, &Seen> = HashMap::new();
+    existing: &'s [ScannedEntry],
+    result: &mut Reconciliation,
+) -> Result<HashMap<u32, &'s ScannedEntry>, Fault> {
+    let mut kept: HashMap<u32, &ScannedEntry> = HashMap::new();
     let mut shared: HashMap<u64, u32> = HashMap::new();
-    let mut gone: Vec<&Seen> = Vec::new();
-    for seen in there.iter().skip(1) {
-        let listed = listing.find(&seen.entry.path).filter(|(_, entry)| entry.kind.same_make(&seen.entry.kind));
+    let mut stale: Vec<&ScannedEntry> = Vec::new();
+    for scanned in existing.iter().skip(1) {
+        let listed =
+            listing.find(&scanned.entry.path).filter(|(_, entry)| entry.kind.is_reusable_for(&scanned.entry.kind));
         let Some((at, entry)) = listed else {
-            gone.push(seen);
+            stale.push(scanned);
             continue;
         };
         let at = u32::try_from(at).unwrap_or(u32::MAX);
-        if let Kind::File { leader, .. } = entry.kind
-            && seen.names > 1
-            && *shared.entry(seen.inode).or_insert(leader.unwrap_or(at)) != leader.unwrap_or(at)
+        if let Kind::File { first_link, .. } = entry.kind
+            && scanned.names > 1
+            && *shared.entry(scanned.inode).or_insert(first_link.unwrap_or(at)) != first_link.unwrap_or(at)
         {
-            gone.push(seen);
+            stale.push(scanned);
             continue;
         }
-        kept.insert(at, seen);
+        kept.insert(at, scanned);
     }
     // Sorted by path, a directory comes before its contents. It must be removed after them.
-    for seen in gone.iter().rev() {
-        remove(root, &seen.entry)?;
-        shape.removed += 1;
+    for scanned in stale.iter().rev() {
+        remove(root, &scanned.entry)?;
+        result.removed += 1;
     }
     Ok(kept)
 }
 
 fn remove(root: &Root, entry: &Entry) -> Result<(), Fault> {
     let flags = if entry.kind == Kind::Directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
-    let removed = root.holder(&entry.path).and_then(|(holder, name)| rustix::fs::unlinkat(&holder, name, flags));
+    let removed = root.open_parent(&entry.path).and_then(|(parent, name)| rustix::fs::unlinkat(&parent, name, flags));
     removed.map_err(|errno| Fault::at("remove", &entry.path, errno))
 }
 
@@ -150,22 +155,22 @@ fn resize(root: &Root, path: &[u8], size: u64) -> Result<(), Fault> {
     resized.map_err(|errno| Fault::at("set the size of", path, errno))
 }
 
-fn make(root: &Root, entry: &Entry) -> Result<(), Fault> {
-    let made = root.holder(&entry.path).and_then(|(holder, name)| make_in(&holder, name, entry));
+fn create_entry(root: &Root, entry: &Entry) -> Result<(), Fault> {
+    let made = root.open_parent(&entry.path).and_then(|(parent, name)| create_entry_in(&parent, name, entry));
     made.map_err(|errno| Fault::at("create", &entry.path, errno))
 }
 
-fn make_in(holder: &OwnedFd, name: &[u8], entry: &Entry) -> Result<(), Errno> {
-    let private = Mode::from_raw_mode(OWN_FILE);
-    let node = |kind: FileType, device: Dev| rustix::fs::mknodat(holder, name, kind, private, device);
+fn create_entry_in(parent: &OwnedFd, name: &[u8], entry: &Entry) -> Result<(), Errno> {
+    let private = Mode::from_raw_mode(PRIVATE_FILE_MODE);
+    let node = |kind: FileType, device: Dev| rustix::fs::mknodat(parent, name, kind, private, device);
     match &entry.kind {
-        Kind::Directory => rustix::fs::mkdirat(holder, name, Mode::from_raw_mode(OWN_DIRECTORY)),
+        Kind::Directory => rustix::fs::mkdirat(parent, name, Mode::from_raw_mode(PRIVATE_DIRECTORY_MODE)),
         Kind::File { size, .. } => {
             let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-            let file = rustix::fs::openat(holder, name, flags, private)?;
+            let file = rustix::fs::openat(parent, name, flags, private)?;
             if *size > 0 { rustix::fs::ftruncate(&file, *size) } else { Ok(()) }
         }
-        Kind::Symlink { target } => rustix::fs::symlinkat(target.as_slice(), holder, name),
+        Kind::Symlink { target } => rustix::fs::symlinkat(target.as_slice(), parent, name),
         Kind::Fifo => node(FileType::Fifo, 0),
         Kind::Device { node: Node::Character, major, minor } => {
             node(FileType::CharacterDevice, makedev(*major, *minor))

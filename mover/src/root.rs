@@ -28,10 +28,10 @@ pub(super) struct Root {
 impl Root {
     /// Opens the volume mounted at `path`.
     pub(super) fn open(path: &Path) -> Result<Self, Fault> {
-        let doing = format!("open {}", path.display());
+        let action = format!("open {}", path.display());
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let directory = rustix::fs::open(path, flags, Mode::empty()).map_err(|errno| Fault::system(&doing, errno))?;
-        let found = stat(&directory, b".").map_err(|errno| Fault::system(&doing, errno))?;
+        let directory = rustix::fs::open(path, flags, Mode::empty()).map_err(|errno| Fault::system(&action, errno))?;
+        let found = stat(&directory, b".").map_err(|errno| Fault::system(&action, errno))?;
         let root = Self { directory: Arc::new(directory), device: device(&found), visited: Mutex::new(None) };
         // Attributes and modes are accessed through `/proc`. Without it every file would seem to be missing.
         rustix::fs::stat(entry_path(&root.directory, b".")).map_err(|errno| {
@@ -41,12 +41,12 @@ impl Root {
     }
 
     /// Returns the same volume for another thread, with its own cached directory.
-    pub(super) fn another(&self) -> Self {
+    pub(super) fn clone_for_thread(&self) -> Self {
         Self { directory: Arc::clone(&self.directory), device: self.device, visited: Mutex::new(None) }
     }
 
     /// Returns the root directory of the volume.
-    pub(super) fn own(&self) -> &OwnedFd {
+    pub(super) fn fd(&self) -> &OwnedFd {
         &self.directory
     }
 
@@ -73,7 +73,7 @@ impl Root {
     }
 
     /// Opens the parent directory of an entry and returns it with the entry's name. The name of the root itself is `.`.
-    pub(super) fn holder<'p>(&self, path: &'p [u8]) -> Result<(Arc<OwnedFd>, &'p [u8]), Errno> {
+    pub(super) fn open_parent<'p>(&self, path: &'p [u8]) -> Result<(Arc<OwnedFd>, &'p [u8]), Errno> {
         if path.is_empty() {
             return Ok((Arc::clone(&self.directory), b"."));
         }
@@ -85,11 +85,11 @@ impl Root {
 
     /// Opens a regular file. Any other type is `ELOOP` or `ENXIO` and never blocks.
     pub(super) fn file(&self, path: &[u8], access: OFlags) -> Result<(OwnedFd, Statx), Errno> {
-        let (holder, name) = self.holder(path)?;
+        let (parent, name) = self.open_parent(path)?;
         let flags = access | OFlags::NOFOLLOW | OFlags::CLOEXEC | OFlags::NONBLOCK;
-        let file = match rustix::fs::openat(&holder, name, flags | OFlags::NOATIME, Mode::empty()) {
+        let file = match rustix::fs::openat(&parent, name, flags | OFlags::NOATIME, Mode::empty()) {
             // Only the owner may open a file without updating its access time.
-            Err(Errno::PERM) => rustix::fs::openat(&holder, name, flags, Mode::empty())?,
+            Err(Errno::PERM) => rustix::fs::openat(&parent, name, flags, Mode::empty())?,
             opened => opened?,
         };
         let found = stat(&file, b"")?;
@@ -97,7 +97,7 @@ impl Root {
     }
 
     /// Returns whether an entry is on this file system and not a mount point.
-    pub(super) fn holds(&self, found: &Statx) -> bool {
+    pub(super) fn is_same_mount(&self, found: &Statx) -> bool {
         // The device of a file is not compared: on overlay file systems it is that of a layer.
         let elsewhere = file_type(found) == FileType::Directory && device(found) != self.device;
         !elsewhere && !found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT)

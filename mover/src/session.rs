@@ -6,19 +6,19 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use super::apply;
 use super::channel::{Channel, unexpected};
-use super::check::listings;
+use super::check::compare_listing;
 use super::entry::{Entry, Kind};
 use super::fault::Fault;
-use super::frame::{BATCH, ExistingFile, Frame, Purpose};
+use super::frame::{BATCH_BYTES, ExistingFile, Frame, Purpose};
 use super::free_space;
 use super::listing::Listing;
-use super::reconcile::{owners, shape};
+use super::reconcile::{check_owners, reconcile};
 use super::root::Root;
 use super::settle::settle;
-use super::walk::{Vanishing, walk};
+use super::walk::{OnVanished, walk};
 
 /// Number of existing files listed in one message.
-const HAVE_BATCH: usize = BATCH / 24;
+const EXISTING_FILES_PER_FRAME: usize = BATCH_BYTES / 24;
 
 /// State shared by all connections of a session.
 #[derive(Debug)]
@@ -50,54 +50,54 @@ impl Session {
     }
 
     /// Records why a connection failed. Only the first reason is kept.
-    pub(super) fn blame(&self, fault: Fault) {
+    pub(super) fn record_fault(&self, fault: Fault) {
         self.fault.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(fault);
     }
 
     /// Returns the recorded reason.
-    pub(super) fn blamed(&self) -> Option<Fault> {
+    pub(super) fn first_fault(&self) -> Option<Fault> {
         self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Serves a data connection.
-    pub(super) fn carry(&self, channel: &mut Channel) -> Result<(), Fault> {
+    pub(super) fn serve_data(&self, channel: &mut Channel) -> Result<(), Fault> {
         apply::serve(channel, self)
     }
 
     /// Serves the control connection.
-    pub(super) fn lead(&self, channel: &mut Channel) -> Result<(), Fault> {
+    pub(super) fn serve_control(&self, channel: &mut Channel) -> Result<(), Fault> {
         let (purpose, allocated, inodes) = match channel.receive()? {
             Frame::Begin { purpose, allocated, inodes } => (purpose, allocated, inodes),
             other => return Err(unexpected(&other)),
         };
-        self.take_listing(channel)?;
+        self.receive_listing(channel)?;
         match purpose {
             Purpose::Copy(_) => self.prepare(channel, allocated, inodes)?,
             // The sender opens its data connections after this response, because they need the listing.
             Purpose::Verify => {
-                channel.send(&Frame::Shaped { removed: 0 })?;
+                channel.send(&Frame::Reconciled { removed: 0 })?;
                 channel.flush()?;
             }
         }
         loop {
-            let answer = match channel.receive()? {
-                Frame::Settle { thorough } if purpose != Purpose::Verify => {
-                    settle(self, thorough)?;
+            let response = match channel.receive()? {
+                Frame::Settle { sync_each_file } if purpose != Purpose::Verify => {
+                    settle(self, sync_each_file)?;
                     Frame::Settled
                 }
                 Frame::Check if purpose != Purpose::Verify => {
-                    let (count, examples) = listings(&self.root, self.listing()?)?;
+                    let (count, examples) = compare_listing(&self.root, self.listing()?)?;
                     Frame::Checked { count, examples }
                 }
                 Frame::Bye => return Ok(()),
                 other => return Err(unexpected(&other)),
             };
-            channel.send(&answer)?;
+            channel.send(&response)?;
             channel.flush()?;
         }
     }
 
-    fn take_listing(&self, channel: &mut Channel) -> Result<(), Fault> {
+    fn receive_listing(&self, channel: &mut Channel) -> Result<(), Fault> {
         let mut entries: Vec<Entry> = Vec::new();
         loop {
             match channel.receive()? {
@@ -115,20 +115,20 @@ impl Session {
         if listing.entries().is_empty() {
             return Err(Fault::protocol("the listing is empty"));
         }
-        let there = walk(&self.root, Vanishing::Fault)?;
-        owners(listing, &there[0])?;
-        free_space::check(&self.root, &there, allocated, inodes)?;
-        let shaped = shape(&self.root, listing, &there)?;
-        for batch in shaped.had.chunks(HAVE_BATCH) {
+        let existing = walk(&self.root, OnVanished::Fault)?;
+        check_owners(listing, &existing[0])?;
+        free_space::check(&self.root, &existing, allocated, inodes)?;
+        let reconciled = reconcile(&self.root, listing, &existing)?;
+        for batch in reconciled.existing_files.chunks(EXISTING_FILES_PER_FRAME) {
             let batch: Vec<ExistingFile> = batch.to_vec();
-            channel.send(&Frame::Have(batch))?;
+            channel.send(&Frame::Existing(batch))?;
         }
-        channel.send(&Frame::Shaped { removed: shaped.removed })?;
+        channel.send(&Frame::Reconciled { removed: reconciled.removed })?;
         channel.flush()
     }
 }
 
 /// Counts the inodes that a listing needs: additional names of a file need none.
 pub(super) fn inodes<'e>(entries: impl Iterator<Item = &'e Entry>) -> u64 {
-    entries.filter(|entry| !matches!(entry.kind, Kind::File { leader: Some(_), .. })).count() as u64
+    entries.filter(|entry| !matches!(entry.kind, Kind::File { first_link: Some(_), .. })).count() as u64
 }

@@ -11,17 +11,17 @@ use super::fault::Fault;
 use super::metadata;
 use super::root::Root;
 use super::session::Session;
-use super::walk::look;
+use super::walk::scan_entry;
 
-/// Completes the tree. `thorough` also syncs each file and directory on its own, so that a disk error names the file.
-pub(super) fn settle(session: &Session, thorough: bool) -> Result<(), Fault> {
+/// Completes the tree. `sync_each_file` also syncs each file and directory on its own, so that a disk error names the file.
+pub(super) fn settle(session: &Session, sync_each_file: bool) -> Result<(), Fault> {
     let (root, listing) = (&session.root, session.listing()?);
     for entry in listing.entries() {
-        if let Kind::File { leader: Some(leader), .. } = entry.kind {
-            link(root, &listing.file(leader)?.0.path, &entry.path)?;
+        if let Kind::File { first_link: Some(first_link), .. } = entry.kind {
+            link(root, &listing.file(first_link)?.0.path, &entry.path)?;
         }
     }
-    if thorough {
+    if sync_each_file {
         let touched: HashSet<u32> =
             std::mem::take(&mut *session.touched.lock().unwrap_or_else(PoisonError::into_inner));
         for at in touched {
@@ -33,38 +33,38 @@ pub(super) fn settle(session: &Session, thorough: bool) -> Result<(), Fault> {
     // Changes inside a directory update its times, so directories come after their contents. The root is last: until then the volume
     // does not look complete.
     for entry in listing.entries().iter().rev() {
-        if !matches!(entry.kind, Kind::File { leader: Some(_), .. }) {
-            describe(root, entry)?;
+        if !matches!(entry.kind, Kind::File { first_link: Some(_), .. }) {
+            apply_metadata(root, entry)?;
         }
     }
-    if thorough {
+    if sync_each_file {
         for entry in listing.entries().iter().rev().filter(|entry| entry.kind == Kind::Directory) {
             let synced = root.directory(&entry.path).and_then(rustix::fs::fsync);
             synced.map_err(|errno| Fault::at("sync", &entry.path, errno))?;
         }
     }
-    rustix::fs::syncfs(root.own()).map_err(|errno| Fault::system("sync the target's file system", errno))
+    rustix::fs::syncfs(root.fd()).map_err(|errno| Fault::system("sync the target's file system", errno))
 }
 
-fn link(root: &Root, first: &[u8], further: &[u8]) -> Result<(), Fault> {
+fn link(root: &Root, first: &[u8], link_path: &[u8]) -> Result<(), Fault> {
     let linked = || -> Result<(), Errno> {
-        let (from, old) = root.holder(first)?;
-        let (to, new) = root.holder(further)?;
-        let inode = look(&from, old, first)?.inode;
-        match look(&to, new, further) {
-            Ok(there) if there.inode == inode => return Ok(()),
+        let (from, old) = root.open_parent(first)?;
+        let (to, new) = root.open_parent(link_path)?;
+        let inode = scan_entry(&from, old, first)?.inode;
+        match scan_entry(&to, new, link_path) {
+            Ok(existing) if existing.inode == inode => return Ok(()),
             Ok(_) => rustix::fs::unlinkat(&to, new, AtFlags::empty())?,
             Err(Errno::NOENT) => {}
             Err(errno) => return Err(errno),
         }
         rustix::fs::linkat(&from, old, &to, new, AtFlags::empty())
     };
-    linked().map_err(|errno| Fault::at("create the hard link", further, errno))
+    linked().map_err(|errno| Fault::at("create the hard link", link_path, errno))
 }
 
-fn describe(root: &Root, entry: &Entry) -> Result<(), Fault> {
-    let (holder, name) = root.holder(&entry.path).map_err(|errno| Fault::at("open", &entry.path, errno))?;
-    let found =
-        look(&holder, name, &entry.path).map_err(|errno| Fault::at("read the metadata of", &entry.path, errno))?;
-    metadata::set(&holder, name, entry, found)
+fn apply_metadata(root: &Root, entry: &Entry) -> Result<(), Fault> {
+    let (parent, name) = root.open_parent(&entry.path).map_err(|errno| Fault::at("open", &entry.path, errno))?;
+    let found = scan_entry(&parent, name, &entry.path)
+        .map_err(|errno| Fault::at("read the metadata of", &entry.path, errno))?;
+    metadata::set(&parent, name, entry, found)
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use super::clock::Moment;
 
 /// Unused capacity that may be saved, in seconds. Without this limit a pause would be followed by a burst.
-const SAVED_SECONDS: f64 = 0.1;
+const BURST_SECONDS: f64 = 0.1;
 
 /// A rate limit, or none.
 #[derive(Debug)]
 pub(super) struct Throttle {
     bytes_per_second: Option<f64>,
     /// When the balance was last updated, and the bytes that may be read now; negative if the limit was exceeded.
-    account: Mutex<(Moment, f64)>,
+    bucket: Mutex<(Moment, f64)>,
 }
 
 impl Throttle {
@@ -21,19 +21,19 @@ impl Throttle {
     #[expect(clippy::cast_precision_loss, reason = "a limit is no more exact than that")]
     pub(super) fn new(bytes_per_second: Option<u64>) -> Self {
         let limit = bytes_per_second.map(|limit| limit.max(1) as f64);
-        Self { bytes_per_second: limit, account: Mutex::new((Moment::now(), 0.0)) }
+        Self { bytes_per_second: limit, bucket: Mutex::new((Moment::now(), 0.0)) }
     }
 
     /// Counts bytes as read and waits as long as the limit requires.
-    pub(super) fn pay(&self, bytes: usize) {
+    pub(super) fn consume(&self, bytes: usize) {
         let Some(limit) = self.bytes_per_second else { return };
         let owed = {
-            let mut account = self.account.lock().unwrap_or_else(PoisonError::into_inner);
-            let earned = account.0.lap() * limit;
+            let mut bucket = self.bucket.lock().unwrap_or_else(PoisonError::into_inner);
+            let earned = bucket.0.lap() * limit;
             #[expect(clippy::cast_precision_loss, reason = "a block is small")]
             let spent = bytes as f64;
-            account.1 = (account.1 + earned).min(limit * SAVED_SECONDS) - spent;
-            -account.1
+            bucket.1 = (bucket.1 + earned).min(limit * BURST_SECONDS) - spent;
+            -bucket.1
         };
         if owed > 0.0 {
             std::thread::sleep(Duration::from_secs_f64(owed / limit));
@@ -49,15 +49,15 @@ mod tests {
     #[test]
     fn the_limit_applies_to_all_readers_together() {
         let throttle = Throttle::new(Some(1_000_000));
-        let began = Moment::now();
+        let started = Moment::now();
         std::thread::scope(|scope| {
             for _ in 0..4 {
-                scope.spawn(|| (0..10).for_each(|_| throttle.pay(10_000)));
+                scope.spawn(|| (0..10).for_each(|_| throttle.consume(10_000)));
             }
         });
-        assert!(began.elapsed_seconds() > 0.25, "{}", began.elapsed_seconds());
+        assert!(started.elapsed_seconds() > 0.25, "{}", started.elapsed_seconds());
         let unlimited = Moment::now();
-        (0..1000).for_each(|_| Throttle::new(None).pay(1 << 30));
+        (0..1000).for_each(|_| Throttle::new(None).consume(1 << 30));
         assert!(unlimited.elapsed_seconds() < 0.25);
     }
 }

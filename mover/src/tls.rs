@@ -22,13 +22,13 @@ use super::key::{PrivateKey, PublicKey};
 
 /// Accepts exactly one public key.
 #[derive(Debug)]
-struct Pinned {
+struct PinnedKeyVerifier {
     spki: Vec<u8>,
     provider: Arc<CryptoProvider>,
 }
 
-impl Pinned {
-    fn is(&self, presented: &CertificateDer<'_>) -> Result<(), Error> {
+impl PinnedKeyVerifier {
+    fn verify_key(&self, presented: &CertificateDer<'_>) -> Result<(), Error> {
         if presented.as_ref() == self.spki {
             Ok(())
         } else {
@@ -36,7 +36,7 @@ impl Pinned {
         }
     }
 
-    fn signed(
+    fn verify_signature(
         &self,
         message: &[u8],
         key: &CertificateDer<'_>,
@@ -52,7 +52,7 @@ fn only_tls13() -> Result<HandshakeSignatureValid, Error> {
     Err(PeerIncompatible::Tls12NotOffered.into())
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedKeyVerifier {
     fn verify_server_cert(
         &self,
         presented: &CertificateDer<'_>,
@@ -61,7 +61,7 @@ impl ServerCertVerifier for Pinned {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.is(presented).map(|()| ServerCertVerified::assertion())
+        self.verify_key(presented).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -79,7 +79,7 @@ impl ServerCertVerifier for Pinned {
         key: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed(message, key, signature)
+        self.verify_signature(message, key, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -91,7 +91,7 @@ impl ServerCertVerifier for Pinned {
     }
 }
 
-impl ClientCertVerifier for Pinned {
+impl ClientCertVerifier for PinnedKeyVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -102,7 +102,7 @@ impl ClientCertVerifier for Pinned {
         _: &[CertificateDer<'_>],
         _: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.is(presented).map(|()| ClientCertVerified::assertion())
+        self.verify_key(presented).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -120,7 +120,7 @@ impl ClientCertVerifier for Pinned {
         key: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed(message, key, signature)
+        self.verify_signature(message, key, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -132,7 +132,7 @@ impl ClientCertVerifier for Pinned {
     }
 }
 
-fn refused(error: &Error) -> Fault {
+fn invalid_keys(error: &Error) -> Fault {
     Fault::new(FaultKind::Order, format!("invalid keys in the order: {error}"))
 }
 
@@ -143,9 +143,9 @@ fn crypto() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { cipher_suites: suites, ..provider::default_provider() })
 }
 
-fn own(key: &PrivateKey) -> Result<Arc<CertifiedKey>, Fault> {
+fn certified_key(key: &PrivateKey) -> Result<Arc<CertifiedKey>, Fault> {
     let document = PrivatePkcs8KeyDer::from(key.pkcs8().to_vec());
-    let signer = provider::sign::any_eddsa_type(&document).map_err(|error| refused(&error))?;
+    let signer = provider::sign::any_eddsa_type(&document).map_err(|error| invalid_keys(&error))?;
     let public = signer.public_key().map(|spki| CertificateDer::from(spki.as_ref().to_vec()));
     let public = public.ok_or_else(|| Fault::new(FaultKind::Order, "the key of the order has no public half"))?;
     Ok(Arc::new(CertifiedKey::new(vec![public], signer)))
@@ -154,13 +154,13 @@ fn own(key: &PrivateKey) -> Result<Arc<CertifiedKey>, Fault> {
 /// Returns the TLS configuration of the sender.
 pub(super) fn client(key: &PrivateKey, peer: &PublicKey) -> Result<Arc<ClientConfig>, Fault> {
     let provider = crypto();
-    let pinned = Arc::new(Pinned { spki: peer.spki(), provider: Arc::clone(&provider) });
+    let pinned = Arc::new(PinnedKeyVerifier { spki: peer.spki(), provider: Arc::clone(&provider) });
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])
-        .map_err(|error| refused(&error))?
+        .map_err(|error| invalid_keys(&error))?
         .dangerous()
         .with_custom_certificate_verifier(pinned)
-        .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(own(key)?)));
+        .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(certified_key(key)?)));
     config.resumption = rustls::client::Resumption::disabled();
     config.enable_sni = false;
     Ok(Arc::new(config))
@@ -169,12 +169,12 @@ pub(super) fn client(key: &PrivateKey, peer: &PublicKey) -> Result<Arc<ClientCon
 /// Returns the TLS configuration of the receiver.
 pub(super) fn server(key: &PrivateKey, peer: &PublicKey) -> Result<Arc<ServerConfig>, Fault> {
     let provider = crypto();
-    let pinned = Arc::new(Pinned { spki: peer.spki(), provider: Arc::clone(&provider) });
+    let pinned = Arc::new(PinnedKeyVerifier { spki: peer.spki(), provider: Arc::clone(&provider) });
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])
-        .map_err(|error| refused(&error))?
+        .map_err(|error| invalid_keys(&error))?
         .with_client_cert_verifier(pinned)
-        .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(own(key)?)));
+        .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(certified_key(key)?)));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     // A session ticket would be unrequested data, which the sender treats as a failure of the receiver.
     config.send_tls13_tickets = 0;

@@ -7,14 +7,14 @@ use std::sync::{Mutex, PoisonError};
 
 use super::block::{self, UNIT, UNKNOWN};
 use super::channel::{Channel, unexpected};
-use super::copy::died;
+use super::copy::thread_panicked;
 use super::fault::Fault;
 use super::frame::{Frame, Portion};
 use super::index::Record;
 use super::order::Extent;
 
 /// Maximum number of files in one message.
-const PORTIONS: usize = 256;
+const MAX_PORTIONS: usize = 256;
 
 /// The result of a verification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub(super) fn verify(
                 let (batches, next, different) = (&batches, &next, &different);
                 scope.spawn(move || {
                     while let Some(batch) = batches.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        let found = ask(channel, batch)?;
+                        let found = verify_batch(channel, batch)?;
                         different.lock().unwrap_or_else(PoisonError::into_inner).extend(found);
                         bytes.fetch_add(batch.iter().map(Piece::length).sum(), Ordering::Relaxed);
                     }
@@ -68,11 +68,11 @@ pub(super) fn verify(
                 })
             })
             .collect();
-        workers.into_iter().map(|worker| worker.join().unwrap_or_else(|_| Err(died()))).collect()
+        workers.into_iter().map(|worker| worker.join().unwrap_or_else(|_| Err(thread_panicked()))).collect()
     });
     results.into_iter().collect::<Result<(), Fault>>()?;
     let all = batches.iter().flatten().map(Piece::length).sum();
-    Ok(note(records, all, different.into_inner().unwrap_or_else(PoisonError::into_inner)))
+    Ok(record_results(records, all, different.into_inner().unwrap_or_else(PoisonError::into_inner)))
 }
 
 /// Returns the number of files and bytes to verify.
@@ -83,7 +83,7 @@ pub(super) fn amount(records: &HashMap<Vec<u8>, Record>, extent: Extent) -> (u64
 
 fn batches(records: &HashMap<Vec<u8>, Record>, extent: Extent) -> Vec<Vec<Piece<'_>>> {
     let mut batches: Vec<Vec<Piece<'_>>> = Vec::new();
-    let mut room = 0;
+    let mut capacity = 0;
     for (path, record) in records {
         let whole = vec![Range { start: 0, end: u32::try_from(record.blocks.len()).unwrap_or(u32::MAX) }];
         let ranges = if extent == Extent::Full { &whole } else { &record.unverified };
@@ -92,20 +92,21 @@ fn batches(records: &HashMap<Vec<u8>, Record>, extent: Extent) -> Vec<Vec<Piece<
                 let blocks = first..(first + UNIT).min(range.end);
                 let length = blocks.len();
                 let piece = Piece { path, record, blocks };
-                if let Some(batch) = batches.last_mut().filter(|batch| batch.len() < PORTIONS && length <= room) {
+                if let Some(batch) = batches.last_mut().filter(|batch| batch.len() < MAX_PORTIONS && length <= capacity)
+                {
                     batch.push(piece);
                 } else {
                     batches.push(vec![piece]);
-                    room = UNIT as usize;
+                    capacity = UNIT as usize;
                 }
-                room -= length;
+                capacity -= length;
             }
         }
     }
     batches
 }
 
-fn ask(channel: &mut Channel, batch: &[Piece<'_>]) -> Result<Vec<(Vec<u8>, u32)>, Fault> {
+fn verify_batch(channel: &mut Channel, batch: &[Piece<'_>]) -> Result<Vec<(Vec<u8>, u32)>, Fault> {
     channel.send(&Frame::Verify(batch.iter().map(Piece::portion).collect()))?;
     let different = match channel.receive()? {
         Frame::Verified(different) => different,
@@ -119,7 +120,7 @@ fn ask(channel: &mut Channel, batch: &[Piece<'_>]) -> Result<Vec<(Vec<u8>, u32)>
 }
 
 /// Both extents cover all unverified blocks, so afterwards only differing blocks are unverified.
-fn note(records: &mut HashMap<Vec<u8>, Record>, bytes: u64, different: Vec<(Vec<u8>, u32)>) -> Verified {
+fn record_results(records: &mut HashMap<Vec<u8>, Record>, bytes: u64, different: Vec<(Vec<u8>, u32)>) -> Verified {
     for record in records.values_mut() {
         record.unverified.clear();
     }
@@ -132,7 +133,7 @@ fn note(records: &mut HashMap<Vec<u8>, Record>, bytes: u64, different: Vec<(Vec<
             *hash = UNKNOWN;
             verified.different_blocks += 1;
             verified.bytes = verified.bytes.saturating_sub(block::length(record.size, index) as u64);
-            record.doubt(index..index + 1);
+            record.mark_unverified(index..index + 1);
             files.insert(path);
         }
     }

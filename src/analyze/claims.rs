@@ -2,7 +2,7 @@
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, Remark};
-use super::state::YOUNG_SECONDS;
+use super::state::STARTUP_GRACE_SECONDS;
 use crate::model::{Claim, ClaimTemplate, Code, Condition, Event, Resource, Severity};
 use crate::phrase;
 
@@ -10,21 +10,23 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Claims) {
         return;
     }
-    let highest = context.ordinals.iter().rev().find(|ordinal| ordinal.pod.is_some()).map(|place| place.ordinal);
-    for place in &context.ordinals {
-        let has_higher = highest.is_some_and(|highest| highest > place.ordinal);
-        for pvc in &place.claims {
+    let highest = context.ordinals.iter().rev().find(|ordinal| ordinal.pod.is_some()).map(|ordinal| ordinal.ordinal);
+    for ordinal in &context.ordinals {
+        let has_higher = highest.is_some_and(|highest| highest > ordinal.ordinal);
+        for pvc in &ordinal.claims {
             match pvc.claim {
-                Some(claim) => judge(context, place, pvc, claim, findings),
+                Some(claim) => check_claim(context, ordinal, pvc, claim, findings),
                 // The controller creates the PVC of a new ordinal together with its pod.
-                None if place.pod.is_some() || (place.wanted && has_higher) => missing(place, pvc, findings),
+                None if ordinal.pod.is_some() || (ordinal.wanted && has_higher) => {
+                    report_missing(ordinal, pvc, findings)
+                }
                 None => {}
             }
         }
     }
 }
 
-fn judge(
+fn check_claim(
     context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
     pvc: &ClaimContext<'_>,
@@ -32,18 +34,18 @@ fn judge(
     findings: &mut Findings,
 ) {
     if claim.meta.deleting.is_some() {
-        findings.add_remark(terminating(ordinal, pvc));
+        findings.add_remark(terminating_remark(ordinal, pvc));
     } else if claim.phase == "Lost" {
-        findings.add_remark(lost(pvc, claim));
+        findings.add_remark(lost_remark(pvc, claim));
     } else if claim.phase == "Pending" {
-        findings.add_optional(pending(context, pvc, claim));
+        findings.add_optional(check_pending(context, pvc, claim));
     } else {
-        findings.add_optional(resizing(context, pvc, claim));
+        findings.add_optional(check_resize(context, pvc, claim));
     }
-    findings.add_optional(pvc.template.and_then(|template| differing(pvc, claim, template)));
+    findings.add_optional(pvc.template.and_then(|template| check_template_match(pvc, claim, template)));
 }
 
-fn missing(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Findings) {
+fn report_missing(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Findings) {
     let name = pvc.name.as_str();
     let remark = Remark::new(Severity::Critical, Code::ClaimMissing, Kind::Claim, name, "does not exist");
     findings.add_remark(match (ordinal.pod, pvc.template) {
@@ -54,7 +56,7 @@ fn missing(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, findings: &mut 
     });
 }
 
-fn terminating(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> Remark {
+fn terminating_remark(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> Remark {
     let used =
         if ordinal.pod.is_some() { format!(" as soon as pod {} is deleted", ordinal.name) } else { String::new() };
     let remark = Remark::new(
@@ -76,31 +78,31 @@ fn terminating(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> Remark {
     }
 }
 
-fn lost(pvc: &ClaimContext<'_>, claim: &Claim) -> Remark {
+fn lost_remark(pvc: &ClaimContext<'_>, claim: &Claim) -> Remark {
     let volume = claim.volume.as_ref().map_or_else(|| "its PV".to_owned(), |volume| format!("pv/{volume}"));
     let predicate = format!("is Lost: {volume} does not exist");
     Remark::new(Severity::Critical, Code::ClaimLost, Kind::Claim, pvc.name.as_str(), predicate)
         .why("its data is unavailable until a PV of that name exists again")
 }
 
-fn pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Remark> {
+fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Remark> {
     let event = most_relevant_event(context, claim);
-    let waits = event.is_some_and(|event| event.reason == "WaitForFirstConsumer");
-    let young = context.index.seconds_since(claim.meta.created).is_some_and(|age| age < YOUNG_SECONDS);
+    let waits_for_consumer = event.is_some_and(|event| event.reason == "WaitForFirstConsumer");
+    let young = context.index.seconds_since(claim.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS);
     if young && event.is_none_or(|event| event.severity == "Normal") {
         return None;
     }
-    let said = event.map(|event| format!(" ({}: {})", event.reason, phrase::clause(&event.message)));
+    let event_reason = event.map(|event| format!(" ({}: {})", event.reason, phrase::clause(&event.message)));
     let unknown = context.index.gap(Resource::Events).map(|gap| format!(" (reason unknown, no events: {})", gap.why));
-    let reason = said.or(unknown).unwrap_or_default();
-    let severity = if waits { Severity::Note } else { Severity::Warning };
-    let (predicate, why) = if waits {
+    let reason = event_reason.or(unknown).unwrap_or_default();
+    let severity = if waits_for_consumer { Severity::Note } else { Severity::Warning };
+    let (predicate, why) = if waits_for_consumer {
         ("is pending until its pod is scheduled".to_owned(), "its volume is bound after that")
     } else {
         (format!("is pending{reason}"), "its pod cannot start")
     };
     let remark = Remark::new(severity, Code::ClaimPending, Kind::Claim, pvc.name.as_str(), predicate).why(why);
-    Some(if waits { remark } else { remark.next(context.command(&format!("describe pvc {}", pvc.name))) })
+    Some(if waits_for_consumer { remark } else { remark.next(context.command(&format!("describe pvc {}", pvc.name))) })
 }
 
 /// The newest warning, else the newest event.
@@ -109,7 +111,7 @@ fn most_relevant_event<'a>(context: &SetContext<'a>, claim: &'a Claim) -> Option
     events.max_by_key(|event| (event.severity == "Warning", event.last_seen))
 }
 
-fn resizing(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Remark> {
+fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Remark> {
     let failed = condition(claim, &["ControllerResizeError", "NodeResizeError"]);
     let waiting = condition(claim, &["FileSystemResizePending"]);
     let running = condition(claim, &["Resizing"]);
@@ -124,8 +126,9 @@ fn resizing(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> 
         }
         _ => "is being resized".to_owned(),
     };
-    let rigid = claim.class.as_ref().and_then(|class| context.index.class(class)).filter(|class| !class.expandable);
-    let (severity, why) = match (failed, rigid, waiting) {
+    let not_expandable =
+        claim.class.as_ref().and_then(|class| context.index.class(class)).filter(|class| !class.expandable);
+    let (severity, why) = match (failed, not_expandable, waiting) {
         (Some(failed), _, _) => (Severity::Warning, format!("resizing failed: {}", phrase::clause(&failed.message))),
         (None, Some(class), _) => (Severity::Warning, format!("StorageClass {} forbids expansion", class.meta.name)),
         (None, None, Some(_)) => (
@@ -143,7 +146,7 @@ fn condition<'a>(claim: &'a Claim, kinds: &[&str]) -> Option<&'a Condition> {
     conditions.find(|condition| kinds.contains(&condition.kind.as_str()) && condition.status == "True")
 }
 
-fn differing(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimTemplate) -> Option<Remark> {
+fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimTemplate) -> Option<Remark> {
     let differences: Vec<String> = [
         differs_in_size(claim, template),
         differs_in_class(claim, template),

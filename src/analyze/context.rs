@@ -9,8 +9,8 @@ use crate::model::{
     Claim, ClaimName, ClaimTemplate, Node, Pdb, Pod, PodName, Resource, Service, Volume, VolumeUsage, Workload,
 };
 
-/// At most so many ordinals without a pod are listed: `replicas` can be any number.
-const WANTED_LIMIT: u32 = 10_000;
+/// Maximum number of listed ordinals without a pod: `replicas` can be any number.
+const MAX_LISTED_ORDINALS: u32 = 10_000;
 
 pub(super) struct SetContext<'a> {
     pub(super) index: &'a Index<'a>,
@@ -56,10 +56,10 @@ pub(super) struct ClaimContext<'a> {
 
 impl<'a> SetContext<'a> {
     pub(super) fn new(index: &'a Index<'a>, workload: &'a Workload) -> Self {
-        let own =
+        let members =
             index.members(workload).into_iter().filter_map(|pod| Some((workload.ordinal_of(&pod.meta.name)?, pod)));
-        let mut pods: BTreeMap<u32, Option<&Pod>> = own.map(|(ordinal, pod)| (ordinal, Some(pod))).collect();
-        for ordinal in workload.ordinals().take(WANTED_LIMIT as usize) {
+        let mut pods: BTreeMap<u32, Option<&Pod>> = members.map(|(ordinal, pod)| (ordinal, Some(pod))).collect();
+        for ordinal in workload.ordinals().take(MAX_LISTED_ORDINALS as usize) {
             pods.entry(ordinal).or_insert(None);
         }
         let mut context = Self { index, workload, ordinals: Vec::new(), service: None };
@@ -73,7 +73,7 @@ impl<'a> SetContext<'a> {
     }
 
     /// The ordinals in range.
-    pub(super) fn wanted(&self) -> impl Iterator<Item = &OrdinalContext<'a>> {
+    pub(super) fn desired_ordinals(&self) -> impl Iterator<Item = &OrdinalContext<'a>> {
         self.ordinals.iter().filter(|ordinal| ordinal.wanted)
     }
 
@@ -84,13 +84,13 @@ impl<'a> SetContext<'a> {
 
     pub(super) fn ordinal_of(&self, pod: &PodName) -> Option<&OrdinalContext<'a>> {
         let ordinal = self.workload.ordinal_of(pod.as_str())?;
-        let found = self.ordinals.binary_search_by_key(&ordinal, |place| place.ordinal).ok()?;
+        let found = self.ordinals.binary_search_by_key(&ordinal, |entry| entry.ordinal).ok()?;
         self.ordinals.get(found)
     }
 
     /// A kubectl command for this namespace.
-    pub(super) fn command(&self, words: &str) -> String {
-        format!("kubectl {words} -n {}", self.namespace())
+    pub(super) fn command(&self, args: &str) -> String {
+        format!("kubectl {args} -n {}", self.namespace())
     }
 
     /// The labels that PDBs and Services select by: of the pod, else of the template.
@@ -99,21 +99,21 @@ impl<'a> SetContext<'a> {
     }
 
     /// The PDBs that cover any pod, without duplicates.
-    pub(super) fn budgets(&self) -> Vec<&'a Pdb> {
-        let mut budgets: Vec<&Pdb> = self.ordinals.iter().flat_map(|ordinal| self.budgets_over(ordinal)).collect();
+    pub(super) fn pdbs(&self) -> Vec<&'a Pdb> {
+        let mut pdbs: Vec<&Pdb> = self.ordinals.iter().flat_map(|ordinal| self.pdbs_covering(ordinal)).collect();
         if self.ordinals.is_empty() {
-            budgets = self.index.budgets(self.namespace(), &self.workload.template.labels);
+            pdbs = self.index.pdbs(self.namespace(), &self.workload.template.labels);
         }
-        budgets.sort_by_key(|budget| &budget.meta.name);
-        budgets.dedup_by_key(|budget| &budget.meta.name);
-        budgets
+        pdbs.sort_by_key(|pdb| &pdb.meta.name);
+        pdbs.dedup_by_key(|pdb| &pdb.meta.name);
+        pdbs
     }
 
     /// The PDBs that cover one pod.
-    pub(super) fn budgets_over(&self, ordinal: &OrdinalContext<'a>) -> Vec<&'a Pdb> {
-        let mut budgets = self.index.budgets(self.namespace(), self.labels_of(ordinal));
-        budgets.sort_by_key(|budget| &budget.meta.name);
-        budgets
+    pub(super) fn pdbs_covering(&self, ordinal: &OrdinalContext<'a>) -> Vec<&'a Pdb> {
+        let mut pdbs = self.index.pdbs(self.namespace(), self.labels_of(ordinal));
+        pdbs.sort_by_key(|pdb| &pdb.meta.name);
+        pdbs
     }
 
     fn ordinal(&self, ordinal: u32, pod: Option<&'a Pod>) -> OrdinalContext<'a> {
@@ -133,11 +133,11 @@ impl<'a> SetContext<'a> {
     /// The PVCs of an ordinal: one per volumeClaimTemplate, then those that the pod template references itself.
     fn claims(&self, ordinal: u32, pod_name: &PodName, pod: Option<&'a Pod>) -> Vec<ClaimContext<'a>> {
         let templates = &self.workload.claim_templates;
-        let made = templates.iter().map(|template| {
+        let from_templates = templates.iter().map(|template| {
             let name = ClaimName(format!("{}-{}-{ordinal}", template.name, self.workload.meta.name));
             (Some(template), name)
         });
-        let mut names: Vec<_> = made.collect();
+        let mut names: Vec<_> = from_templates.collect();
         for (_, claim) in pod.iter().flat_map(|pod| &pod.claims) {
             if !names.iter().any(|(_, name)| name == claim) {
                 names.push((None, claim.clone()));

@@ -14,7 +14,7 @@ pub(super) enum Kind {
     Volume,
     Node,
     Service,
-    Budget,
+    Pdb,
     Autoscaler,
 }
 
@@ -28,7 +28,7 @@ impl Kind {
             Self::Volume => "persistentvolume",
             Self::Node => "node",
             Self::Service => "service",
-            Self::Budget => "poddisruptionbudget",
+            Self::Pdb => "poddisruptionbudget",
             Self::Autoscaler => "horizontalpodautoscaler",
         }
     }
@@ -42,7 +42,7 @@ impl Kind {
             Self::Volume => "pv",
             Self::Node => "node",
             Self::Service => "service",
-            Self::Budget => "pdb",
+            Self::Pdb => "pdb",
             Self::Autoscaler => "hpa",
         }
     }
@@ -56,7 +56,7 @@ impl Kind {
             Self::Volume => "PVs",
             Self::Node => "nodes",
             Self::Service => "Services",
-            Self::Budget => "PDBs",
+            Self::Pdb => "PDBs",
             Self::Autoscaler => "HPAs",
         }
     }
@@ -71,7 +71,7 @@ pub(super) struct Remark {
     /// The object's name.
     pub(super) name: String,
     /// Identifies an object with a generated name: "data-db-0" for a PV.
-    pub(super) aside: Option<String>,
+    pub(super) qualifier: Option<String>,
     /// The sentence after the name. Begins with a verb that [`phrase::agree`] can put into the plural.
     pub(super) predicate: String,
     pub(super) why: String,
@@ -87,11 +87,11 @@ impl Remark {
         predicate: impl Into<String>,
     ) -> Self {
         let (name, predicate) = (name.into(), predicate.into());
-        Self { severity, code, kind, name, aside: None, predicate, why: String::new(), next: None }
+        Self { severity, code, kind, name, qualifier: None, predicate, why: String::new(), next: None }
     }
 
-    pub(super) fn aside(mut self, aside: impl Into<String>) -> Self {
-        self.aside = Some(aside.into());
+    pub(super) fn qualifier(mut self, qualifier: impl Into<String>) -> Self {
+        self.qualifier = Some(qualifier.into());
         self
     }
 
@@ -105,39 +105,39 @@ impl Remark {
         self
     }
 
-    fn shown(&self) -> String {
-        match &self.aside {
-            Some(aside) => format!("{} ({aside})", self.name),
+    fn display_name(&self) -> String {
+        match &self.qualifier {
+            Some(qualifier) => format!("{} ({qualifier})", self.name),
             None => self.name.clone(),
         }
     }
 }
 
 /// Everything that two remarks must have in common to be merged.
-type Sentence = (Severity, Code, Kind, String, String);
+type MergeKey = (Severity, Code, Kind, String, String);
 
 /// Collects remarks and turns them into findings.
 #[derive(Default)]
 pub(super) struct Findings {
     groups: Vec<(Remark, Vec<String>)>,
-    places: BTreeMap<Sentence, usize>,
-    ready: Vec<Finding>,
+    group_indexes: BTreeMap<MergeKey, usize>,
+    complete: Vec<Finding>,
 }
 
 impl Findings {
     /// Adds a remark, or only its object where an equal remark exists.
     pub(super) fn add_remark(&mut self, remark: Remark) {
         let key = (remark.severity, remark.code, remark.kind, remark.predicate.clone(), remark.why.clone());
-        let shown = remark.shown();
-        if let Some(place) = self.places.get(&key) {
-            let names = &mut self.groups[*place].1;
-            if !names.contains(&shown) {
-                names.push(shown);
+        let display_name = remark.display_name();
+        if let Some(position) = self.group_indexes.get(&key) {
+            let names = &mut self.groups[*position].1;
+            if !names.contains(&display_name) {
+                names.push(display_name);
             }
             return;
         }
-        self.places.insert(key, self.groups.len());
-        self.groups.push((remark, vec![shown]));
+        self.group_indexes.insert(key, self.groups.len());
+        self.groups.push((remark, vec![display_name]));
     }
 
     pub(super) fn add_optional(&mut self, remark: Option<Remark>) {
@@ -148,7 +148,7 @@ impl Findings {
 
     /// Adds a finding with a message of its own, for example from the engine.
     pub(super) fn add(&mut self, finding: Finding) {
-        self.ready.push(finding);
+        self.complete.push(finding);
     }
 
     /// Returns all findings, sorted by severity, code and subject.
@@ -161,23 +161,25 @@ impl Findings {
             why: remark.why,
             next: remark.next,
         });
-        let mut findings: Vec<Finding> = grouped.chain(self.ready).collect();
+        let mut findings: Vec<Finding> = grouped.chain(self.complete).collect();
         let order = |finding: &Finding| (finding.severity, finding.code);
         findings.sort_by(|a, b| {
-            order(a).cmp(&order(b)).then_with(|| names::natural(&a.subject).cmp(&names::natural(&b.subject)))
+            order(a)
+                .cmp(&order(b))
+                .then_with(|| names::natural_sort_key(&a.subject).cmp(&names::natural_sort_key(&b.subject)))
         });
         for finding in &mut findings {
-            finding.next = finding.next.take().filter(|command| is_harmless(command));
+            finding.next = finding.next.take().filter(|command| is_shell_safe(command));
         }
-        let mut said = HashSet::new();
-        findings.retain(|finding| said.insert((finding.code, finding.subject.clone(), finding.message.clone())));
+        let mut reported = HashSet::new();
+        findings.retain(|finding| reported.insert((finding.code, finding.subject.clone(), finding.message.clone())));
         findings
     }
 }
 
 /// Whether a command is safe to paste into a shell. Names come from the cluster or from a file of somebody else, and
 /// could hide a second command.
-fn is_harmless(command: &str) -> bool {
+fn is_shell_safe(command: &str) -> bool {
     !command.chars().any(|letter| "$`;|&<>()\\!*?~#".contains(letter) || letter.is_control())
 }
 

@@ -5,10 +5,10 @@ use super::findings::Findings;
 use crate::engine;
 use crate::model::{Code, Finding, Gap, Node, Recognised, Resource, Severity};
 
-/// One finding for each reason. Objects that were deliberately not requested are none.
+/// One finding for each reason. Objects that were deliberately not requested are not reported.
 pub(super) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: &mut Findings) {
     let mut reasons: Vec<(&str, Vec<&str>, Vec<&str>)> = Vec::new();
-    for gap in context.index.gaps().iter().filter(|gap| gap.asked) {
+    for gap in context.index.gaps().iter().filter(|gap| gap.attempted) {
         let Some((noun, unchecked)) = consequence(context, recognised, gap) else { continue };
         match reasons.iter_mut().find(|(why, ..)| *why == gap.why) {
             Some((_, nouns, unknown)) => {
@@ -31,9 +31,9 @@ pub(super) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: 
 }
 
 /// Whether the usage of a volume is unknown although its node is Ready.
-fn is_missed(context: &SetContext<'_>) -> bool {
-    let there = |ordinal: &&OrdinalContext<'_>| ordinal.pod.is_some() && ordinal.node.is_none_or(Node::is_ready);
-    context.ordinals.iter().filter(there).flat_map(|place| &place.claims).any(|pvc| pvc.usage.is_none())
+fn is_usage_missing(context: &SetContext<'_>) -> bool {
+    let is_reachable = |ordinal: &&OrdinalContext<'_>| ordinal.pod.is_some() && ordinal.node.is_none_or(Node::is_ready);
+    context.ordinals.iter().filter(is_reachable).flat_map(|entry| &entry.claims).any(|pvc| pvc.usage.is_none())
 }
 
 /// The objects and the checks that need them; `None` where this StatefulSet does not need them.
@@ -58,7 +58,7 @@ fn consequence(context: &SetContext<'_>, recognised: &Recognised, gap: &Gap) -> 
             (!context.workload.service.is_empty()).then_some(("EndpointSlices", "DNS names of pods"))
         }
         Resource::Events => Some(("events", "why PVCs are pending and pods are not created")),
-        Resource::Usage => (has_claims && is_missed(context)).then_some(("volume usage", "full volumes")),
+        Resource::Usage => (has_claims && is_usage_missing(context)).then_some(("volume usage", "full volumes")),
         Resource::Runs => Some(("journals", "interrupted changes")),
         Resource::Probes => engine::needs_probes(context.workload, recognised)
             .then_some(("roles", "primaries, lag, pods that are safe to stop")),

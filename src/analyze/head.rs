@@ -21,13 +21,14 @@ pub(super) fn head(
     verdict: String,
 ) -> Head {
     let workload = context.workload;
-    let (update_strategy, partition, max_unavailable) = update(&workload.update);
+    let (update_strategy, partition, max_unavailable) = describe_update_strategy(&workload.update);
     Head {
         namespace: workload.meta.namespace.clone(),
         name: workload.name(),
         uid: workload.meta.uid.clone(),
         replicas: workload.replicas,
-        ready: u32::try_from(context.wanted().filter(|ordinal| ordinal.is_ready()).count()).unwrap_or(u32::MAX),
+        ready: u32::try_from(context.desired_ordinals().filter(|ordinal| ordinal.is_ready()).count())
+            .unwrap_or(u32::MAX),
         first_ordinal: workload.first_ordinal,
         pod_management: match workload.pod_management {
             PodManagement::OrderedReady => "OrderedReady".to_owned(),
@@ -36,8 +37,8 @@ pub(super) fn head(
         update_strategy,
         partition,
         max_unavailable,
-        when_deleted: policy(workload.when_deleted),
-        when_scaled: policy(workload.when_scaled),
+        when_deleted: policy_name(workload.when_deleted),
+        when_scaled: policy_name(workload.when_scaled),
         rollout,
         update_revision: workload.status.update_revision.clone(),
         owner: owners::of(workload),
@@ -48,15 +49,15 @@ pub(super) fn head(
         timeline: timeline(topology),
         sync: topology.sync.clone(),
         sessions: sessions(topology),
-        service: services::head(context),
+        service: services::summary(context),
         classes: classes(context),
         node_bound: node_bound(context),
-        budgets: pdbs::heads(context),
+        budgets: pdbs::summaries(context),
         verdict,
     }
 }
 
-fn update(strategy: &UpdateStrategy) -> (String, Option<u32>, Option<String>) {
+fn describe_update_strategy(strategy: &UpdateStrategy) -> (String, Option<u32>, Option<String>) {
     match strategy {
         UpdateStrategy::RollingUpdate { partition, max_unavailable } => {
             ("RollingUpdate".to_owned(), Some(*partition).filter(|partition| *partition > 0), max_unavailable.clone())
@@ -68,12 +69,12 @@ fn update(strategy: &UpdateStrategy) -> (String, Option<u32>, Option<String>) {
 
 /// The primary's timeline; `None` if several primaries are on different ones.
 fn timeline(topology: &Topology) -> Option<u32> {
-    let mut leaders = topology.members.iter().filter(|member| super::replication::leads(member));
+    let mut leaders = topology.members.iter().filter(|member| super::replication::is_leader(member));
     let first = leaders.next()?.timeline;
     if leaders.all(|other| other.timeline == first) { first } else { None }
 }
 
-fn policy(policy: ClaimPolicy) -> String {
+fn policy_name(policy: ClaimPolicy) -> String {
     match policy {
         ClaimPolicy::Retain => "Retain".to_owned(),
         ClaimPolicy::Delete => "Delete".to_owned(),
@@ -90,18 +91,18 @@ fn primaries(topology: &Topology) -> Known<Vec<PodName>> {
     if topology.members.is_empty() {
         return Known::unknown("no pod is running");
     }
-    let silent = topology.members.iter().filter_map(|member| Some((member.pod.to_string(), member.role.why()?)));
-    not_reported(&silent.collect::<Vec<_>>(), topology).unwrap_or(Known::Value(Vec::new()))
+    let unreported = topology.members.iter().filter_map(|member| Some((member.pod.to_string(), member.role.why()?)));
+    not_reported(&unreported.collect::<Vec<_>>(), topology).unwrap_or(Known::Value(Vec::new()))
 }
 
 /// Why a value of all members together is unknown, if some did not report theirs.
-fn not_reported<T>(silent: &[(String, &str)], topology: &Topology) -> Option<Known<T>> {
-    let (_, why) = silent.first()?;
+fn not_reported<T>(unreported: &[(String, &str)], topology: &Topology) -> Option<Known<T>> {
+    let (_, why) = unreported.first()?;
     // One reason for all members.
-    if silent.len() == topology.members.len() {
+    if unreported.len() == topology.members.len() {
         return Some(Known::unknown(*why));
     }
-    let names: Vec<String> = silent.iter().map(|(name, _)| name.clone()).collect();
+    let names: Vec<String> = unreported.iter().map(|(name, _)| name.clone()).collect();
     Some(Known::unknown(format!("not reported by {}", names::list(&names))))
 }
 
@@ -111,7 +112,7 @@ fn sessions(topology: &Topology) -> Known<Sessions> {
         return Known::unknown("no pod is running");
     }
     let mut sum = Sessions::default();
-    let mut silent: Vec<(String, &str)> = Vec::new();
+    let mut unreported: Vec<(String, &str)> = Vec::new();
     for member in &topology.members {
         match &member.sessions {
             Known::Value(sessions) => {
@@ -120,16 +121,16 @@ fn sessions(topology: &Topology) -> Known<Sessions> {
                 sum.idle_in_transaction += sessions.idle_in_transaction;
                 sum.unclassified += sessions.unclassified;
             }
-            Known::Unknown(why) => silent.push((member.pod.to_string(), why)),
+            Known::Unknown(why) => unreported.push((member.pod.to_string(), why)),
         }
     }
-    not_reported(&silent, topology).unwrap_or(Known::Value(sum))
+    not_reported(&unreported, topology).unwrap_or(Known::Value(sum))
 }
 
 /// The StorageClasses of the existing PVCs, else of the templates.
 fn classes(context: &SetContext<'_>) -> Vec<String> {
-    let holdings = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims);
-    let mut classes: BTreeSet<String> = holdings.filter_map(|pvc| pvc.claim?.class.clone()).collect();
+    let claims = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims);
+    let mut classes: BTreeSet<String> = claims.filter_map(|pvc| pvc.claim?.class.clone()).collect();
     if classes.is_empty() {
         classes = context.workload.claim_templates.iter().filter_map(|template| template.class.clone()).collect();
     }

@@ -21,7 +21,7 @@ pub(super) struct Index<'a> {
     controlled: HashMap<Name<'a>, Vec<&'a Pod>>,
     claims: HashMap<Name<'a>, &'a Claim>,
     /// PVCs by their name without the ordinal.
-    families: Named<'a, Vec<(u32, &'a Claim)>>,
+    claims_by_stem: Named<'a, Vec<(u32, &'a Claim)>>,
     claim_users: Named<'a, Vec<&'a Pod>>,
     volumes: HashMap<&'a str, &'a Volume>,
     volumes_of: Named<'a, Vec<&'a Volume>>,
@@ -30,9 +30,9 @@ pub(super) struct Index<'a> {
     nodes_by_label: Named<'a, Vec<&'a Node>>,
     usable: Vec<&'a Node>,
     usable_zones: BTreeSet<&'a str>,
-    budgets: ByLabel<'a, Pdb>,
+    pdbs: ByLabel<'a, Pdb>,
     services: HashMap<Name<'a>, &'a Service>,
-    selecting: ByLabel<'a, Service>,
+    services_by_label: ByLabel<'a, Service>,
     autoscalers: Named<'a, Vec<&'a Autoscaler>>,
     endpoints: HashMap<(&'a str, &'a str, &'a str), &'a Endpoint>,
     events: HashMap<(&'a str, &'a str, &'a str), Vec<&'a Event>>,
@@ -44,7 +44,7 @@ fn name(meta: &Meta) -> Name<'_> {
     (meta.namespace.as_str(), meta.name.as_str())
 }
 
-fn gather<'a, V>(pairs: impl Iterator<Item = (Name<'a>, V)>) -> Named<'a, Vec<V>> {
+fn group_by_name<'a, V>(pairs: impl Iterator<Item = (Name<'a>, V)>) -> Named<'a, Vec<V>> {
     let mut groups: Named<'a, Vec<V>> = HashMap::new();
     for ((namespace, name), value) in pairs {
         groups.entry(namespace).or_default().entry(name).or_default().push(value);
@@ -52,7 +52,7 @@ fn gather<'a, V>(pairs: impl Iterator<Item = (Name<'a>, V)>) -> Named<'a, Vec<V>
     groups
 }
 
-fn at<'m, V>(groups: &'m Named<'_, Vec<V>>, namespace: &str, name: &str) -> &'m [V] {
+fn lookup<'m, V>(groups: &'m Named<'_, Vec<V>>, namespace: &str, name: &str) -> &'m [V] {
     groups.get(namespace).and_then(|names| names.get(name)).map_or(&[], Vec::as_slice)
 }
 
@@ -66,44 +66,44 @@ fn group<K: std::hash::Hash + Eq, V>(pairs: impl Iterator<Item = (K, V)>) -> Has
 
 impl<'a> Index<'a> {
     pub(super) fn new(snapshot: &'a Snapshot) -> Self {
-        let usable: Vec<&Node> = snapshot.nodes.iter().filter(|node| takes_pods(node)).collect();
+        let usable: Vec<&Node> = snapshot.nodes.iter().filter(|node| accepts_pods(node)).collect();
         Self {
             snapshot,
             pods: snapshot.pods.iter().map(|pod| (name(&pod.meta), pod)).collect(),
             controlled: group(snapshot.pods.iter().filter_map(|pod| Some((controlling_set(pod)?, pod)))),
             claims: snapshot.claims.iter().map(|claim| (name(&claim.meta), claim)).collect(),
-            families: gather(snapshot.claims.iter().filter_map(family)),
-            claim_users: gather(snapshot.pods.iter().flat_map(|pod| {
+            claims_by_stem: group_by_name(snapshot.claims.iter().filter_map(claim_stem)),
+            claim_users: group_by_name(snapshot.pods.iter().flat_map(|pod| {
                 pod.claims.iter().map(move |(_, claim)| ((pod.meta.namespace.as_str(), claim.as_str()), pod))
             })),
             volumes: snapshot.volumes.iter().map(|volume| (volume.meta.name.as_str(), volume)).collect(),
-            volumes_of: gather(snapshot.volumes.iter().filter_map(|volume| {
+            volumes_of: group_by_name(snapshot.volumes.iter().filter_map(|volume| {
                 let claim = volume.claim.as_ref()?;
                 Some(((claim.namespace.as_str(), claim.name.as_str()), volume))
             })),
             classes: snapshot.classes.iter().map(|class| (class.meta.name.as_str(), class)).collect(),
             nodes: snapshot.nodes.iter().map(|node| (node.meta.name.as_str(), node)).collect(),
-            nodes_by_label: gather(snapshot.nodes.iter().flat_map(|node| {
+            nodes_by_label: group_by_name(snapshot.nodes.iter().flat_map(|node| {
                 node.meta.labels.iter().map(move |(key, value)| ((key.as_str(), value.as_str()), node))
             })),
             usable_zones: usable.iter().filter_map(|node| node.zone()).collect(),
             usable,
-            budgets: ByLabel::new(
+            pdbs: ByLabel::new(
                 snapshot
-                    .budgets
+                    .pdbs
                     .iter()
-                    .filter(|budget| budget.has_selector)
-                    .map(|budget| (budget.meta.namespace.as_str(), &budget.selector.labels, budget)),
+                    .filter(|pdb| pdb.has_selector)
+                    .map(|pdb| (pdb.meta.namespace.as_str(), &pdb.selector.labels, pdb)),
             ),
             services: snapshot.services.iter().map(|service| (name(&service.meta), service)).collect(),
-            selecting: ByLabel::new(
+            services_by_label: ByLabel::new(
                 snapshot
                     .services
                     .iter()
                     .filter(|service| !service.selector.is_empty())
                     .map(|service| (service.meta.namespace.as_str(), &service.selector, service)),
             ),
-            autoscalers: gather(
+            autoscalers: group_by_name(
                 snapshot
                     .autoscalers
                     .iter()
@@ -160,7 +160,7 @@ impl<'a> Index<'a> {
     /// The pods that the StatefulSet controls, without those of an earlier one of the same name.
     pub(super) fn members(&self, workload: &Workload) -> Vec<&'a Pod> {
         let pods = self.controlled.get(&name(&workload.meta)).into_iter().flatten().copied();
-        pods.filter(|pod| belongs(pod, workload)).collect()
+        pods.filter(|pod| is_controlled_by(pod, workload)).collect()
     }
 
     pub(super) fn claim(&self, namespace: &str, claim: &str) -> Option<&'a Claim> {
@@ -168,22 +168,22 @@ impl<'a> Index<'a> {
     }
 
     /// The PVCs named `STEM-ORDINAL`, with their ordinals.
-    pub(super) fn family(&self, namespace: &str, stem: &str) -> &[(u32, &'a Claim)] {
-        at(&self.families, namespace, stem)
+    pub(super) fn claims_with_stem(&self, namespace: &str, stem: &str) -> &[(u32, &'a Claim)] {
+        lookup(&self.claims_by_stem, namespace, stem)
     }
 
     /// The pods that mount a PVC.
     pub(super) fn users(&self, namespace: &str, claim: &str) -> &[&'a Pod] {
-        at(&self.claim_users, namespace, claim)
+        lookup(&self.claim_users, namespace, claim)
     }
 
     pub(super) fn volume(&self, volume: &str) -> Option<&'a Volume> {
         self.volumes.get(volume).copied()
     }
 
-    /// The PVs whose `claimRef` names this PVC, whatever the PVC says.
+    /// The PVs whose `claimRef` names this PVC, regardless of the PVC's `volumeName`.
     pub(super) fn volumes_of(&self, namespace: &str, claim: &str) -> &[&'a Volume] {
-        at(&self.volumes_of, namespace, claim)
+        lookup(&self.volumes_of, namespace, claim)
     }
 
     pub(super) fn class(&self, class: &str) -> Option<&'a StorageClass> {
@@ -198,8 +198,8 @@ impl<'a> Index<'a> {
         self.snapshot.nodes.iter()
     }
 
-    pub(super) fn labelled(&self, key: &str, value: &str) -> &[&'a Node] {
-        at(&self.nodes_by_label, key, value)
+    pub(super) fn nodes_with_label(&self, key: &str, value: &str) -> &[&'a Node] {
+        lookup(&self.nodes_by_label, key, value)
     }
 
     /// The nodes that accept pods without tolerations.
@@ -213,8 +213,8 @@ impl<'a> Index<'a> {
     }
 
     /// The PDBs that select a pod with these labels.
-    pub(super) fn budgets(&self, namespace: &str, labels: &BTreeMap<String, String>) -> Vec<&'a Pdb> {
-        self.budgets.find(namespace, labels, |budget| budget.selector.matches(labels))
+    pub(super) fn pdbs(&self, namespace: &str, labels: &BTreeMap<String, String>) -> Vec<&'a Pdb> {
+        self.pdbs.find(namespace, labels, |pdb| pdb.selector.matches(labels))
     }
 
     pub(super) fn service(&self, namespace: &str, service: &str) -> Option<&'a Service> {
@@ -222,12 +222,12 @@ impl<'a> Index<'a> {
     }
 
     /// The Services that select a pod with these labels.
-    pub(super) fn services_to(&self, namespace: &str, labels: &BTreeMap<String, String>) -> Vec<&'a Service> {
-        self.selecting.find(namespace, labels, |service| leads_to(service, labels))
+    pub(super) fn services_selecting(&self, namespace: &str, labels: &BTreeMap<String, String>) -> Vec<&'a Service> {
+        self.services_by_label.find(namespace, labels, |service| selects_labels(service, labels))
     }
 
     pub(super) fn autoscalers(&self, workload: &Workload) -> &[&'a Autoscaler] {
-        at(&self.autoscalers, workload.meta.namespace.as_str(), &workload.meta.name)
+        lookup(&self.autoscalers, workload.meta.namespace.as_str(), &workload.meta.name)
     }
 
     /// The endpoint behind `hostname.service.namespace`.
@@ -256,7 +256,7 @@ impl<'a> Index<'a> {
 }
 
 /// Whether the scheduler could place a pod without tolerations on the node.
-pub(crate) fn takes_pods(node: &Node) -> bool {
+pub(crate) fn accepts_pods(node: &Node) -> bool {
     node.is_ready()
         && !node.unschedulable
         && node.meta.deleting.is_none()
@@ -264,7 +264,7 @@ pub(crate) fn takes_pods(node: &Node) -> bool {
 }
 
 /// Whether a Service selects pods with these labels.
-pub(crate) fn leads_to(service: &Service, labels: &BTreeMap<String, String>) -> bool {
+pub(crate) fn selects_labels(service: &Service, labels: &BTreeMap<String, String>) -> bool {
     !service.selector.is_empty() && service.selector.iter().all(|(key, value)| labels.get(key) == Some(value))
 }
 
@@ -274,14 +274,14 @@ fn controlling_set(pod: &Pod) -> Option<Name<'_>> {
 }
 
 /// Whether the StatefulSet controls the pod: by uid, or by name where a hand-written dump has no uids.
-fn belongs(pod: &Pod, workload: &Workload) -> bool {
+fn is_controlled_by(pod: &Pod, workload: &Workload) -> bool {
     let Some(owner) = pod.meta.controller() else { return false };
     let no_uids = owner.uid.is_empty() || workload.meta.uid.is_empty();
     let same = if no_uids { owner.name == workload.meta.name } else { owner.uid == workload.meta.uid };
     owner.kind == "StatefulSet" && same
 }
 
-fn family(claim: &Claim) -> Option<(Name<'_>, (u32, &Claim))> {
+fn claim_stem(claim: &Claim) -> Option<(Name<'_>, (u32, &Claim))> {
     let (stem, ordinal) = claim.meta.name.rsplit_once('-')?;
     Some(((claim.meta.namespace.as_str(), stem), (parse_ordinal(ordinal)?, claim)))
 }

@@ -15,13 +15,13 @@ pub(super) fn read(context: &SetContext<'_>, criteria: &Criteria) -> (Recognised
     {
         // The engine only sees missing output; the reason is known here.
         for member in &mut topology.members {
-            let asked = outputs.iter().any(|output| output.pod == member.pod);
-            if !asked {
-                give_reason(member, &gap.why);
+            let was_probed = outputs.iter().any(|output| output.pod == member.pod);
+            if !was_probed {
+                explain_unknowns(member, &gap.why);
             }
         }
         if outputs.is_empty() {
-            because(&mut topology.version, &gap.why);
+            set_unknown_reason(&mut topology.version, &gap.why);
         }
     }
     if let Some(title) = &topology.title {
@@ -30,16 +30,16 @@ pub(super) fn read(context: &SetContext<'_>, criteria: &Criteria) -> (Recognised
     (recognised, topology)
 }
 
-fn give_reason(member: &mut Member, why: &str) {
-    because(&mut member.role, why);
-    because(&mut member.sessions, why);
+fn explain_unknowns(member: &mut Member, why: &str) {
+    set_unknown_reason(&mut member.role, why);
+    set_unknown_reason(&mut member.sessions, why);
     if let Some(lag) = &mut member.lag {
-        because(&mut lag.bytes, why);
-        because(&mut lag.delay_ms, why);
+        set_unknown_reason(&mut lag.bytes, why);
+        set_unknown_reason(&mut lag.delay_ms, why);
     }
 }
 
-fn because<T>(fact: &mut Known<T>, why: &str) {
+fn set_unknown_reason<T>(fact: &mut Known<T>, why: &str) {
     if let Known::Unknown(reason) = fact {
         why.clone_into(reason);
     }

@@ -42,10 +42,10 @@ mod verdict;
 mod volumes;
 mod writes;
 
-pub(crate) use index::{leads_to, takes_pods};
-pub(crate) use owners::delivery;
-pub use owners::{WITHOUT_SETS, without_sets};
-pub(crate) use writes::{POD_NAME_LABEL, is_primary_label, leads_writes};
+pub(crate) use index::{accepts_pods, selects_labels};
+pub(crate) use owners::gitops_owner;
+pub use owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
+pub(crate) use writes::{POD_NAME_LABEL, is_primary_label, routes_writes_to};
 
 use crate::model::{Node, Recognised, Snapshot, Topology, Volume, Workload};
 use context::SetContext;
@@ -74,8 +74,8 @@ pub(crate) fn bound_node(snapshot: &Snapshot, volume: &Volume) -> Option<String>
 
 /// The nodes that a volume is pinned to, "node node-1", if `node` is not among them.
 pub(crate) fn volume_nodes_hint(volume: &Volume, node: &Node) -> Option<String> {
-    let reaches = volume.node_terms.is_empty() || volume.node_terms.iter().any(|term| term.holds_for(node));
-    (!reaches).then(|| node_access::asked_for(volume))
+    let is_accessible = volume.node_terms.is_empty() || volume.node_terms.iter().any(|term| term.matches(node));
+    (!is_accessible).then(|| node_access::describe_affinity(volume))
 }
 
 /// Analyses every StatefulSet of the snapshot, in its order.
@@ -101,12 +101,12 @@ impl<'a> Analysis<'a> {
     /// Analyses one StatefulSet of the snapshot.
     #[must_use]
     pub fn report(&self, workload: &Workload) -> Report {
-        self.study(workload).report
+        self.analyze_workload(workload).report
     }
 
     /// Analyses one StatefulSet and returns the members as its engine reports them, too.
     #[must_use]
-    pub fn study(&self, workload: &Workload) -> AnalysedWorkload {
+    pub fn analyze_workload(&self, workload: &Workload) -> AnalysedWorkload {
         let context = SetContext::new(&self.index, workload);
         let (recognised, topology) = members::read(&context, self.criteria);
         AnalysedWorkload { report: assemble(&context, recognised, &topology, self.criteria), topology }
@@ -140,10 +140,10 @@ fn assemble(context: &SetContext<'_>, recognised: Recognised, topology: &Topolog
     policies::find_data_without_claim(context, &recognised, &mut findings);
     services::find(context, &mut findings);
     pdbs::find(context, &mut findings);
-    pdbs::find_others(context, &mut findings);
+    pdbs::find_controllers(context, &mut findings);
     placement::find(context, &mut findings);
     replication::find(context, topology, &replication, criteria, &mut findings);
-    replication::find_silent(context, &recognised, topology, &mut findings);
+    replication::find_unresponsive(context, &recognised, topology, &mut findings);
     writes::find(context, topology, &mut findings);
     runs::find(context, &mut findings);
     gaps::find(context, &recognised, &mut findings);
@@ -151,7 +151,7 @@ fn assemble(context: &SetContext<'_>, recognised: Recognised, topology: &Topolog
     let judge = Judge { context, topology, replication: &replication, criteria, rollout: &rollout, data_without_pvc };
     let rows: Vec<_> =
         context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, judge.judge(ordinal))).collect();
-    let verdict = verdict::words(context, &replication, &rows);
+    let verdict = verdict::describe(context, &replication, &rows);
     let head = head::head(context, recognised, topology, rollout, verdict);
     Report { head, rows, leftovers, findings: findings.finish() }
 }

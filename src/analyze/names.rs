@@ -22,22 +22,22 @@ pub(super) fn alternatives(names: &[String]) -> String {
 fn with_ranges(names: &[String], from: usize) -> Vec<String> {
     let mut sorted: Vec<(&str, Option<u32>, &str)> = names.iter().map(|name| split(name)).collect();
     sorted.sort_unstable();
-    let mut words = Vec::new();
+    let mut items = Vec::new();
     let mut rest = sorted.as_slice();
     while let [first, ..] = rest {
-        let run = rest.windows(2).take_while(|pair| follows(&pair[0], &pair[1])).count() + 1;
+        let run = rest.windows(2).take_while(|pair| is_consecutive(&pair[0], &pair[1])).count() + 1;
         let (taken, left) = rest.split_at(if run >= from { run } else { 1 });
-        words.push(match taken {
+        items.push(match taken {
             [_, .., last] => format!("{}..{}", first.2, last.2),
             _ => first.2.to_owned(),
         });
         rest = left;
     }
-    words
+    items
 }
 
 /// Sort key that puts `db-10` after `db-2`.
-pub(super) fn natural(name: &str) -> (&str, Option<u32>) {
+pub(super) fn natural_sort_key(name: &str) -> (&str, Option<u32>) {
     let (stem, ordinal, _) = split(name);
     (stem, ordinal)
 }
@@ -49,7 +49,7 @@ fn split(name: &str) -> (&str, Option<u32>, &str) {
     }
 }
 
-fn follows(one: &(&str, Option<u32>, &str), next: &(&str, Option<u32>, &str)) -> bool {
+fn is_consecutive(one: &(&str, Option<u32>, &str), next: &(&str, Option<u32>, &str)) -> bool {
     one.0 == next.0 && one.1.and_then(|ordinal| ordinal.checked_add(1)) == next.1 && next.1.is_some()
 }
 
@@ -57,8 +57,8 @@ fn follows(one: &(&str, Option<u32>, &str), next: &(&str, Option<u32>, &str)) ->
 mod tests {
     use super::*;
 
-    fn owned(words: &[&str]) -> Vec<String> {
-        words.iter().map(|word| (*word).to_owned()).collect()
+    fn owned(items: &[&str]) -> Vec<String> {
+        items.iter().map(|word| (*word).to_owned()).collect()
     }
 
     #[test]

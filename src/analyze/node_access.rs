@@ -23,14 +23,14 @@ pub(super) fn of<'a>(index: &Index<'a>, volume: &Volume) -> NodeAccess<'a> {
         return NodeAccess::Available;
     }
     let mut found = Vec::new();
-    for node in volume.node_terms.iter().flat_map(|term| satisfying(index, term)) {
+    for node in volume.node_terms.iter().flat_map(|term| matching_nodes(index, term)) {
         if node.is_ready() && !node.unschedulable {
             return NodeAccess::Available;
         }
         found.push(node);
     }
     if found.is_empty() {
-        return NodeAccess::Gone(asked_for(volume));
+        return NodeAccess::Gone(describe_affinity(volume));
     }
     found.sort_by_key(|node| &node.meta.name);
     found.dedup_by_key(|node| &node.meta.name);
@@ -40,7 +40,7 @@ pub(super) fn of<'a>(index: &Index<'a>, volume: &Volume) -> NodeAccess<'a> {
 
 /// The nodes that a PV is pinned to; none for a PV without node affinity.
 pub(super) fn candidates<'a, 'b>(index: &'b Index<'a>, volume: &'b Volume) -> impl Iterator<Item = &'a Node> + 'b {
-    volume.node_terms.iter().flat_map(|term| satisfying(index, term))
+    volume.node_terms.iter().flat_map(|term| matching_nodes(index, term))
 }
 
 /// Whether the node affinity names exactly one node.
@@ -69,14 +69,14 @@ pub(super) fn bound_node(index: &Index<'_>, volume: &Volume) -> Option<String> {
 
 /// The nodes that match a term, found by index: comparing every node with every volume would be too slow with 1,000
 /// nodes and 10,000 volumes.
-fn satisfying<'a, 'b>(index: &'b Index<'a>, term: &'b NodeTerm) -> Box<dyn Iterator<Item = &'a Node> + 'b> {
+fn matching_nodes<'a, 'b>(index: &'b Index<'a>, term: &'b NodeTerm) -> Box<dyn Iterator<Item = &'a Node> + 'b> {
     let by_name = term.fields.iter().find(|field| field.operator == "In" && field.key == "metadata.name");
     let by_label = term.labels.iter().find(|label| label.operator == "In");
-    let holds = move |node: &&Node| term.holds_for(node);
+    let holds = move |node: &&Node| term.matches(node);
     match (by_name, by_label) {
         (Some(field), _) => Box::new(field.values.iter().filter_map(|name| index.node(name)).filter(holds)),
         (None, Some(label)) => {
-            let nodes = label.values.iter().flat_map(|value| index.labelled(&label.key, value)).copied();
+            let nodes = label.values.iter().flat_map(|value| index.nodes_with_label(&label.key, value)).copied();
             Box::new(nodes.filter(holds))
         }
         (None, None) => Box::new(index.nodes().filter(holds)),
@@ -84,9 +84,9 @@ fn satisfying<'a, 'b>(index: &'b Index<'a>, term: &'b NodeTerm) -> Box<dyn Itera
 }
 
 /// The node affinity in words: "node/node-1", or "nodes with zone In c".
-pub(super) fn asked_for(volume: &Volume) -> String {
+pub(super) fn describe_affinity(volume: &Volume) -> String {
     let requirements = volume.node_terms.iter().flat_map(|term| term.labels.iter().chain(&term.fields));
-    let mut words: Vec<String> = requirements
+    let mut parts: Vec<String> = requirements
         .map(|requirement| {
             let values = requirement.values.join(" or ");
             match requirement.key.as_str() {
@@ -95,6 +95,6 @@ pub(super) fn asked_for(volume: &Volume) -> String {
             }
         })
         .collect();
-    words.dedup();
-    words.join(", ")
+    parts.dedup();
+    parts.join(", ")
 }

@@ -17,7 +17,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
 
 fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<Remark> {
     let name = node.meta.name.as_str();
-    let (ours, next) = match node.out_of_service_for() {
+    let (since_note, next) = match node.out_of_service_for() {
         Some((namespace, pod)) if namespace == context.namespace() && context.workload.ordinal_of(pod).is_some() => (
             format!(" since {pod} was migrated off it"),
             format!("kubectl stateful migrate {pod} --finish -n {namespace}"),
@@ -33,7 +33,7 @@ fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<Remark> {
             Code::NodeOutOfService,
             Kind::Node,
             name,
-            format!("is Ready but still marked out of service{ours}"),
+            format!("is Ready but still marked out of service{since_note}"),
         )
         .why("no pods run there until the taint is removed")
         .next(next),
@@ -43,5 +43,5 @@ fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<Remark> {
 /// Whether a volume of the StatefulSet is pinned to the node.
 fn pins_volume(context: &SetContext<'_>, node: &str) -> bool {
     let volumes = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter_map(|pvc| pvc.volume);
-    volumes.filter_map(|volume| node_access::bound_node(context.index, volume)).any(|kept| kept == node)
+    volumes.filter_map(|volume| node_access::bound_node(context.index, volume)).any(|pinned_to| pinned_to == node)
 }

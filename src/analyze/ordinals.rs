@@ -13,11 +13,11 @@ use crate::phrase;
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     let none_exists = context.pods().next().is_none();
     let mut waits_for: Option<&OrdinalContext<'_>> = None;
-    for ordinal in context.wanted() {
+    for ordinal in context.desired_ordinals() {
         if let Some(foreign) = ordinal.foreign {
-            findings.add_remark(not_owned(context, ordinal, foreign));
+            findings.add_remark(not_owned_remark(context, ordinal, foreign));
         } else if ordinal.state == PodState::Missing && context.workload.meta.deleting.is_none() {
-            findings.add_remark(missing(context, ordinal, waits_for, none_exists));
+            findings.add_remark(missing_pod_remark(context, ordinal, waits_for, none_exists));
         }
         if waits_for.is_none() && !ordinal.is_ready() {
             waits_for = Some(ordinal);
@@ -25,7 +25,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
 }
 
-fn not_owned(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, foreign: &Pod) -> Remark {
+fn not_owned_remark(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, foreign: &Pod) -> Remark {
     let name = ordinal.name.as_str();
     let remark = |severity, predicate: String| Remark::new(severity, Code::PodNotOwned, Kind::Pod, name, predicate);
     match foreign.meta.controller() {
@@ -34,29 +34,30 @@ fn not_owned(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, foreign: &P
                 .why("it keeps running; a new StatefulSet with the same name and selector adopts it")
         }
         owner => {
-            let whose = owner.map_or_else(String::new, |owner| format!(" but by {} {}", owner.kind, owner.name));
-            remark(Severity::Critical, format!("is not controlled by this StatefulSet{whose}"))
+            let owner_note = owner.map_or_else(String::new, |owner| format!(" but by {} {}", owner.kind, owner.name));
+            remark(Severity::Critical, format!("is not controlled by this StatefulSet{owner_note}"))
                 .why("the StatefulSet cannot create its own pod while a pod of this name exists")
                 .next(context.command(&format!("get pod {name} -o yaml")))
         }
     }
 }
 
-fn missing(
+fn missing_pod_remark(
     context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
     lower: Option<&OrdinalContext<'_>>,
     none_exists: bool,
 ) -> Remark {
     let severity = if none_exists { Severity::Critical } else { Severity::Warning };
-    let going = ordinal.claims.iter().find(|pvc| pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()));
+    let terminating = ordinal.claims.iter().find(|pvc| pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()));
     let ordered = context.workload.pod_management == PodManagement::OrderedReady;
-    let behind = context.workload.status.observed_generation.is_some_and(|seen| seen < context.workload.generation);
-    let reason = if let Some(event) = refused(context, ordinal) {
+    let behind =
+        context.workload.status.observed_generation.is_some_and(|observed| observed < context.workload.generation);
+    let reason = if let Some(event) = failed_create_event(context, ordinal) {
         let (_, error) = event.message.split_once("error: ").unwrap_or(("", &event.message));
         format!(": {}", phrase::clause(error))
-    } else if let Some(holding) = going {
-        format!(": it is created after pvc/{}, which is terminating, is deleted", holding.name)
+    } else if let Some(blocking_pvc) = terminating {
+        format!(": it is created after pvc/{}, which is terminating, is deleted", blocking_pvc.name)
     } else if let Some(lower) = lower.filter(|_| ordered) {
         format!(": OrderedReady waits for {}, which is not ready", lower.name)
     } else if behind {
@@ -70,7 +71,7 @@ fn missing(
 }
 
 /// The newest event that reports a failure to create this pod or one of its PVCs.
-fn refused<'a>(context: &SetContext<'a>, ordinal: &OrdinalContext<'a>) -> Option<&'a Event> {
+fn failed_create_event<'a>(context: &SetContext<'a>, ordinal: &OrdinalContext<'a>) -> Option<&'a Event> {
     let about = |event: &&Event| {
         event.reason == "FailedCreate"
             && event
@@ -89,12 +90,12 @@ pub(super) fn leftovers(context: &SetContext<'_>) -> Vec<Leftover> {
     let mut found = Vec::new();
     for template in &context.workload.claim_templates {
         let stem = format!("{}-{set}", template.name);
-        for (ordinal, claim) in context.index.family(context.namespace(), &stem) {
+        for (ordinal, claim) in context.index.claims_with_stem(context.namespace(), &stem) {
             let users = context.index.users(context.namespace(), &claim.meta.name);
-            let of_others = users.iter().any(|pod| {
+            let used_by_other_set = users.iter().any(|pod| {
                 pod.meta.controller().is_some_and(|owner| owner.kind == "StatefulSet" && owner.name != *set)
             });
-            if range.contains(ordinal) || of_others {
+            if range.contains(ordinal) || used_by_other_set {
                 continue;
             }
             let volume = claim.volume.as_ref().and_then(|volume| context.index.volume(volume.as_str()));
@@ -116,43 +117,48 @@ pub(super) fn find_orphaned(
     leftovers: &[Leftover],
     findings: &mut Findings,
 ) {
-    let left: Vec<&Leftover> = leftovers
+    let orphaned: Vec<&Leftover> = leftovers
         .iter()
-        .filter(|left| left.used_by.is_none() && left.claim.phase != "Terminating")
-        .filter(|left| context.ordinal_of(&context.workload.pod_name(left.ordinal)).is_none())
+        .filter(|orphaned| orphaned.used_by.is_none() && orphaned.claim.phase != "Terminating")
+        .filter(|orphaned| context.ordinal_of(&context.workload.pod_name(orphaned.ordinal)).is_none())
         .collect();
-    let [first, ..] = left.as_slice() else { return };
-    let names: Vec<String> = left.iter().map(|left| left.claim.name.to_string()).collect();
-    let shown: Vec<String> = left.iter().map(|left| shown(left)).collect();
+    let [first, ..] = orphaned.as_slice() else { return };
+    let names: Vec<String> = orphaned.iter().map(|orphaned| orphaned.claim.name.to_string()).collect();
+    let shown: Vec<String> = orphaned.iter().map(|orphaned| describe_orphan(orphaned)).collect();
     let listed = if shown.len() <= 3 { phrase::list(&shown) } else { names::list(&names) };
-    let noun = if left.len() == 1 { "pvc/" } else { "PVCs " };
-    let is = if left.len() == 1 { "is" } else { "are" };
+    let noun = if orphaned.len() == 1 { "pvc/" } else { "PVCs " };
+    let is = if orphaned.len() == 1 { "is" } else { "are" };
     let idle = context.workload.replicas == 0;
-    let removable = !idle && left.iter().all(|left| is_removable(context, topology, left));
-    let old = if left.len() == 1 { "this old data" } else { "their old data" };
+    let removable = !idle && orphaned.iter().all(|orphaned| is_removable(context, topology, orphaned));
+    let old = if orphaned.len() == 1 { "this old data" } else { "their old data" };
     let why = if idle {
         format!("the StatefulSet is scaled to 0; scaling up reuses {old}")
     } else {
-        let pods: Vec<String> = left.iter().map(|left| context.workload.pod_name(left.ordinal).to_string()).collect();
-        let would = format!("{} would start with {old} after a scale-up", names::list(&unique(pods)));
-        if removable { format!("{would}; the command deletes {}", what_goes(&left)) } else { would }
+        let pods: Vec<String> =
+            orphaned.iter().map(|orphaned| context.workload.pod_name(orphaned.ordinal).to_string()).collect();
+        let consequence = format!("{} would start with {old} after a scale-up", names::list(&unique(pods)));
+        if removable {
+            format!("{consequence}; the command deletes {}", describe_deletion(&orphaned))
+        } else {
+            consequence
+        }
     };
     findings.add(Finding {
         severity: if idle { Severity::Note } else { Severity::Warning },
-        code: Code::ClaimsLeftOver,
+        code: Code::ClaimsOrphaned,
         subject: format!("{}/{}", Kind::Claim.resource(), first.claim.name),
-        message: format!("{noun}{listed} {is} orphaned: {}", range(context)),
+        message: format!("{noun}{listed} {is} orphaned: {}", describe_range(context)),
         why,
         next: removable.then(|| context.command(&format!("delete pvc {}", names.join(" ")))),
     });
 }
 
-fn unique(mut words: Vec<String>) -> Vec<String> {
-    words.dedup();
-    words
+fn unique(mut names: Vec<String>) -> Vec<String> {
+    names.dedup();
+    names
 }
 
-fn range(context: &SetContext<'_>) -> String {
+fn describe_range(context: &SetContext<'_>) -> String {
     let ordinals = context.workload.ordinals();
     match ordinals.end.checked_sub(1) {
         Some(last) if last > ordinals.start => format!("the StatefulSet has ordinals {}-{last}", ordinals.start),
@@ -161,16 +167,20 @@ fn range(context: &SetContext<'_>) -> String {
     }
 }
 
-fn shown(left: &Leftover) -> String {
-    let size = left.claim.size_bytes.map(phrase::bytes);
-    let facts: Vec<String> = size.into_iter().chain(left.node.as_ref().map(ToString::to_string)).collect();
-    if facts.is_empty() { left.claim.name.to_string() } else { format!("{} ({})", left.claim.name, facts.join(", ")) }
+fn describe_orphan(orphaned: &Leftover) -> String {
+    let size = orphaned.claim.size_bytes.map(phrase::bytes);
+    let facts: Vec<String> = size.into_iter().chain(orphaned.node.as_ref().map(ToString::to_string)).collect();
+    if facts.is_empty() {
+        orphaned.claim.name.to_string()
+    } else {
+        format!("{} ({})", orphaned.claim.name, facts.join(", "))
+    }
 }
 
 /// Whether to suggest deleting an orphaned PVC: only where all members have the same data and a replica is known to
 /// receive it. A shard of a partitioned database may exist nowhere else.
-fn is_removable(context: &SetContext<'_>, topology: &Topology, left: &Leftover) -> bool {
-    let claim = context.index.claim(context.namespace(), left.claim.name.as_str());
+fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Leftover) -> bool {
+    let claim = context.index.claim(context.namespace(), orphaned.claim.name.as_str());
     let made_by_set = claim.is_some_and(|claim| {
         !context.workload.selector.is_empty() && context.workload.selector.matches(&claim.meta.labels)
     });
@@ -179,13 +189,13 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, left: &Leftover) 
         member.role.value() == Some(&Role::Replica)
             && member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&true))
     });
-    made_by_set && one_primary && copies && context.wanted().all(OrdinalContext::is_ready)
+    made_by_set && one_primary && copies && context.desired_ordinals().all(OrdinalContext::is_ready)
 }
 
-fn what_goes(left: &[&Leftover]) -> String {
-    let with_volume = left.iter().all(|left| left.claim.reclaim_policy.as_deref() == Some("Delete"));
-    let kept = left.iter().all(|left| left.claim.reclaim_policy.as_deref() == Some("Retain"));
-    let (it, its) = if left.len() == 1 { ("the PVC", "its volume") } else { ("the PVCs", "their volumes") };
+fn describe_deletion(orphaned: &[&Leftover]) -> String {
+    let with_volume = orphaned.iter().all(|orphaned| orphaned.claim.reclaim_policy.as_deref() == Some("Delete"));
+    let kept = orphaned.iter().all(|orphaned| orphaned.claim.reclaim_policy.as_deref() == Some("Retain"));
+    let (it, its) = if orphaned.len() == 1 { ("the PVC", "its volume") } else { ("the PVCs", "their volumes") };
     if with_volume {
         format!("{it} and the data on {its} permanently")
     } else if kept {

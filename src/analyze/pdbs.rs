@@ -10,20 +10,20 @@ use crate::phrase;
 /// The label of autoscalers that KEDA created, with the name of their `ScaledObject`.
 const KEDA_LABEL: &str = "scaledobject.keda.sh/name";
 
-pub(super) fn heads(context: &SetContext<'_>) -> Known<Vec<PdbSummary>> {
+pub(super) fn summaries(context: &SetContext<'_>) -> Known<Vec<PdbSummary>> {
     if let Some(gap) = context.index.gap(Resource::Budgets) {
         return Known::unknown(&gap.why);
     }
-    let head = |budget: &Pdb| PdbSummary {
-        name: budget.meta.name.clone(),
-        disruptions_allowed: budget.disruptions_allowed,
-        rule: rule(budget),
+    let head = |pdb: &Pdb| PdbSummary {
+        name: pdb.meta.name.clone(),
+        disruptions_allowed: pdb.disruptions_allowed,
+        rule: rule(pdb),
     };
-    Known::Value(context.budgets().into_iter().map(head).collect())
+    Known::Value(context.pdbs().into_iter().map(head).collect())
 }
 
-pub(super) fn rule(budget: &Pdb) -> String {
-    match (&budget.min_available, &budget.max_unavailable) {
+pub(super) fn rule(pdb: &Pdb) -> String {
+    match (&pdb.min_available, &pdb.max_unavailable) {
         (Some(min), _) => format!("minAvailable {min}"),
         (None, Some(max)) => format!("maxUnavailable {max}"),
         // The API server's default.
@@ -35,22 +35,22 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Budgets) {
         return;
     }
-    let budgets = context.budgets();
+    let pdbs = context.pdbs();
     let name = context.workload.meta.name.as_str();
-    if budgets.is_empty() && context.workload.replicas > 1 {
-        let remark = Remark::new(Severity::Note, Code::BudgetMissing, Kind::Set, name, "has no PodDisruptionBudget")
+    if pdbs.is_empty() && context.workload.replicas > 1 {
+        let remark = Remark::new(Severity::Note, Code::PdbMissing, Kind::Set, name, "has no PodDisruptionBudget")
             .why("draining two nodes at once takes down two members at once");
-        findings.add_remark(Remark { next: example(context), ..remark });
+        findings.add_remark(Remark { next: create_pdb_command(context), ..remark });
     }
     let running = context.pods().next().is_some();
-    for budget in budgets.iter().filter(|budget| running && budget.observed && budget.disruptions_allowed <= 0) {
-        findings.add_remark(blocking(context, budget));
+    for pdb in pdbs.iter().filter(|pdb| running && pdb.observed && pdb.disruptions_allowed <= 0) {
+        findings.add_remark(blocking_remark(context, pdb));
     }
-    overlapping(context, findings);
+    report_overlaps(context, findings);
 }
 
 /// The command that creates a PDB, if the StatefulSet's selector can be written on a command line.
-fn example(context: &SetContext<'_>) -> Option<String> {
+fn create_pdb_command(context: &SetContext<'_>) -> Option<String> {
     let name = &context.workload.meta.name;
     let labels: Vec<String> =
         context.workload.selector.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
@@ -58,29 +58,29 @@ fn example(context: &SetContext<'_>) -> Option<String> {
     plain.then(|| context.command(&format!("create pdb {name} --selector={} --max-unavailable=1", labels.join(","))))
 }
 
-fn blocking(context: &SetContext<'_>, budget: &Pdb) -> Remark {
-    let (have, need) = (budget.current_healthy, budget.desired_healthy);
-    let predicate = format!("allows no eviction: {have} healthy, {need} required ({})", rule(budget));
-    let rigid = i64::from(need) >= i64::from(context.workload.replicas);
-    let why = if rigid {
+fn blocking_remark(context: &SetContext<'_>, pdb: &Pdb) -> Remark {
+    let (have, need) = (pdb.current_healthy, pdb.desired_healthy);
+    let predicate = format!("allows no eviction: {have} healthy, {need} required ({})", rule(pdb));
+    let requires_all = i64::from(need) >= i64::from(context.workload.replicas);
+    let why = if requires_all {
         "it requires every pod: draining a node never finishes, even when all pods are healthy"
     } else {
         "draining a node waits until more pods are healthy"
     };
-    Remark::new(Severity::Warning, Code::BudgetBlocks, Kind::Budget, budget.meta.name.as_str(), predicate).why(why)
+    Remark::new(Severity::Warning, Code::PdbBlocks, Kind::Pdb, pdb.meta.name.as_str(), predicate).why(why)
 }
 
-fn overlapping(context: &SetContext<'_>, findings: &mut Findings) {
-    for ordinal in context.ordinals.iter().filter(|place| place.pod.is_some()) {
-        let budgets = context.budgets_over(ordinal);
-        if budgets.len() < 2 {
+fn report_overlaps(context: &SetContext<'_>, findings: &mut Findings) {
+    for ordinal in context.ordinals.iter().filter(|entry| entry.pod.is_some()) {
+        let pdbs = context.pdbs_covering(ordinal);
+        if pdbs.len() < 2 {
             continue;
         }
-        let names: Vec<String> = budgets.iter().map(|budget| budget.meta.name.clone()).collect();
+        let names: Vec<String> = pdbs.iter().map(|pdb| pdb.meta.name.clone()).collect();
         findings.add_remark(
             Remark::new(
                 Severity::Warning,
-                Code::BudgetsOverlap,
+                Code::PdbsOverlap,
                 Kind::Pod,
                 ordinal.name.as_str(),
                 format!("is covered by {}: {}", phrase::count(names.len(), "PDB"), phrase::list(&names)),
@@ -91,32 +91,37 @@ fn overlapping(context: &SetContext<'_>, findings: &mut Findings) {
 }
 
 /// Why a pod cannot be evicted: `Ok(None)` if it can, `Err` with the reason if this is unknown.
-pub(super) fn against(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> Result<Option<String>, String> {
+pub(super) fn eviction_blocker(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+) -> Result<Option<String>, String> {
     if let Some(gap) = context.index.gap(Resource::Budgets) {
         return Err(format!("PDBs are unknown ({})", gap.why));
     }
-    match context.budgets_over(ordinal).as_slice() {
+    match context.pdbs_covering(ordinal).as_slice() {
         [] => Ok(None),
-        [budget] if !budget.observed => Err(format!("pdb/{} has no status yet", budget.meta.name)),
-        [budget] if budget.disruptions_allowed > 0 => Ok(None),
-        [budget] => Ok(Some(format!(
+        [pdb] if !pdb.observed => Err(format!("pdb/{} has no status yet", pdb.meta.name)),
+        [pdb] if pdb.disruptions_allowed > 0 => Ok(None),
+        [pdb] => Ok(Some(format!(
             "pdb/{} allows no eviction ({} healthy, {} required)",
-            budget.meta.name, budget.current_healthy, budget.desired_healthy
+            pdb.meta.name, pdb.current_healthy, pdb.desired_healthy
         ))),
         several => {
-            let names: Vec<String> = several.iter().map(|budget| budget.meta.name.clone()).collect();
+            let names: Vec<String> = several.iter().map(|pdb| pdb.meta.name.clone()).collect();
             Ok(Some(format!("PDBs {} overlap: the pod cannot be evicted", phrase::list(&names))))
         }
     }
 }
 
 /// Reports autoscalers, and whatever reverts changes: operators, Argo CD, Flux.
-pub(super) fn find_others(context: &SetContext<'_>, findings: &mut Findings) {
+pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings) {
     let deletes = context.workload.when_scaled == ClaimPolicy::Delete && !context.workload.claim_templates.is_empty();
     for scaler in context.index.autoscalers(context.workload) {
-        let least = scaler.min_replicas.unwrap_or(1);
-        let predicate =
-            format!("scales {} between {least} and {} replicas", context.workload.meta.name, scaler.max_replicas);
+        let min_replicas = scaler.min_replicas.unwrap_or(1);
+        let predicate = format!(
+            "scales {} between {min_replicas} and {} replicas",
+            context.workload.meta.name, scaler.max_replicas
+        );
         let (severity, why) = if deletes {
             (Severity::Critical, "with whenScaled: Delete, it deletes data whenever the load falls")
         } else {
@@ -128,7 +133,7 @@ pub(super) fn find_others(context: &SetContext<'_>, findings: &mut Findings) {
         findings.add_remark(match scaler.meta.labels.get(KEDA_LABEL) {
             Some(object) => {
                 let pause = format!("annotate scaledobject {object} autoscaling.keda.sh/paused=true");
-                remark.aside(format!("KEDA ScaledObject {object}")).next(context.command(&pause))
+                remark.qualifier(format!("KEDA ScaledObject {object}")).next(context.command(&pause))
             }
             None => remark,
         });

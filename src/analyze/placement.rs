@@ -9,8 +9,8 @@ use super::volumes;
 use crate::model::{Code, Resource, Severity};
 use crate::phrase;
 
-/// So many free nodes or zones are named.
-const NAMED: usize = 3;
+/// Maximum number of free nodes or zones in a message.
+const MAX_LISTED_NAMES: usize = 3;
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Nodes) || context.workload.replicas < 2 {
@@ -18,60 +18,68 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
     let mut by_node: BTreeMap<&str, Vec<&OrdinalContext<'_>>> = BTreeMap::new();
     let mut by_zone: BTreeMap<&str, Vec<&OrdinalContext<'_>>> = BTreeMap::new();
-    for ordinal in context.wanted() {
+    for ordinal in context.desired_ordinals() {
         let Some(node) = ordinal.pod.and_then(|pod| pod.node.as_ref()) else { continue };
         by_node.entry(node.as_str()).or_default().push(ordinal);
         if let Some(zone) = ordinal.node.and_then(|node| node.zone()) {
             by_zone.entry(zone).or_default().push(ordinal);
         }
     }
-    shared_nodes(context, &by_node, findings);
+    report_shared_nodes(context, &by_node, findings);
     // If all volumes are pinned to one zone, that finding covers it.
     if volumes::only_zone(context).is_none() {
-        shared_zones(context, &by_zone, findings);
+        report_shared_zones(context, &by_zone, findings);
     }
 }
 
-fn shared_nodes(context: &SetContext<'_>, by_node: &BTreeMap<&str, Vec<&OrdinalContext<'_>>>, findings: &mut Findings) {
-    if by_node.values().all(|places| places.len() < 2) {
+fn report_shared_nodes(
+    context: &SetContext<'_>,
+    by_node: &BTreeMap<&str, Vec<&OrdinalContext<'_>>>,
+    findings: &mut Findings,
+) {
+    if by_node.values().all(|members| members.len() < 2) {
         return;
     }
     let usable = context.index.usable_nodes().iter().map(|node| node.meta.name.as_str());
     let free: Vec<String> =
-        usable.filter(|name| !by_node.contains_key(name)).map(str::to_owned).take(NAMED + 1).collect();
+        usable.filter(|name| !by_node.contains_key(name)).map(str::to_owned).take(MAX_LISTED_NAMES + 1).collect();
     if free.is_empty() {
         return;
     }
-    for (node, places) in by_node.iter().filter(|(_, places)| places.len() > 1) {
-        let bound = places.iter().any(|ordinal| is_bound(context, ordinal));
+    for (node, members) in by_node.iter().filter(|(_, members)| members.len() > 1) {
+        let bound = members.iter().any(|ordinal| is_bound(context, ordinal));
         let bound = if bound { "; their volumes are pinned to that node" } else { "" };
-        let predicate = format!("share {node}, while {} no member{bound}", standing(&free));
-        together(context, Code::NodeShared, places, &predicate, "node", findings);
+        let predicate = format!("share {node}, while {} no member{bound}", describe_free(&free));
+        report_colocated(context, Code::NodeShared, members, &predicate, "node", findings);
     }
 }
 
-fn shared_zones(context: &SetContext<'_>, by_zone: &BTreeMap<&str, Vec<&OrdinalContext<'_>>>, findings: &mut Findings) {
+fn report_shared_zones(
+    context: &SetContext<'_>,
+    by_zone: &BTreeMap<&str, Vec<&OrdinalContext<'_>>>,
+    findings: &mut Findings,
+) {
     let free = context.index.usable_zones().iter().filter(|zone| !by_zone.contains_key(*zone));
-    let free: Vec<String> = free.map(|zone| format!("zone {zone}")).take(NAMED + 1).collect();
+    let free: Vec<String> = free.map(|zone| format!("zone {zone}")).take(MAX_LISTED_NAMES + 1).collect();
     if free.is_empty() {
         return;
     }
-    for (zone, places) in by_zone.iter().filter(|(_, places)| places.len() > 1) {
+    for (zone, members) in by_zone.iter().filter(|(_, members)| members.len() > 1) {
         // Members on one node have that finding already.
-        let nodes: BTreeSet<_> = places.iter().filter_map(|ordinal| ordinal.pod?.node.as_ref()).collect();
+        let nodes: BTreeSet<_> = members.iter().filter_map(|ordinal| ordinal.pod?.node.as_ref()).collect();
         if nodes.len() > 1 {
-            let predicate = format!("share zone {zone}, while {} no member", standing(&free));
-            together(context, Code::ZoneShared, places, &predicate, "zone", findings);
+            let predicate = format!("share zone {zone}, while {} no member", describe_free(&free));
+            report_colocated(context, Code::ZoneShared, members, &predicate, "zone", findings);
         }
     }
 }
 
 /// The free nodes or zones with a verb: "node-3 has", "node-3 and node-4 have", "more than 3 others have".
-fn standing(free: &[String]) -> String {
+fn describe_free(free: &[String]) -> String {
     match free.len() {
         1 => format!("{} has", free[0]),
-        2..=NAMED => format!("{} have", phrase::list(free)),
-        _ => format!("more than {NAMED} others have"),
+        2..=MAX_LISTED_NAMES => format!("{} have", phrase::list(free)),
+        _ => format!("more than {MAX_LISTED_NAMES} others have"),
     }
 }
 
@@ -80,16 +88,16 @@ fn is_bound(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
     volumes.any(|volume| node_access::bound_node(context.index, volume).is_some())
 }
 
-fn together(
+fn report_colocated(
     context: &SetContext<'_>,
     code: Code,
-    places: &[&OrdinalContext<'_>],
+    members: &[&OrdinalContext<'_>],
     predicate: &str,
-    what: &str,
+    domain: &str,
     findings: &mut Findings,
 ) {
-    let why = format!("if that {what} fails, {} of {} members are down", places.len(), context.workload.replicas);
-    for ordinal in places {
+    let why = format!("if that {domain} fails, {} of {} members are down", members.len(), context.workload.replicas);
+    for ordinal in members {
         let name = ordinal.name.as_str();
         findings.add_remark(Remark::new(Severity::Warning, code, Kind::Pod, name, predicate).why(why.clone()));
     }

@@ -3,7 +3,7 @@
 use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, Remark};
 use super::report::PodState;
-use super::state::{self, YOUNG_SECONDS};
+use super::state::{self, STARTUP_GRACE_SECONDS};
 use crate::model::{Code, Pod, Resource, Severity};
 use crate::phrase;
 
@@ -15,11 +15,13 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     for ordinal in &context.ordinals {
         let Some(pod) = ordinal.pod else { continue };
         findings.add_optional(match &ordinal.state {
-            PodState::Terminating => stuck(context, ordinal, pod),
-            PodState::Ready => restarting(context, ordinal, pod),
-            PodState::Pending(why) => restarting(context, ordinal, pod).or_else(|| pending(context, ordinal, pod, why)),
+            PodState::Terminating => check_stuck_terminating(context, ordinal, pod),
+            PodState::Ready => check_restart_loop(context, ordinal, pod),
+            PodState::Pending(why) => {
+                check_restart_loop(context, ordinal, pod).or_else(|| check_pending(context, ordinal, pod, why))
+            }
             PodState::NotReady(why) => {
-                restarting(context, ordinal, pod).or_else(|| not_ready(context, ordinal, pod, why))
+                check_restart_loop(context, ordinal, pod).or_else(|| check_not_ready(context, ordinal, pod, why))
             }
             PodState::Failed(why) => Some(
                 remark(ordinal, Severity::Warning, Code::PodNotReady, format!("has terminated: {why}"))
@@ -35,12 +37,12 @@ fn remark(ordinal: &OrdinalContext<'_>, severity: Severity, code: Code, predicat
 }
 
 fn is_young(context: &SetContext<'_>, pod: &Pod) -> bool {
-    context.index.seconds_since(pod.meta.created).is_some_and(|age| age < YOUNG_SECONDS)
+    context.index.seconds_since(pod.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS)
 }
 
-fn pending(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod, why: &str) -> Option<Remark> {
-    let refused = pod.condition("PodScheduled").is_some_and(|condition| condition.reason == "Unschedulable");
-    if is_young(context, pod) && !refused && state::broken(pod, context.index.now()).is_none() {
+fn check_pending(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod, why: &str) -> Option<Remark> {
+    let unschedulable = pod.condition("PodScheduled").is_some_and(|condition| condition.reason == "Unschedulable");
+    if is_young(context, pod) && !unschedulable && state::broken_reason(pod, context.index.now()).is_none() {
         return None;
     }
     // The PVC has a finding of its own with the reason.
@@ -53,11 +55,11 @@ fn pending(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod, wh
         events.any(|event| event.reason == "WaitForFirstConsumer")
     };
     let reason = match unbound {
-        Some(holding) if !holding.claim.is_some_and(waits) => {
-            let phase = holding.claim.map_or("missing".to_owned(), |claim| {
+        Some(unbound_pvc) if !unbound_pvc.claim.is_some_and(waits) => {
+            let phase = unbound_pvc.claim.map_or("missing".to_owned(), |claim| {
                 if claim.meta.deleting.is_some() { "terminating".to_owned() } else { claim.phase.to_lowercase() }
             });
-            format!("pvc/{} is {phase}", holding.name)
+            format!("pvc/{} is {phase}", unbound_pvc.name)
         }
         Some(_) | None => why.to_owned(),
     };
@@ -72,8 +74,8 @@ fn pending_since(context: &SetContext<'_>, pod: &Pod) -> String {
     age.map_or_else(|| "is pending".to_owned(), |seconds| format!("has been pending for {}", phrase::duration(seconds)))
 }
 
-fn not_ready(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod, why: &str) -> Option<Remark> {
-    if is_young(context, pod) && state::broken(pod, context.index.now()).is_none() {
+fn check_not_ready(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod, why: &str) -> Option<Remark> {
+    if is_young(context, pod) && state::broken_reason(pod, context.index.now()).is_none() {
         return None;
     }
     let since = pod.condition("Ready").and_then(|ready| context.index.seconds_since(ready.since));
@@ -88,10 +90,10 @@ fn not_ready(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod, 
     })
 }
 
-fn restarting(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<Remark> {
-    let container = state::looping(pod, context.index.now())?;
+fn check_restart_loop(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<Remark> {
+    let container = state::crash_looping_container(pod, context.index.now())?;
     let end = state::last_end(container);
-    let ending = end.map(|end| format!(", last {}", state::ending(end))).unwrap_or_default();
+    let ending = end.map(|end| format!(", last {}", state::describe_exit(end))).unwrap_or_default();
     let ended = end.and_then(|end| context.index.seconds_since(end.at));
     let ago = ended.map(|seconds| format!(" {} ago", phrase::duration(seconds))).unwrap_or_default();
     let times = if container.restarts == 1 { "once".to_owned() } else { format!("{} times", container.restarts) };
@@ -102,28 +104,29 @@ fn restarting(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod)
     Some(if killed { remark.why("the container exceeded its memory limit") } else { remark })
 }
 
-fn stuck(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<Remark> {
-    let past = context.index.seconds_since(pod.meta.deleting).filter(|past| *past > STUCK_SECONDS)?;
-    let begin = format!("has been stuck terminating for {}", phrase::duration(past));
-    let say = |severity, end: String| remark(ordinal, severity, Code::PodStuckTerminating, format!("{begin}{end}"));
+fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<Remark> {
+    let overdue = context.index.seconds_since(pod.meta.deleting).filter(|overdue| *overdue > STUCK_SECONDS)?;
+    let begin = format!("has been stuck terminating for {}", phrase::duration(overdue));
+    let stuck_remark =
+        |severity, end: String| remark(ordinal, severity, Code::PodStuckTerminating, format!("{begin}{end}"));
     let describe = context.command(&format!("describe pod {}", ordinal.name));
     let Some(node) = &pod.node else {
-        return Some(say(Severity::Warning, finalizers(pod)).next(describe));
+        return Some(stuck_remark(Severity::Warning, finalizer_note(pod)).next(describe));
     };
     let replaced = format!("{} is not replaced", ordinal.name);
     Some(match ordinal.node {
         None if context.index.has_read(Resource::Nodes) => {
-            say(Severity::Critical, format!(": node/{node} does not exist{}", finalizers(pod)))
+            stuck_remark(Severity::Critical, format!(": node/{node} does not exist{}", finalizer_note(pod)))
                 .why(format!("{replaced} until this pod is removed; Kubernetes does that within minutes"))
                 .next(describe)
         }
-        Some(seen) if !seen.is_ready() => {
-            let since = seen.readiness().and_then(|ready| context.index.seconds_since(ready.since));
+        Some(host) if !host.is_ready() => {
+            let since = host.readiness().and_then(|ready| context.index.seconds_since(ready.since));
             let down = since.map_or_else(
                 || "is NotReady".to_owned(),
                 |seconds| format!("has been NotReady for {}", phrase::duration(seconds)),
             );
-            say(Severity::Critical, format!(": node/{node} {down}{}", finalizers(pod)))
+            stuck_remark(Severity::Critical, format!(": node/{node} {down}{}", finalizer_note(pod)))
                 .why(format!(
                     "{replaced} until {node} is Ready again or marked out of service. Only if that machine is \
                      certainly powered off: \
@@ -131,10 +134,10 @@ fn stuck(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> O
                 ))
                 .next(format!("kubectl describe node {node}"))
         }
-        Some(_) if pod.meta.finalizers.is_empty() => say(Severity::Warning, format!("; node/{node} is Ready"))
+        Some(_) if pod.meta.finalizers.is_empty() => stuck_remark(Severity::Warning, format!("; node/{node} is Ready"))
             .why("its containers do not stop, or its volumes cannot be unmounted")
             .next(describe),
-        Some(_) | None => say(Severity::Warning, finalizers(pod))
+        Some(_) | None => stuck_remark(Severity::Warning, finalizer_note(pod))
             .why(if pod.meta.finalizers.is_empty() {
                 "the state of its node is unknown"
             } else {
@@ -144,7 +147,7 @@ fn stuck(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> O
     })
 }
 
-fn finalizers(pod: &Pod) -> String {
+fn finalizer_note(pod: &Pod) -> String {
     match pod.meta.finalizers.as_slice() {
         [] => String::new(),
         [one] => format!("; finalizer {one} is set"),

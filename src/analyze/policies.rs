@@ -62,7 +62,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         return;
     }
     let name = workload.meta.name.as_str();
-    let keep = |field: &str| {
+    let retain_command = |field: &str| {
         context.command(&format!(
             "patch statefulset {name} --type merge -p \
              '{{\"spec\":{{\"persistentVolumeClaimRetentionPolicy\":{{\"{field}\":\"Retain\"}}}}}}'"
@@ -73,14 +73,14 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         findings.add_remark(
             remark(Severity::Warning, "deletes PVCs on scale-down (whenScaled: Delete)")
                 .why("a scale-down by mistake or by an autoscaler deletes data")
-                .next(keep("whenScaled")),
+                .next(retain_command("whenScaled")),
         );
     }
     if workload.when_deleted == ClaimPolicy::Delete && workload.meta.deleting.is_none() {
         findings.add_remark(
             remark(Severity::Note, "deletes its PVCs when it is deleted (whenDeleted: Delete)")
                 .why("deleting the StatefulSet deletes its data, even if it is only to be re-created")
-                .next(keep("whenDeleted")),
+                .next(retain_command("whenDeleted")),
         );
     }
 }
@@ -128,9 +128,9 @@ pub(super) fn ephemeral_data<'a>(context: &SetContext<'a>, recognised: &Recognis
     if has_claims && (mounts_one || container.mounts.is_empty()) {
         return None;
     }
-    let fleeting = &context.workload.template.ephemeral_volumes;
+    let ephemeral = &context.workload.template.ephemeral_volumes;
     let node_directory = container.mounts.iter().any(|(volume, _)| {
-        fleeting.iter().any(|fleeting| fleeting.name == *volume && fleeting.kind == EphemeralKind::HostPath)
+        ephemeral.iter().any(|ephemeral| ephemeral.name == *volume && ephemeral.kind == EphemeralKind::HostPath)
     });
     Some(EphemeralData { container, cache: CACHE_IMAGES.contains(&container.image_base()), node_directory })
 }

@@ -12,13 +12,13 @@ use crate::model::{Answer, Code, Known, Member, Node, PodName, Recognised, Resou
 use crate::phrase;
 
 struct ReplicationCheck<'s, 'a> {
-    scene: &'s SetContext<'a>,
+    context: &'s SetContext<'a>,
     topology: &'s Topology,
-    standing: &'s ReplicationState<'s>,
+    replication: &'s ReplicationState<'s>,
     max_lag_bytes: u64,
 }
 
-/// What the reports of all members show together.
+/// The replication state, combined from the reports of all members.
 pub(super) struct ReplicationState<'a> {
     pub(super) leadership: Leadership<'a>,
     /// Members with another timeline or cluster ID than the primary, and a description of the difference.
@@ -27,7 +27,7 @@ pub(super) struct ReplicationState<'a> {
 
 impl<'a> ReplicationState<'a> {
     pub(super) fn new(context: &SetContext<'_>, topology: &'a Topology) -> Self {
-        Self { leadership: leadership(context, topology), diverged: diverged(topology) }
+        Self { leadership: leadership(context, topology), diverged: find_diverged(topology) }
     }
 
     /// How a member has diverged from the primary, if it has.
@@ -39,38 +39,38 @@ impl<'a> ReplicationState<'a> {
 pub(super) fn find(
     context: &SetContext<'_>,
     topology: &Topology,
-    standing: &ReplicationState<'_>,
+    replication: &ReplicationState<'_>,
     criteria: &Criteria,
     findings: &mut Findings,
 ) {
-    let cluster = ReplicationCheck { scene: context, topology, standing, max_lag_bytes: criteria.max_lag_bytes };
-    cluster.primaries(findings);
-    cluster.data(findings);
+    let cluster = ReplicationCheck { context, topology, replication, max_lag_bytes: criteria.max_lag_bytes };
+    cluster.check_primaries(findings);
+    cluster.check_divergence(findings);
     for member in &topology.members {
-        cluster.follower(member, findings);
+        cluster.check_replica(member, findings);
     }
-    cluster.confirmations(findings);
+    cluster.check_sync_standbys(findings);
     slots::find(topology, findings);
-    cluster.membership(findings);
+    cluster.check_membership(findings);
     for finding in &topology.findings {
         findings.add(finding.clone());
     }
 }
 
-fn receives_nothing(member: &Member) -> bool {
+fn is_disconnected(member: &Member) -> bool {
     member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&false))
 }
 
-pub(super) fn receives(member: &Member) -> bool {
+pub(super) fn is_receiving(member: &Member) -> bool {
     member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&true))
 }
 
 /// Whether a member is the primary, or the leader of a standby cluster.
-pub(super) fn leads(member: &Member) -> bool {
+pub(super) fn is_leader(member: &Member) -> bool {
     matches!(member.role.value(), Some(Role::Primary | Role::StandbyLeader))
 }
 
-/// What is known about the primary.
+/// The state of the primary role.
 pub(super) enum Leadership<'a> {
     /// No member reported a role, or none is running.
     Unknown,
@@ -96,25 +96,25 @@ fn leadership<'a>(context: &SetContext<'_>, topology: &'a Topology) -> Leadershi
     if primaries.len() > 1 {
         return Leadership::Several(primaries);
     }
-    if let Some(leader) = topology.members.iter().find(|member| leads(member)) {
+    if let Some(leader) = topology.members.iter().find(|member| is_leader(member)) {
         return Leadership::One(leader);
     }
     if topology.upstream.is_some() {
         return Leadership::External;
     }
-    let said = topology.members.iter().any(|member| member.role.value().is_some());
-    if !said {
+    let any_role_known = topology.members.iter().any(|member| member.role.value().is_some());
+    if !any_role_known {
         return Leadership::Unknown;
     }
     let running = |member: &&Member| context.ordinal_of(&member.pod).is_some_and(|ordinal| ordinal.pod.is_some());
-    let silent: Vec<&Member> =
+    let unresponsive: Vec<&Member> =
         topology.members.iter().filter(|member| member.role.value().is_none()).filter(running).collect();
-    if silent.is_empty() { Leadership::None } else { Leadership::NoneKnown(silent) }
+    if unresponsive.is_empty() { Leadership::None } else { Leadership::NoneKnown(unresponsive) }
 }
 
 /// Finds members whose timeline or cluster ID differs from the primary's.
-fn diverged(topology: &Topology) -> Vec<(&Member, String)> {
-    let mut leaders = topology.members.iter().filter(|member| leads(member));
+fn find_diverged(topology: &Topology) -> Vec<(&Member, String)> {
+    let mut leaders = topology.members.iter().filter(|member| is_leader(member));
     let (Some(leader), None) = (leaders.next(), leaders.next()) else { return Vec::new() };
     let differs = |member: &Member| {
         if let Some((own, other)) = member.system_id.as_ref().zip(leader.system_id.as_ref())
@@ -123,23 +123,23 @@ fn diverged(topology: &Topology) -> Vec<(&Member, String)> {
             return Some(format!("has the data of another cluster than {}: cluster ID {own}, not {other}", leader.pod));
         }
         let (own, other) = member.timeline.zip(leader.timeline)?;
-        let apart = own > other || (own < other && receives_nothing(member));
-        apart.then(|| format!("is on timeline {own}, {} is on {other}", leader.pod))
+        let has_diverged = own > other || (own < other && is_disconnected(member));
+        has_diverged.then(|| format!("is on timeline {own}, {} is on {other}", leader.pod))
     };
     topology.members.iter().filter_map(|member| Some((member, differs(member)?))).collect()
 }
 
-fn of_pod(severity: Severity, code: Code, member: &Member, predicate: String) -> Remark {
+fn pod_remark(severity: Severity, code: Code, member: &Member, predicate: String) -> Remark {
     Remark::new(severity, code, Kind::Pod, member.pod.as_str(), predicate)
 }
 
 impl ReplicationCheck<'_, '_> {
-    fn set(&self, severity: Severity, code: Code, predicate: String) -> Remark {
-        Remark::new(severity, code, Kind::Set, self.scene.workload.meta.name.as_str(), predicate)
+    fn workload_remark(&self, severity: Severity, code: Code, predicate: String) -> Remark {
+        Remark::new(severity, code, Kind::Set, self.context.workload.meta.name.as_str(), predicate)
     }
 
-    fn primaries(&self, findings: &mut Findings) {
-        match &self.standing.leadership {
+    fn check_primaries(&self, findings: &mut Findings) {
+        match &self.replication.leadership {
             Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => {}
             Leadership::Several(primaries) => {
                 let on = |member: &Member| member.timeline.map(|timeline| format!(" (timeline {timeline})"));
@@ -148,7 +148,7 @@ impl ReplicationCheck<'_, '_> {
                     .map(|member| format!("{}{}", member.pod, on(member).unwrap_or_default()))
                     .collect();
                 let predicate = format!("has {} primaries: {}", names.len(), phrase::list(&names));
-                findings.add_remark(self.set(Severity::Critical, Code::TwoPrimaries, predicate).why(
+                findings.add_remark(self.workload_remark(Severity::Critical, Code::TwoPrimaries, predicate).why(
                     "each accepts writes that the others do not have: first disconnect the clients from all but one",
                 ));
             }
@@ -160,35 +160,38 @@ impl ReplicationCheck<'_, '_> {
                     format!("none of its {members} members accepts writes")
                 };
                 findings.add_remark(
-                    self.set(Severity::Critical, Code::NoPrimary, format!("has no primary: {none}"))
+                    self.workload_remark(Severity::Critical, Code::NoPrimary, format!("has no primary: {none}"))
                         .why("every write fails"),
                 );
             }
-            Leadership::NoneKnown(silent) => findings.add_remark(self.no_known_primary(silent)),
+            Leadership::NoneKnown(unresponsive) => findings.add_remark(self.no_known_primary(unresponsive)),
         }
     }
 
     /// A replica that receives changes has a primary: then only its answer is missing.
-    fn no_known_primary(&self, silent: &[&Member]) -> Remark {
-        let fed = self.topology.members.iter().any(receives);
-        let severity = if fed { Severity::Warning } else { Severity::Critical };
-        let names: Vec<String> = silent.iter().map(|member| member.pod.to_string()).collect();
-        let mut reasons: Vec<&str> = silent.iter().filter_map(|member| member.role.why()).collect();
+    fn no_known_primary(&self, unresponsive: &[&Member]) -> Remark {
+        let any_receiving = self.topology.members.iter().any(is_receiving);
+        let severity = if any_receiving { Severity::Warning } else { Severity::Critical };
+        let names: Vec<String> = unresponsive.iter().map(|member| member.pod.to_string()).collect();
+        let mut reasons: Vec<&str> = unresponsive.iter().filter_map(|member| member.role.why()).collect();
         reasons.dedup();
         let predicate = format!("has no known primary: {} unknown ({})", roles_of(&names), reasons.join("; "));
-        let why =
-            if fed { "a replica still receives changes, so a primary seems to be running" } else { "writes may fail" };
-        self.set(severity, Code::NoPrimary, predicate).why(why)
+        let why = if any_receiving {
+            "a replica still receives changes, so a primary seems to be running"
+        } else {
+            "writes may fail"
+        };
+        self.workload_remark(severity, Code::NoPrimary, predicate).why(why)
     }
 
-    fn data(&self, findings: &mut Findings) {
-        for (member, predicate) in &self.standing.diverged {
+    fn check_divergence(&self, findings: &mut Findings) {
+        for (member, predicate) in &self.replication.diverged {
             findings.add_remark(
-                of_pod(Severity::Critical, Code::TimelineDiverged, member, predicate.clone())
+                pod_remark(Severity::Critical, Code::TimelineDiverged, member, predicate.clone())
                     .why("it must be rewound or re-cloned, and may have unreplicated transactions"),
             );
         }
-        if self.topology.members.iter().any(leads) {
+        if self.topology.members.iter().any(is_leader) {
             return;
         }
         let ids: BTreeMap<&str, &Member> =
@@ -196,28 +199,29 @@ impl ReplicationCheck<'_, '_> {
         if ids.len() > 1 {
             let predicate = format!("has members of {} different clusters", ids.len());
             findings.add_remark(
-                self.set(Severity::Critical, Code::TimelineDiverged, predicate).why("they cannot form one cluster"),
+                self.workload_remark(Severity::Critical, Code::TimelineDiverged, predicate)
+                    .why("they cannot form one cluster"),
             );
         }
     }
 
-    fn follower(&self, member: &Member, findings: &mut Findings) {
+    fn check_replica(&self, member: &Member, findings: &mut Findings) {
         let follows = matches!(member.role.value(), Some(Role::Replica | Role::StandbyLeader));
         if !follows {
             return;
         }
-        let led = !matches!(self.standing.leadership, Leadership::None);
-        let apart = self.standing.divergence_of(&member.pod).is_some();
-        if receives_nothing(member) && led && !apart {
+        let may_have_primary = !matches!(self.replication.leadership, Leadership::None);
+        let has_diverged = self.replication.divergence_of(&member.pod).is_some();
+        if is_disconnected(member) && may_have_primary && !has_diverged {
             let state = member.replication.as_ref().map(|state| format!(" ({state})")).unwrap_or_default();
             findings.add_remark(
-                of_pod(Severity::Warning, Code::ReplicaDisconnected, member, format!("receives no changes{state}"))
+                pod_remark(Severity::Warning, Code::ReplicaDisconnected, member, format!("receives no changes{state}"))
                     .why("the lag keeps growing"),
             );
         }
         if member.replay_paused {
             findings.add_remark(
-                of_pod(Severity::Warning, Code::ReplayPaused, member, "has replay paused".to_owned())
+                pod_remark(Severity::Warning, Code::ReplayPaused, member, "has replay paused".to_owned())
                     .why("it receives changes but does not apply them until replay is resumed"),
             );
         }
@@ -226,7 +230,7 @@ impl ReplicationCheck<'_, '_> {
             let delay = lag.delay_ms.value().map(|delay| format!(" ({})", phrase::delay(*delay))).unwrap_or_default();
             let limit = phrase::bytes(self.max_lag_bytes);
             findings.add_remark(
-                of_pod(
+                pod_remark(
                     Severity::Warning,
                     Code::LagHigh,
                     member,
@@ -237,25 +241,29 @@ impl ReplicationCheck<'_, '_> {
         }
     }
 
-    fn confirmations(&self, findings: &mut Findings) {
+    fn check_sync_standbys(&self, findings: &mut Findings) {
         let Some(rule) = &self.topology.sync else { return };
         let Some(confirming) = rule.confirming.value().filter(|confirming| **confirming < rule.wanted) else { return };
         let predicate = format!("has {confirming} of {} synchronous standbys ({})", rule.wanted, rule.setting);
         findings.add_remark(
-            self.set(Severity::Critical, Code::SyncStandbyMissing, predicate)
+            self.workload_remark(Severity::Critical, Code::SyncStandbyMissing, predicate)
                 .why("commits wait until enough standbys confirm"),
         );
     }
 
-    fn membership(&self, findings: &mut Findings) {
-        for stranger in self.topology.members_without_pod.value().into_iter().flatten() {
+    fn check_membership(&self, findings: &mut Findings) {
+        for name in self.topology.members_without_pod.value().into_iter().flatten() {
             findings.add_remark(
-                self.set(Severity::Warning, Code::MemberWithoutPod, format!("has member {stranger}, which has no pod"))
-                    .why("the database still counts it for quorum, replication slots and commit confirmations"),
+                self.workload_remark(
+                    Severity::Warning,
+                    Code::MemberWithoutPod,
+                    format!("has member {name}, which has no pod"),
+                )
+                .why("the database still counts it for quorum, replication slots and commit confirmations"),
             );
         }
         let known: BTreeSet<_> = self.topology.members.iter().map(|member| &member.pod).collect();
-        for ordinal in self.scene.ordinals.iter().filter(|place| place.is_running() && !known.contains(&place.name)) {
+        for ordinal in self.context.ordinals.iter().filter(|entry| entry.is_running() && !known.contains(&entry.name)) {
             findings.add_remark(
                 Remark::new(
                     Severity::Warning,
@@ -279,7 +287,7 @@ fn roles_of(names: &[String]) -> String {
 }
 
 /// Reports members that did not respond or reported only a part of their status.
-pub(super) fn find_silent(
+pub(super) fn find_unresponsive(
     context: &SetContext<'_>,
     recognised: &Recognised,
     topology: &Topology,
@@ -290,14 +298,14 @@ pub(super) fn find_silent(
     }
     // A member on a failed node has a finding about its pod already.
     let reachable = |ordinal: &&OrdinalContext<'_>| ordinal.node.is_none_or(Node::is_ready);
-    for place in context.ordinals.iter().filter(|place| place.is_running()).filter(reachable) {
-        let (Some(pod), Some(member)) = (place.pod, topology.member(&place.name)) else { continue };
-        let mut asked = context.index.outputs(pod).peekable();
+    for entry in context.ordinals.iter().filter(|entry| entry.is_running()).filter(reachable) {
+        let (Some(pod), Some(member)) = (entry.pod, topology.member(&entry.name)) else { continue };
+        let mut outputs = context.index.outputs(pod).peekable();
         // If no member was queried, that is one finding: see `gaps`.
-        if asked.peek().is_none() && !context.index.has_read(Resource::Probes) {
+        if outputs.peek().is_none() && !context.index.has_read(Resource::Probes) {
             continue;
         }
-        let failed = asked.find_map(|output| match &output.answer {
+        let failed = outputs.find_map(|output| match &output.answer {
             Answer::Failed(why) => Some(why.as_str()),
             Answer::Ended { .. } => None,
         });
@@ -311,7 +319,7 @@ pub(super) fn find_silent(
             severity,
             Code::ProbeFailed,
             Kind::Pod,
-            place.name.as_str(),
+            entry.name.as_str(),
             format!("{what}: {}", phrase::clause(reason)),
         );
         findings.add_remark(remark.why("unknown counts as unsafe"));

@@ -45,9 +45,9 @@ pub struct Head {
     pub partition: Option<u32>,
     /// `maxUnavailable` of a rolling update, as written.
     pub max_unavailable: Option<String>,
-    /// What happens to PVCs when the StatefulSet is deleted: `Retain` or `Delete`.
+    /// The PVC retention policy when the StatefulSet is deleted: `Retain` or `Delete`.
     pub when_deleted: String,
-    /// What happens to PVCs on scale-down: `Retain` or `Delete`.
+    /// The PVC retention policy on scale-down: `Retain` or `Delete`.
     pub when_scaled: String,
     /// Progress of the rollout.
     pub rollout: Rollout,
@@ -113,7 +113,7 @@ pub enum Rollout {
     },
 }
 
-/// What manages a StatefulSet.
+/// The operator, GitOps tool or chart that manages a StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Owner {
@@ -121,7 +121,7 @@ pub struct Owner {
     pub title: String,
     /// How it was recognised: "label application=spilo".
     pub by: String,
-    /// What to change instead of the StatefulSet: "numberOfInstances of postgresql/db".
+    /// The setting to change instead of the StatefulSet: "numberOfInstances of postgresql/db".
     pub instead: Option<String>,
     /// Whether it refuses to scale down.
     pub only_grows: bool,
@@ -247,7 +247,7 @@ pub struct RowClaim {
     pub class: Option<String>,
     /// Its access modes, abbreviated: `RWO`.
     pub access_modes: String,
-    /// What happens to the volume when the PVC is deleted.
+    /// The reclaim policy of its PV.
     pub reclaim_policy: Option<String>,
 }
 

@@ -9,20 +9,21 @@ use crate::model::{Code, PodManagement, Resource, Severity, UpdateStrategy};
 use crate::phrase;
 
 pub(super) fn of(context: &SetContext<'_>) -> Rollout {
-    let updated =
-        u32::try_from(context.wanted().filter(|ordinal| is_updated(context, ordinal)).count()).unwrap_or(u32::MAX);
-    let behind: Vec<&OrdinalContext<'_>> = context.wanted().filter(|place| is_behind(context, place)).collect();
-    if behind.is_empty() {
+    let updated = u32::try_from(context.desired_ordinals().filter(|ordinal| is_updated(context, ordinal)).count())
+        .unwrap_or(u32::MAX);
+    let outdated: Vec<&OrdinalContext<'_>> =
+        context.desired_ordinals().filter(|entry| is_outdated(context, entry)).collect();
+    if outdated.is_empty() {
         return Rollout::Complete;
     }
     let UpdateStrategy::RollingUpdate { partition, .. } = &context.workload.update else {
         return Rollout::WaitsForDeletion { updated };
     };
-    if behind.iter().all(|place| place.ordinal < first_updated(context, *partition)) {
+    if outdated.iter().all(|entry| entry.ordinal < first_updated(context, *partition)) {
         return Rollout::Partitioned { updated, partition: *partition };
     }
-    match blocking(context) {
-        Some((place, _)) => Rollout::Stuck { updated, pod: place.name.clone() },
+    match find_blocking_pod(context) {
+        Some((entry, _)) => Rollout::Stuck { updated, pod: entry.name.clone() },
         None => Rollout::InProgress { updated },
     }
 }
@@ -34,7 +35,7 @@ pub(super) fn is_updated(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>)
 }
 
 /// Whether a pod is known to have an old revision.
-fn is_behind(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
+fn is_outdated(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
     let update = &context.workload.status.update_revision;
     !update.is_empty() && ordinal.pod.and_then(|pod| pod.revision()).is_some_and(|revision| revision != update)
 }
@@ -48,12 +49,13 @@ fn first_updated(context: &SetContext<'_>, partition: u32) -> u32 {
 ///
 /// The controller updates from the highest ordinal down and waits for every pod that it has replaced. With
 /// `OrderedReady` it first waits for any pod that is not ready, even one of an old revision.
-fn blocking<'s, 'a>(context: &'s SetContext<'a>) -> Option<(&'s OrdinalContext<'a>, String)> {
+fn find_blocking_pod<'s, 'a>(context: &'s SetContext<'a>) -> Option<(&'s OrdinalContext<'a>, String)> {
     let ordered = context.workload.pod_management == PodManagement::OrderedReady;
-    let broken = |ordinal: &'s OrdinalContext<'a>| Some((ordinal, state::broken(ordinal.pod?, context.index.now())?));
-    let mut places: Vec<_> = context.wanted().filter_map(broken).collect();
-    places.retain(|(place, _)| ordered || is_updated(context, place));
-    if ordered { places.into_iter().next() } else { places.pop() }
+    let broken =
+        |ordinal: &'s OrdinalContext<'a>| Some((ordinal, state::broken_reason(ordinal.pod?, context.index.now())?));
+    let mut broken_pods: Vec<_> = context.desired_ordinals().filter_map(broken).collect();
+    broken_pods.retain(|(entry, _)| ordered || is_updated(context, entry));
+    if ordered { broken_pods.into_iter().next() } else { broken_pods.pop() }
 }
 
 pub(super) fn find(context: &SetContext<'_>, rollout: &Rollout, findings: &mut Findings) {
@@ -61,31 +63,34 @@ pub(super) fn find(context: &SetContext<'_>, rollout: &Rollout, findings: &mut F
         return;
     }
     let set = context.workload.meta.name.as_str();
-    let behind: Vec<String> =
-        context.wanted().filter(|ordinal| is_behind(context, ordinal)).map(|place| place.name.to_string()).collect();
+    let outdated: Vec<String> = context
+        .desired_ordinals()
+        .filter(|ordinal| is_outdated(context, ordinal))
+        .map(|entry| entry.name.to_string())
+        .collect();
     match rollout {
-        Rollout::Stuck { .. } => findings.add_optional(stuck(context)),
+        Rollout::Stuck { .. } => findings.add_optional(stuck_remark(context)),
         Rollout::WaitsForDeletion { .. } => findings.add_remark(
             Remark::new(
                 Severity::Note,
                 Code::OnDeletePending,
                 Kind::Set,
                 set,
-                format!("waits for {} to be deleted: {} an old revision", names::list(&behind), it_has(&behind)),
+                format!("waits for {} to be deleted: {} an old revision", names::list(&outdated), it_has(&outdated)),
             )
             .why("with OnDelete, a pod gets the new revision only after it is deleted manually"),
         ),
         Rollout::Complete | Rollout::InProgress { .. } | Rollout::Partitioned { .. } => {}
     }
-    findings.add_optional(partition_left(context, rollout, &behind));
+    findings.add_optional(check_partition(context, rollout, &outdated));
 }
 
 fn it_has(names: &[String]) -> &'static str {
     if names.len() == 1 { "it has" } else { "they have" }
 }
 
-fn stuck(context: &SetContext<'_>) -> Option<Remark> {
-    let (ordinal, reason) = blocking(context)?;
+fn stuck_remark(context: &SetContext<'_>) -> Option<Remark> {
+    let (ordinal, reason) = find_blocking_pod(context)?;
     let reason = if reason.is_empty() { "it is not ready".to_owned() } else { reason };
     let pod = ordinal.name.as_str();
     let delete = context.command(&format!("delete pod {pod}"));
@@ -105,7 +110,7 @@ fn stuck(context: &SetContext<'_>) -> Option<Remark> {
     })
 }
 
-fn partition_left(context: &SetContext<'_>, rollout: &Rollout, behind: &[String]) -> Option<Remark> {
+fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[String]) -> Option<Remark> {
     let UpdateStrategy::RollingUpdate { partition, .. } = context.workload.update else { return None };
     if partition == 0 || context.workload.replicas == 0 {
         return None;
@@ -122,7 +127,7 @@ fn partition_left(context: &SetContext<'_>, rollout: &Rollout, behind: &[String]
     Some(match (rollout, none) {
         (Rollout::Partitioned { .. }, _) => remark(
             Severity::Warning,
-            format!("has partition {partition}, which keeps {} on the old revision", names::list(behind)),
+            format!("has partition {partition}, which keeps {} on the old revision", names::list(outdated)),
         )
         .why("the command continues the rollout"),
         (_, true) => remark(Severity::Note, format!("has partition {partition}: template changes reach no pod"))
@@ -152,10 +157,11 @@ pub(super) fn find_set(context: &SetContext<'_>, findings: &mut Findings) {
         findings
             .add_remark(Remark::new(severity, Code::SetDeleting, Kind::Set, meta.name.as_str(), predicate).why(why));
     }
-    let seen = context.workload.status.observed_generation;
-    if let Some(seen) = seen.filter(|seen| *seen < context.workload.generation) {
-        let wanted = context.workload.generation;
-        let predicate = format!("has generation {wanted}, but the controller has only observed generation {seen}");
+    let observed = context.workload.status.observed_generation;
+    if let Some(observed) = observed.filter(|observed| *observed < context.workload.generation) {
+        let generation = context.workload.generation;
+        let predicate =
+            format!("has generation {generation}, but the controller has only observed generation {observed}");
         findings.add_remark(
             Remark::new(Severity::Note, Code::ControllerBehind, Kind::Set, meta.name.as_str(), predicate)
                 .why("the rollout shown may be outdated; if this persists, the controller is not working"),

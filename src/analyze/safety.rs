@@ -12,7 +12,7 @@ use super::rollout;
 use crate::model::{Known, Member, PodManagement, Role, SyncState, Topology};
 use crate::phrase;
 
-/// What is needed to judge an ordinal.
+/// The inputs of the safety checks.
 pub(super) struct Judge<'s, 'a> {
     pub(super) context: &'s SetContext<'a>,
     pub(super) topology: &'s Topology,
@@ -31,11 +31,11 @@ struct Blockers {
 }
 
 impl Blockers {
-    fn no(&mut self, code: &'static str, why: impl Into<String>) {
+    fn add_unsafe(&mut self, code: &'static str, why: impl Into<String>) {
         self.no.push(Blocker { code, why: why.into(), next: None });
     }
 
-    fn unknown(&mut self, code: &'static str, why: impl Into<String>) {
+    fn add_unknown(&mut self, code: &'static str, why: impl Into<String>) {
         self.unknown.push(Blocker { code, why: why.into(), next: None });
     }
 
@@ -55,22 +55,22 @@ impl Judge<'_, '_> {
     pub(super) fn judge(&self, ordinal: &OrdinalContext<'_>) -> Safe {
         let mut blockers = Blockers::default();
         if let PodState::Unknown(why) = &ordinal.state {
-            blockers.unknown("notRead", format!("pods are unknown ({why})"));
+            blockers.add_unknown("notRead", format!("pods are unknown ({why})"));
             return blockers.verdict();
         }
-        self.primary(ordinal, &mut blockers);
+        self.check_primary(ordinal, &mut blockers);
         if is_down(ordinal, &mut blockers) {
             return blockers.verdict();
         }
-        self.deletion(ordinal, &mut blockers);
-        match pdbs::against(self.context, ordinal) {
+        self.check_deletion(ordinal, &mut blockers);
+        match pdbs::eviction_blocker(self.context, ordinal) {
             Ok(None) => {}
-            Ok(Some(why)) => blockers.no("budget", why),
-            Err(why) => blockers.unknown("budget", why),
+            Ok(Some(why)) => blockers.add_unsafe("budget", why),
+            Err(why) => blockers.add_unknown("budget", why),
         }
-        self.restartable(ordinal, &mut blockers);
-        self.data(ordinal, &mut blockers);
-        self.remaining_members(ordinal, &mut blockers);
+        self.check_restartable(ordinal, &mut blockers);
+        self.check_data(ordinal, &mut blockers);
+        self.check_remaining_members(ordinal, &mut blockers);
         blockers.verdict()
     }
 
@@ -79,39 +79,42 @@ impl Judge<'_, '_> {
     }
 
     /// A primary is never safe to stop: its data may be ahead of all others.
-    fn primary(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_primary(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         match self.member(ordinal).and_then(|member| member.role.value()) {
             Some(Role::Primary) if matches!(self.replication.leadership, Leadership::Several(_)) => {
-                blockers.no("primary", "one of several primaries: its writes may exist nowhere else");
+                blockers.add_unsafe("primary", "one of several primaries: its writes may exist nowhere else");
             }
-            Some(Role::Primary) => blockers.no("primary", "primary: writes stop until another member is promoted"),
+            Some(Role::Primary) => {
+                blockers.add_unsafe("primary", "primary: writes stop until another member is promoted")
+            }
             Some(Role::StandbyLeader) => {
-                blockers.no("primary", "standby leader: the other members replicate through it");
+                blockers.add_unsafe("primary", "standby leader: the other members replicate through it");
             }
             // The engine has its own objections for peers.
             Some(Role::Peer | Role::Detached | Role::Replica) | None => {}
         }
     }
 
-    fn deletion(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_deletion(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         if self.context.workload.meta.deleting.is_some() {
-            blockers.no("deleting", "the StatefulSet is being deleted: the pod is not created again");
+            blockers.add_unsafe("deleting", "the StatefulSet is being deleted: the pod is not created again");
         }
         for pvc in &ordinal.claims {
             if pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()) {
-                blockers.no("claim", format!("pvc/{} is terminating: it is deleted with the pod", pvc.name));
+                blockers.add_unsafe("claim", format!("pvc/{} is terminating: it is deleted with the pod", pvc.name));
             } else if pvc.claim.is_some_and(|claim| claim.phase == "Lost") {
-                blockers.no("claim", format!("pvc/{} is Lost: the pod could not mount it again", pvc.name));
+                blockers.add_unsafe("claim", format!("pvc/{} is Lost: the pod could not mount it again", pvc.name));
             }
         }
     }
 
     /// Whether the pod would start again: created, scheduled and ready.
-    fn restartable(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_restartable(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         if self.context.workload.pod_management == PodManagement::OrderedReady && ordinal.wanted {
-            let lower = self.context.wanted().find(|lower| lower.ordinal < ordinal.ordinal && !lower.is_ready());
+            let lower =
+                self.context.desired_ordinals().find(|lower| lower.ordinal < ordinal.ordinal && !lower.is_ready());
             if let Some(lower) = lower {
-                blockers.no(
+                blockers.add_unsafe(
                     "lowerOrdinals",
                     format!(
                         "{} is not ready: with OrderedReady, {} is not created again until it is",
@@ -127,31 +130,34 @@ impl Judge<'_, '_> {
                 NodeAccess::NotReady(_) => "is NotReady",
                 NodeAccess::Cordoned(_) => "is cordoned",
             };
-            blockers.no("node", format!("the node that its volume is pinned to {why}: the pod could not start again"));
+            blockers.add_unsafe(
+                "node",
+                format!("the node that its volume is pinned to {why}: the pod could not start again"),
+            );
         }
         if let Rollout::Stuck { pod, .. } = self.rollout {
-            let broken = self.context.ordinal_of(pod).is_some_and(|place| rollout::is_updated(self.context, place));
+            let broken = self.context.ordinal_of(pod).is_some_and(|entry| rollout::is_updated(self.context, entry));
             if broken && !rollout::is_updated(self.context, ordinal) {
-                blockers.no("rollout", format!("it would restart with the new revision, which fails on {pod}"));
+                blockers.add_unsafe("rollout", format!("it would restart with the new revision, which fails on {pod}"));
             }
         }
     }
 
-    fn data(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_data(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         if ordinal.pod.is_some() && self.data_without_pvc {
-            blockers.no("noClaim", "its data is not on a PVC and is deleted with the pod");
+            blockers.add_unsafe("noClaim", "its data is not on a PVC and is deleted with the pod");
         }
         if let Some(how) = self.replication.divergence_of(&ordinal.name) {
-            blockers.no("diverged", format!("it {how}: it may have unreplicated transactions"));
+            blockers.add_unsafe("diverged", format!("it {how}: it may have unreplicated transactions"));
         }
     }
 
     /// Whether the remaining members suffice: a primary with an up-to-date replica, or a quorum where roles are unknown.
-    fn remaining_members(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_remaining_members(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         let role = self.member(ordinal).map(|member| &member.role);
         if let Some(Known::Value(Role::Primary | Role::StandbyLeader)) = role {
-            if self.ready_others(ordinal) == 0 {
-                blockers.no("lastCopy", "no other member is ready");
+            if self.count_other_ready(ordinal) == 0 {
+                blockers.add_unsafe("lastCopy", "no other member is ready");
             }
             return;
         }
@@ -159,10 +165,10 @@ impl Judge<'_, '_> {
             return;
         }
         match role {
-            Some(Known::Value(Role::Peer | Role::Detached)) => self.objections(ordinal, blockers),
+            Some(Known::Value(Role::Peer | Role::Detached)) => self.add_engine_blockers(ordinal, blockers),
             Some(Known::Value(_)) => {
-                self.objections(ordinal, blockers);
-                self.synchronous_standbys(ordinal, blockers);
+                self.add_engine_blockers(ordinal, blockers);
+                self.check_sync_standbys(ordinal, blockers);
                 match self.replication.leadership {
                     // Only the engine knows which data a peer has; a primary outside of the StatefulSet has everything.
                     Leadership::Peers | Leadership::External => {}
@@ -170,28 +176,28 @@ impl Judge<'_, '_> {
                     | Leadership::One(_)
                     | Leadership::Several(_)
                     | Leadership::None
-                    | Leadership::NoneKnown(_) => self.other_copies(ordinal, blockers),
+                    | Leadership::NoneKnown(_) => self.check_other_replicas(ordinal, blockers),
                 }
             }
-            Some(Known::Unknown(why)) => self.ready_quorum(ordinal, why, blockers),
-            None => self.ready_quorum(ordinal, "not a member of the cluster", blockers),
+            Some(Known::Unknown(why)) => self.check_ready_quorum(ordinal, why, blockers),
+            None => self.check_ready_quorum(ordinal, "not a member of the cluster", blockers),
         }
     }
 
     /// Whether a primary is available. If not, this copy may be the next primary, and the result is `false`.
     fn has_available_primary(&self, blockers: &mut Blockers) -> bool {
         match &self.replication.leadership {
-            Leadership::Several(_) => blockers.no("twoPrimaries", "several primaries: each copy may be needed"),
-            Leadership::None => blockers.no("noPrimary", "there is no primary: this may be the newest copy"),
+            Leadership::Several(_) => blockers.add_unsafe("twoPrimaries", "several primaries: each copy may be needed"),
+            Leadership::None => blockers.add_unsafe("noPrimary", "there is no primary: this may be the newest copy"),
             Leadership::NoneKnown(unknown) if unknown.iter().any(|member| self.is_ready(member)) => {
-                blockers.unknown("noPrimary", "it is unknown which member is the primary");
+                blockers.add_unknown("noPrimary", "it is unknown which member is the primary");
                 return true;
             }
             Leadership::NoneKnown(_) => {
-                blockers.no("noPrimary", "there is no known primary: this may be the newest copy");
+                blockers.add_unsafe("noPrimary", "there is no known primary: this may be the newest copy");
             }
             Leadership::One(leader) if !self.is_ready(leader) => {
-                blockers.no(
+                blockers.add_unsafe(
                     "noPrimary",
                     format!("primary {} is not ready: this member may have to be promoted", leader.pod),
                 );
@@ -202,48 +208,52 @@ impl Judge<'_, '_> {
     }
 
     /// The engine's own reasons.
-    fn objections(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn add_engine_blockers(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         for objection in self.topology.objections.iter().filter(|objection| objection.pod == ordinal.name) {
             match &objection.why {
-                Known::Value(why) => blockers.no(objection.code, why.as_str()),
-                Known::Unknown(why) => blockers.unknown(objection.code, why.as_str()),
+                Known::Value(why) => blockers.add_unsafe(objection.code, why.as_str()),
+                Known::Unknown(why) => blockers.add_unknown(objection.code, why.as_str()),
             }
         }
     }
 
-    fn ready_others(&self, ordinal: &OrdinalContext<'_>) -> usize {
-        self.context.wanted().filter(|other| other.ordinal != ordinal.ordinal && other.is_ready()).count()
+    fn count_other_ready(&self, ordinal: &OrdinalContext<'_>) -> usize {
+        self.context.desired_ordinals().filter(|other| other.ordinal != ordinal.ordinal && other.is_ready()).count()
     }
 
     /// Without roles, a quorum of ready pods is required, but does not prove that the member is safe to stop.
-    fn ready_quorum(&self, ordinal: &OrdinalContext<'_>, why: &str, blockers: &mut Blockers) {
-        let left = self.ready_others(ordinal);
-        let wanted = self.context.workload.replicas as usize;
-        if left == 0 {
-            blockers.no("lastCopy", "no other member is ready");
-        } else if left * 2 <= wanted {
-            blockers.no("quorum", format!("only {left} of {wanted} members would remain ready: no quorum"));
+    fn check_ready_quorum(&self, ordinal: &OrdinalContext<'_>, why: &str, blockers: &mut Blockers) {
+        let remaining = self.count_other_ready(ordinal);
+        let desired = self.context.workload.replicas as usize;
+        if remaining == 0 {
+            blockers.add_unsafe("lastCopy", "no other member is ready");
+        } else if remaining * 2 <= desired {
+            blockers
+                .add_unsafe("quorum", format!("only {remaining} of {desired} members would remain ready: no quorum"));
         }
-        blockers.unknown("roleUnknown", format!("cluster role unknown ({why})"));
+        blockers.add_unknown("roleUnknown", format!("cluster role unknown ({why})"));
     }
 
     /// Whether enough synchronous standbys would remain to confirm commits.
-    fn synchronous_standbys(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_sync_standbys(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         let Some(rule) = self.topology.sync.as_ref().filter(|rule| rule.wanted > 0) else { return };
         match self.member(ordinal).and_then(|member| member.sync) {
             Some(SyncState::Async) => return,
             Some(SyncState::Sync | SyncState::Quorum | SyncState::Potential) => {}
             None => {
-                blockers.unknown("syncStandby", "it is unknown whether commits wait for it");
+                blockers.add_unknown("syncStandby", "it is unknown whether commits wait for it");
                 return;
             }
         }
         let counts = |member: &&Member| {
             member.pod != ordinal.name && !matches!(member.sync, None | Some(SyncState::Async)) && self.is_ready(member)
         };
-        let left = self.topology.members.iter().filter(counts).count();
-        if left < rule.wanted as usize {
-            blockers.no("syncStandby", format!("commits would hang: {left} of {} standbys would confirm", rule.wanted));
+        let remaining = self.topology.members.iter().filter(counts).count();
+        if remaining < rule.wanted as usize {
+            blockers.add_unsafe(
+                "syncStandby",
+                format!("commits would hang: {remaining} of {} standbys would confirm", rule.wanted),
+            );
         }
     }
 
@@ -252,7 +262,7 @@ impl Judge<'_, '_> {
     }
 
     /// Whether another replica is up to date.
-    fn other_copies(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+    fn check_other_replicas(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         let limit = self.criteria.max_lag_bytes;
         let others = self.topology.members.iter().filter(|member| {
             member.pod != ordinal.name
@@ -278,13 +288,13 @@ impl Judge<'_, '_> {
         }
         match (unknown, behind) {
             (Some((other, why)), _) => {
-                blockers.unknown("lag", format!("{} may be the only other copy: {why}", other.pod));
+                blockers.add_unknown("lag", format!("{} may be the only other copy: {why}", other.pod));
             }
-            (None, Some((other, bytes))) => blockers.no(
+            (None, Some((other, bytes))) => blockers.add_unsafe(
                 "lag",
                 format!("{} is {} behind, limit {} (--max-lag)", other.pod, phrase::bytes(bytes), phrase::bytes(limit)),
             ),
-            (None, None) => blockers.no("lastCopy", "no other replica is ready and up to date"),
+            (None, None) => blockers.add_unsafe("lastCopy", "no other replica is ready and up to date"),
         }
     }
 }
@@ -299,6 +309,6 @@ fn is_down(ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) -> bool {
         // The same text as for READY, so that both share one note.
         PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) => why.clone(),
     };
-    blockers.no("alreadyDown", why);
+    blockers.add_unsafe("alreadyDown", why);
     true
 }

@@ -2,15 +2,15 @@
 
 use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, Remark};
-use super::index::leads_to;
+use super::index::selects_labels;
 use super::report::ServiceSummary;
 use crate::model::{Code, Known, Resource, Severity};
 
-pub(super) fn head(context: &SetContext<'_>) -> ServiceSummary {
-    let answering = context.wanted().filter(|ordinal| dns(context, ordinal).is_some()).count();
+pub(super) fn summary(context: &SetContext<'_>) -> ServiceSummary {
+    let resolving = context.desired_ordinals().filter(|ordinal| dns(context, ordinal).is_some()).count();
     let names_answering = match context.index.gap(Resource::Endpoints) {
         Some(gap) => Known::unknown(&gap.why),
-        None => Known::Value(u32::try_from(answering).unwrap_or(u32::MAX)),
+        None => Known::Value(u32::try_from(resolving).unwrap_or(u32::MAX)),
     };
     ServiceSummary { name: context.workload.service.clone(), names_answering }
 }
@@ -21,8 +21,8 @@ pub(super) fn dns(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> Opt
     ordinal.pod?;
     let endpoint = context.index.endpoint(context.namespace(), service, ordinal.name.as_str())?;
     let same = endpoint.pod.as_ref().is_none_or(|named| *named == ordinal.name);
-    let early = context.service.is_some_and(|service| service.publish_not_ready);
-    (same && !endpoint.addresses.is_empty() && (endpoint.ready || early))
+    let publishes_unready = context.service.is_some_and(|service| service.publish_not_ready);
+    (same && !endpoint.addresses.is_empty() && (endpoint.ready || publishes_unready))
         .then(|| format!("{}.{service}.{}.svc", ordinal.name, context.namespace()))
 }
 
@@ -62,24 +62,24 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         );
         return;
     }
-    nameless(context, findings);
+    report_missing_dns(context, findings);
 }
 
 /// Endpoints of a Service without a selector are managed by somebody else.
 fn selects_nothing(context: &SetContext<'_>) -> bool {
     let Some(service) = context.service.filter(|service| !service.selector.is_empty()) else { return false };
-    let by_template = leads_to(service, &context.workload.template.labels);
+    let by_template = selects_labels(service, &context.workload.template.labels);
     let mut pods = context.pods().peekable();
-    if pods.peek().is_none() { !by_template } else { !pods.any(|pod| leads_to(service, &pod.meta.labels)) }
+    if pods.peek().is_none() { !by_template } else { !pods.any(|pod| selects_labels(service, &pod.meta.labels)) }
 }
 
 /// Reports pods without a DNS name. A pod that is not ready has one only if the Service publishes it.
-fn nameless(context: &SetContext<'_>, findings: &mut Findings) {
+fn report_missing_dns(context: &SetContext<'_>, findings: &mut Findings) {
     let Some(service) = context.service.filter(|_| context.index.has_read(Resource::Endpoints)) else { return };
-    for ordinal in context.wanted() {
+    for ordinal in context.desired_ordinals() {
         let running = ordinal.is_running() && ordinal.pod.is_some_and(|pod| pod.meta.deleting.is_none());
-        let should = ordinal.is_ready() || (service.publish_not_ready && running);
-        if should && dns(context, ordinal).is_none() {
+        let expects_dns = ordinal.is_ready() || (service.publish_not_ready && running);
+        if expects_dns && dns(context, ordinal).is_none() {
             findings.add_remark(
                 Remark::new(
                     Severity::Warning,

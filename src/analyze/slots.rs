@@ -6,7 +6,7 @@ use super::findings::{Findings, Kind, Remark};
 use crate::model::{Code, PodName, Role, Severity, Slot, Topology};
 use crate::phrase;
 
-/// An inactive slot that retains so many bytes is about to fill a volume of usual size.
+/// An inactive slot that retains this many bytes is about to fill a volume of usual size.
 const CRITICAL_BYTES: u64 = 10 << 30;
 
 /// Slots on replicas are copies that a failover manager maintains: reported only from this size.
@@ -15,7 +15,7 @@ const ON_REPLICA_BYTES: u64 = 1 << 30;
 /// Up to one WAL segment is retained without a slot, too.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// What limits the WAL that an inactive slot retains.
+/// The limit on the WAL that an inactive slot retains.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum WalRetention {
     /// Only the size of the volume.
@@ -45,21 +45,21 @@ impl WalRetention {
 
 /// Reports inactive slots, one finding for each member.
 pub(super) fn find(topology: &Topology, findings: &mut Findings) {
-    let mut kept: BTreeMap<(&PodName, Severity, WalRetention), Vec<&Slot>> = BTreeMap::new();
-    for slot in topology.slots.iter().filter(|slot| !slot.active && counts(topology, slot)) {
+    let mut retained: BTreeMap<(&PodName, Severity, WalRetention), Vec<&Slot>> = BTreeMap::new();
+    for slot in topology.slots.iter().filter(|slot| !slot.active && is_reportable(topology, slot)) {
         if slot.state.as_deref() == Some("lost") {
-            findings.add_remark(lost(slot));
+            findings.add_remark(invalidated_remark(slot));
         } else {
-            kept.entry((&slot.pod, severity(slot), WalRetention::of(slot))).or_default().push(slot);
+            retained.entry((&slot.pod, severity(slot), WalRetention::of(slot))).or_default().push(slot);
         }
     }
-    for ((pod, severity, fate), slots) in kept {
+    for ((pod, severity, retention), slots) in retained {
         let remark = Remark::new(severity, Code::SlotInactive, Kind::Pod, pod.as_str(), predicate(&slots));
-        findings.add_remark(remark.why(fate.why(&slots)));
+        findings.add_remark(remark.why(retention.why(&slots)));
     }
 }
 
-fn counts(topology: &Topology, slot: &Slot) -> bool {
+fn is_reportable(topology: &Topology, slot: &Slot) -> bool {
     let role = topology.member(&slot.pod).map(|member| member.role.value());
     let on_replica = role.is_some_and(|role| role == Some(&Role::Replica));
     role.is_some() && (!on_replica || slot.retained_bytes.unwrap_or(0) >= ON_REPLICA_BYTES)
@@ -67,13 +67,15 @@ fn counts(topology: &Topology, slot: &Slot) -> bool {
 
 fn severity(slot: &Slot) -> Severity {
     match slot.retained_bytes {
-        Some(kept) if kept >= CRITICAL_BYTES && WalRetention::of(slot) == WalRetention::Unlimited => Severity::Critical,
-        Some(kept) if kept < SEGMENT_BYTES => Severity::Note,
+        Some(retained) if retained >= CRITICAL_BYTES && WalRetention::of(slot) == WalRetention::Unlimited => {
+            Severity::Critical
+        }
+        Some(retained) if retained < SEGMENT_BYTES => Severity::Note,
         Some(_) | None => Severity::Warning,
     }
 }
 
-fn lost(slot: &Slot) -> Remark {
+fn invalidated_remark(slot: &Slot) -> Remark {
     let predicate = format!("has {} {}, which was invalidated (wal_status lost)", kind(slot), slot.name);
     Remark::new(Severity::Warning, Code::SlotInactive, Kind::Pod, slot.pod.as_str(), predicate)
         .why("its standby or subscriber must be re-cloned")
@@ -82,9 +84,9 @@ fn lost(slot: &Slot) -> Remark {
 fn predicate(slots: &[&Slot]) -> String {
     let amount = |slot: &Slot| slot.retained_bytes.map(phrase::bytes);
     if let [slot] = slots {
-        let kept =
+        let retained =
             amount(slot).map_or_else(|| "an unknown amount of WAL".to_owned(), |bytes| format!("{bytes} of WAL"));
-        return format!("retains {kept} for inactive {} {}", kind(slot), slot.name);
+        return format!("retains {retained} for inactive {} {}", kind(slot), slot.name);
     }
     let named = |slot: &&Slot| {
         format!("{} {} ({})", kind(slot), slot.name, amount(slot).unwrap_or_else(|| "unknown".to_owned()))

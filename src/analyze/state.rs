@@ -5,14 +5,14 @@ use crate::model::{ContainerState, End, Node, Phase, Pod};
 use crate::phrase;
 
 /// No findings for pods younger than this: every start passes through states that would be errors later.
-pub(super) const YOUNG_SECONDS: i64 = 30;
+pub(super) const STARTUP_GRACE_SECONDS: i64 = 30;
 
-/// With so many restarts, the last within [`RESTARTED_LATELY_SECONDS`], a container is in a restart loop. Its state
+/// With this many restarts, the last within [`RECENT_RESTART_SECONDS`], a container is in a restart loop. Its state
 /// alone does not show it: between back-offs it is running.
-pub(super) const RESTARTS_OF_A_LOOP: u32 = 5;
+pub(super) const RESTART_LOOP_THRESHOLD: u32 = 5;
 
 /// Twice the longest back-off of the kubelet.
-pub(super) const RESTARTED_LATELY_SECONDS: i64 = 600;
+pub(super) const RECENT_RESTART_SECONDS: i64 = 600;
 
 /// A pod that is not ready for so long counts as broken, not as starting.
 const BROKEN_SECONDS: i64 = 300;
@@ -25,19 +25,21 @@ pub(super) fn of(pod: &Pod, node: Option<&Node>) -> PodState {
         return PodState::Ready;
     }
     match pod.phase.as_str() {
-        "Succeeded" | "Failed" => PodState::Failed(ended(pod)),
-        "Pending" => PodState::Pending(pending(pod)),
-        _ => PodState::NotReady(not_ready(pod, node)),
+        "Succeeded" | "Failed" => PodState::Failed(termination_reason(pod)),
+        "Pending" => PodState::Pending(pending_reason(pod)),
+        _ => PodState::NotReady(not_ready_reason(pod, node)),
     }
 }
 
 /// Why a pod counts as broken rather than as starting, if it does.
-pub(super) fn broken(pod: &Pod, now: jiff::Timestamp) -> Option<String> {
+pub(super) fn broken_reason(pod: &Pod, now: jiff::Timestamp) -> Option<String> {
     if pod.is_ready() || pod.meta.deleting.is_some() {
         return None;
     }
-    if let Some(trouble) = pod.container_states.iter().filter(|container| is_refused(container)).find_map(trouble) {
-        return Some(trouble);
+    if let Some(problem) =
+        pod.container_states.iter().filter(|container| cannot_start(container)).find_map(container_problem)
+    {
+        return Some(problem);
     }
     let age = pod.meta.created.map(|created| now.duration_since(created).as_secs());
     let since = pod.condition("Ready").and_then(|ready| ready.since);
@@ -50,7 +52,7 @@ pub(super) fn broken(pod: &Pod, now: jiff::Timestamp) -> Option<String> {
 
 /// Whether the kubelet cannot start a container for now. A container that failed only once may be waiting for another
 /// member.
-fn is_refused(container: &ContainerState) -> bool {
+fn cannot_start(container: &ContainerState) -> bool {
     match &container.now {
         Phase::Waiting { reason, .. } => reason != "CrashLoopBackOff" || container.restarts > 1,
         Phase::Running { .. } | Phase::Ended(_) | Phase::Unknown => false,
@@ -58,13 +60,13 @@ fn is_refused(container: &ContainerState) -> bool {
 }
 
 /// The container that is in a restart loop, if any.
-pub(super) fn looping(pod: &Pod, now: jiff::Timestamp) -> Option<&ContainerState> {
+pub(super) fn crash_looping_container(pod: &Pod, now: jiff::Timestamp) -> Option<&ContainerState> {
     pod.container_states.iter().find(|container| {
         let waits = matches!(&container.now, Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff");
         let lately = last_end(container)
             .and_then(|end| end.at)
-            .is_some_and(|at| now.duration_since(at).as_secs() <= RESTARTED_LATELY_SECONDS);
-        waits || (container.restarts >= RESTARTS_OF_A_LOOP && lately)
+            .is_some_and(|at| now.duration_since(at).as_secs() <= RECENT_RESTART_SECONDS);
+        waits || (container.restarts >= RESTART_LOOP_THRESHOLD && lately)
     })
 }
 
@@ -76,23 +78,24 @@ pub(super) fn last_end(container: &ContainerState) -> Option<&End> {
 }
 
 /// `exit code 137 (OOMKilled)`
-pub(super) fn ending(end: &End) -> String {
-    let said = !end.reason.is_empty() && end.reason != "Error" && end.reason != "Completed";
-    let reason = if said { format!(" ({})", end.reason) } else { String::new() };
+pub(super) fn describe_exit(end: &End) -> String {
+    let reported = !end.reason.is_empty() && end.reason != "Error" && end.reason != "Completed";
+    let reason = if reported { format!(" ({})", end.reason) } else { String::new() };
     format!("exit code {}{reason}", end.exit_code)
 }
 
-fn ended(pod: &Pod) -> String {
-    let said = [&pod.reason, &pod.message].into_iter().filter(|text| !text.is_empty()).map(|text| phrase::clause(text));
-    let said: Vec<_> = said.collect();
-    if !said.is_empty() {
-        return said.join(": ");
+fn termination_reason(pod: &Pod) -> String {
+    let reported =
+        [&pod.reason, &pod.message].into_iter().filter(|text| !text.is_empty()).map(|text| phrase::clause(text));
+    let reported: Vec<_> = reported.collect();
+    if !reported.is_empty() {
+        return reported.join(": ");
     }
-    let container = pod.container_states.iter().find_map(trouble);
+    let container = pod.container_states.iter().find_map(container_problem);
     container.unwrap_or_else(|| format!("phase {}", pod.phase))
 }
 
-fn pending(pod: &Pod) -> String {
+fn pending_reason(pod: &Pod) -> String {
     let scheduled = pod.condition("PodScheduled").filter(|condition| condition.status == "False");
     if let Some(condition) = scheduled {
         let text = if condition.message.is_empty() { &condition.reason } else { &condition.message };
@@ -101,8 +104,8 @@ fn pending(pod: &Pod) -> String {
         let end = ends.iter().filter_map(|end| text.find(end)).min().unwrap_or(text.len());
         return phrase::clause(&text[..end]);
     }
-    if let Some(trouble) = pod.container_states.iter().find_map(trouble) {
-        return trouble;
+    if let Some(problem) = pod.container_states.iter().find_map(container_problem) {
+        return problem;
     }
     if pod.node.is_none() {
         return "waiting for the scheduler".to_owned();
@@ -114,28 +117,28 @@ fn pending(pod: &Pod) -> String {
     }
 }
 
-fn not_ready(pod: &Pod, node: Option<&Node>) -> String {
+fn not_ready_reason(pod: &Pod, node: Option<&Node>) -> String {
     if let Some(node) = node.filter(|node| !node.is_ready()) {
         // The container states are outdated then.
         return format!("node/{} is NotReady", node.meta.name);
     }
-    if let Some(trouble) = pod.container_states.iter().find_map(trouble) {
-        return trouble;
+    if let Some(problem) = pod.container_states.iter().find_map(container_problem) {
+        return problem;
     }
     if let Some(container) = pod.container_states.iter().find(|container| !container.ready && !container.init) {
         return format!("container {} fails its readiness probe", container.name);
     }
-    let said = pod.condition("Ready").map(|ready| phrase::clause(&ready.message)).filter(|text| !text.is_empty());
-    said.unwrap_or_else(|| "the kubelet reports no reason".to_owned())
+    let reported = pod.condition("Ready").map(|ready| phrase::clause(&ready.message)).filter(|text| !text.is_empty());
+    reported.unwrap_or_else(|| "the kubelet reports no reason".to_owned())
 }
 
 /// Why a container is neither running nor starting.
-fn trouble(container: &ContainerState) -> Option<String> {
+fn container_problem(container: &ContainerState) -> Option<String> {
     let kind = if container.init { "init container" } else { "container" };
     let name = &container.name;
     match &container.now {
         Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff" => {
-            let end = container.last_end.as_ref().map(|end| format!(", {}", ending(end))).unwrap_or_default();
+            let end = container.last_end.as_ref().map(|end| format!(", {}", describe_exit(end))).unwrap_or_default();
             Some(format!("{kind} {name}: CrashLoopBackOff{end}"))
         }
         Phase::Waiting { reason, .. } if matches!(reason.as_str(), "" | "ContainerCreating" | "PodInitializing") => {
@@ -144,7 +147,7 @@ fn trouble(container: &ContainerState) -> Option<String> {
         Phase::Waiting { reason, message } if message.is_empty() => Some(format!("{kind} {name}: {reason}")),
         Phase::Waiting { reason, message } => Some(format!("{kind} {name}: {reason}: {}", phrase::clause(message))),
         Phase::Ended(end) if container.init && end.exit_code == 0 => None,
-        Phase::Ended(end) => Some(format!("{kind} {name} terminated with {}", ending(end))),
+        Phase::Ended(end) => Some(format!("{kind} {name} terminated with {}", describe_exit(end))),
         Phase::Running { .. } | Phase::Unknown => None,
     }
 }

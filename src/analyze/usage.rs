@@ -18,7 +18,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     for ordinal in &context.ordinals {
         for pvc in &ordinal.claims {
             let Some(usage) = pvc.usage else { continue };
-            findings.add_optional(full(ordinal, pvc, usage));
+            findings.add_optional(check_usage(ordinal, pvc, usage));
         }
     }
 }
@@ -28,7 +28,7 @@ fn is_node_disk(pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> bool {
     size.is_some_and(|size| u128::from(usage.capacity_bytes) * 10 > u128::from(size) * u128::from(NODE_DISK_TENTHS))
 }
 
-fn full(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<Remark> {
+fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<Remark> {
     let bytes = percent(usage.used_bytes, usage.capacity_bytes)?;
     let inodes = usage.used_inodes.zip(usage.inodes).and_then(|(used, all)| percent(used, all)).unwrap_or(0);
     if bytes.max(inodes) < FULL_PERCENT {

@@ -10,7 +10,7 @@ use crate::model::Resource;
 const NONE_SAFE: &str = "no pod is safe to stop";
 
 /// Each row is judged with all other members up, so several safe pods mean: one at a time.
-pub(super) fn words(context: &SetContext<'_>, replication: &ReplicationState<'_>, rows: &[Row]) -> String {
+pub(super) fn describe(context: &SetContext<'_>, replication: &ReplicationState<'_>, rows: &[Row]) -> String {
     if let Some(gap) = context.index.gap(Resource::Pods) {
         return format!("pods unknown ({})", gap.why);
     }
@@ -31,8 +31,8 @@ pub(super) fn words(context: &SetContext<'_>, replication: &ReplicationState<'_>
 }
 
 fn safe_pods(rows: &[Row]) -> String {
-    let free: Vec<String> = rows.iter().filter(|row| row.safe == Safe::Yes).map(|row| row.pod.to_string()).collect();
-    match free.as_slice() {
+    let safe: Vec<String> = rows.iter().filter(|row| row.safe == Safe::Yes).map(|row| row.pod.to_string()).collect();
+    match safe.as_slice() {
         [] => why_none(rows),
         [one] => format!("safe to stop: {one}"),
         several => format!("safe to stop: {}, one at a time", names::alternatives(several)),

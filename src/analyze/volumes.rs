@@ -14,60 +14,66 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         return;
     }
     for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims) {
-        released(context, pvc, findings);
+        report_released(context, pvc, findings);
         let Some(claim) = pvc.claim.filter(|claim| claim.phase != "Lost") else { continue };
         match (pvc.volume, &claim.volume) {
-            (Some(volume), _) => judge(context, pvc, claim, volume, findings),
+            (Some(volume), _) => check_volume(context, pvc, claim, volume, findings),
             (None, Some(name)) => findings.add_remark(
                 Remark::new(Severity::Critical, Code::VolumeMissing, Kind::Volume, name.as_str(), "does not exist")
-                    .aside(pvc.name.as_str())
+                    .qualifier(pvc.name.as_str())
                     .why("the PVC is bound to it: its data is lost or unavailable, and no new pod can mount it"),
             ),
             (None, None) => {}
         }
     }
-    in_one_zone(context, findings);
+    report_single_zone(context, findings);
 }
 
-fn judge(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim, volume: &Volume, findings: &mut Findings) {
+fn check_volume(
+    context: &SetContext<'_>,
+    pvc: &ClaimContext<'_>,
+    claim: &Claim,
+    volume: &Volume,
+    findings: &mut Findings,
+) {
     if let Some(other) = other_claim(claim, volume) {
         findings.add_remark(
-            of_volume(Severity::Critical, Code::VolumeOfAnotherClaim, pvc, volume, format!("belongs to {other}"))
+            volume_remark(Severity::Critical, Code::VolumeOfAnotherClaim, pvc, volume, format!("belongs to {other}"))
                 .why("no new pod can mount it through this PVC"),
         );
     } else if volume.phase == "Failed" {
-        let said =
+        let message =
             if volume.message.is_empty() { String::new() } else { format!(": {}", phrase::clause(&volume.message)) };
         findings.add_remark(
-            of_volume(Severity::Critical, Code::VolumeFailed, pvc, volume, format!("has failed{said}"))
+            volume_remark(Severity::Critical, Code::VolumeFailed, pvc, volume, format!("has failed{message}"))
                 .next(format!("kubectl describe pv {}", volume.meta.name)),
         );
     } else if volume.phase == "Released" {
         findings.add_remark(
-            of_volume(Severity::Critical, Code::VolumeReleased, pvc, volume, "is Released".to_owned())
+            volume_remark(Severity::Critical, Code::VolumeReleased, pvc, volume, "is Released".to_owned())
                 .why("its PVC counts as deleted: no new pod can mount the volume"),
         );
     }
-    findings.add_optional(out_of_reach(context, pvc, volume));
-    findings.add_optional(relocation_taint(context, pvc, volume));
+    findings.add_optional(check_node_access(context, pvc, volume));
+    findings.add_optional(check_relocation_taint(context, pvc, volume));
 }
 
 /// Reports a node that `migrate` blocks with a taint. That takes seconds, unless the run was interrupted.
-fn relocation_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Remark> {
+fn check_relocation_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Remark> {
     let (node, run) = node_access::candidates(context.index, volume).find_map(|node| {
         let run = node.taints.iter().find_map(|taint| taint.key.strip_prefix(RELOCATION_TAINT))?;
         Some((&node.meta.name, run))
     })?;
     let predicate = format!("is pinned to {node}, which is blocked by migrate run {run}");
     Some(
-        of_volume(Severity::Warning, Code::VolumeNodeHeld, pvc, volume, predicate)
+        volume_remark(Severity::Warning, Code::VolumeNodeHeld, pvc, volume, predicate)
             .why("a pod that stops there cannot start again until that run is resumed or undone")
             .next(format!("kubectl stateful history -n {}", context.namespace())),
     )
 }
 
-fn of_volume(severity: Severity, code: Code, pvc: &ClaimContext<'_>, volume: &Volume, predicate: String) -> Remark {
-    Remark::new(severity, code, Kind::Volume, volume.meta.name.as_str(), predicate).aside(pvc.name.as_str())
+fn volume_remark(severity: Severity, code: Code, pvc: &ClaimContext<'_>, volume: &Volume, predicate: String) -> Remark {
+    Remark::new(severity, code, Kind::Volume, volume.meta.name.as_str(), predicate).qualifier(pvc.name.as_str())
 }
 
 /// The PVC that the PV belongs to, if it is another one. A reference without a uid is only a reservation, and a
@@ -82,7 +88,7 @@ fn other_claim(claim: &Claim, volume: &Volume) -> Option<String> {
 }
 
 /// Finds PVs of earlier PVCs of this name: they may have the ordinal's old data.
-fn released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Findings) {
+fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Findings) {
     let current = pvc.claim.and_then(|claim| claim.volume.as_ref());
     for volume in context.index.volumes_of(context.namespace(), pvc.name.as_str()) {
         if volume.phase != "Released" || current == Some(&volume.name()) {
@@ -94,31 +100,31 @@ fn released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Fin
         if let Some(pod) = members.find(|pod| label == Some(&retained_for(&context.workload.meta.namespace, pod))) {
             let predicate = format!("is retained{size}: {pod} used it before its migration, or before that was undone");
             findings.add_remark(
-                of_volume(Severity::Note, Code::VolumeRetained, pvc, volume, predicate)
+                volume_remark(Severity::Note, Code::VolumeRetained, pvc, volume, predicate)
                     .why("it occupies storage and is no longer used")
                     .next(format!("kubectl stateful migrate {pod} --finish -n {}", context.namespace())),
             );
             continue;
         }
         let predicate = format!("is Released{size}: it has the data of an earlier PVC of that name");
-        let serves = pvc.claim.is_some_and(|claim| claim.phase == "Bound");
+        let is_bound = pvc.claim.is_some_and(|claim| claim.phase == "Bound");
         // A member that starts empty resyncs from the others; a single member cannot.
-        let (severity, why) = match (serves, context.workload.replicas) {
+        let (severity, why) = match (is_bound, context.workload.replicas) {
             (true, 2..) => (Severity::Note, "it is kept until it is deleted manually"),
             (true, _) => (Severity::Warning, "there is no other member: missing data may be there"),
             (false, _) => (Severity::Warning, "it may have the data of this ordinal"),
         };
-        findings.add_remark(of_volume(severity, Code::VolumeReleased, pvc, volume, predicate).why(why));
+        findings.add_remark(volume_remark(severity, Code::VolumeReleased, pvc, volume, predicate).why(why));
     }
 }
 
-fn out_of_reach(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Remark> {
+fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Remark> {
     let (severity, code, what, nodes) = match node_access::of(context.index, volume) {
         NodeAccess::Available => return None,
-        NodeAccess::Gone(asked) => {
-            let predicate = format!("is pinned to {asked}, which does not exist");
+        NodeAccess::Gone(affinity) => {
+            let predicate = format!("is pinned to {affinity}, which does not exist");
             return Some(
-                of_volume(Severity::Critical, Code::VolumeNodeGone, pvc, volume, predicate)
+                volume_remark(Severity::Critical, Code::VolumeNodeGone, pvc, volume, predicate)
                     .why("its pod cannot run on any node; the data is on that machine or disk"),
             );
         }
@@ -128,7 +134,7 @@ fn out_of_reach(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volum
         NodeAccess::Cordoned(nodes) => (Severity::Warning, Code::VolumeNodeCordoned, "is cordoned".to_owned(), nodes),
     };
     let predicate = format!("is pinned to {}, which {}", node_names(&nodes), phrase::agree(nodes.len(), &what));
-    let remark = of_volume(severity, code, pvc, volume, predicate);
+    let remark = volume_remark(severity, code, pvc, volume, predicate);
     let first = nodes.first().map(|node| node.meta.name.as_str()).unwrap_or_default();
     Some(if code == Code::VolumeNodeCordoned {
         remark
@@ -153,14 +159,14 @@ fn down_since(context: &SetContext<'_>, nodes: &[&Node]) -> String {
 }
 
 /// Reports that all volumes are in one zone although others have nodes.
-fn in_one_zone(context: &SetContext<'_>, findings: &mut Findings) {
+fn report_single_zone(context: &SetContext<'_>, findings: &mut Findings) {
     let Some((zone, ordinals)) = only_zone(context) else { return };
     let others = context.index.usable_zones().iter().filter(|other| **other != zone);
     let others: Vec<String> = others.map(|zone| (*zone).to_owned()).collect();
     if ordinals < 2 || others.is_empty() {
         return;
     }
-    let predicate = format!("has all volumes in zone {zone}, while {}", with_nodes(&others));
+    let predicate = format!("has all volumes in zone {zone}, while {}", describe_other_zones(&others));
     findings.add_remark(
         Remark::new(
             Severity::Warning,
@@ -173,7 +179,7 @@ fn in_one_zone(context: &SetContext<'_>, findings: &mut Findings) {
     );
 }
 
-fn with_nodes(zones: &[String]) -> String {
+fn describe_other_zones(zones: &[String]) -> String {
     if zones.len() == 1 {
         format!("zone {} has nodes, too", zones[0])
     } else {
@@ -181,11 +187,11 @@ fn with_nodes(zones: &[String]) -> String {
     }
 }
 
-/// The zone that all volumes of the wanted ordinals are pinned to, if it is one, and the number of these ordinals.
+/// The zone that all volumes of the ordinals in range are pinned to, if it is one, and the number of these ordinals.
 pub(super) fn only_zone(context: &SetContext<'_>) -> Option<(String, usize)> {
     let mut zones: BTreeSet<String> = BTreeSet::new();
     let mut ordinals = 0;
-    for ordinal in context.wanted().filter(|place| !place.claims.is_empty()) {
+    for ordinal in context.desired_ordinals().filter(|entry| !entry.claims.is_empty()) {
         ordinals += 1;
         for pvc in &ordinal.claims {
             zones.insert(zone_of(context, pvc.volume?)?);

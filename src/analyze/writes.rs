@@ -10,7 +10,7 @@ use crate::model::{Code, Pod, Role, Service, Severity, Topology};
 pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 
 /// Values of a role label that mean the primary.
-const PRIMARY_WORDS: [&str; 3] = ["primary", "master", "leader"];
+const PRIMARY_ROLES: [&str; 3] = ["primary", "master", "leader"];
 
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let mut primaries = topology.primaries();
@@ -18,19 +18,19 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     let mut services = BTreeSet::new();
     for ordinal in replicas(context, topology) {
         let labels = context.labels_of(ordinal);
-        let misled: Vec<&Service> = context
+        let misrouted: Vec<&Service> = context
             .index
-            .services_to(context.namespace(), labels)
+            .services_selecting(context.namespace(), labels)
             .into_iter()
             .filter(|service| is_for_writes(service))
             .collect();
-        for service in &misled {
+        for service in &misrouted {
             if services.insert(&service.meta.name) {
-                findings.add_remark(misleading(context, ordinal, service, primary));
+                findings.add_remark(misrouted_remark(context, ordinal, service, primary));
             }
         }
         let label = labels.iter().find(|(key, value)| is_primary_label(key, value));
-        if let Some((key, value)) = label.filter(|_| misled.is_empty()) {
+        if let Some((key, value)) = label.filter(|_| misrouted.is_empty()) {
             findings.add_remark(
                 Remark::new(
                     Severity::Critical,
@@ -53,7 +53,7 @@ fn replicas<'s, 'a>(
     members.filter_map(|member| context.ordinal_of(&member.pod)).filter(|ordinal| ordinal.pod.is_some())
 }
 
-fn misleading(
+fn misrouted_remark(
     context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
     service: &Service,
@@ -75,13 +75,13 @@ fn misleading(
 /// accordingly.
 fn is_for_writes(service: &Service) -> bool {
     let by_label = service.selector.iter().any(|(key, value)| is_primary_label(key, value));
-    let words = service.meta.name.split('-');
-    let named = words.into_iter().any(|word| word == "rw" || PRIMARY_WORDS.contains(&word));
+    let parts = service.meta.name.split('-');
+    let named = parts.into_iter().any(|word| word == "rw" || PRIMARY_ROLES.contains(&word));
     by_label || (named && service.selector.contains_key(POD_NAME_LABEL))
 }
 
 /// Whether a Service that selects one pod is meant for writes: its name says so, or no other member has such a Service.
-pub(crate) fn leads_writes(service: &Service, primary: &Pod, all: &[&Service]) -> bool {
+pub(crate) fn routes_writes_to(service: &Service, primary: &Pod, all: &[&Service]) -> bool {
     let pod_of = |service: &Service| service.selector.get(POD_NAME_LABEL).cloned();
     let others = || all.iter().filter_map(|one| pod_of(one)).any(|pod| pod != primary.meta.name);
     pod_of(service).as_ref() == Some(&primary.meta.name) && (is_for_writes(service) || !others())
@@ -91,5 +91,5 @@ pub(crate) fn leads_writes(service: &Service, primary: &Pod, all: &[&Service]) -
 pub(crate) fn is_primary_label(key: &str, value: &str) -> bool {
     let last = key.rsplit('/').next().unwrap_or_default();
     let is_role = last == "role" || last == "component" || last.ends_with("-role");
-    is_role && PRIMARY_WORDS.contains(&value)
+    is_role && PRIMARY_ROLES.contains(&value)
 }

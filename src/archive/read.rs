@@ -17,19 +17,19 @@ use crate::model::{Gap, Resource, Snapshot};
 use crate::wire;
 
 /// The maximum size of a JSON file. It bounds the time, not the memory, since objects are read one by one.
-const JSON_LIMIT: u64 = 4 << 30;
+const MAX_JSON_BYTES: u64 = 4 << 30;
 
 /// The maximum size of a YAML file, which has to be held in memory as a whole.
-const YAML_LIMIT: u64 = 256 << 20;
+const MAX_YAML_BYTES: u64 = 256 << 20;
 
 /// The maximum depth of directories; `kubectl cluster-info dump` writes one level.
-const DEPTH: usize = 4;
+const MAX_DEPTH: usize = 4;
 
 /// The name of standard input in messages.
 const STDIN: &str = "standard input";
 
 /// How many errors of single objects are reported one by one.
-const PROBLEMS_TOLD: usize = 10;
+const MAX_REPORTED_PROBLEMS: usize = 10;
 
 /// Why a file could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -57,23 +57,23 @@ pub enum ArchiveError {
         path: String,
         /// The limit.
         limit_mib: u64,
-        /// What to do instead.
+        /// The suggested workaround.
         hint: &'static str,
     },
     /// It has no StatefulSet.
     #[error("{path} contains no StatefulSet{found}")]
-    NothingInIt {
+    NoStatefulSets {
         /// The file or directory.
         path: String,
-        /// What it contains instead.
+        /// A description of the actual contents.
         found: String,
     },
 }
 
-/// What was read, and the errors of single objects.
+/// The decoded objects, and the errors of single objects.
 #[derive(Debug, Default)]
 pub struct Contents {
-    /// What was read.
+    /// The objects that were read.
     pub snapshot: Snapshot,
     /// One sentence for each object that could not be decoded.
     pub problems: Vec<String>,
@@ -87,22 +87,22 @@ pub struct Contents {
 pub fn read(path: &str, stdin: impl Read, now: Timestamp) -> Result<Contents, ArchiveError> {
     let mut reader = Reader { now, ..Reader::default() };
     if path == "-" {
-        reader.source(STDIN, BufReader::new(stdin), Timestamp::MIN)?;
+        reader.read_source(STDIN, BufReader::new(stdin), Timestamp::MIN)?;
         return reader.finish(STDIN);
     }
     let mut files = Vec::new();
-    find(Path::new(path), 0, &mut files)?;
+    collect_files(Path::new(path), 0, &mut files)?;
     if files.is_empty() {
         let found = ": it has no .json, .yaml or .yml files".to_owned();
-        return Err(ArchiveError::NothingInIt { path: path.to_owned(), found });
+        return Err(ArchiveError::NoStatefulSets { path: path.to_owned(), found });
     }
     let is_directory = Path::new(path).is_dir();
     for file in files {
         let before = reader.objects;
-        match reader.file(&file) {
+        match reader.read_file(&file) {
             // A directory may have other files. But an incomplete file is an error: its missing objects would look deleted.
             Err(error @ ArchiveError::Malformed { .. }) if is_directory && reader.objects == before => {
-                reader.problem(error.to_string());
+                reader.report_problem(error.to_string());
             }
             read => read?,
         }
@@ -115,7 +115,7 @@ fn unreadable(path: &Path, error: std::io::Error) -> ArchiveError {
 }
 
 /// The files to read: the file itself, or the `.json`, `.yaml` and `.yml` files of a directory, sorted.
-fn find(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), ArchiveError> {
+fn collect_files(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), ArchiveError> {
     let kind = std::fs::metadata(path).map_err(|error| unreadable(path, error))?;
     if !kind.is_dir() {
         files.push(path.to_owned());
@@ -126,9 +126,9 @@ fn find(path: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Archi
         entries.map_err(|error| unreadable(path, error))?.into_iter().map(|entry| entry.path()).collect();
     entries.sort();
     for entry in entries {
-        let wanted = entry.extension().is_some_and(|end| end == "json" || end == "yaml" || end == "yml");
-        if wanted || (entry.is_dir() && depth < DEPTH) {
-            find(&entry, depth + 1, files)?;
+        let is_manifest = entry.extension().is_some_and(|end| end == "json" || end == "yaml" || end == "yml");
+        if is_manifest || (entry.is_dir() && depth < MAX_DEPTH) {
+            collect_files(&entry, depth + 1, files)?;
         }
     }
     Ok(())
@@ -148,16 +148,16 @@ struct Reader {
 }
 
 impl Reader {
-    fn file(&mut self, path: &Path) -> Result<(), ArchiveError> {
+    fn read_file(&mut self, path: &Path) -> Result<(), ArchiveError> {
         let file = File::open(path).map_err(|error| unreadable(path, error))?;
-        let written =
+        let modified =
             file.metadata().and_then(|metadata| metadata.modified()).map_err(|error| unreadable(path, error))?;
-        let written = Timestamp::try_from(written).unwrap_or(self.now);
-        self.source(&path.display().to_string(), BufReader::new(file), written)
+        let modified = Timestamp::try_from(modified).unwrap_or(self.now);
+        self.read_source(&path.display().to_string(), BufReader::new(file), modified)
     }
 
-    fn source(&mut self, path: &str, mut input: impl BufRead, written: Timestamp) -> Result<(), ArchiveError> {
-        self.newest_file = self.newest_file.max(Some(written));
+    fn read_source(&mut self, path: &str, mut input: impl BufRead, modified: Timestamp) -> Result<(), ArchiveError> {
+        self.newest_file = self.newest_file.max(Some(modified));
         let malformed = |why: String| ArchiveError::Malformed { path: path.to_owned(), why };
         let start = input.fill_buf().map_err(|error| unreadable(Path::new(path), error))?;
         let encoding = Encoding::of(start);
@@ -166,32 +166,36 @@ impl Reader {
         }
         let start = input.fill_buf().map_err(|error| unreadable(Path::new(path), error))?;
         if start.iter().find(|byte| !byte.is_ascii_whitespace()) == Some(&b'{') {
-            return self.json(path, input);
+            return self.read_json(path, input);
         }
         let mut bytes = Vec::new();
-        let mut input = input.take(YAML_LIMIT);
+        let mut input = input.take(MAX_YAML_BYTES);
         input.read_to_end(&mut bytes).map_err(|error| unreadable(Path::new(path), error))?;
         if input.limit() == 0 {
-            return Err(too_large(path, YAML_LIMIT, "write it with `-o json`, which allows larger files"));
+            return Err(too_large(path, MAX_YAML_BYTES, "write it with `-o json`, which allows larger files"));
         }
         let text = encoding.decode(bytes).ok_or_else(|| malformed("it is not text".to_owned()))?;
-        if text.trim_start().starts_with('{') { self.json(path, text.as_bytes()) } else { self.yaml(path, &text) }
+        if text.trim_start().starts_with('{') {
+            self.read_json(path, text.as_bytes())
+        } else {
+            self.read_yaml(path, &text)
+        }
     }
 
-    fn json(&mut self, path: &str, input: impl Read) -> Result<(), ArchiveError> {
-        let mut input = input.take(JSON_LIMIT);
+    fn read_json(&mut self, path: &str, input: impl Read) -> Result<(), ArchiveError> {
+        let mut input = input.take(MAX_JSON_BYTES);
         let mut documents = serde_json::Deserializer::from_reader(&mut input);
         let read = Document { reader: self, path }.deserialize(&mut documents).and_then(|()| documents.end());
         let full = input.limit() == 0;
         read.map_err(|error| {
             if full {
-                return too_large(path, JSON_LIMIT, "split it by namespace");
+                return too_large(path, MAX_JSON_BYTES, "split it by namespace");
             }
             ArchiveError::Malformed { path: path.to_owned(), why: error.to_string() }
         })
     }
 
-    fn yaml(&mut self, path: &str, text: &str) -> Result<(), ArchiveError> {
+    fn read_yaml(&mut self, path: &str, text: &str) -> Result<(), ArchiveError> {
         let malformed = |why: &str| ArchiveError::Malformed { path: path.to_owned(), why: why.to_owned() };
         let documents: Vec<Value> =
             serde_saphyr::from_multiple_with_options(text, yaml_options()).map_err(|error| {
@@ -210,10 +214,10 @@ impl Reader {
     }
 
     /// Adds one object, or the items of a nested list.
-    fn object(&mut self, object: Value, path: &str) {
+    fn add_object(&mut self, object: Value, path: &str) {
         if object.get("items").is_some_and(Value::is_array) {
             if let Err(error) = (Document { reader: self, path }).deserialize(object) {
-                self.problem(format!("{path}: a list was skipped: {error}"));
+                self.report_problem(format!("{path}: a list was skipped: {error}"));
             }
             return;
         }
@@ -224,21 +228,21 @@ impl Reader {
         if (api_version.as_str(), kind.as_str()) == (API_VERSION, INFO) {
             match Info::deserialize(object) {
                 Ok(info) => self.info = Some(info),
-                Err(error) => self.problem(format!("{path}: its {INFO} was skipped: {error}")),
+                Err(error) => self.report_problem(format!("{path}: its {INFO} was skipped: {error}")),
             }
             return;
         }
         let mut one = Snapshot::default();
         match wire::read_any(object, &mut one) {
             Some(Ok(())) if name.is_empty() => {
-                self.problem(format!("{path}: a {} without a name was skipped", kind.to_lowercase()));
+                self.report_problem(format!("{path}: a {} without a name was skipped", kind.to_lowercase()));
             }
-            Some(Ok(())) => self.contents.snapshot.absorb(one),
+            Some(Ok(())) => self.contents.snapshot.merge(one),
             Some(Err(error)) => {
-                self.contents.snapshot.absorb(one);
-                self.problem(format!("{path}: {}/{name} was skipped: {error}", kind.to_lowercase()));
+                self.contents.snapshot.merge(one);
+                self.report_problem(format!("{path}: {}/{name} was skipped: {error}", kind.to_lowercase()));
             }
-            None if kind.is_empty() => self.problem(format!("{path}: an object without a kind was skipped")),
+            None if kind.is_empty() => self.report_problem(format!("{path}: an object without a kind was skipped")),
             None if kind == "StatefulSet" => self.count(format!("{kind} of {api_version}")),
             None => self.count(kind),
         }
@@ -248,16 +252,16 @@ impl Reader {
         *self.other_kinds.entry(kind).or_default() += 1;
     }
 
-    fn problem(&mut self, problem: String) {
+    fn report_problem(&mut self, problem: String) {
         self.problems += 1;
-        if self.problems <= PROBLEMS_TOLD {
+        if self.problems <= MAX_REPORTED_PROBLEMS {
             self.contents.problems.push(problem);
         }
     }
 
     fn finish(mut self, path: &str) -> Result<Contents, ArchiveError> {
-        if self.problems > PROBLEMS_TOLD {
-            self.contents.problems.push(format!("{} more objects were skipped", self.problems - PROBLEMS_TOLD));
+        if self.problems > MAX_REPORTED_PROBLEMS {
+            self.contents.problems.push(format!("{} more objects were skipped", self.problems - MAX_REPORTED_PROBLEMS));
         }
         let snapshot = &mut self.contents.snapshot;
         if snapshot.workloads.is_empty() {
@@ -266,12 +270,12 @@ impl Reader {
                 (0, None) => ": it is empty".to_owned(),
                 (_, None) => describe_kinds(snapshot, &self.other_kinds),
             };
-            return Err(ArchiveError::NothingInIt { path: path.to_owned(), found });
+            return Err(ArchiveError::NoStatefulSets { path: path.to_owned(), found });
         }
         if let Some(info) = self.info {
             snapshot.taken_at = info.taken_at;
             for gap in info.gaps {
-                snapshot.miss(gap);
+                snapshot.record_gap(gap);
             }
             snapshot.usage = info.usage;
             snapshot.probes = info.probes;
@@ -279,7 +283,7 @@ impl Reader {
             // Output of kubectl has no time; that of the file is close.
             snapshot.taken_at = self.newest_file.filter(|at| *at > Timestamp::MIN).unwrap_or(self.now);
             for gap in gaps_of(snapshot) {
-                snapshot.miss(gap);
+                snapshot.record_gap(gap);
             }
         }
         snapshot.sort();
@@ -300,14 +304,14 @@ fn too_large(path: &str, limit: u64, hint: &'static str) -> ArchiveError {
 
 /// A kind without any object is unknown, not absent: it may not have been requested from kubectl.
 fn gaps_of(snapshot: &Snapshot) -> Vec<Gap> {
-    let missing = |resource, asked| Gap { resource, why: "not in the file".to_owned(), asked };
+    let missing = |resource, asked| Gap { resource, why: "not in the file".to_owned(), attempted: asked };
     // The missing kinds that matter are reported on the screen, the others only in the JSON output.
     let important = [
         (Resource::Pods, snapshot.pods.is_empty()),
         (Resource::Claims, snapshot.claims.is_empty()),
         (Resource::Volumes, snapshot.volumes.is_empty()),
         (Resource::Nodes, snapshot.nodes.is_empty()),
-        (Resource::Budgets, snapshot.budgets.is_empty()),
+        (Resource::Budgets, snapshot.pdbs.is_empty()),
         (Resource::Services, snapshot.services.is_empty()),
         (Resource::Endpoints, snapshot.endpoints.is_empty()),
     ];
@@ -365,9 +369,9 @@ impl<'de> Visitor<'de> for Document<'_> {
         while let Some(field) = map.next_key::<String>()? {
             // kubectl writes `apiVersion`, `items`, `kind`, in this order: the items of typed lists get their kind later.
             if field == "items" {
-                let typed = fields.get("kind").and_then(Value::as_str).map(str::to_owned);
+                let list_kind = fields.get("kind").and_then(Value::as_str).map(str::to_owned);
                 let version = fields.get("apiVersion").and_then(Value::as_str).map(str::to_owned);
-                map.next_value_seed(Items { reader: self.reader, path: self.path, typed, version })?;
+                map.next_value_seed(Items { reader: self.reader, path: self.path, list_kind, version })?;
                 fields.insert(field, Value::Bool(true));
             } else if field == "status" && fields.contains_key("items") {
                 map.next_value::<IgnoredAny>()?;
@@ -376,7 +380,7 @@ impl<'de> Visitor<'de> for Document<'_> {
             }
         }
         if !fields.contains_key("items") {
-            self.reader.object(Value::Object(fields), self.path);
+            self.reader.add_object(Value::Object(fields), self.path);
         }
         Ok(())
     }
@@ -385,7 +389,7 @@ impl<'de> Visitor<'de> for Document<'_> {
 struct Items<'a> {
     reader: &'a mut Reader,
     path: &'a str,
-    typed: Option<String>,
+    list_kind: Option<String>,
     version: Option<String>,
 }
 
@@ -409,13 +413,13 @@ impl<'de> Visitor<'de> for Items<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        let kind = self.typed.as_deref().and_then(|kind| kind.strip_suffix("List")).filter(|kind| !kind.is_empty());
+        let kind = self.list_kind.as_deref().and_then(|kind| kind.strip_suffix("List")).filter(|kind| !kind.is_empty());
         while let Some(mut item) = items.next_element::<Value>()? {
             if let (Value::Object(fields), Some(kind)) = (&mut item, kind) {
                 fields.entry("kind").or_insert_with(|| kind.into());
                 fields.entry("apiVersion").or_insert_with(|| self.version.clone().unwrap_or_default().into());
             }
-            self.reader.object(item, self.path);
+            self.reader.add_object(item, self.path);
         }
         Ok(())
     }

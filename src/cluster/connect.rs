@@ -6,7 +6,7 @@ use std::time::Duration;
 use kube::Client;
 use kube::config::ExecConfig;
 
-use super::error::{describe_auth, innermost, names_a_file};
+use super::error::{describe_auth, is_file_error, root_cause};
 use super::kubeconfig::{self, KubeconfigEntry};
 use super::{ClusterError, proxy};
 
@@ -61,20 +61,20 @@ pub struct ConnectArgs {
     pub request_timeout: Duration,
     /// Whether credential plugins may prompt the user.
     #[arg(skip)]
-    pub questions: Questions,
+    pub prompts: Prompts,
 }
 
 impl ConnectArgs {
     /// The contexts, clusters or users of the kubeconfig, for completion; none if it cannot be read.
     #[must_use]
-    pub fn known(&self, entry: KubeconfigEntry) -> Vec<String> {
+    pub fn kubeconfig_names(&self, entry: KubeconfigEntry) -> Vec<String> {
         kubeconfig::names(self, entry)
     }
 }
 
 /// Whether credential plugins may prompt the user and write to the terminal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Questions {
+pub enum Prompts {
     /// As configured in the kubeconfig.
     #[default]
     Allowed,
@@ -102,9 +102,9 @@ pub(super) struct Connection {
 /// Creates a client. Credential plugins run here, before any progress line, because they may prompt the user.
 pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterError> {
     let mut config = kubeconfig::configure(args)?;
-    // `ReplicationCheck::within` has one timeout for connecting and the response together.
+    // `Cluster::with_timeout` has one timeout for connecting and the response together.
     config.connect_timeout = None;
-    // `ReplicationCheck::get` retries: the client itself would retry for minutes without any message.
+    // `Cluster::get` retries: the client itself would retry for minutes without any message.
     config.default_retry = false;
     let mut server = config.cluster_url.to_string().trim_end_matches('/').to_owned();
     if let Some(proxy) = &config.proxy_url {
@@ -115,18 +115,18 @@ pub(super) async fn connect(args: &ConnectArgs) -> Result<Connection, ClusterErr
     let client = tokio::task::spawn_blocking(move || Client::try_from(config))
         .await
         .map_err(|error| ClusterError::Config(format!("cannot create the client: {error}")))?
-        .map_err(|error| explain(&error, &server, plugin.as_ref()))?;
+        .map_err(|error| to_cluster_error(&error, &server, plugin.as_ref()))?;
     Ok(Connection { client, server, namespace })
 }
 
-fn explain(error: &kube::Error, server: &str, plugin: Option<&ExecConfig>) -> ClusterError {
+fn to_cluster_error(error: &kube::Error, server: &str, plugin: Option<&ExecConfig>) -> ClusterError {
     let kube::Error::Auth(error) = error else {
-        let message = format!("cannot create a client for {server}: {}", innermost(error));
-        return if names_a_file(error) { ClusterError::Unreadable(message) } else { ClusterError::Config(message) };
+        let message = format!("cannot create a client for {server}: {}", root_cause(error));
+        return if is_file_error(error) { ClusterError::Unreadable(message) } else { ClusterError::Config(message) };
     };
     let name = plugin.and_then(|plugin| plugin.command.as_deref()).unwrap_or("user.exec of the kubeconfig");
-    let advice = plugin.and_then(|plugin| plugin.install_hint.as_deref()).map(str::trim).unwrap_or_default();
+    let install_hint = plugin.and_then(|plugin| plugin.install_hint.as_deref()).map(str::trim).unwrap_or_default();
     let why = describe_auth(error, name);
-    let advice = if advice.is_empty() { String::new() } else { format!("\n{advice}") };
-    ClusterError::Credentials(format!("no credentials for {server}: {why}{advice}"))
+    let install_hint = if install_hint.is_empty() { String::new() } else { format!("\n{install_hint}") };
+    ClusterError::Credentials(format!("no credentials for {server}: {why}{install_hint}"))
 }

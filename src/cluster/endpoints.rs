@@ -17,51 +17,58 @@ impl Cluster {
         namespace: &Namespace,
         list: &AddressList,
         (from, to): (&EndpointTarget, &EndpointTarget),
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let (root, resource) = match list.kind {
             AddressListKind::Endpoints => ("/api/v1", "endpoints"),
             AddressListKind::EndpointSlice => ("/apis/discovery.k8s.io/v1", "endpointslices"),
         };
         let address = Address::new(root, namespace, resource, Some(&list.name));
-        let found = self.read_same(&address, &Pin { name: list.name.clone(), uid: list.uid.clone() }).await?;
-        let changes = changes(&found, list.kind, from, to)
+        let found = self.read_pinned(&address, &Pin { name: list.name.clone(), uid: list.uid.clone() }).await?;
+        let changes = replace_address_patch(&found, list.kind, from, to)
             .ok_or_else(|| ClusterError::Conflict(format!("{list} no longer lists {}", from.address)))?;
-        self.patch_json(&address, &changes, trial).await.map(|_| ())
+        self.patch_json(&address, &changes, mode).await.map(|_| ())
     }
 }
 
 /// The JSON patch that replaces one address by another; `None` if the old one is not listed.
-fn changes(object: &Value, kind: AddressListKind, from: &EndpointTarget, to: &EndpointTarget) -> Option<Value> {
-    let (entry, of_address) = match kind {
-        AddressListKind::Endpoints => nested(object, "subsets", "addresses", |entry| entry["ip"] == from.address)
-            .map(|place| (place.clone(), format!("{place}/ip")))?,
+fn replace_address_patch(
+    object: &Value,
+    kind: AddressListKind,
+    from: &EndpointTarget,
+    to: &EndpointTarget,
+) -> Option<Value> {
+    let (entry, address_path) = match kind {
+        AddressListKind::Endpoints => {
+            find_nested_path(object, "subsets", "addresses", |entry| entry["ip"] == from.address)
+                .map(|pointer| (pointer.clone(), format!("{pointer}/ip")))?
+        }
         AddressListKind::EndpointSlice => {
-            let place = nested(object, "endpoints", "addresses", |address| address == &from.address)?;
-            (place.split("/addresses/").next()?.to_owned(), place)
+            let pointer = find_nested_path(object, "endpoints", "addresses", |address| address == &from.address)?;
+            (pointer.split("/addresses/").next()?.to_owned(), pointer)
         }
     };
     let mut operations = vec![
         json!({"op": "test", "path": "/metadata/resourceVersion", "value": object.pointer("/metadata/resourceVersion")}),
-        json!({"op": "test", "path": of_address, "value": from.address}),
-        json!({"op": "replace", "path": of_address, "value": to.address}),
+        json!({"op": "test", "path": address_path, "value": from.address}),
+        json!({"op": "replace", "path": address_path, "value": to.address}),
     ];
-    let mut besides = |field: &str, value: Value| {
+    let mut replace_if_present = |field: &str, value: Value| {
         let path = format!("{entry}/{field}");
         if object.pointer(&path).is_some() {
             operations.push(json!({"op": "replace", "path": path, "value": value}));
         }
     };
-    besides("nodeName", json!(to.node));
-    besides("targetRef/name", json!(to.pod.name));
-    besides("targetRef/uid", json!(to.pod.uid));
+    replace_if_present("nodeName", json!(to.node));
+    replace_if_present("targetRef/name", json!(to.pod.name));
+    replace_if_present("targetRef/uid", json!(to.pod.uid));
     Some(Value::Array(operations))
 }
 
 /// The path of an element in a list that is nested in the elements of another list.
-fn nested(object: &Value, outer: &str, inner: &str, is_it: impl Fn(&Value) -> bool) -> Option<String> {
+fn find_nested_path(object: &Value, outer: &str, inner: &str, predicate: impl Fn(&Value) -> bool) -> Option<String> {
     object[outer].as_array()?.iter().enumerate().find_map(|(at, one)| {
-        let found = one[inner].as_array()?.iter().position(&is_it)?;
+        let found = one[inner].as_array()?.iter().position(&predicate)?;
         Some(format!("/{outer}/{at}/{inner}/{found}"))
     })
 }
@@ -76,7 +83,7 @@ mod tests {
     }
 
     fn operations(object: &Value, kind: AddressListKind) -> Vec<String> {
-        let changes = changes(object, kind, &target("db-0", "10.0.0.1"), &target("db-1", "10.0.0.2"));
+        let changes = replace_address_patch(object, kind, &target("db-0", "10.0.0.1"), &target("db-1", "10.0.0.2"));
         let Some(Value::Array(operations)) = changes else { return Vec::new() };
         let line = |one: &Value| format!("{} {} {}", one["op"], one["path"], one["value"]).replace('"', "");
         operations.iter().map(line).collect()

@@ -88,11 +88,11 @@ pub enum ClusterError {
 
 impl ClusterError {
     /// Converts an unsuccessful response; `action` is verb and resource.
-    pub(super) fn from_answer(code: StatusCode, status: Option<Status>, action: &str, server: &str) -> Self {
+    pub(super) fn from_response(code: StatusCode, status: Option<Status>, action: &str, server: &str) -> Self {
         let message = status.map(|status| status.message).filter(|message| !message.is_empty());
         match code {
             StatusCode::UNAUTHORIZED => Self::Unauthorized { server: server.to_owned() },
-            StatusCode::FORBIDDEN if !message.as_deref().is_some_and(is_of_admission) => {
+            StatusCode::FORBIDDEN if !message.as_deref().is_some_and(is_admission_denial) => {
                 Self::Forbidden { action: action.to_owned() }
             }
             StatusCode::NOT_FOUND => {
@@ -103,7 +103,7 @@ impl ClusterError {
                 Self::Malformed(format!("the server at {server} returned a redirect for \"{action}\" ({code})"))
             }
             StatusCode::GONE => Self::Expired,
-            StatusCode::CONFLICT if message.as_deref().is_some_and(is_of_version) => {
+            StatusCode::CONFLICT if message.as_deref().is_some_and(is_version_conflict) => {
                 Self::Outdated(message.unwrap_or_default())
             }
             StatusCode::CONFLICT => {
@@ -123,7 +123,7 @@ impl ClusterError {
         if let kube::Error::Auth(error) = error {
             return Self::Credentials(describe_auth(error, "user.exec of the kubeconfig"));
         }
-        Self::Unreachable { server: server.to_owned(), why: innermost(error) }
+        Self::Unreachable { server: server.to_owned(), why: root_cause(error) }
     }
 
     /// Whether the same request may succeed a moment later.
@@ -157,20 +157,20 @@ impl ClusterError {
 
     /// Recognises in a message of the API server that it cannot connect to a kubelet.
     pub(super) fn kubelet_unreachable(message: &str, node: &str) -> Option<Self> {
-        let begins = ["error dialing backend: ", "error trying to reach service: "];
-        let (_, why) = begins.into_iter().find_map(|begin| message.split_once(begin))?;
+        let prefixes = ["error dialing backend: ", "error trying to reach service: "];
+        let (_, why) = prefixes.into_iter().find_map(|prefix| message.split_once(prefix))?;
         let why = why.strip_prefix("dial tcp ").unwrap_or(why).to_owned();
         Some(Self::KubeletUnreachable { node: node.to_owned(), why })
     }
 }
 
 /// Whether the object has changed. The server uses code 409 also for a recreated object and for a name that exists already.
-fn is_of_version(message: &str) -> bool {
-    ["the object has been modified", "ResourceVersion in "].iter().any(|words| message.contains(words))
+fn is_version_conflict(message: &str) -> bool {
+    ["the object has been modified", "ResourceVersion in "].iter().any(|marker| message.contains(marker))
 }
 
 /// Whether an admission policy refused the request, not RBAC: `pods "x" is forbidden: exceeded quota: ...` has the reason.
-fn is_of_admission(message: &str) -> bool {
+fn is_admission_denial(message: &str) -> bool {
     message.contains(" is forbidden: ") && !message.contains(" cannot ")
 }
 
@@ -185,27 +185,27 @@ pub(super) fn describe_auth(error: &kube::client::AuthError, plugin: &str) -> St
         }
         AuthError::AuthExecStart(error) => format!("the credential plugin `{plugin}` could not be started: {error}"),
         AuthError::AuthExecRun { out, .. } => {
-            let complaint = String::from_utf8_lossy(&out.stderr);
-            let complaint = complaint.lines().map(str::trim).find(|line| !line.is_empty());
-            let complaint = complaint.map_or(String::new(), |line| format!(": {line}"));
-            format!("the credential plugin `{plugin}` failed ({}){complaint}", out.status)
+            let stderr = String::from_utf8_lossy(&out.stderr);
+            let stderr = stderr.lines().map(str::trim).find(|line| !line.is_empty());
+            let stderr = stderr.map_or(String::new(), |line| format!(": {line}"));
+            format!("the credential plugin `{plugin}` failed ({}){stderr}", out.status)
         }
         AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed => {
             format!("the credential plugin `{plugin}` did not return valid credentials")
         }
-        other => innermost(other),
+        other => root_cause(other),
     }
 }
 
 /// The innermost cause of an error: the outer ones repeat it, or name internal layers.
-pub(super) fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
-    let unreadable = causes(error).find_map(unreadable);
-    unreadable.or_else(|| causes(error).last().map(ToString::to_string)).unwrap_or_default()
+pub(super) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+    let unreadable_file = causes(error).find_map(unreadable_file);
+    unreadable_file.or_else(|| causes(error).last().map(ToString::to_string)).unwrap_or_default()
 }
 
 /// Whether the cause is a file named in the kubeconfig.
-pub(super) fn names_a_file(error: &(dyn std::error::Error + 'static)) -> bool {
-    causes(error).find_map(unreadable).is_some()
+pub(super) fn is_file_error(error: &(dyn std::error::Error + 'static)) -> bool {
+    causes(error).find_map(unreadable_file).is_some()
 }
 
 fn causes<'a>(
@@ -216,18 +216,18 @@ fn causes<'a>(
 
 /// Names the file that cannot be read: the innermost cause alone has only the reason.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the client has many errors, and new versions add more")]
-fn unreadable(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+fn unreadable_file(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     use kube::client::AuthError;
     use kube::config::LoadDataError;
-    let of_kubeconfig = match error.downcast_ref() {
+    let kubeconfig_file = match error.downcast_ref() {
         Some(LoadDataError::ReadFile(why, path)) => Some((path, why)),
         Some(LoadDataError::DecodeBase64(_) | LoadDataError::NoBase64DataOrFile) | None => None,
     };
-    let of_token = || match error.downcast_ref()? {
+    let token_file = || match error.downcast_ref()? {
         AuthError::ReadTokenFile(why, path) => Some((path, why)),
         _ => None,
     };
-    let (path, why) = of_kubeconfig.or_else(of_token)?;
+    let (path, why) = kubeconfig_file.or_else(token_file)?;
     Some(format!("{} cannot be read: {why}", path.display()))
 }
 
@@ -245,7 +245,7 @@ mod tests {
         ] {
             let status = Status { message: message.to_owned(), ..Status::default() };
             let error =
-                ClusterError::from_answer(StatusCode::CONFLICT, Some(status), "patch leases", "https://cluster");
+                ClusterError::from_response(StatusCode::CONFLICT, Some(status), "patch leases", "https://cluster");
             assert_eq!(matches!(error, ClusterError::Outdated(_)), is_outdated, "{message}");
         }
     }
@@ -254,7 +254,8 @@ mod tests {
     fn a_refusing_policy_is_quoted_and_a_missing_permission_is_named() {
         let refused = |message: &str| {
             let status = Status { message: message.to_owned(), ..Status::default() };
-            ClusterError::from_answer(StatusCode::FORBIDDEN, Some(status), "create pods", "https://cluster").to_string()
+            ClusterError::from_response(StatusCode::FORBIDDEN, Some(status), "create pods", "https://cluster")
+                .to_string()
         };
         let quota = "pods \"x\" is forbidden: exceeded quota: small, requested: cpu=2, used: cpu=3, limited: cpu=4";
         assert!(refused(quota).contains("exceeded quota: small"), "{}", refused(quota));

@@ -15,19 +15,19 @@ use super::{Cluster, ClusterError, Traffic};
 use crate::model::{Answer, Namespace, Outcome, PodName, Probe, Script};
 
 /// The maximum output of a command. Longer output is an error, because truncated output would be misread.
-const ANSWER_LIMIT: u64 = 4 * 1024 * 1024;
+const MAX_OUTPUT_BYTES: u64 = 4 * 1024 * 1024;
 
-/// The longest silence of a command that reports its progress. After that, the connection counts as dropped.
-const SILENCE_LIMIT: Duration = Duration::from_secs(60);
+/// Maximum time between two lines of a streaming command. After that, the connection counts as dropped.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The line with which two coordinated commands report that they are ready (`engine/result.sh`).
 const READY: &str = "ready";
 
 /// How long ago the waiting command may have been ready when the other one acts: it waits for 20 s.
-const READY_LIMIT: Duration = Duration::from_secs(10);
+const MAX_READY_AGE: Duration = Duration::from_secs(10);
 
 /// Ends a command after a timeout if the image has `timeout` (old versions have other arguments, which the first call detects).
-const TIME_LIMIT_SCRIPT: &str =
+const TIMEOUT_SCRIPT: &str =
     r#"limit=$1; shift; if timeout 1 true 2>/dev/null; then exec timeout "$limit" "$@"; fi; exec "$@""#;
 
 /// Why a command has no exit code.
@@ -44,42 +44,42 @@ enum ExecError {
     Lost(String),
 }
 
-/// What a command reads from its standard input, after its own script.
+/// The standard input of a command, sent after its script.
 enum Input<'a> {
-    /// This text. The input stays open: older API servers can only close it together with the connection.
-    Part(&'a [u8]),
-    /// This text up to its end.
-    Whole(&'a [u8]),
+    /// Stdin stays open after the text: older API servers can only close it together with the connection.
+    KeepOpen(&'a [u8]),
+    /// Stdin is closed after the text.
+    ThenClose(&'a [u8]),
 }
 
 impl Cluster {
-    /// Runs a probe in a pod and returns its output, or a failure after `limit`. The probe ends soon after that: nothing else would end it,
+    /// Runs a probe in a pod and returns its output, or a failure after `timeout`. The probe ends soon after that: nothing else would end it,
     /// and every probe of a server that hangs would leave one more process.
-    pub(crate) async fn exec(&self, namespace: &Namespace, pod: &PodName, probe: &Probe, limit: Duration) -> Answer {
+    pub(crate) async fn exec(&self, namespace: &Namespace, pod: &PodName, probe: &Probe, timeout: Duration) -> Answer {
         let before = self.traffic.get();
         self.traffic.set(Traffic { requests: before.requests + 1, ..before });
-        let _asked = self.pending.register(pod.to_string());
+        let _pending = self.pending.register(pod.to_string());
         let run = async {
-            let command = self.open(namespace, pod, probe, Some(limit), false).await?;
-            command.end(async { Input::Part(b"") }, |_| ()).await
+            let command = self.start_command(namespace, pod, probe, Some(timeout), false).await?;
+            command.wait_with_output(async { Input::KeepOpen(b"") }, |_| ()).await
         };
-        within(limit, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
+        with_timeout(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
 
-    /// Runs a command in a pod with `text` as its standard input and returns its output, or a failure after `limit`.
+    /// Runs a command in a pod with `text` as its standard input and returns its output, or a failure after `timeout`.
     pub(crate) async fn exec_with_input(
         &self,
         namespace: &Namespace,
         pod: &PodName,
         probe: &Probe,
         text: &[u8],
-        limit: Duration,
+        timeout: Duration,
     ) -> Answer {
         let run = async {
-            let command = self.open(namespace, pod, probe, None, true).await?;
-            command.end(async { Input::Whole(text) }, |_| ()).await
+            let command = self.start_command(namespace, pod, probe, None, true).await?;
+            command.wait_with_output(async { Input::ThenClose(text) }, |_| ()).await
         };
-        within(limit, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
+        with_timeout(timeout, run).await.unwrap_or_else(|error| Answer::Failed(error.to_string()))
     }
 
     /// Runs a command that changes something, and returns its result. `line` is what it reads from its standard input, if anything.
@@ -89,18 +89,18 @@ impl Cluster {
         pod: &PodName,
         probe: &Probe,
         line: Option<&str>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Outcome {
         let text = line.map(|line| format!("{}\n", line.trim_end_matches('\n'))).unwrap_or_default();
         let run = async {
-            let command = self.open(namespace, pod, probe, None, line.is_some()).await?;
-            command.end(async { Input::Part(text.as_bytes()) }, |_| ()).await
+            let command = self.start_command(namespace, pod, probe, None, line.is_some()).await?;
+            command.wait_with_output(async { Input::KeepOpen(text.as_bytes()) }, |_| ()).await
         };
-        outcome(probe, within(limit, run).await)
+        outcome(probe, with_timeout(timeout, run).await)
     }
 
-    /// Runs a command in a pod with `text` as its standard input, passes each line of its output to `heard`, and returns its exit code.
-    /// There is no time limit: drop the future to cancel it. It must print a line more often than every [`SILENCE_LIMIT`].
+    /// Runs a command in a pod with `text` as its standard input, passes each line of its output to `on_line`, and returns its exit code.
+    /// There is no time limit: drop the future to cancel it. It must print a line more often than every [`IDLE_TIMEOUT`].
     ///
     /// # Errors
     /// If the command cannot be started, or its result is unknown.
@@ -110,9 +110,9 @@ impl Cluster {
         pod: &PodName,
         probe: &Probe,
         text: &[u8],
-        heard: impl FnMut(&str),
+        on_line: impl FnMut(&str),
     ) -> Result<i32, String> {
-        let run = async { self.open(namespace, pod, probe, None, true).await?.lines(text, heard).await };
+        let run = async { self.start_command(namespace, pod, probe, None, true).await?.lines(text, on_line).await };
         run.await.map_err(|error| error.to_string())
     }
 
@@ -121,56 +121,62 @@ impl Cluster {
     pub(crate) async fn exec_coordinated(
         &self,
         namespace: &Namespace,
-        (waiting, waits): (&PodName, &Probe),
-        (acting, acts): (&PodName, &Probe),
+        (waiting, waiting_command): (&PodName, &Probe),
+        (acting, acting_command): (&PodName, &Probe),
         first: impl Future<Output = bool>,
-        limit: Duration,
+        timeout: Duration,
     ) -> (Outcome, Outcome) {
         let still_waits = Cell::new(true);
         let (waiting_reports, waiting_ready) = ready_signal();
         let (acting_reports, acting_ready) = ready_signal();
         let wait = async {
             let run = async {
-                let command = self.open(namespace, waiting, waits, None, false).await?;
-                command.end(async { Input::Part(b"") }, waiting_reports).await
+                let command = self.start_command(namespace, waiting, waiting_command, None, false).await?;
+                command.wait_with_output(async { Input::KeepOpen(b"") }, waiting_reports).await
             };
-            let ended = within(limit, run).await;
+            let result = with_timeout(timeout, run).await;
             still_waits.set(false);
-            ended
+            result
         };
         let request = async {
-            let (Ok(_), Ok(since)) = (acting_ready.await, waiting_ready.await) else { return Input::Whole(b"") };
-            if first.await && still_waits.get() && since.elapsed() < READY_LIMIT {
-                Input::Part(b"act\n")
+            let (Ok(_), Ok(since)) = (acting_ready.await, waiting_ready.await) else { return Input::ThenClose(b"") };
+            if first.await && still_waits.get() && since.elapsed() < MAX_READY_AGE {
+                Input::KeepOpen(b"act\n")
             } else {
-                Input::Whole(b"")
+                Input::ThenClose(b"")
             }
         };
-        let act = async { self.open(namespace, acting, acts, None, true).await?.end(request, acting_reports).await };
-        let (waited, acted) = tokio::join!(wait, within(limit, act));
-        (outcome(waits, waited), outcome(acts, acted))
+        let act = async {
+            self.start_command(namespace, acting, acting_command, None, true)
+                .await?
+                .wait_with_output(request, acting_reports)
+                .await
+        };
+        let (waited, acted) = tokio::join!(wait, with_timeout(timeout, act));
+        (outcome(waiting_command, waited), outcome(acting_command, acted))
     }
 
-    /// Starts a command in a pod. `limit` ends it there, and `reads` means that it reads more than its own script.
-    async fn open(
+    /// Starts a command in a pod. `timeout` ends it there, and `reads_stdin` means that it reads more than its own script.
+    async fn start_command(
         &self,
         namespace: &Namespace,
         pod: &PodName,
         probe: &Probe,
-        limit: Option<Duration>,
-        reads: bool,
+        timeout: Option<Duration>,
+        reads_stdin: bool,
     ) -> Result<RunningCommand, ExecError> {
-        let script = Script::of(&probe.argv).map(|script| script.input(reads));
+        let script = Script::of(&probe.argv).map(|script| script.input(reads_stdin));
         let mut argv = if script.is_some() { Script::command() } else { probe.argv.clone() };
-        if let Some(limit) = limit.filter(|_| argv.first().is_some_and(|program| program == "sh")) {
-            let seconds = (limit.as_secs() + 1).to_string();
-            argv.splice(0..0, ["sh", "-c", TIME_LIMIT_SCRIPT, "kubectl-stateful", &seconds].map(str::to_owned));
+        if let Some(timeout) = timeout.filter(|_| argv.first().is_some_and(|program| program == "sh")) {
+            let seconds = (timeout.as_secs() + 1).to_string();
+            argv.splice(0..0, ["sh", "-c", TIMEOUT_SCRIPT, "kubectl-stateful", &seconds].map(str::to_owned));
         }
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace.as_str());
-        let has_input = reads || script.is_some();
+        let has_input = reads_stdin || script.is_some();
         let params =
             AttachParams::default().container(probe.container.as_str()).stdin(has_input).stdout(true).stderr(true);
-        let process = pods.exec(pod.as_str(), &argv, &params).await.map_err(|error| explain(&error, &self.server))?;
+        let process =
+            pods.exec(pod.as_str(), &argv, &params).await.map_err(|error| to_exec_error(&error, &self.server))?;
         Ok(RunningCommand { process, script })
     }
 }
@@ -182,8 +188,12 @@ struct RunningCommand {
 }
 
 impl RunningCommand {
-    /// Sends the input, passes each line of the standard output to `heard`, and waits for the end of the command.
-    async fn end(self, input: impl Future<Output = Input<'_>>, heard: impl FnMut(&str)) -> Result<Answer, ExecError> {
+    /// Sends the input, passes each line of the standard output to `on_line`, and waits for the end of the command.
+    async fn wait_with_output(
+        self,
+        input: impl Future<Output = Input<'_>>,
+        on_line: impl FnMut(&str),
+    ) -> Result<Answer, ExecError> {
         let Self { mut process, script } = self;
         let (status, stdin) = (process.take_status(), process.stdin());
         let write = async {
@@ -191,45 +201,45 @@ impl RunningCommand {
             // Write errors are ignored: the command has ended then, and its status has the reason.
             let _ = stdin.write_all(script.unwrap_or_default().as_bytes()).await;
             match input.await {
-                Input::Part(text) => _ = stdin.write_all(text).await,
-                Input::Whole(text) => _ = write_whole(&mut stdin, text).await,
+                Input::KeepOpen(text) => _ = stdin.write_all(text).await,
+                Input::ThenClose(text) => _ = write_and_close(&mut stdin, text).await,
             }
             Some(stdin)
         };
         // Read both at the same time and before the status: their buffers are small, and a full one blocks the other.
         let (_open, stdout, stderr) =
-            tokio::join!(write, read(process.stdout(), heard), read(process.stderr(), |_| ()));
+            tokio::join!(write, read(process.stdout(), on_line), read(process.stderr(), |_| ()));
         let exit_code = exit_code(status).await?;
         Ok(Answer::Ended { exit_code, stdout: stdout?, stderr: stderr? })
     }
 
-    /// Passes each line of the output to `heard` and returns the exit code.
-    async fn lines(self, text: &[u8], mut heard: impl FnMut(&str)) -> Result<i32, ExecError> {
+    /// Passes each line of the output to `on_line` and returns the exit code.
+    async fn lines(self, text: &[u8], mut on_line: impl FnMut(&str)) -> Result<i32, ExecError> {
         let Self { mut process, script: _ } = self;
         let status = process.take_status();
         if let Some(mut stdin) = process.stdin() {
             // As above.
-            let _ = write_whole(&mut stdin, text).await;
+            let _ = write_and_close(&mut stdin, text).await;
         }
         let (stdout, stderr) = (process.stdout(), process.stderr());
-        let hear = async {
+        let read_stdout = async {
             let Some(stdout) = stdout else { return Ok(()) };
             let mut lines = BufReader::new(stdout).lines();
             loop {
-                let next = tokio::time::timeout(SILENCE_LIMIT, lines.next_line()).await;
-                match next.map_err(|_| ExecError::Lost(format!("no output for {SILENCE_LIMIT:?}")))? {
-                    Ok(Some(line)) => heard(&line),
+                let next = tokio::time::timeout(IDLE_TIMEOUT, lines.next_line()).await;
+                match next.map_err(|_| ExecError::Lost(format!("no output for {IDLE_TIMEOUT:?}")))? {
+                    Ok(Some(line)) => on_line(&line),
                     Ok(None) => return Ok(()),
                     Err(error) => return Err(incomplete(&error)),
                 }
             }
         };
-        tokio::try_join!(hear, read(stderr, |_| ()))?;
+        tokio::try_join!(read_stdout, read(stderr, |_| ()))?;
         exit_code(status).await
     }
 }
 
-async fn write_whole(stdin: &mut (impl AsyncWrite + Unpin), text: &[u8]) -> std::io::Result<()> {
+async fn write_and_close(stdin: &mut (impl AsyncWrite + Unpin), text: &[u8]) -> std::io::Result<()> {
     stdin.write_all(text).await?;
     stdin.shutdown().await
 }
@@ -238,7 +248,7 @@ async fn write_whole(stdin: &mut (impl AsyncWrite + Unpin), text: &[u8]) -> std:
 fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Instant>) {
     let (report, ready) = oneshot::channel();
     let mut report = Some(report);
-    let heard = move |line: &str| {
+    let on_line = move |line: &str| {
         if line == READY
             && let Some(report) = report.take()
         {
@@ -246,11 +256,11 @@ fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Instant>) {
             let _ = report.send(Instant::now());
         }
     };
-    (heard, ready)
+    (on_line, ready)
 }
 
-fn outcome(probe: &Probe, ended: Result<Answer, ExecError>) -> Outcome {
-    match ended {
+fn outcome(probe: &Probe, result: Result<Answer, ExecError>) -> Outcome {
+    match result {
         Ok(answer) => Outcome::of(&probe.argv, answer),
         Err(ExecError::Refused(why)) => Outcome::Failed(why),
         Err(ExecError::NotStarted(why)) => Outcome::Again(why),
@@ -258,30 +268,30 @@ fn outcome(probe: &Probe, ended: Result<Answer, ExecError>) -> Outcome {
     }
 }
 
-async fn within<T>(limit: Duration, run: impl Future<Output = Result<T, ExecError>>) -> Result<T, ExecError> {
-    let late = |_| ExecError::Lost(format!("no response within {limit:?}"));
-    tokio::time::timeout(limit, run).await.map_err(late)?
+async fn with_timeout<T>(timeout: Duration, run: impl Future<Output = Result<T, ExecError>>) -> Result<T, ExecError> {
+    let timed_out = |_| ExecError::Lost(format!("no response within {timeout:?}"));
+    tokio::time::timeout(timeout, run).await.map_err(timed_out)?
 }
 
 fn incomplete(error: &std::io::Error) -> ExecError {
     ExecError::Lost(format!("incomplete output: {error}"))
 }
 
-/// Reads a stream to its end, and passes each line to `heard`.
-async fn read(stream: Option<impl AsyncRead + Unpin>, mut heard: impl FnMut(&str)) -> Result<String, ExecError> {
+/// Reads a stream to its end, and passes each line to `on_line`.
+async fn read(stream: Option<impl AsyncRead + Unpin>, mut on_line: impl FnMut(&str)) -> Result<String, ExecError> {
     let mut text = String::new();
     if let Some(stream) = stream {
-        let mut stream = BufReader::new(stream.take(ANSWER_LIMIT + 1));
+        let mut stream = BufReader::new(stream.take(MAX_OUTPUT_BYTES + 1));
         let mut line = Vec::new();
         while stream.read_until(b'\n', &mut line).await.map_err(|error| incomplete(&error))? > 0 {
             let decoded = String::from_utf8_lossy(&line);
-            heard(decoded.trim_end());
+            on_line(decoded.trim_end());
             text.push_str(&decoded);
             line.clear();
         }
     }
-    if text.len() as u64 > ANSWER_LIMIT {
-        return Err(ExecError::Lost(format!("the output is larger than {} MiB", ANSWER_LIMIT >> 20)));
+    if text.len() as u64 > MAX_OUTPUT_BYTES {
+        return Err(ExecError::Lost(format!("the output is larger than {} MiB", MAX_OUTPUT_BYTES >> 20)));
     }
     Ok(text)
 }
@@ -310,21 +320,21 @@ async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Resu
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the client has many errors, and new versions add more")]
-fn explain(error: &kube::Error, server: &str) -> ExecError {
+fn to_exec_error(error: &kube::Error, server: &str) -> ExecError {
     use http::StatusCode;
     use kube::client::UpgradeConnectionError;
-    let answered = |code: StatusCode, why: String| match code {
+    let classify = |code: StatusCode, why: String| match code {
         StatusCode::FORBIDDEN => ExecError::Refused("forbidden: create pods/exec".to_owned()),
         code if code.is_client_error() => ExecError::NotStarted(why),
         _ => ExecError::Lost(why),
     };
     match error {
         kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(code)) => {
-            answered(*code, format!("the server returned {} for exec", code.as_u16()))
+            classify(*code, format!("the server returned {} for exec", code.as_u16()))
         }
         kube::Error::Api(status) => {
             let code = StatusCode::from_u16(status.code).unwrap_or_default();
-            let refused = || answered(code, format!("the server returned {}: {}", status.code, status.message));
+            let refused = || classify(code, format!("the server returned {}: {}", status.code, status.message));
             ClusterError::kubelet_unreachable(&status.message, "its node")
                 .map_or_else(refused, |error| ExecError::NotStarted(error.to_string()))
         }

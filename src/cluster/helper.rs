@@ -10,7 +10,7 @@ use crate::model::HELPER_LABEL;
 use crate::plan::{HelperPod, RunId, WorkloadRef};
 
 /// Fields of the pod that the helper pod must not have: they decide where it runs and how the StatefulSet finds it.
-const PLACING: &[&str] = &[
+const SCHEDULING_FIELDS: &[&str] = &[
     "affinity",
     "hostname",
     "initContainers",
@@ -23,7 +23,7 @@ const PLACING: &[&str] = &[
 ];
 
 /// Fields of the container that only make sense for its server.
-const SERVING: &[&str] = &["args", "lifecycle", "livenessProbe", "ports", "readinessProbe", "startupProbe"];
+const SERVER_FIELDS: &[&str] = &["args", "lifecycle", "livenessProbe", "ports", "readinessProbe", "startupProbe"];
 
 /// The state of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,27 +45,27 @@ impl Cluster {
         &self,
         workload: &WorkloadRef,
         run: &RunId,
-        help: &HelperPod,
+        helper: &HelperPod,
     ) -> Result<HelperState, ClusterError> {
-        if let Some(pod) = self.read_helper_pod(workload, &help.name).await? {
-            let state = state(&pod).filter(|_| made_by(&pod) == Some(run.0.as_str()));
+        if let Some(pod) = self.read_helper_pod(workload, &helper.name).await? {
+            let state = state(&pod).filter(|_| owning_run(&pod) == Some(run.0.as_str()));
             if let Some(state) = state {
                 return Ok(state);
             }
-            self.delete_helper_pod(workload, &help.name).await?;
+            self.delete_helper_pod(workload, &helper.name).await?;
             return Ok(HelperState::Starting("the old helper pod is terminating".to_owned()));
         }
-        for claim in &help.claims {
+        for claim in &helper.claims {
             let address = Address::new("/api/v1", &workload.namespace, "persistentvolumeclaims", Some(&claim.name));
-            self.read_same(&address, claim).await?;
+            self.read_pinned(&address, claim).await?;
         }
-        let set = self.read_set(workload).await?;
-        let pod = manifest(&set, help, run).map_err(ClusterError::Malformed)?;
+        let set = self.read_statefulset(workload).await?;
+        let pod = manifest(&set, helper, run).map_err(ClusterError::Malformed)?;
         self.create_object(&Address::new("/api/v1", &workload.namespace, "pods", None), &pod).await?;
         Ok(HelperState::Starting("the helper pod is starting".to_owned()))
     }
 
-    /// Deletes a helper pod of any run. It is no error if there is none.
+    /// Deletes a helper pod of any run. A missing pod is not an error.
     ///
     /// # Errors
     /// If it cannot be deleted, or the pod is not a helper pod.
@@ -79,8 +79,8 @@ impl Cluster {
     /// Reads a helper pod; `None` if there is none.
     async fn read_helper_pod(&self, workload: &WorkloadRef, name: &str) -> Result<Option<Value>, ClusterError> {
         let address = Address::new("/api/v1", &workload.namespace, "pods", Some(name));
-        let pod = self.read_if_there(&address).await?;
-        if pod.as_ref().is_some_and(|pod| made_by(pod).is_none()) {
+        let pod = self.read_optional(&address).await?;
+        if pod.as_ref().is_some_and(|pod| owning_run(pod).is_none()) {
             return Err(ClusterError::Conflict(format!("pod/{name} exists and is not a helper pod")));
         }
         Ok(pod)
@@ -94,7 +94,7 @@ pub(super) fn labels(run: &RunId) -> BTreeMap<String, String> {
         .into()
 }
 
-fn made_by(pod: &Value) -> Option<&str> {
+fn owning_run(pod: &Value) -> Option<&str> {
     pod.pointer("/metadata/labels")?.get(HELPER_LABEL)?.as_str()
 }
 
@@ -106,29 +106,29 @@ fn state(pod: &Value) -> Option<HelperState> {
         Some("Running") => Some(HelperState::Running),
         Some("Succeeded") => Some(HelperState::Succeeded),
         phase => {
-            let waits = text("/status/containerStatuses/0/state/waiting/reason").or(phase).unwrap_or("Pending");
-            Some(HelperState::Starting(format!("the helper pod is starting ({waits})")))
+            let reason = text("/status/containerStatuses/0/state/waiting/reason").or(phase).unwrap_or("Pending");
+            Some(HelperState::Starting(format!("the helper pod is starting ({reason})")))
         }
     }
 }
 
 /// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment and volumes, but another command. The
 /// values of the environment are only copied.
-fn manifest(set: &Value, help: &HelperPod, run: &RunId) -> Result<Value, String> {
+fn manifest(set: &Value, helper: &HelperPod, run: &RunId) -> Result<Value, String> {
     let mut spec = set.pointer("/spec/template/spec").cloned().ok_or("the StatefulSet has no pod template")?;
     let containers = spec.get("containers").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let named = |container: &&Value| container["name"] == help.container.as_str();
+    let named = |container: &&Value| container["name"] == helper.container.as_str();
     let mut container = containers.iter().find(named).cloned().ok_or("the pod template has no such container")?;
     let fields = container.as_object_mut().ok_or("the container in the pod template is not an object")?;
-    fields.retain(|field, _| !SERVING.contains(&field.as_str()));
-    container["command"] = json!(help.argv);
+    fields.retain(|field, _| !SERVER_FIELDS.contains(&field.as_str()));
+    container["command"] = json!(helper.argv);
     container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
     let fields = spec.as_object_mut().ok_or("the pod template is not an object")?;
-    fields.retain(|field, _| !PLACING.contains(&field.as_str()));
+    fields.retain(|field, _| !SCHEDULING_FIELDS.contains(&field.as_str()));
     let templates = set.pointer("/spec/volumeClaimTemplates").and_then(Value::as_array);
     let claimed = templates.into_iter().flatten().filter_map(|template| {
         let name = template.pointer("/metadata/name")?.as_str()?;
-        Some(json!({"name": name, "persistentVolumeClaim": {"claimName": format!("{name}-{}", help.member)}}))
+        Some(json!({"name": name, "persistentVolumeClaim": {"claimName": format!("{name}-{}", helper.member)}}))
     });
     let mut volumes: Vec<Value> = claimed.collect();
     let taken = |volume: &Value| volumes.iter().any(|one| one["name"] == volume["name"]);
@@ -137,7 +137,7 @@ fn manifest(set: &Value, help: &HelperPod, run: &RunId) -> Result<Value, String>
     volumes.extend(others);
     spec["containers"] = json!([container]);
     spec["volumes"] = json!(volumes);
-    spec["nodeName"] = json!(help.node.name);
+    spec["nodeName"] = json!(helper.node.name);
     spec["restartPolicy"] = json!("Never");
     spec["tolerations"] = json!([{"operator": "Exists"}]);
     spec["automountServiceAccountToken"] = json!(false);
@@ -145,7 +145,7 @@ fn manifest(set: &Value, help: &HelperPod, run: &RunId) -> Result<Value, String>
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
-            "name": help.name,
+            "name": helper.name,
             "labels": labels(run),
             "ownerReferences": [{
                 "apiVersion": "apps/v1", "kind": "StatefulSet",
@@ -205,27 +205,27 @@ mod tests {
                 },
             },
         });
-        let help = HelperPod {
+        let helper = HelperPod {
             name: "kubectl-stateful-db-0".to_owned(),
             member: "db-0".into(),
             claims: vec![pin("data-db-0")],
             node: pin("n1"),
             container: "postgres".into(),
-            words: String::new(),
+            description: String::new(),
             argv: vec!["sh".to_owned(), "-c".to_owned(), "true".to_owned()],
             input: Process { pod: pin("db-1"), container: "postgres".into(), argv: Vec::new() },
             port: None,
         };
-        let made = manifest(&set, &help, &RunId("20261121-093015-001".to_owned())).expect("a pod");
+        let pod = manifest(&set, &helper, &RunId("20261121-093015-001".to_owned())).expect("a pod");
         assert_eq!(
-            made["metadata"]["labels"],
+            pod["metadata"]["labels"],
             json!({
                 HELPER_LABEL: "20261121-093015-001", "app.kubernetes.io/managed-by": "kubectl-stateful",
             }),
             "no labels of the StatefulSet: no Service and no PDB may select it"
         );
         assert_eq!(
-            made["spec"]["containers"],
+            pod["spec"]["containers"],
             json!([{
                 "name": "postgres", "image": "postgres:17", "command": ["sh", "-c", "true"],
                 "env": [{"name": "P", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}],
@@ -234,14 +234,14 @@ mod tests {
             }])
         );
         assert_eq!(
-            made["spec"]["volumes"],
+            pod["spec"]["volumes"],
             json!([
                 {"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}},
                 {"name": "conf", "configMap": {"name": "conf"}},
             ])
         );
-        let spec = made["spec"].as_object().expect("a spec");
-        assert!(!spec.contains_key("affinity") && !spec.contains_key("initContainers"), "{made}");
-        assert_eq!((&made["spec"]["nodeName"], &made["spec"]["restartPolicy"]), (&json!("n1"), &json!("Never")));
+        let spec = pod["spec"].as_object().expect("a spec");
+        assert!(!spec.contains_key("affinity") && !spec.contains_key("initContainers"), "{pod}");
+        assert_eq!((&pod["spec"]["nodeName"], &pod["spec"]["restartPolicy"]), (&json!("n1"), &json!("Never")));
     }
 }

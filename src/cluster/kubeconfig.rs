@@ -12,7 +12,7 @@ use kube::config::{
     NamedContext,
 };
 
-use super::connect::{ConnectArgs, Questions};
+use super::connect::{ConnectArgs, Prompts};
 use super::{ClusterError, proxy};
 
 /// Makes the configuration from flags, kubeconfig and environment.
@@ -24,7 +24,7 @@ pub(super) fn configure(args: &ConnectArgs) -> Result<Config, ClusterError> {
     let context = context(&kubeconfig, args)?;
     let mut cluster = cluster(&kubeconfig, args.cluster.as_ref().unwrap_or(&context.cluster))?;
     let mut user = user(&kubeconfig, args, &context)?;
-    overrule(&mut cluster, &mut user, args);
+    apply_overrides(&mut cluster, &mut user, args);
     config(&cluster, user, context.namespace)
 }
 
@@ -41,7 +41,7 @@ fn read(args: &ConnectArgs) -> Result<Option<Kubeconfig>, ClusterError> {
     }
     let from_environment = std::env::var_os("KUBECONFIG").filter(|value| !value.is_empty());
     let found = if let Some(value) = from_environment {
-        read_several(&value)?
+        read_merged(&value)?
     } else {
         let default = std::env::home_dir().map(|home| home.join(".kube").join("config"));
         default.filter(|path| path.exists()).map(|path| read_file(&path)).transpose()?
@@ -50,10 +50,10 @@ fn read(args: &ConnectArgs) -> Result<Option<Kubeconfig>, ClusterError> {
 }
 
 /// Reads the files in `$KUBECONFIG`. Missing ones are skipped if at least one exists.
-fn read_several(value: &OsString) -> Result<Option<Kubeconfig>, ClusterError> {
+fn read_merged(value: &OsString) -> Result<Option<Kubeconfig>, ClusterError> {
     let named: Vec<PathBuf> = std::env::split_paths(value).filter(|path| !path.as_os_str().is_empty()).collect();
-    let there: Vec<&PathBuf> = named.iter().filter(|path| path.exists()).collect();
-    let files = if there.is_empty() { named.iter().collect() } else { there };
+    let existing: Vec<&PathBuf> = named.iter().filter(|path| path.exists()).collect();
+    let files = if existing.is_empty() { named.iter().collect() } else { existing };
     let mut merged: Option<Kubeconfig> = None;
     for file in files {
         let next = read_file(file)?;
@@ -70,11 +70,11 @@ fn read_file(path: &Path) -> Result<Kubeconfig, ClusterError> {
 }
 
 /// The names of the contexts, clusters or users; none if the kubeconfig cannot be read.
-pub(super) fn names(args: &ConnectArgs, wanted: KubeconfigEntry) -> Vec<String> {
+pub(super) fn names(args: &ConnectArgs, entry: KubeconfigEntry) -> Vec<String> {
     let Ok(Some(kubeconfig)) = read(args) else {
         return Vec::new();
     };
-    match wanted {
+    match entry {
         KubeconfigEntry::Contexts => kubeconfig.contexts.into_iter().map(|named| named.name).collect(),
         KubeconfigEntry::Clusters => kubeconfig.clusters.into_iter().map(|named| named.name).collect(),
         KubeconfigEntry::Users => kubeconfig.auth_infos.into_iter().map(|named| named.name).collect(),
@@ -111,8 +111,9 @@ fn add_server(kubeconfig: &mut Kubeconfig, args: &ConnectArgs) {
 
 /// Uses the service account of the pod, but only if no flag selects something else.
 fn in_cluster(args: &ConnectArgs) -> Option<Config> {
-    let asked = args.kubeconfig.is_some() || args.context.is_some() || args.cluster.is_some() || args.user.is_some();
-    let mut config = (!asked).then(|| Config::incluster().ok()).flatten()?;
+    let has_flags =
+        args.kubeconfig.is_some() || args.context.is_some() || args.cluster.is_some() || args.user.is_some();
+    let mut config = (!has_flags).then(|| Config::incluster().ok()).flatten()?;
     impersonate(&mut config.auth_info, args);
     Some(config)
 }
@@ -158,9 +159,9 @@ fn user(kubeconfig: &Kubeconfig, args: &ConnectArgs, context: &Context) -> Resul
 }
 
 /// Applies the flags that override single fields of the kubeconfig.
-fn overrule(cluster: &mut Cluster, user: &mut AuthInfo, args: &ConnectArgs) {
-    set(&mut cluster.server, args.server.as_ref());
-    set(&mut cluster.tls_server_name, args.tls_server_name.as_ref());
+fn apply_overrides(cluster: &mut Cluster, user: &mut AuthInfo, args: &ConnectArgs) {
+    override_field(&mut cluster.server, args.server.as_ref());
+    override_field(&mut cluster.tls_server_name, args.tls_server_name.as_ref());
     if let Some(file) = &args.certificate_authority {
         cluster.certificate_authority = Some(file.clone());
         cluster.certificate_authority_data = None;
@@ -180,20 +181,20 @@ fn overrule(cluster: &mut Cluster, user: &mut AuthInfo, args: &ConnectArgs) {
         user.client_key_data = None;
     }
     impersonate(user, args);
-    if let (Questions::Never, Some(plugin)) = (args.questions, &mut user.exec) {
+    if let (Prompts::Never, Some(plugin)) = (args.prompts, &mut user.exec) {
         plugin.interactive_mode = Some(ExecInteractiveMode::Never);
     }
 }
 
 fn impersonate(user: &mut AuthInfo, args: &ConnectArgs) {
-    set(&mut user.impersonate, args.as_user.as_ref());
-    set(&mut user.impersonate_uid, args.as_uid.as_ref());
+    override_field(&mut user.impersonate, args.as_user.as_ref());
+    override_field(&mut user.impersonate_uid, args.as_uid.as_ref());
     if !args.as_group.is_empty() {
         user.impersonate_groups = Some(args.as_group.clone());
     }
 }
 
-fn set(field: &mut Option<String>, value: Option<&String>) {
+fn override_field(field: &mut Option<String>, value: Option<&String>) {
     if let Some(value) = value {
         *field = Some(value.clone());
     }
@@ -211,11 +212,11 @@ fn config(cluster: &Cluster, mut user: AuthInfo, namespace: Option<String>) -> R
         .filter(|url: &http::Uri| url.host().is_some() && matches!(url.scheme_str(), Some("http" | "https")))
         .ok_or_else(|| ClusterError::Config(format!("`{server}` is not the address of an API server")))?;
     // The only public way to have the client read the certificates of the authority.
-    let seen_by_plugins = ExecAuthCluster::try_from(cluster).map_err(|error| {
-        ClusterError::Unreadable(format!("the certificate authority of {server}: {}", innermost(&error)))
+    let exec_cluster = ExecAuthCluster::try_from(cluster).map_err(|error| {
+        ClusterError::Unreadable(format!("the certificate authority of {server}: {}", root_cause(&error)))
     })?;
     let mut config = Config::new(url);
-    config.root_cert = seen_by_plugins.certificate_authority_data.as_deref().map(certificates).transpose()?;
+    config.root_cert = exec_cluster.certificate_authority_data.as_deref().map(certificates).transpose()?;
     config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
     config.disable_compression = cluster.disable_compression.unwrap_or(false);
     config.tls_server_name.clone_from(&cluster.tls_server_name);
@@ -225,7 +226,7 @@ fn config(cluster: &Cluster, mut user: AuthInfo, namespace: Option<String>) -> R
         config.default_namespace = namespace;
     }
     if let Some(plugin) = user.exec.as_mut().filter(|plugin| plugin.provide_cluster_info) {
-        plugin.cluster = Some(seen_by_plugins);
+        plugin.cluster = Some(exec_cluster);
     }
     config.auth_info = user;
     Ok(config)
@@ -250,10 +251,10 @@ fn describe(error: &KubeconfigError, path: &Path) -> ClusterError {
         KubeconfigError::KindMismatch | KubeconfigError::ApiVersionMismatch => {
             format!("the kubeconfig {path} has another kind or API version than the files before it")
         }
-        other => format!("the kubeconfig {path} cannot be used: {}", innermost(other)),
+        other => format!("the kubeconfig {path} cannot be used: {}", root_cause(other)),
     })
 }
 
-fn innermost(error: &KubeconfigError) -> String {
-    super::error::innermost(error)
+fn root_cause(error: &KubeconfigError) -> String {
+    super::error::root_cause(error)
 }

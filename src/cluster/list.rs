@@ -17,8 +17,8 @@ fn page_size<K: Resource>() -> u32 {
     }
 }
 
-/// How often a list is started again after its continue token has expired.
-const RESTARTS: u32 = 2;
+/// Maximum number of times a list restarts after its continue token has expired.
+const MAX_RESTARTS: u32 = 2;
 
 /// The namespaces to read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub(crate) struct Filter<'a> {
 /// One page of a list, and the token for the next one.
 pub(crate) struct Page<T> {
     pub(crate) content: T,
-    pub(crate) rest: Option<String>,
+    pub(crate) continue_token: Option<String>,
 }
 
 impl Cluster {
@@ -68,11 +68,11 @@ impl Cluster {
         loop {
             match self.list_once::<T>(scope, filter, accept).await {
                 Ok(part) => {
-                    snapshot.absorb(part);
+                    snapshot.merge(part);
                     return Ok(());
                 }
                 Err(ClusterError::Server { code: 406, .. }) if accept == PROTOBUF => accept = JSON,
-                Err(ClusterError::Expired) if restarts < RESTARTS => restarts += 1,
+                Err(ClusterError::Expired) if restarts < MAX_RESTARTS => restarts += 1,
                 Err(error) => return Err(error),
             }
         }
@@ -86,18 +86,21 @@ impl Cluster {
         accept: &'static str,
     ) -> Result<Snapshot, ClusterError> {
         let mut part = Snapshot::default();
-        let mut next = Some(self.page::<T::Api>(scope, filter, None, accept).await?);
+        let mut next = Some(self.fetch_page::<T::Api>(scope, filter, None, accept).await?);
         while let Some(body) = next.take() {
-            let Page { content, rest } = open(&body).map_err(|why| self.unexpected_answer(&action::<T::Api>(), why))?;
+            let Page { content, continue_token } =
+                split_page(&body).map_err(|why| self.unexpected_response(&action::<T::Api>(), why))?;
             drop(body);
             let read = async {
-                match &rest {
-                    Some(rest) => self.page::<T::Api>(scope, filter, Some(rest), accept).await.map(Some),
+                match &continue_token {
+                    Some(continue_token) => {
+                        self.fetch_page::<T::Api>(scope, filter, Some(continue_token), accept).await.map(Some)
+                    }
                     None => Ok(None),
                 }
             };
             let (decoded, read) = tokio::join!(tokio::task::spawn_blocking(|| decode::<T>(content)), read);
-            part.absorb(decoded.map_err(|error| ClusterError::Malformed(error.to_string()))?);
+            part.merge(decoded.map_err(|error| ClusterError::Malformed(error.to_string()))?);
             next = read?;
         }
         Ok(part)
@@ -108,23 +111,23 @@ impl Cluster {
         &self,
         scope: &Scope,
         filter: Filter<'_>,
-        rest: Option<&str>,
+        continue_token: Option<&str>,
     ) -> Result<Page<Vec<Value>>, ClusterError> {
-        let body = self.page::<K>(scope, filter, rest, JSON).await?;
-        let (items, rest) = json_items(&body).map_err(|why| self.unexpected_answer(&action::<K>(), why))?;
-        Ok(Page { content: items.into_iter().map(|item| with_kind::<K>(item)).collect(), rest })
+        let body = self.fetch_page::<K>(scope, filter, continue_token, JSON).await?;
+        let (items, continue_token) = json_items(&body).map_err(|why| self.unexpected_response(&action::<K>(), why))?;
+        Ok(Page { content: items.into_iter().map(|item| with_kind::<K>(item)).collect(), continue_token })
     }
 
-    async fn page<K: Resource>(
+    async fn fetch_page<K: Resource>(
         &self,
         scope: &Scope,
         filter: Filter<'_>,
-        rest: Option<&str>,
+        continue_token: Option<&str>,
         accept: &'static str,
     ) -> Result<Bytes, ClusterError> {
         let mut query = form_urlencoded::Serializer::new(String::new());
         query.append_pair("limit", &page_size::<K>().to_string());
-        let pairs = [("labelSelector", filter.labels), ("fieldSelector", filter.fields), ("continue", rest)];
+        let pairs = [("labelSelector", filter.labels), ("fieldSelector", filter.fields), ("continue", continue_token)];
         for (name, value) in pairs.into_iter().filter_map(|(name, value)| Some((name, value?))) {
             query.append_pair(name, value);
         }
@@ -134,8 +137,8 @@ impl Cluster {
 
     /// Reads the names of the objects of a kind, from the first page only.
     pub(crate) async fn names<K: Resource>(&self, scope: &Scope) -> Result<Vec<String>, ClusterError> {
-        let body = self.page::<K>(scope, Filter::default(), None, METADATA).await?;
-        let (items, _) = json_items(&body).map_err(|why| self.unexpected_answer(&action::<K>(), why))?;
+        let body = self.fetch_page::<K>(scope, Filter::default(), None, METADATA).await?;
+        let (items, _) = json_items(&body).map_err(|why| self.unexpected_response(&action::<K>(), why))?;
         let name = |item: &Value| Some(item.pointer("/metadata/name")?.as_str()?.to_owned());
         Ok(items.iter().filter_map(name).collect())
     }
@@ -168,14 +171,14 @@ enum Items {
 }
 
 /// Splits a page into its objects, or returns why it is not a page.
-fn open(body: &Bytes) -> Result<Page<Items>, String> {
+fn split_page(body: &Bytes) -> Result<Page<Items>, String> {
     if body.first() == Some(&b'{') {
-        let (items, rest) = json_items(body)?;
-        return Ok(Page { content: Items::Json(items), rest });
+        let (items, continue_token) = json_items(body)?;
+        return Ok(Page { content: Items::Json(items), continue_token });
     }
-    let (items, rest) = wire::open_protobuf_page(body.clone())
+    let (items, continue_token) = wire::open_protobuf_page(body.clone())
         .map_err(|error| if looks_like_a_web_page(body) { "a web page".to_owned() } else { error.to_string() })?;
-    Ok(Page { content: Items::Protobuf(items), rest })
+    Ok(Page { content: Items::Protobuf(items), continue_token })
 }
 
 /// Decodes the objects of a page. The errors become gaps.
@@ -203,11 +206,11 @@ fn looks_like_a_web_page(body: &Bytes) -> bool {
 /// Splits a JSON list into its items and the token for the next page.
 pub(super) fn json_items(body: &Bytes) -> Result<(Vec<Value>, Option<String>), String> {
     let mut list: Value = serde_json::from_slice(body).map_err(|error| format!("not JSON: {error}"))?;
-    let rest = list.pointer("/metadata/continue").and_then(Value::as_str).filter(|token| !token.is_empty());
-    let rest = rest.map(str::to_owned);
+    let continue_token = list.pointer("/metadata/continue").and_then(Value::as_str).filter(|token| !token.is_empty());
+    let continue_token = continue_token.map(str::to_owned);
     match list.get_mut("items").map(Value::take) {
-        Some(Value::Array(items)) => Ok((items, rest)),
-        Some(Value::Null) => Ok((Vec::new(), rest)),
+        Some(Value::Array(items)) => Ok((items, continue_token)),
+        Some(Value::Null) => Ok((Vec::new(), continue_token)),
         _ => Err("not a list".to_owned()),
     }
 }

@@ -25,7 +25,7 @@ use http_body_util::BodyExt;
 use kube::Client;
 use kube::client::Body;
 
-pub use connect::{ConnectArgs, Questions, parse_duration};
+pub use connect::{ConnectArgs, Prompts, parse_duration};
 pub use error::ClusterError;
 pub(crate) use helper::HelperState;
 pub use kubeconfig::KubeconfigEntry;
@@ -87,7 +87,7 @@ impl Cluster {
 
     /// Wraps a given client, for tests.
     #[must_use]
-    pub fn over(client: Client, namespace: &str, timeout: Duration) -> Self {
+    pub fn from_client(client: Client, namespace: &str, timeout: Duration) -> Self {
         Self {
             client,
             server: "test".to_owned(),
@@ -111,7 +111,7 @@ impl Cluster {
     }
 
     /// The error for a response that is not from a Kubernetes API server.
-    fn unexpected_answer(&self, action: &str, why: impl std::fmt::Display) -> ClusterError {
+    fn unexpected_response(&self, action: &str, why: impl std::fmt::Display) -> ClusterError {
         ClusterError::Malformed(format!(
             "the server at {} returned no valid response for \"{action}\": {why}",
             self.server
@@ -145,31 +145,34 @@ impl Cluster {
 
     /// Sends one request within the timeout, and counts it.
     async fn send(&self, request: Request<Body>, action: &str) -> Result<Bytes, ClusterError> {
-        let _asked = self.pending.register(format!("the server at {}", self.server));
-        let answer = async {
+        let _pending = self.pending.register(format!("the server at {}", self.server));
+        let exchange = async {
             let response =
                 self.client.send(request).await.map_err(|error| ClusterError::from_client(&error, &self.server))?;
             let code = response.status();
             let body = response.into_body().collect().await.map_err(|error| ClusterError::Unreachable {
                 server: self.server.clone(),
-                why: format!("incomplete response: {}", error::innermost(&error)),
+                why: format!("incomplete response: {}", error::root_cause(&error)),
             })?;
             Ok((code, body.to_bytes()))
         };
-        let (code, body) = self.within(answer).await?;
+        let (code, body) = self.with_timeout(exchange).await?;
         let before = self.traffic.get();
         self.traffic.set(Traffic { requests: before.requests + 1, bytes: before.bytes + body.len() as u64 });
         if code.is_success() {
             return Ok(body);
         }
-        Err(ClusterError::from_answer(code, wire::read_status(&body), action, &self.server))
+        Err(ClusterError::from_response(code, wire::read_status(&body), action, &self.server))
     }
 
-    async fn within<T>(&self, answer: impl Future<Output = Result<T, ClusterError>>) -> Result<T, ClusterError> {
+    async fn with_timeout<T>(
+        &self,
+        exchange: impl Future<Output = Result<T, ClusterError>>,
+    ) -> Result<T, ClusterError> {
         match self.timeout {
-            None => answer.await,
-            Some(limit) => tokio::time::timeout(limit, answer).await.unwrap_or_else(|_| {
-                Err(ClusterError::TimedOut(format!("{limit:?} from {} (--request-timeout)", self.server)))
+            None => exchange.await,
+            Some(timeout) => tokio::time::timeout(timeout, exchange).await.unwrap_or_else(|_| {
+                Err(ClusterError::TimedOut(format!("{timeout:?} from {} (--request-timeout)", self.server)))
             }),
         }
     }

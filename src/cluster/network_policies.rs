@@ -39,7 +39,7 @@ struct Spec {
     egress: Vec<Rule>,
 }
 
-/// What a policy allows: all peers and all ports, unless it lists them.
+/// A rule allows all peers and all ports, unless it lists them.
 #[derive(Deserialize)]
 struct Rule {
     #[serde(default, alias = "from", alias = "to")]
@@ -68,7 +68,7 @@ impl Cluster {
     ///
     /// # Errors
     /// If the policies cannot be read.
-    pub(crate) async fn policies_against_helper_pod(
+    pub(crate) async fn policies_blocking_helper_pod(
         &self,
         namespace: &Namespace,
         run: &RunId,
@@ -78,12 +78,12 @@ impl Cluster {
         let list = Address::new("/apis/networking.k8s.io/v1", namespace, "networkpolicies", None);
         let read = |policy| serde_json::from_value(policy).map_err(|error| ClusterError::Malformed(error.to_string()));
         let policies: Vec<Policy> = self.list_all(&list).await?.into_iter().map(read).collect::<Result<_, _>>()?;
-        Ok(blocking(&policies, namespace.as_str(), (&labels(run), member), port))
+        Ok(blocking_policies(&policies, namespace.as_str(), (&labels(run), member), port))
     }
 }
 
 /// The policies that isolate one of the pods from the other. Policies add up: one that allows the connection is enough at each end.
-fn blocking(policies: &[Policy], namespace: &str, (from, to): (&Labels, &Labels), port: u16) -> Vec<String> {
+fn blocking_policies(policies: &[Policy], namespace: &str, (from, to): (&Labels, &Labels), port: u16) -> Vec<String> {
     let isolating = |own: &Labels, other: &Labels, kind: &str, rules: fn(&Spec) -> &[Rule]| -> Vec<String> {
         let isolates = |policy: &&Policy| policy.spec.applies(kind) && selector(&policy.spec.pod_selector).matches(own);
         let found: Vec<&Policy> = policies.iter().filter(isolates).collect();
@@ -98,8 +98,8 @@ fn blocking(policies: &[Policy], namespace: &str, (from, to): (&Labels, &Labels)
     names
 }
 
-fn selector(sent: &LabelSelector) -> Selector {
-    sent.clone().into()
+fn selector(raw: &LabelSelector) -> Selector {
+    raw.clone().into()
 }
 
 impl Spec {
@@ -117,8 +117,8 @@ impl Rule {
     fn allows(&self, namespace: &str, labels: &Labels, port: u16) -> bool {
         let own = BTreeMap::from([(NAMESPACE_LABEL.to_owned(), namespace.to_owned())]);
         let peer = |peer: &Peer| {
-            peer.namespace_selector.as_ref().is_none_or(|wanted| selector(wanted).matches(&own))
-                && peer.pod_selector.as_ref().is_none_or(|wanted| selector(wanted).matches(labels))
+            peer.namespace_selector.as_ref().is_none_or(|required| selector(required).matches(&own))
+                && peer.pod_selector.as_ref().is_none_or(|required| selector(required).matches(labels))
         };
         let includes = |one: &Port| match one.port.as_ref().and_then(serde_json::Value::as_u64) {
             Some(first) => (first..=one.end_port.map_or(first, u64::from)).contains(&u64::from(port)),
@@ -139,32 +139,32 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
-    fn against(specs: &[Value]) -> Vec<String> {
+    fn blocking_names(specs: &[Value]) -> Vec<String> {
         let policy = |(at, spec): (usize, &Value)| json!({"metadata": {"name": format!("p{at}")}, "spec": spec});
         let policies: Vec<Policy> =
             specs.iter().enumerate().map(policy).map(|one| serde_json::from_value(one).expect("a policy")).collect();
         let (helper, member) = (labels(&[("run", "1")]), labels(&[("app", "db")]));
-        blocking(&policies, "shop", (&helper, &member), 5432)
+        blocking_policies(&policies, "shop", (&helper, &member), 5432)
     }
 
     #[test]
     fn a_helper_pod_is_blocked_unless_a_policy_allows_it() {
         let db = json!({"matchLabels": {"app": "db"}});
         let own = json!({"podSelector": db, "ingress": [{"from": [{"podSelector": db}]}]});
-        assert_eq!(against(&[]), [] as [&str; 0]);
-        assert_eq!(against(std::slice::from_ref(&own)), ["p0"]);
+        assert_eq!(blocking_names(&[]), [] as [&str; 0]);
+        assert_eq!(blocking_names(std::slice::from_ref(&own)), ["p0"]);
         for fine in [
             json!({"podSelector": {}, "ingress": [{}]}),
             json!({"podSelector": db, "ingress": [{"from": [{"namespaceSelector": {}}], "ports": [{"port": 5432}]}]}),
             json!({"podSelector": db, "ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]}),
             json!({"podSelector": db, "ingress": [{"ports": [{"port": 5000, "endPort": 6000}]}]}),
         ] {
-            assert_eq!(against(&[own.clone(), fine.clone()]), [] as [&str; 0], "{fine}");
+            assert_eq!(blocking_names(&[own.clone(), fine.clone()]), [] as [&str; 0], "{fine}");
         }
         let other = json!({"podSelector": db, "ingress": [{"ports": [{"port": 9187}]}]});
-        assert_eq!(against(&[own, other]), ["p0", "p1"]);
-        assert_eq!(against(&[json!({"podSelector": {"matchLabels": {"app": "web"}}})]), [] as [&str; 0]);
+        assert_eq!(blocking_names(&[own, other]), ["p0", "p1"]);
+        assert_eq!(blocking_names(&[json!({"podSelector": {"matchLabels": {"app": "web"}}})]), [] as [&str; 0]);
         let closed = json!({"podSelector": {}, "policyTypes": ["Egress"]});
-        assert_eq!(against(&[closed]), ["p0"]);
+        assert_eq!(blocking_names(&[closed]), ["p0"]);
     }
 }

@@ -15,43 +15,43 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if the node is ready, or another user or controller added the taint or changed the node.
-    pub(crate) async fn out_of_service(
+    pub(crate) async fn set_out_of_service(
         &self,
         node: &Pin,
-        out: bool,
+        add: bool,
         (namespace, member): (&Namespace, &PodName),
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
-        let address = Address::of_cluster("nodes", Some(&node.name));
-        let found = self.read_same(&address, node).await?;
+        let address = Address::cluster_scoped("nodes", Some(&node.name));
+        let found = self.read_pinned(&address, node).await?;
         let taints = found.pointer("/spec/taints").and_then(Value::as_array).cloned().unwrap_or_default();
-        let is_it = |taint: &Value| taint["key"] == OUT_OF_SERVICE_TAINT && taint["effect"] == "NoExecute";
-        let there = taints.iter().any(is_it);
-        if out && there {
-            let words = format!("another user or controller has tainted node/{} as out-of-service", node.name);
-            return Err(ClusterError::Conflict(words));
+        let is_out_of_service = |taint: &Value| taint["key"] == OUT_OF_SERVICE_TAINT && taint["effect"] == "NoExecute";
+        let has_taint = taints.iter().any(is_out_of_service);
+        if add && has_taint {
+            let message = format!("another user or controller has tainted node/{} as out-of-service", node.name);
+            return Err(ClusterError::Conflict(message));
         }
-        if out && is_ready(&found) {
+        if add && is_ready(&found) {
             return Err(ClusterError::Conflict(format!("node/{} is Ready, not shut down", node.name)));
         }
-        if !out && !there {
+        if !add && !has_taint {
             return Ok(());
         }
-        let mut wanted: Vec<Value> = taints.into_iter().filter(|taint| !is_it(taint)).collect();
-        if out {
-            wanted.push(json!({"key": OUT_OF_SERVICE_TAINT, "value": VALUE, "effect": "NoExecute"}));
+        let mut desired: Vec<Value> = taints.into_iter().filter(|taint| !is_out_of_service(taint)).collect();
+        if add {
+            desired.push(json!({"key": OUT_OF_SERVICE_TAINT, "value": VALUE, "effect": "NoExecute"}));
         }
-        let [of_namespace, of_pod] = OUT_OF_SERVICE_LABELS;
-        let labels = if out {
-            json!({of_namespace: namespace, of_pod: member})
+        let [namespace_label, pod_label] = OUT_OF_SERVICE_LABELS;
+        let labels = if add {
+            json!({namespace_label: namespace, pod_label: member})
         } else {
-            json!({of_namespace: null, of_pod: null})
+            json!({namespace_label: null, pod_label: null})
         };
-        let merge = json!({
+        let patch = json!({
             "metadata": {"resourceVersion": found.pointer("/metadata/resourceVersion"), "labels": labels},
-            "spec": {"taints": wanted},
+            "spec": {"taints": desired},
         });
-        self.patch_as(&address, &merge, trial).await.map(|_| ())
+        self.patch_with_mode(&address, &patch, mode).await.map(|_| ())
     }
 }
 

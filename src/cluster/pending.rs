@@ -16,7 +16,7 @@ pub(super) struct PendingRequests(RefCell<Vec<(Instant, String)>>);
 
 /// One request, until its response arrives or it is cancelled.
 pub(super) struct PendingRequest<'a> {
-    asked: &'a PendingRequests,
+    requests: &'a PendingRequests,
     since: Instant,
     recipient: String,
 }
@@ -26,24 +26,26 @@ impl PendingRequests {
     pub(super) fn register(&self, recipient: String) -> PendingRequest<'_> {
         let since = Instant::now();
         self.0.borrow_mut().push((since, recipient.clone()));
-        PendingRequest { asked: self, since, recipient }
+        PendingRequest { requests: self, since, recipient }
     }
 }
 
 impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
-        let mut asked = self.asked.0.borrow_mut();
-        if let Some(at) = asked.iter().position(|(since, whom)| *since == self.since && *whom == self.recipient) {
-            asked.remove(at);
+        let mut requests = self.requests.0.borrow_mut();
+        if let Some(at) =
+            requests.iter().position(|(since, recipient)| *since == self.since && *recipient == self.recipient)
+        {
+            requests.remove(at);
         }
     }
 }
 
 impl Cluster {
-    /// Reports the oldest request that has had no response for some time, as a fragment.
-    pub(crate) fn unanswered(&self) -> Option<String> {
-        let asked = self.pending.0.borrow();
-        let (since, whom) = asked.first()?;
-        (since.elapsed() >= SLOW_AFTER).then(|| format!("{whom} does not respond"))
+    /// Reports the oldest request that has had no response for some time, for the progress line.
+    pub(crate) fn unresponsive_server(&self) -> Option<String> {
+        let requests = self.pending.0.borrow();
+        let (since, recipient) = requests.first()?;
+        (since.elapsed() >= SLOW_AFTER).then(|| format!("{recipient} does not respond"))
     }
 }

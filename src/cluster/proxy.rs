@@ -16,16 +16,16 @@ pub(super) fn choose(
     if let Some(proxy) = kubeconfig.filter(|proxy| !proxy.is_empty()) {
         return parse(proxy, "proxy-url of the kubeconfig").map(Some);
     }
-    let named = |upper: &str| {
+    let read_variable = |upper: &str| {
         let found =
             [upper.to_owned(), upper.to_lowercase()].into_iter().find_map(|name| Some((environment(&name)?, name)));
         found.filter(|(value, _)| !value.is_empty())
     };
     let is_plain = server.scheme_str() == Some("http");
-    let Some((proxy, name)) = named(if is_plain { "HTTP_PROXY" } else { "HTTPS_PROXY" }) else {
+    let Some((proxy, name)) = read_variable(if is_plain { "HTTP_PROXY" } else { "HTTPS_PROXY" }) else {
         return Ok(None);
     };
-    let exceptions = named("NO_PROXY").map_or(String::new(), |(value, _)| value);
+    let exceptions = read_variable("NO_PROXY").map_or(String::new(), |(value, _)| value);
     if is_loopback(server) || is_excepted(server, &exceptions) {
         return Ok(None);
     }
@@ -55,10 +55,10 @@ fn is_loopback(server: &Uri) -> bool {
 
 /// Whether `NO_PROXY` lists the server: by name, domain, address or network, with or without a port.
 fn is_excepted(server: &Uri, exceptions: &str) -> bool {
-    let own_port = server.port_u16().unwrap_or(if server.scheme_str() == Some("http") { 80 } else { 443 });
+    let server_port = server.port_u16().unwrap_or(if server.scheme_str() == Some("http") { 80 } else { 443 });
     let hosts = exceptions.split(',').map(str::trim).filter_map(|entry| match entry.rsplit_once(':') {
         Some((host, port)) if !host.contains(':') && port.bytes().all(|byte| byte.is_ascii_digit()) => {
-            (port.parse() == Ok(own_port)).then_some(host)
+            (port.parse() == Ok(server_port)).then_some(host)
         }
         _ => Some(entry),
     });
@@ -78,7 +78,7 @@ pub(super) fn describe(proxy: &Uri) -> String {
 mod tests {
     use super::*;
 
-    fn chosen(kubeconfig: Option<&str>, server: &str, environment: &[(&str, &str)]) -> Option<String> {
+    fn proxy_for(kubeconfig: Option<&str>, server: &str, environment: &[(&str, &str)]) -> Option<String> {
         let read = |name: &str| environment.iter().find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned());
         choose(kubeconfig, &server.parse().unwrap(), read).unwrap().map(|uri| uri.to_string())
     }
@@ -88,27 +88,27 @@ mod tests {
         let with = |no_proxy| [("HTTPS_PROXY", "http://u:p@proxy:3128"), ("NO_PROXY", no_proxy)];
         let server = "https://10.1.2.3:6443";
         for covering in ["10.1.2.3", "10.0.0.0/8", "*", "a, 10.1.2.3,", "10.1.2.3:6443", ",,10.1.2.3"] {
-            assert_eq!(chosen(None, server, &with(covering)), None, "{covering}");
+            assert_eq!(proxy_for(None, server, &with(covering)), None, "{covering}");
         }
         for other in ["", ",", "10.1.2.4", "proxy", "proxy:3128", "10.1.2.3:443", "example.com,"] {
-            assert_eq!(chosen(None, server, &with(other)).unwrap(), "http://u:p@proxy:3128/", "{other}");
+            assert_eq!(proxy_for(None, server, &with(other)).unwrap(), "http://u:p@proxy:3128/", "{other}");
         }
-        assert_eq!(chosen(None, "https://api.example.com", &with(".example.com,")), None);
-        assert!(chosen(None, "https://notexample.com", &with("example.com")).is_some());
+        assert_eq!(proxy_for(None, "https://api.example.com", &with(".example.com,")), None);
+        assert!(proxy_for(None, "https://notexample.com", &with("example.com")).is_some());
     }
 
     #[test]
     fn loopback_servers_and_plain_http_are_treated_like_kubectl_does() {
         let proxy = [("https_proxy", "proxy:3128")];
-        assert_eq!(chosen(None, "https://127.0.0.1:6443", &proxy), None);
-        assert_eq!(chosen(None, "https://[::1]:6443", &proxy), None);
-        assert_eq!(chosen(None, "http://10.0.0.1", &proxy), None);
-        assert_eq!(chosen(None, "https://10.0.0.1", &proxy).unwrap(), "http://proxy:3128/");
+        assert_eq!(proxy_for(None, "https://127.0.0.1:6443", &proxy), None);
+        assert_eq!(proxy_for(None, "https://[::1]:6443", &proxy), None);
+        assert_eq!(proxy_for(None, "http://10.0.0.1", &proxy), None);
+        assert_eq!(proxy_for(None, "https://10.0.0.1", &proxy).unwrap(), "http://proxy:3128/");
     }
 
     #[test]
     fn the_proxy_of_the_kubeconfig_overrides_the_environment() {
         let environment = [("HTTPS_PROXY", "http://other"), ("NO_PROXY", "*")];
-        assert_eq!(chosen(Some("socks5://s:1"), "https://10.0.0.1", &environment).unwrap(), "socks5://s:1/");
+        assert_eq!(proxy_for(Some("socks5://s:1"), "https://10.0.0.1", &environment).unwrap(), "socks5://s:1/");
     }
 }

@@ -50,7 +50,7 @@ impl Address {
     }
 
     /// The path of a list of cluster-scoped objects or, with a name, of one object in it.
-    pub(crate) fn of_cluster(resource: &'static str, name: Option<&str>) -> Self {
+    pub(crate) fn cluster_scoped(resource: &'static str, name: Option<&str>) -> Self {
         let name = name.map(|name| format!("/{name}")).unwrap_or_default();
         Self { path: format!("/api/v1/{resource}{name}"), resource }
     }
@@ -74,69 +74,69 @@ impl Cluster {
         workload: &WorkloadRef,
         from: u32,
         to: u32,
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let WorkloadRef { namespace, name, uid } = workload;
         let path = format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{name}/scale");
         let scale = self.get(&path, JSON, "get statefulsets/scale").await?;
-        let scale: Value =
-            serde_json::from_slice(&scale).map_err(|error| self.unexpected_answer("get statefulsets/scale", error))?;
+        let scale: Value = serde_json::from_slice(&scale)
+            .map_err(|error| self.unexpected_response("get statefulsets/scale", error))?;
         if scale.pointer("/metadata/uid").and_then(Value::as_str) != Some(uid.as_str()) {
             return Err(ClusterError::NotFound(format!("statefulset/{name} was deleted and recreated")));
         }
         let found = scale.pointer("/spec/replicas").and_then(Value::as_u64).unwrap_or(0);
         if found != u64::from(from) {
-            let role_names = format!("replicas is {found}, not {from}: another user or controller changed it");
-            return Err(ClusterError::Conflict(role_names));
+            let message = format!("replicas is {found}, not {from}: another user or controller changed it");
+            return Err(ClusterError::Conflict(message));
         }
         let version = scale.pointer("/metadata/resourceVersion").cloned().unwrap_or_default();
-        let wanted = json!({"metadata": {"resourceVersion": version}, "spec": {"replicas": to}});
-        let path = format!("{path}{}", trial.query());
-        self.change(Method::PATCH, &path, MERGE_PATCH, Some(&wanted), "patch statefulsets/scale").await?;
+        let patch = json!({"metadata": {"resourceVersion": version}, "spec": {"replicas": to}});
+        let path = format!("{path}{}", mode.query());
+        self.send_write(Method::PATCH, &path, MERGE_PATCH, Some(&patch), "patch statefulsets/scale").await?;
         Ok(())
     }
 
-    /// Deletes a PVC, if it has the planned uid. It is no error if it does not exist.
+    /// Deletes a PVC, if it has the planned uid. A missing object is not an error.
     pub(crate) async fn delete_claim(
         &self,
         namespace: &Namespace,
         claim: &Pin,
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "persistentvolumeclaims", Some(&claim.name));
-        self.delete(&address, claim.uid.as_str(), &json!({}), trial).await
+        self.delete(&address, claim.uid.as_str(), &json!({}), mode).await
     }
 
-    /// Deletes a pod, if it has the planned uid. It is no error if it does not exist.
+    /// Deletes a pod, if it has the planned uid. A missing object is not an error.
     pub(crate) async fn delete_pod(
         &self,
         namespace: &Namespace,
         pod: &Pin,
         grace_seconds: u32,
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "pods", Some(&pod.name));
-        self.delete(&address, pod.uid.as_str(), &json!({"gracePeriodSeconds": grace_seconds}), trial).await
+        self.delete(&address, pod.uid.as_str(), &json!({"gracePeriodSeconds": grace_seconds}), mode).await
     }
 
-    /// Evicts a pod, if it has the planned uid. It is no error if it does not exist. Returns `false` if a PDB does not allow the
+    /// Evicts a pod, if it has the planned uid. A missing object is not an error. Returns `false` if a PDB does not allow the
     /// eviction now.
     pub(crate) async fn evict(
         &self,
         namespace: &Namespace,
         pod: &Pin,
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<bool, ClusterError> {
         let name = format!("{}/eviction", pod.name);
         let address = Address::new("/api/v1", namespace, "pods", Some(&name));
-        let dry = if trial == RequestMode::DryRun { json!(["All"]) } else { json!([]) };
+        let dry = if mode == RequestMode::DryRun { json!(["All"]) } else { json!([]) };
         let eviction = json!({
             "apiVersion": "policy/v1",
             "kind": "Eviction",
             "metadata": {"name": pod.name, "namespace": namespace},
             "deleteOptions": {"preconditions": {"uid": pod.uid}, "dryRun": dry},
         });
-        match self.change(Method::POST, &address.path, JSON, Some(&eviction), "create pods/eviction").await {
+        match self.send_write(Method::POST, &address.path, JSON, Some(&eviction), "create pods/eviction").await {
             Ok(_) | Err(ClusterError::NotFound(_)) => Ok(true),
             Err(ClusterError::Server { code: 429, .. }) => Ok(false),
             Err(error) => Err(error),
@@ -147,58 +147,58 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if another user or controller changed it in the meantime.
-    pub(crate) async fn select(
+    pub(crate) async fn set_selector(
         &self,
         namespace: &Namespace,
         service: &Pin,
         key: &str,
         (from, to): (&str, &str),
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "services", Some(&service.name));
-        let word = MapEntry { path: ["spec", "selector"], key, from: Some(from), to: Some(to) };
-        self.change_map_entry(&address, service, &word, trial).await
+        let entry = MapEntry { path: ["spec", "selector"], key, from: Some(from), to: Some(to) };
+        self.change_map_entry(&address, service, &entry, mode).await
     }
 
     /// Changes a label of a pod, if the pod has the planned uid and the label the planned value.
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if another user or controller changed it in the meantime.
-    pub(crate) async fn label(
+    pub(crate) async fn set_label(
         &self,
         namespace: &Namespace,
         pod: &Pin,
         key: &str,
         (from, to): (Option<&str>, Option<&str>),
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "pods", Some(&pod.name));
-        self.change_map_entry(&address, pod, &MapEntry { path: ["metadata", "labels"], key, from, to }, trial).await
+        self.change_map_entry(&address, pod, &MapEntry { path: ["metadata", "labels"], key, from, to }, mode).await
     }
 
     /// Cordons or uncordons a node, if it has the planned uid.
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if another user or controller changed it in the meantime, or has cordoned it already.
-    pub(crate) async fn cordon(&self, node: &Pin, cordoned: bool, trial: RequestMode) -> Result<(), ClusterError> {
-        let address = Address::of_cluster("nodes", Some(&node.name));
-        let found = self.read_same(&address, node).await?;
-        let is = found.pointer("/spec/unschedulable").and_then(Value::as_bool).unwrap_or(false);
-        match (is, cordoned) {
+    pub(crate) async fn cordon(&self, node: &Pin, cordoned: bool, mode: RequestMode) -> Result<(), ClusterError> {
+        let address = Address::cluster_scoped("nodes", Some(&node.name));
+        let found = self.read_pinned(&address, node).await?;
+        let is_cordoned = found.pointer("/spec/unschedulable").and_then(Value::as_bool).unwrap_or(false);
+        match (is_cordoned, cordoned) {
             // This run would later uncordon a node that somebody else wants to be cordoned.
             (true, true) => {
-                let words = format!("another user or controller has already cordoned node/{}", node.name);
-                return Err(ClusterError::Conflict(words));
+                let message = format!("another user or controller has already cordoned node/{}", node.name);
+                return Err(ClusterError::Conflict(message));
             }
             // Already uncordoned.
             (false, false) => return Ok(()),
             (true, false) | (false, true) => {}
         }
-        let merge = json!({
+        let patch = json!({
             "metadata": {"resourceVersion": found.pointer("/metadata/resourceVersion")},
             "spec": {"unschedulable": if cordoned { json!(true) } else { Value::Null }},
         });
-        self.patch_as(&address, &merge, trial).await.map(|_| ())
+        self.patch_with_mode(&address, &patch, mode).await.map(|_| ())
     }
 
     /// Sets an annotation of a StatefulSet, if it has the planned uid.
@@ -207,12 +207,12 @@ impl Cluster {
         workload: &WorkloadRef,
         key: &str,
         value: &str,
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/apis/apps/v1", &workload.namespace, "statefulsets", Some(workload.name.as_str()));
         // The server rejects the patch if the uid differs, because a uid cannot be changed.
-        let merge = json!({"metadata": {"uid": workload.uid, "annotations": {key: value}}});
-        self.patch_as(&address, &merge, trial).await.map(|_| ())
+        let patch = json!({"metadata": {"uid": workload.uid, "annotations": {key: value}}});
+        self.patch_with_mode(&address, &patch, mode).await.map(|_| ())
     }
 
     /// Changes one entry in a map of an object, if the object has the planned uid and the entry the planned value.
@@ -220,31 +220,32 @@ impl Cluster {
         &self,
         address: &Address,
         pin: &Pin,
-        word: &MapEntry<'_>,
-        trial: RequestMode,
+        entry: &MapEntry<'_>,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
-        let object = self.read_same(address, pin).await?;
-        let [outer, inner] = word.path;
-        let found = object.get(outer).and_then(|outer| outer.get(inner)?.get(word.key)?.as_str());
-        if found != word.from {
-            let say = |value: Option<&str>| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\""));
+        let object = self.read_pinned(address, pin).await?;
+        let [outer, inner] = entry.path;
+        let found = object.get(outer).and_then(|outer| outer.get(inner)?.get(entry.key)?.as_str());
+        if found != entry.from {
+            let quote =
+                |value: Option<&str>| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\""));
             return Err(ClusterError::Conflict(format!(
                 "{} of {}/{} is {}, not {}: another user or controller changed it",
-                word.key,
+                entry.key,
                 address.resource,
                 pin.name,
-                say(found),
-                say(word.from)
+                quote(found),
+                quote(entry.from)
             )));
         }
-        let mut merge = json!({"metadata": {"resourceVersion": object.pointer("/metadata/resourceVersion")}});
-        merge[outer][inner] = json!({word.key: word.to});
-        self.patch_as(address, &merge, trial).await.map(|_| ())
+        let mut patch = json!({"metadata": {"resourceVersion": object.pointer("/metadata/resourceVersion")}});
+        patch[outer][inner] = json!({entry.key: entry.to});
+        self.patch_with_mode(address, &patch, mode).await.map(|_| ())
     }
 
     /// Creates an Event for a StatefulSet. Errors are ignored: the user may lack the permission, and the change itself does not depend on
     /// it.
-    pub(crate) async fn record(
+    pub(crate) async fn record_event(
         &self,
         workload: &WorkloadRef,
         reason: &str,
@@ -283,7 +284,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClusterError::NotFound`] if it was deleted and recreated.
-    pub(super) async fn read_same(&self, address: &Address, pin: &Pin) -> Result<Value, ClusterError> {
+    pub(super) async fn read_pinned(&self, address: &Address, pin: &Pin) -> Result<Value, ClusterError> {
         let object = self.read_object(address).await?;
         if object.pointer("/metadata/uid").and_then(Value::as_str) != Some(pin.uid.as_str()) {
             return Err(ClusterError::NotFound(format!("{}/{} was deleted and recreated", address.resource, pin.name)));
@@ -295,16 +296,17 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClusterError::NotFound`] if it was deleted and recreated.
-    pub(super) async fn read_set(&self, workload: &WorkloadRef) -> Result<Value, ClusterError> {
-        let own = Pin { name: workload.name.to_string(), uid: workload.uid.clone() };
-        self.read_same(&Address::new("/apis/apps/v1", &workload.namespace, "statefulsets", Some(&own.name)), &own).await
+    pub(super) async fn read_statefulset(&self, workload: &WorkloadRef) -> Result<Value, ClusterError> {
+        let pin = Pin { name: workload.name.to_string(), uid: workload.uid.clone() };
+        self.read_pinned(&Address::new("/apis/apps/v1", &workload.namespace, "statefulsets", Some(&pin.name)), &pin)
+            .await
     }
 
     /// Reads one object, or a list.
     pub(crate) async fn read_object(&self, address: &Address) -> Result<Value, ClusterError> {
         let action = format!("get {}", address.resource);
         let body = self.get(&address.path, JSON, &action).await?;
-        serde_json::from_slice(&body).map_err(|error| self.unexpected_answer(&action, error))
+        serde_json::from_slice(&body).map_err(|error| self.unexpected_response(&action, error))
     }
 
     /// Lists the objects that have a label with this value.
@@ -326,30 +328,30 @@ impl Cluster {
         let body = self.get(&address.path, JSON, &action).await?;
         match json_items(&body) {
             Ok((items, None)) => Ok(items),
-            Ok((_, Some(_))) => Err(self.unexpected_answer(&action, "the list is incomplete")),
-            Err(why) => Err(self.unexpected_answer(&action, why)),
+            Ok((_, Some(_))) => Err(self.unexpected_response(&action, "the list is incomplete")),
+            Err(why) => Err(self.unexpected_response(&action, why)),
         }
     }
 
     /// Creates an object and returns it as stored by the server.
     pub(crate) async fn create_object(&self, list: &Address, object: &Value) -> Result<Value, ClusterError> {
         let path = format!("{}{}", list.path, RequestMode::Apply.query());
-        self.change(Method::POST, &path, JSON, Some(object), &format!("create {}", list.resource)).await
+        self.send_write(Method::POST, &path, JSON, Some(object), &format!("create {}", list.resource)).await
     }
 
     /// Changes an object with a merge patch, which contains the resourceVersion that it is based on.
-    pub(crate) async fn patch_object(&self, address: &Address, merge: &Value) -> Result<Value, ClusterError> {
-        self.patch_as(address, merge, RequestMode::Apply).await
+    pub(crate) async fn patch_object(&self, address: &Address, patch: &Value) -> Result<Value, ClusterError> {
+        self.patch_with_mode(address, patch, RequestMode::Apply).await
     }
 
-    pub(super) async fn patch_as(
+    pub(super) async fn patch_with_mode(
         &self,
         address: &Address,
-        merge: &Value,
-        trial: RequestMode,
+        patch: &Value,
+        mode: RequestMode,
     ) -> Result<Value, ClusterError> {
-        let path = format!("{}{}", address.path, trial.query());
-        self.change(Method::PATCH, &path, MERGE_PATCH, Some(merge), &format!("patch {}", address.resource)).await
+        let path = format!("{}{}", address.path, mode.query());
+        self.send_write(Method::PATCH, &path, MERGE_PATCH, Some(patch), &format!("patch {}", address.resource)).await
     }
 
     /// Changes an object with a JSON patch, which tests the values that it is based on.
@@ -357,25 +359,26 @@ impl Cluster {
         &self,
         address: &Address,
         operations: &Value,
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<Value, ClusterError> {
-        let path = format!("{}{}", address.path, trial.query());
-        self.change(Method::PATCH, &path, JSON_PATCH, Some(operations), &format!("patch {}", address.resource)).await
+        let path = format!("{}{}", address.path, mode.query());
+        self.send_write(Method::PATCH, &path, JSON_PATCH, Some(operations), &format!("patch {}", address.resource))
+            .await
     }
 
-    /// Deletes an object, if it has this uid. It is no error if it does not exist.
+    /// Deletes an object, if it has this uid. A missing object is not an error.
     pub(crate) async fn delete_object(&self, address: &Address, uid: &str) -> Result<(), ClusterError> {
         self.delete(address, uid, &json!({}), RequestMode::Apply).await
     }
 
-    /// Deletes an object, if it has this uid and resourceVersion. It is no error if it does not exist.
+    /// Deletes an object, if it has this uid and resourceVersion. A missing object is not an error.
     pub(crate) async fn delete_version(&self, address: &Address, uid: &str, version: &str) -> Result<(), ClusterError> {
-        let seen = json!({"preconditions": {"uid": uid, "resourceVersion": version}});
-        self.delete(address, uid, &seen, RequestMode::Apply).await
+        let options = json!({"preconditions": {"uid": uid, "resourceVersion": version}});
+        self.delete(address, uid, &options, RequestMode::Apply).await
     }
 
     /// Reads one object; `None` if it does not exist.
-    pub(crate) async fn read_if_there(&self, address: &Address) -> Result<Option<Value>, ClusterError> {
+    pub(crate) async fn read_optional(&self, address: &Address) -> Result<Option<Value>, ClusterError> {
         match self.read_object(address).await {
             Ok(object) => Ok(Some(object)),
             Err(ClusterError::NotFound(_)) => Ok(None),
@@ -387,24 +390,28 @@ impl Cluster {
         &self,
         address: &Address,
         uid: &str,
-        besides: &Value,
-        trial: RequestMode,
+        extra_options: &Value,
+        mode: RequestMode,
     ) -> Result<(), ClusterError> {
-        let dry = if trial == RequestMode::DryRun { json!(["All"]) } else { json!([]) };
+        let dry = if mode == RequestMode::DryRun { json!(["All"]) } else { json!([]) };
         let mut options =
             json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}, "dryRun": dry});
-        for (option, value) in besides.as_object().into_iter().flatten() {
+        for (option, value) in extra_options.as_object().into_iter().flatten() {
             options[option] = value.clone();
         }
         let action = format!("delete {}", address.resource);
-        match self.change(Method::DELETE, &address.path, JSON, Some(&options), &action).await {
+        match self.send_write(Method::DELETE, &address.path, JSON, Some(&options), &action).await {
             Ok(_) | Err(ClusterError::NotFound(_)) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
     /// Whether the user has a permission in a namespace.
-    pub(crate) async fn may(&self, namespace: &Namespace, permission: &Permission) -> Result<bool, ClusterError> {
+    pub(crate) async fn is_allowed(
+        &self,
+        namespace: &Namespace,
+        permission: &Permission,
+    ) -> Result<bool, ClusterError> {
         let review = json!({
             "apiVersion": "authorization.k8s.io/v1",
             "kind": "SelfSubjectAccessReview",
@@ -414,22 +421,23 @@ impl Cluster {
             }},
         });
         let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-        let answer = self.change(Method::POST, path, JSON, Some(&review), "create selfsubjectaccessreviews").await?;
-        Ok(answer.pointer("/status/allowed").and_then(Value::as_bool) == Some(true))
+        let response =
+            self.send_write(Method::POST, path, JSON, Some(&review), "create selfsubjectaccessreviews").await?;
+        Ok(response.pointer("/status/allowed").and_then(Value::as_bool) == Some(true))
     }
 
     /// The user name, as the API server reports it.
     pub(crate) async fn user(&self) -> Result<String, ClusterError> {
         let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
         let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
-        let answer = self.change(Method::POST, path, JSON, Some(&review), "create selfsubjectreviews").await?;
-        let name = answer.pointer("/status/userInfo/username").and_then(Value::as_str);
+        let response = self.send_write(Method::POST, path, JSON, Some(&review), "create selfsubjectreviews").await?;
+        let name = response.pointer("/status/userInfo/username").and_then(Value::as_str);
         name.map(str::to_owned)
-            .ok_or_else(|| self.unexpected_answer("create selfsubjectreviews", "it has no user name"))
+            .ok_or_else(|| self.unexpected_response("create selfsubjectreviews", "it has no user name"))
     }
 
     /// Sends one change, once. After an error, the caller must find out whether the change was applied.
-    async fn change(
+    async fn send_write(
         &self,
         method: Method,
         path: &str,
@@ -445,7 +453,7 @@ impl Cluster {
             .map_err(|error| ClusterError::Malformed(format!("{action}: invalid path: {error}")))?;
         request.headers_mut().insert(header::ACCEPT, HeaderValue::from_static(JSON));
         request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-        let answer: Bytes = self.send(request, action).await?;
-        serde_json::from_slice(&answer).map_err(|error| self.unexpected_answer(action, error))
+        let response: Bytes = self.send(request, action).await?;
+        serde_json::from_slice(&response).map_err(|error| self.unexpected_response(action, error))
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use tokio::time::Instant;
 
-use super::{Probing, ReadRequest, not_asked};
+use super::{Probing, ReadRequest, skipped_gap};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine;
 use crate::model::{
@@ -16,38 +16,38 @@ use crate::model::{
 };
 
 /// How many databases are queried at once. Each query holds a connection of the API server and of a kubelet.
-const PROBES_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_PROBES: usize = 16;
 
 /// How many kubelets are queried at once.
-const KUBELETS_AT_ONCE: usize = 16;
+const MAX_CONCURRENT_KUBELETS: usize = 16;
 
 /// The timeout of a kubelet for the usage of its volumes.
-const KUBELET_LIMIT: Duration = Duration::from_secs(5);
+const KUBELET_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// After this many timeouts without any response, the remaining queries are skipped: there may be hundreds of them.
-const UNANSWERED_ROUNDS: u32 = 2;
+const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
 
 /// The timeouts of a group of similar queries: one for each, and one for the group while nothing responds.
 struct SharedTimeout {
-    limit: Duration,
+    timeout: Duration,
     /// The time of the last response, including errors.
     last_answer: Cell<Instant>,
 }
 
 impl SharedTimeout {
-    fn new(limit: Duration) -> Self {
-        Self { limit, last_answer: Cell::new(Instant::now()) }
+    fn new(timeout: Duration) -> Self {
+        Self { timeout, last_answer: Cell::new(Instant::now()) }
     }
 
     /// Waits for one response; `Err` is the reason why the query was skipped.
     async fn wait<T>(&self, answer: impl Future<Output = T>) -> Result<T, String> {
-        let most = self.limit * UNANSWERED_ROUNDS;
-        if self.last_answer.get().elapsed() >= most {
-            return Err(format!("not queried: no response to other queries for {most:?}"));
+        let group_timeout = self.timeout * MAX_CONSECUTIVE_TIMEOUTS;
+        if self.last_answer.get().elapsed() >= group_timeout {
+            return Err(format!("not queried: no response to other queries for {group_timeout:?}"));
         }
-        let asked = Instant::now();
+        let requested = Instant::now();
         let answer = answer.await;
-        if asked.elapsed() < self.limit {
+        if requested.elapsed() < self.timeout {
             self.last_answer.set(Instant::now());
         }
         Ok(answer)
@@ -56,45 +56,45 @@ impl SharedTimeout {
 
 /// Queries kubelets for volume usage, and databases for roles, lag and sessions. A query that fails never fails the whole: it becomes a
 /// gap or a failed answer.
-pub async fn ask_members(cluster: &Cluster, wanted: &ReadRequest, snapshot: &mut Snapshot, progress: &dyn Fn(&str)) {
-    let questions = questions(snapshot, wanted);
+pub async fn probe_members(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot, progress: &dyn Fn(&str)) {
+    let queries = pending_probes(snapshot, request);
     let nodes: BTreeSet<NodeName> = members(snapshot).filter_map(|(_, pod)| pod.node.clone()).collect();
-    progress(&format!("querying {}", waiting_for(&questions, &nodes)));
-    let (usage, probes) = tokio::join!(read_usage(cluster, wanted, nodes), ask(cluster, wanted, questions));
-    snapshot.absorb(usage);
-    snapshot.absorb(probes);
+    progress(&format!("querying {}", describe_targets(&queries, &nodes)));
+    let (usage, probes) = tokio::join!(read_usage(cluster, request, nodes), run_probes(cluster, request, queries));
+    snapshot.merge(usage);
+    snapshot.merge(probes);
     snapshot.sort();
 }
 
 /// Reads the volume usage from the kubelets of the members' nodes.
-async fn read_usage(cluster: &Cluster, wanted: &ReadRequest, nodes: BTreeSet<NodeName>) -> Snapshot {
+async fn read_usage(cluster: &Cluster, request: &ReadRequest, nodes: BTreeSet<NodeName>) -> Snapshot {
     let mut snapshot = Snapshot::default();
-    if !wanted.usage {
-        snapshot.miss(not_asked(Resource::Usage, "not queried for a list of StatefulSets"));
+    if !request.usage {
+        snapshot.record_gap(skipped_gap(Resource::Usage, "not queried for a list of StatefulSets"));
         return snapshot;
     }
-    let patience = SharedTimeout::new(KUBELET_LIMIT);
+    let shared_timeout = SharedTimeout::new(KUBELET_TIMEOUT);
     let answers: Vec<_> = stream::iter(nodes)
         .map(async |node| {
-            let ask = tokio::time::timeout(KUBELET_LIMIT, cluster.volume_usage(&node));
-            let silent = |_| ClusterError::TimedOut(format!("{KUBELET_LIMIT:?} from the kubelet of {node}"));
-            patience.wait(ask).await?.map_err(silent).flatten().map_err(|error| error.to_string())
+            let fetch = tokio::time::timeout(KUBELET_TIMEOUT, cluster.volume_usage(&node));
+            let timed_out = |_| ClusterError::TimedOut(format!("{KUBELET_TIMEOUT:?} from the kubelet of {node}"));
+            shared_timeout.wait(fetch).await?.map_err(timed_out).flatten().map_err(|error| error.to_string())
         })
-        .buffer_unordered(KUBELETS_AT_ONCE)
+        .buffer_unordered(MAX_CONCURRENT_KUBELETS)
         .collect()
         .await;
-    let mut refusals = BTreeSet::new();
+    let mut errors = BTreeSet::new();
     for answer in answers {
         match answer {
-            Ok(usage) => snapshot.usage.extend(usage.into_iter().filter(|one| wanted.scope.covers(&one.namespace))),
+            Ok(usage) => snapshot.usage.extend(usage.into_iter().filter(|one| request.scope.covers(&one.namespace))),
             Err(error) => {
-                refusals.insert(error);
+                errors.insert(error);
             }
         }
     }
-    if !refusals.is_empty() {
-        let why = refusals.into_iter().collect::<Vec<_>>().join("; ");
-        snapshot.miss(Gap { resource: Resource::Usage, why, asked: true });
+    if !errors.is_empty() {
+        let why = errors.into_iter().collect::<Vec<_>>().join("; ");
+        snapshot.record_gap(Gap { resource: Resource::Usage, why, attempted: true });
     }
     snapshot
 }
@@ -113,77 +113,77 @@ struct PendingProbe {
 }
 
 /// Queries only the databases of the selected StatefulSets.
-pub(super) async fn ask_engines(cluster: &Cluster, wanted: &ReadRequest, seen: &Snapshot) -> Snapshot {
-    ask(cluster, wanted, questions(seen, wanted)).await
+pub(super) async fn probe_databases(cluster: &Cluster, request: &ReadRequest, snapshot: &Snapshot) -> Snapshot {
+    run_probes(cluster, request, pending_probes(snapshot, request)).await
 }
 
-async fn ask(cluster: &Cluster, wanted: &ReadRequest, questions: Vec<PendingProbe>) -> Snapshot {
+async fn run_probes(cluster: &Cluster, request: &ReadRequest, queries: Vec<PendingProbe>) -> Snapshot {
     let mut snapshot = Snapshot::default();
-    let limit = match &wanted.probe {
-        Probing::Within(limit) => *limit,
+    let timeout = match &request.probe {
+        Probing::Within(timeout) => *timeout,
         Probing::No(why) => {
-            snapshot.miss(not_asked(Resource::Probes, why));
+            snapshot.record_gap(skipped_gap(Resource::Probes, why));
             return snapshot;
         }
     };
-    let patience = SharedTimeout::new(limit);
-    snapshot.probes = stream::iter(questions)
-        .map(async |question| {
-            let pod = question.pod.name();
-            let answer = patience.wait(cluster.exec(&question.namespace, &pod, &question.probe, limit)).await;
-            output(&question, answer.unwrap_or_else(Answer::Failed))
+    let shared_timeout = SharedTimeout::new(timeout);
+    snapshot.probes = stream::iter(queries)
+        .map(async |query| {
+            let pod = query.pod.name();
+            let answer = shared_timeout.wait(cluster.exec(&query.namespace, &pod, &query.probe, timeout)).await;
+            output(&query, answer.unwrap_or_else(Answer::Failed))
         })
-        .buffer_unordered(PROBES_AT_ONCE)
+        .buffer_unordered(MAX_CONCURRENT_PROBES)
         .collect()
         .await;
     snapshot
 }
 
 /// Up to this number, pods are listed by name.
-const NAMES_TOLD: usize = 4;
+const MAX_LISTED_NAMES: usize = 4;
 
-fn waiting_for(questions: &[PendingProbe], nodes: &BTreeSet<NodeName>) -> String {
-    let mut pods: Vec<&str> = questions.iter().map(|question| question.pod.meta.name.as_str()).collect();
+fn describe_targets(queries: &[PendingProbe], nodes: &BTreeSet<NodeName>) -> String {
+    let mut pods: Vec<&str> = queries.iter().map(|query| query.pod.meta.name.as_str()).collect();
     pods.dedup();
     match pods.as_slice() {
         [] => format!("the kubelets of {} nodes", nodes.len()),
-        few if few.len() <= NAMES_TOLD => few.join(", "),
+        few if few.len() <= MAX_LISTED_NAMES => few.join(", "),
         many => format!("{} pods", many.len()),
     }
 }
 
-fn output(question: &PendingProbe, answer: Answer) -> ProbeOutput {
+fn output(query: &PendingProbe, answer: Answer) -> ProbeOutput {
     ProbeOutput {
-        namespace: question.namespace.clone(),
-        pod: question.pod.name(),
-        pod_uid: question.pod.meta.uid.clone(),
-        id: question.probe.id.to_owned(),
+        namespace: query.namespace.clone(),
+        pod: query.pod.name(),
+        pod_uid: query.pod.meta.uid.clone(),
+        id: query.probe.id.to_owned(),
         answer,
     }
 }
 
 /// The queries for all members. Containers that do not run are skipped.
-fn questions(snapshot: &Snapshot, wanted: &ReadRequest) -> Vec<PendingProbe> {
-    let mut questions = Vec::new();
-    if let Probing::No(_) = wanted.probe {
-        return questions;
+fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProbe> {
+    let mut queries = Vec::new();
+    if let Probing::No(_) = request.probe {
+        return queries;
     }
     for (set, pod) in members(snapshot) {
-        let (engine, _) = engine::recognise(set, wanted.engine.as_deref());
+        let (engine, _) = engine::recognise(set, request.engine.as_deref());
         let running = |container: &ContainerName| pod.runs(container);
-        let asked = wanted.container.as_deref();
-        let Some(container) = engine::container(engine, set, pod, asked).filter(running) else {
+        let requested = request.container.as_deref();
+        let Some(container) = engine::container(engine, set, pod, requested).filter(running) else {
             continue;
         };
-        questions.extend(engine.probes(set, pod, &container).into_iter().map(|probe| PendingProbe {
+        queries.extend(engine.probes(set, pod, &container).into_iter().map(|probe| PendingProbe {
             namespace: pod.meta.namespace.clone(),
             pod: pod.clone(),
             probe,
         }));
     }
     // Lower ordinals first: if all members of one system hang, the others are still queried in time.
-    questions.sort_by_key(|question| ordinal(&question.pod));
-    questions
+    queries.sort_by_key(|query| ordinal(&query.pod));
+    queries
 }
 
 /// The ordinal at the end of the name of a pod.

@@ -1,4 +1,4 @@
-//! What all changes have in common: plan, show, confirm, lock, check the plan again, run it, report the result.
+//! The workflow of every command that changes a StatefulSet: plan, show, confirm, lock, check the plan again, run it, report the result.
 
 mod report;
 
@@ -9,9 +9,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Context;
-use super::journal_args::{JournalArgs, LOCAL_HINT, abandon_hint, held, resume_hint, undo_hint, warn_unseen};
+use super::journal_args::{
+    JournalArgs, LOCAL_HINT, abandon_hint, journal_failure, resume_hint, undo_hint, warn_unreadable_journals,
+};
 use crate::cluster::{Cluster, RequestMode, parse_duration};
-use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, Stop, execute, first_step_blocker};
+use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, StopReason, execute, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
 use crate::phrase;
@@ -41,12 +43,12 @@ pub struct ChangeArgs {
     timeout: Option<Duration>,
     /// Where the journal is.
     #[command(flatten)]
-    pub log: JournalArgs,
+    pub journal_args: JournalArgs,
 }
 
 impl ChangeArgs {
     /// Whether the plan runs without confirmation (`--yes`, no dry run).
-    pub(super) fn is_agreed(&self) -> bool {
+    pub(super) fn skips_confirmation(&self) -> bool {
         self.yes && self.dry_run.is_none()
     }
 }
@@ -71,7 +73,7 @@ enum Format {
 
 /// A command that changes a StatefulSet.
 pub struct Change<'a> {
-    /// What every command gets.
+    /// The global state of the command.
     pub context: &'a Context,
     /// The cluster.
     pub cluster: &'a Cluster,
@@ -80,7 +82,7 @@ pub struct Change<'a> {
     /// `--unverified`: whether operations are allowed that were never tested on a real cluster of the engine.
     pub unverified: bool,
     /// The timeout of queries between steps, if it is longer than the default.
-    pub probe_limit: Option<Limit>,
+    pub probe_timeout: Option<Limit>,
 }
 
 /// The ID of a run is the time at which its plan was made.
@@ -90,59 +92,60 @@ pub(super) fn run_id(now: jiff::Timestamp) -> RunId {
 
 impl Change<'_> {
     /// Whether the user is asked before anything changes.
-    pub(super) fn asks(&self) -> bool {
+    pub(super) fn needs_confirmation(&self) -> bool {
         !self.args.yes && self.args.dry_run.is_none()
     }
 
     /// Whether the plan is run, not only shown.
-    pub(super) fn is_real(&self) -> bool {
+    pub(super) fn applies_changes(&self) -> bool {
         self.args.dry_run.is_none()
     }
 
-    /// Shows a plan, asks for confirmation and runs it. `make` plans from the current state of the cluster.
-    pub(super) async fn carry_out<F>(&self, workload: WorkloadRef, make: F) -> Result<(), Failure>
+    /// Shows a plan, asks for confirmation and runs it. `build_plan` plans from the current state of the cluster.
+    pub(super) async fn plan_and_run<F>(&self, workload: WorkloadRef, build_plan: F) -> Result<(), Failure>
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let patient = async || Ok::<_, Failure>(Plan { probe_limit: self.probe_limit, ..make().await? });
-        let make = async || {
-            planner::require_verified_engine(patient().await?, self.unverified)
-                .map_err(|refusal| self.refused(&refusal))
+        let build_with_timeout =
+            async || Ok::<_, Failure>(Plan { probe_timeout: self.probe_timeout, ..build_plan().await? });
+        let build_plan = async || {
+            planner::require_verified_engine(build_with_timeout().await?, self.unverified)
+                .map_err(|refusal| self.refusal_failure(&refusal))
         };
         if let Some(dry_run) = self.args.dry_run {
-            return self.show(&make().await?, dry_run).await;
+            return self.show(&build_plan().await?, dry_run).await;
         }
-        let journals = self.context.journals(self.cluster, workload, &self.args.log).await;
+        let journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
         // An unfinished run comes first: its partial changes could be the reason why this plan would be refused.
-        let unseen = self.unfinished(&journals, None).await?;
-        warn_unseen(&self.context.ui, unseen.as_deref());
-        let first = make().await?;
-        self.permitted(&first, &journals).await?;
+        let cluster_unreadable = self.ensure_no_unfinished_run(&journals, None).await?;
+        warn_unreadable_journals(&self.context.ui, cluster_unreadable.as_deref());
+        let first = build_plan().await?;
+        self.check_permissions(&first, &journals).await?;
         let mut plan = first;
         let approved = loop {
-            let consent = self.ask(&plan)?;
+            let consent = self.confirm_plan(&plan)?;
             // The confirmation may have taken an hour: a plan that is out of date is not run.
-            let fresh = make().await?;
+            let fresh = build_plan().await?;
             if fresh.is_equivalent(&plan) {
-                self.unfinished(&journals, None).await?;
+                self.ensure_no_unfinished_run(&journals, None).await?;
                 break plan.approve(consent);
             }
-            self.changed(&plan, &fresh)?;
+            self.report_plan_changes(&plan, &fresh)?;
             plan = fresh;
         };
-        let ledger = journals.open(approved.plan().clone()).await.map_err(|error| held(&error))?;
-        self.work(&approved, ledger, &journals).await
+        let journal = journals.open(approved.plan().clone()).await.map_err(|error| journal_failure(&error))?;
+        self.run_steps(&approved, journal, &journals).await
     }
 
     /// Shows what changed since a plan was shown, before the new plan is shown.
-    fn changed(&self, before: &Plan, now: &Plan) -> Result<(), Failure> {
+    fn report_plan_changes(&self, before: &Plan, now: &Plan) -> Result<(), Failure> {
         let ui = &self.context.ui;
         let refused = |message: &str| Failure::new(FailureKind::Refused, format!("nothing was changed: {message}"));
         if now.workload != before.workload {
             return Err(refused("the StatefulSet was deleted and recreated"));
         }
         ui.warn("the cluster changed since the plan was made:");
-        ui.aside(&plan::changes(before, now, &ui.aside_screen()));
+        ui.print_stderr(&plan::changes(before, now, &ui.stderr_screen()));
         if self.args.yes {
             return Err(refused("the plan is out of date").hint("run the command again when the StatefulSet is stable"));
         }
@@ -155,35 +158,35 @@ impl Change<'_> {
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&run.plan, dry_run).await;
         }
-        self.permitted(&run.plan, journals).await?;
-        ui.aside(&plan::run(&run, &ui.aside_screen()));
+        self.check_permissions(&run.plan, journals).await?;
+        ui.print_stderr(&plan::run(&run, &ui.stderr_screen()));
         let consent = self.consent(&run.plan, "continue the run")?;
         let approved = run.plan.clone().approve(consent);
-        let ledger = journals.resume(run).await.map_err(|error| held(&error))?;
-        self.work(&approved, ledger, journals).await
+        let journal = journals.resume(run).await.map_err(|error| journal_failure(&error))?;
+        self.run_steps(&approved, journal, journals).await
     }
 
     /// Runs the plan that undoes a run.
-    pub(super) async fn undo(&self, back: Plan, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+    pub(super) async fn undo(&self, undo_plan: Plan, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
         if let Some(dry_run) = self.args.dry_run {
-            return self.show(&back, dry_run).await;
+            return self.show(&undo_plan, dry_run).await;
         }
-        self.unfinished(journals, Some(&run.plan.id)).await?;
-        self.permitted(&back, journals).await?;
-        self.can_begin(&back, journals).await?;
-        let consent = self.ask(&back)?;
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.check_permissions(&undo_plan, journals).await?;
+        self.ensure_can_start(&undo_plan, journals).await?;
+        let consent = self.confirm_plan(&undo_plan)?;
         // If the run was resumed in the meantime, this plan no longer undoes it.
-        journals.check_unchanged(run).await.map_err(|error| held(&error))?;
-        self.execute_undo(back, consent, journals).await
+        journals.check_unchanged(run).await.map_err(|error| journal_failure(&error))?;
+        self.execute_undo(undo_plan, consent, journals).await
     }
 
     /// Refuses a plan whose first step cannot start: its run would be unfinished and block the next one.
-    async fn can_begin(&self, plan: &Plan, journals: &Journals<'_>) -> Result<(), Failure> {
+    async fn ensure_can_start(&self, plan: &Plan, journals: &Journals<'_>) -> Result<(), Failure> {
         let Some(why) = self.first_step_blocker(plan).await? else { return Ok(()) };
         let failure = Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"));
         Err(failure
-            .hint(resume_hint(&journals.subject, journals.location))
-            .hint(abandon_hint(&journals.subject, journals.location)))
+            .hint(resume_hint(&journals.workload, journals.location))
+            .hint(abandon_hint(&journals.workload, journals.location)))
     }
 
     /// Why the first step of a plan cannot start; `None` if it can.
@@ -191,21 +194,21 @@ impl Change<'_> {
         Ok(first_step_blocker(plan, &LiveCluster::new(self.cluster, plan, self.context.now)).await?)
     }
 
-    async fn execute_undo(&self, back: Plan, consent: Consent, journals: &Journals<'_>) -> Result<(), Failure> {
-        let ledger = journals.open(back.clone()).await.map_err(|error| held(&error))?;
-        self.work(&back.approve(consent), ledger, journals).await
+    async fn execute_undo(&self, undo_plan: Plan, consent: Consent, journals: &Journals<'_>) -> Result<(), Failure> {
+        let journal = journals.open(undo_plan.clone()).await.map_err(|error| journal_failure(&error))?;
+        self.run_steps(&undo_plan.approve(consent), journal, journals).await
     }
 
     /// Abandons a run: its remaining steps are never run, it no longer blocks other plans, and what it has changed stays.
     pub(super) async fn abandon(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
         let ui = &self.context.ui;
-        ui.aside(&plan::run(run, &ui.aside_screen()));
+        ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
         if self.args.dry_run.is_some() {
             return Ok(());
         }
         self.consent(&run.plan, "abandon the remaining steps")?;
-        journals.check_unchanged(run).await.map_err(|error| held(&error))?;
-        journals.append_event(run, JournalEvent::Abandoned).await.map_err(|error| held(&error))?;
+        journals.check_unchanged(run).await.map_err(|error| journal_failure(&error))?;
+        journals.append_event(run, JournalEvent::Abandoned).await.map_err(|error| journal_failure(&error))?;
         ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
         for (at, step) in run.plan.steps.iter().enumerate() {
             if run.progress(at) != Progress::Waiting
@@ -218,51 +221,52 @@ impl Change<'_> {
     }
 
     /// Runs the steps of a run whose journal is open.
-    async fn work(
+    async fn run_steps(
         &self,
         approved: &Approved,
-        mut ledger: RunJournal<'_>,
+        mut journal: RunJournal<'_>,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         let interrupt = Interrupt::default();
         let progress = self.context.ui.progress("");
-        let told = RefCell::default();
-        let tell = |event: Event| self.report(&event, approved.plan(), &progress, &told);
+        let last_reported = RefCell::default();
+        let on_event = |event: Event| self.report(&event, approved.plan(), &progress, &last_reported);
         let deadline = self.args.timeout.map(|timeout| Instant::now() + timeout);
-        let terms = ExecutionOptions { deadline, interrupt: &interrupt, report: &tell };
-        let world = LiveCluster::new(self.cluster, approved.plan(), self.context.now);
-        let run = ledger.run().clone();
+        let options = ExecutionOptions { deadline, interrupt: &interrupt, report: &on_event };
+        let target = LiveCluster::new(self.cluster, approved.plan(), self.context.now);
+        let run = journal.run().clone();
         let outcome = {
-            let work = Box::pin(execute(approved, &run, &world, &mut ledger, &terms));
-            let first = || progress.set("stopping: no further step starts (Ctrl-C again to stop immediately)");
+            let work = Box::pin(execute(approved, &run, &target, &mut journal, &options));
+            let on_first_signal =
+                || progress.set("stopping: no further step starts (Ctrl-C again to stop immediately)");
             tokio::select! {
                 outcome = work => outcome,
-                listened = interrupt.listen(first) => {
+                listened = interrupt.listen(on_first_signal) => {
                     listened?;
                     // The journal records the started steps; the lock expires.
                     let message = "stopped immediately; started steps are in the journal";
                     return Err(Failure::new(FailureKind::Interrupted, message)
-                        .hint(resume_hint(&journals.subject, journals.location)));
+                        .hint(resume_hint(&journals.workload, journals.location)));
                 }
             }
         };
         drop(progress);
-        let run = ledger.run().clone();
-        self.record(&outcome, &run, journals).await;
-        ledger.close().await;
+        let run = journal.run().clone();
+        self.record_event(&outcome, &run, journals).await;
+        journal.close().await;
         match outcome {
             Ok(()) => {
                 // The journal of the original run does not record yet that it was undone.
                 if let Goal::Undo { of } = &run.plan.goal {
-                    journals.undone(of, &run.plan.id).await.map_err(|error| held(&error))?;
+                    journals.mark_undone(of, &run.plan.id).await.map_err(|error| journal_failure(&error))?;
                 }
-                self.done(&run)
+                self.report_done(&run)
             }
-            Err(Stop::Failed { step, why }) if rolls_back(&run, step) => {
+            Err(StopReason::Failed { step, why }) if should_roll_back(&run, step) => {
                 self.roll_back(step, &why, &run, journals).await
             }
-            Err(Stop::Pending { step, why }) => self.pending(step, &why, &run, journals),
-            Err(stop) => Err(self.stopped(&stop, &run, journals)),
+            Err(StopReason::Pending { step, why }) => self.report_pending(step, &why, &run, journals),
+            Err(stop) => Err(self.stop_failure(&stop, &run, journals)),
         }
     }
 
@@ -271,14 +275,14 @@ impl Change<'_> {
         let ui = &self.context.ui;
         ui.warn(&format!("step {} failed, all steps are undone: {why}", step + 1));
         let now = (self.context.now)();
-        let back = planner::undo(run, run_id(now), now);
-        Box::pin(self.execute_undo(back, Consent::Earlier, journals)).await?;
+        let undo_plan = planner::undo(run, run_id(now), now);
+        Box::pin(self.execute_undo(undo_plan, Consent::Earlier, journals)).await?;
         Err(Failure::new(FailureKind::Stopped, format!("{why}; all steps were undone")))
     }
 
     async fn show(&self, shown: &Plan, dry_run: DryRun) -> Result<(), Failure> {
         if dry_run == DryRun::Server {
-            self.judged_by_server(shown).await?;
+            self.validate_on_server(shown).await?;
         }
         let text = match self.args.output {
             None => plan::plan(shown, &self.context.ui.screen()),
@@ -286,27 +290,27 @@ impl Change<'_> {
             Some(Format::Yaml) => json::yaml_document(shown).map_err(unexpected)?,
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
-        let judged = if dry_run == DryRun::Server {
+        let message = if dry_run == DryRun::Server {
             "dry run: nothing was changed; the API server validated each change against the current state"
         } else {
             "dry run: nothing was changed"
         };
-        self.context.ui.status(judged);
+        self.context.ui.status(message);
         Ok(())
     }
 
     /// Has the API server validate each change on its own: in a dry run, later changes do not see earlier ones.
-    async fn judged_by_server(&self, shown: &Plan) -> Result<(), Failure> {
-        let world = LiveCluster::new(self.cluster, shown, self.context.now);
+    async fn validate_on_server(&self, shown: &Plan) -> Result<(), Failure> {
+        let target = LiveCluster::new(self.cluster, shown, self.context.now);
         let number = |effect: &Effect| if let Effect::SetReplicas { from, .. } = effect { Some(*from) } else { None };
         let replicas = shown.steps.iter().find_map(|step| number(&step.effect)).unwrap_or_default();
         for step in &shown.steps {
-            let mut today = step.effect.clone();
-            if let Effect::SetReplicas { from, to: _ } = &mut today {
+            let mut effect = step.effect.clone();
+            if let Effect::SetReplicas { from, to: _ } = &mut effect {
                 *from = replicas;
             }
             if let Err(SendError::Refused(why) | SendError::OutcomeUnknown(why) | SendError::RetryLater(why)) =
-                world.send_as(&today, RequestMode::DryRun).await
+                target.send_with_mode(&effect, RequestMode::DryRun).await
             {
                 return Err(Failure::new(
                     FailureKind::Refused,
@@ -318,56 +322,60 @@ impl Change<'_> {
     }
 
     /// Refuses to start while an earlier run is unfinished. Returns why some journals could not be read, if so.
-    async fn unfinished(&self, journals: &Journals<'_>, but: Option<&RunId>) -> Result<Option<String>, Failure> {
-        let mut found = journals.runs().await.map_err(|error| held(&error))?;
-        found.runs.retain(|stored| Some(stored.id.as_str()) != but.map(|id| id.0.as_str()));
+    async fn ensure_no_unfinished_run(
+        &self,
+        journals: &Journals<'_>,
+        except: Option<&RunId>,
+    ) -> Result<Option<String>, Failure> {
+        let mut found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        found.runs.retain(|stored| Some(stored.id.as_str()) != except.map(|id| id.0.as_str()));
         let Some(open) = found.unfinished() else { return Ok(found.cluster_unreadable) };
-        if let Some(at_work) = journals.holder(open.location).await {
-            return Err(held(&at_work));
+        if let Some(conflict) = journals.lock_conflict(open.location).await {
+            return Err(journal_failure(&conflict));
         }
-        let workload = &journals.subject;
+        let workload = &journals.workload;
         let local = if open.location == JournalLocation::Local { " (journal on this machine only)" } else { "" };
         let message = format!("run {} of statefulset/{}{local} is unfinished", open.id, workload.name);
-        let failure = Failure::new(FailureKind::Held, message).hint(resume_hint(workload, open.location));
-        // Neither an undo nor what is past its point of no return can be undone.
+        let failure = Failure::new(FailureKind::Locked, message).hint(resume_hint(workload, open.location));
+        // Neither an undo nor a run past its point of no return can be undone.
         let can_be_undone = open.run.as_ref().is_ok_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
         let other = if can_be_undone { undo_hint } else { abandon_hint };
         Err(failure.hint(other(workload, open.location)))
     }
 
     /// Checks all permissions that the plan and its journal need, before anything changes.
-    pub(super) async fn permitted(&self, plan: &Plan, journals: &Journals<'_>) -> Result<(), Failure> {
+    pub(super) async fn check_permissions(&self, plan: &Plan, journals: &Journals<'_>) -> Result<(), Failure> {
         let mut needed: Vec<Permission> = plan.steps.iter().flat_map(|step| step.effect.permissions()).collect();
         needed.extend(journals.permissions());
         needed.sort();
         needed.dedup();
         let mut missing = Vec::new();
         for permission in &needed {
-            if !self.cluster.may(&plan.workload.namespace, permission).await? {
+            if !self.cluster.is_allowed(&plan.workload.namespace, permission).await? {
                 missing.push(permission.to_string());
             }
         }
         if missing.is_empty() {
             return Ok(());
         }
-        let what = format!("nothing was changed: missing permission to {}", missing.join(", "));
+        let message = format!("nothing was changed: missing permission to {}", missing.join(", "));
         let failure =
-            Failure::new(FailureKind::Unreachable, what).hint("docs/rbac.md lists the permissions for this command");
+            Failure::new(FailureKind::Unreachable, message).hint("docs/rbac.md lists the permissions for this command");
         let journal = missing.iter().all(|one| one.contains("configmaps") || one.contains("leases"));
         Err(if journal { failure.hint(LOCAL_HINT) } else { failure })
     }
 
-    fn ask(&self, shown: &Plan) -> Result<Consent, Failure> {
+    fn confirm_plan(&self, shown: &Plan) -> Result<Consent, Failure> {
         let ui = &self.context.ui;
-        ui.aside(&plan::plan(shown, &ui.aside_screen()));
+        ui.print_stderr(&plan::plan(shown, &ui.stderr_screen()));
         let steps = phrase::count(shown.steps.len(), "step");
         let consent =
             self.consent(shown, &format!("run {} {steps}", if shown.steps.len() == 1 { "this" } else { "these" }))?;
         if matches!(consent, Consent::Flag) {
             return Ok(consent);
         }
-        for Confirmation { what, word } in typed(shown) {
-            let typed = ui.typed(&format!("{what}: type {word} to confirm"))?;
+        for Confirmation { statement, word } in required_confirmations(shown) {
+            let typed = ui.prompt_text(&format!("{statement}: type {word} to confirm"))?;
             if typed.as_deref() != Some(word.as_str()) {
                 return Err(Failure::new(FailureKind::Refused, format!("nothing was changed: {word} was not typed")));
             }
@@ -392,10 +400,10 @@ impl Change<'_> {
 }
 
 /// The words to type at the prompt: those of the plan, and the name of each PVC or PV that is deleted for good.
-fn typed(plan: &Plan) -> Vec<Confirmation> {
+fn required_confirmations(plan: &Plan) -> Vec<Confirmation> {
     let claims = plan.steps.iter().filter_map(|step| match (&step.undo, &step.effect) {
         (Undo::Impossible { .. }, Effect::DeleteClaim { claim: gone } | Effect::DeleteVolume { volume: gone, .. }) => {
-            Some(Confirmation { what: format!("{} (cannot be undone)", step.effect), word: gone.name.clone() })
+            Some(Confirmation { statement: format!("{} (cannot be undone)", step.effect), word: gone.name.clone() })
         }
         _ => None,
     });
@@ -403,11 +411,11 @@ fn typed(plan: &Plan) -> Vec<Confirmation> {
 }
 
 /// Whether a run that failed at this step is undone at once: a member is down for it, and can still be brought back.
-fn rolls_back(run: &Run, step: usize) -> bool {
+fn should_roll_back(run: &Run, step: usize) -> bool {
     let down = run.plan.write_pause.is_some_and(|pause| (pause.first..pause.last).contains(&step));
-    let returns =
+    let is_reversible =
         run.irreversible_reason().is_none() && run.plan.steps.get(step).is_some_and(|step| !step.undo.is_final());
-    matches!(run.plan.goal, Goal::Migrate { .. }) && down && returns
+    matches!(run.plan.goal, Goal::Migrate { .. }) && down && is_reversible
 }
 
 fn unexpected(error: impl std::fmt::Display) -> Failure {

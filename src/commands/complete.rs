@@ -12,11 +12,11 @@ use clap::{Arg, ArgMatches, Command, FromArgMatches, ValueHint};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate, complete};
 
 use crate::archive;
-use crate::cluster::{Cluster, ClusterError, ConnectArgs, KubeconfigEntry, Questions, Scope};
+use crate::cluster::{Cluster, ClusterError, ConnectArgs, KubeconfigEntry, Prompts, Scope};
 use crate::commands::namespace_args::{KINDS, NamespaceArgs};
 
 /// Timeout for reading names. The rest of the second is for starting the program and for the shell.
-const LIMIT: Duration = Duration::from_millis(850);
+const READ_TIMEOUT: Duration = Duration::from_millis(850);
 
 /// kubectl's directive after the candidates: no file names.
 const NO_FILES: &str = ":4";
@@ -26,10 +26,10 @@ const FILES: &str = ":0";
 
 /// The output that kubectl expects from the completion of a plugin, for the words typed after `kubectl stateful`.
 #[must_use]
-pub fn answer(parser: Command, mut words: Vec<OsString>) -> String {
+pub fn render_completions(parser: Command, mut words: Vec<OsString>) -> String {
     let current = words.pop().unwrap_or_default();
     let wants_files = Arc::new(AtomicBool::new(false));
-    let mut command = leave_files_to_the_shell(with_names(parser, &words), &wants_files);
+    let mut command = leave_files_to_the_shell(add_name_completers(parser, &words), &wants_files);
     let index = words.len() + 1;
     let line = std::iter::once(OsString::from("kubectl-stateful")).chain(words).chain([current.clone()]).collect();
     let candidates = complete(&mut command, line, index, None).unwrap_or_default();
@@ -54,18 +54,18 @@ pub fn answer(parser: Command, mut words: Vec<OsString>) -> String {
 
 /// Adds completers that read names from where the words typed so far point: namespace, context, file.
 #[must_use]
-pub fn with_names(parser: Command, words: &[OsString]) -> Command {
+pub fn add_name_completers(parser: Command, words: &[OsString]) -> Command {
     let typed = Arc::new(TypedWords::read(parser.clone(), words));
-    let completer = |wanted: Wanted| {
+    let completer = |name_kind: NameKind| {
         let typed = Arc::clone(&typed);
-        ArgValueCompleter::new(move |current: &OsStr| typed.offer(wanted, current))
+        ArgValueCompleter::new(move |current: &OsStr| typed.complete_names(name_kind, current))
     };
-    let sets = |subcommand: Command| subcommand.mut_arg("names", |arg| arg.add(completer(Wanted::Sets)));
+    let sets = |subcommand: Command| subcommand.mut_arg("names", |arg| arg.add(completer(NameKind::StatefulSets)));
     parser
-        .mut_arg("namespace", |arg| arg.add(completer(Wanted::Namespaces)))
-        .mut_arg("context", |arg| arg.add(completer(Wanted::Entry(KubeconfigEntry::Contexts))))
-        .mut_arg("cluster", |arg| arg.add(completer(Wanted::Entry(KubeconfigEntry::Clusters))))
-        .mut_arg("user", |arg| arg.add(completer(Wanted::Entry(KubeconfigEntry::Users))))
+        .mut_arg("namespace", |arg| arg.add(completer(NameKind::Namespaces)))
+        .mut_arg("context", |arg| arg.add(completer(NameKind::Entry(KubeconfigEntry::Contexts))))
+        .mut_arg("cluster", |arg| arg.add(completer(NameKind::Entry(KubeconfigEntry::Clusters))))
+        .mut_arg("user", |arg| arg.add(completer(NameKind::Entry(KubeconfigEntry::Users))))
         .mut_subcommand("status", sets)
         .mut_subcommand("snapshot", sets)
         .mut_subcommand("scale-down", sets)
@@ -91,8 +91,8 @@ fn leave_files_to_the_shell(command: Command, wants_files: &Arc<AtomicBool>) -> 
 
 /// The kind of names to complete.
 #[derive(Clone, Copy)]
-enum Wanted {
-    Sets,
+enum NameKind {
+    StatefulSets,
     Namespaces,
     Entry(KubeconfigEntry),
 }
@@ -101,7 +101,7 @@ enum Wanted {
 #[derive(Clone, Debug, Default)]
 struct TypedWords {
     connect: ConnectArgs,
-    place: NamespaceArgs,
+    namespaces: NamespaceArgs,
     from: Option<String>,
     names: Vec<String>,
 }
@@ -116,64 +116,70 @@ impl TypedWords {
         };
         let inner = matches.subcommand().map_or(&matches, |(_, inner)| inner);
         let mut connect = ConnectArgs::from_arg_matches(inner).unwrap_or_default();
-        connect.questions = Questions::Never;
+        connect.prompts = Prompts::Never;
         let strings = |id: &str| -> Vec<String> {
             inner.try_get_many::<String>(id).ok().flatten().into_iter().flatten().cloned().collect()
         };
-        Self { connect, place: place(inner), from: strings("from").pop(), names: strings("names") }
+        Self { connect, namespaces: parse_namespace_args(inner), from: strings("from").pop(), names: strings("names") }
     }
 
-    fn offer(&self, wanted: Wanted, current: &OsStr) -> Vec<CompletionCandidate> {
+    fn complete_names(&self, name_kind: NameKind, current: &OsStr) -> Vec<CompletionCandidate> {
         let current = current.to_string_lossy().into_owned();
         // The parser also calls completers while a flag is being typed.
         if current.starts_with('-') {
             return Vec::new();
         }
-        let prefix = match (wanted, current.split_once('/')) {
-            (Wanted::Sets, Some((kind, _))) if KINDS.contains(&kind.to_lowercase().as_str()) => format!("{kind}/"),
+        let prefix = match (name_kind, current.split_once('/')) {
+            (NameKind::StatefulSets, Some((kind, _))) if KINDS.contains(&kind.to_lowercase().as_str()) => {
+                format!("{kind}/")
+            }
             _ => String::new(),
         };
         let typed = self.clone();
-        let names = within(LIMIT, move || typed.names(wanted)).unwrap_or_default();
+        let names = run_with_timeout(READ_TIMEOUT, move || typed.names(name_kind)).unwrap_or_default();
         let offered = names.into_iter().map(|name| prefix.clone() + &name).filter(|name| name.starts_with(&current));
-        let new = offered.filter(|name| !matches!(wanted, Wanted::Sets) || !self.names.contains(name));
+        let new = offered.filter(|name| !matches!(name_kind, NameKind::StatefulSets) || !self.names.contains(name));
         new.map(CompletionCandidate::new).collect()
     }
 
-    fn names(&self, wanted: Wanted) -> Vec<String> {
-        match (wanted, &self.from) {
-            (Wanted::Entry(entry), _) => self.connect.known(entry),
-            (Wanted::Sets | Wanted::Namespaces, Some(path)) => self.names_in(path, wanted),
+    fn names(&self, name_kind: NameKind) -> Vec<String> {
+        match (name_kind, &self.from) {
+            (NameKind::Entry(entry), _) => self.connect.kubeconfig_names(entry),
+            (NameKind::StatefulSets | NameKind::Namespaces, Some(path)) => self.names_from_file(path, name_kind),
             // A StatefulSet cannot be selected by name across all namespaces.
-            (Wanted::Sets, None) if self.place.all_namespaces => Vec::new(),
-            (Wanted::Sets | Wanted::Namespaces, None) => {
+            (NameKind::StatefulSets, None) if self.namespaces.all_namespaces => Vec::new(),
+            (NameKind::StatefulSets | NameKind::Namespaces, None) => {
                 let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-                runtime.ok().and_then(|runtime| runtime.block_on(self.names_there(wanted)).ok()).unwrap_or_default()
+                runtime
+                    .ok()
+                    .and_then(|runtime| runtime.block_on(self.names_from_cluster(name_kind)).ok())
+                    .unwrap_or_default()
             }
         }
     }
 
-    async fn names_there(&self, wanted: Wanted) -> Result<Vec<String>, ClusterError> {
+    async fn names_from_cluster(&self, name_kind: NameKind) -> Result<Vec<String>, ClusterError> {
         let cluster = Cluster::connect(&self.connect).await?;
-        if matches!(wanted, Wanted::Namespaces) {
+        if matches!(name_kind, NameKind::Namespaces) {
             return cluster.names::<k8s_openapi::api::core::v1::Namespace>(&Scope::All).await;
         }
-        cluster.names::<k8s_openapi::api::apps::v1::StatefulSet>(&self.place.scope(&cluster)).await
+        cluster.names::<k8s_openapi::api::apps::v1::StatefulSet>(&self.namespaces.scope(&cluster)).await
     }
 
     /// Names from the file of `--from`. Standard input cannot be read during completion.
-    fn names_in(&self, path: &str, wanted: Wanted) -> Vec<String> {
+    fn names_from_file(&self, path: &str, name_kind: NameKind) -> Vec<String> {
         let contents = (path != "-").then(|| archive::read(path, std::io::empty(), jiff::Timestamp::UNIX_EPOCH));
         let Some(Ok(contents)) = contents else {
             return Vec::new();
         };
-        let scope = self.place.offline_scope();
+        let scope = self.namespaces.offline_scope();
         let sets = contents.snapshot.workloads.into_iter();
-        let mut names: Vec<String> = match wanted {
-            Wanted::Namespaces => sets.map(|set| set.meta.namespace.0).collect(),
-            Wanted::Sets | Wanted::Entry(_) => {
-                sets.filter(|set| scope.covers(&set.meta.namespace)).map(|set| set.meta.name).collect()
-            }
+        let mut names: Vec<String> = match name_kind {
+            NameKind::Namespaces => sets.map(|workload| workload.meta.namespace.0).collect(),
+            NameKind::StatefulSets | NameKind::Entry(_) => sets
+                .filter(|workload| scope.covers(&workload.meta.namespace))
+                .map(|workload| workload.meta.name)
+                .collect(),
         };
         names.sort();
         names.dedup();
@@ -181,7 +187,7 @@ impl TypedWords {
     }
 }
 
-fn place(matches: &ArgMatches) -> NamespaceArgs {
+fn parse_namespace_args(matches: &ArgMatches) -> NamespaceArgs {
     NamespaceArgs::from_arg_matches(matches).unwrap_or_default()
 }
 
@@ -201,13 +207,13 @@ fn join_values(words: &[OsString]) -> Vec<OsString> {
     joined
 }
 
-/// Runs `work` on a thread, which ends with the program if it takes longer than `limit`.
-fn within<T: Send + 'static>(limit: Duration, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+/// Runs `work` on a thread, which ends with the program if it takes longer than `timeout`.
+fn run_with_timeout<T: Send + 'static>(timeout: Duration, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (sender, receiver) = mpsc::channel();
-    let late = move || {
+    let worker = move || {
         // The receiver is gone after the timeout.
         let _ = sender.send(work());
     };
-    std::thread::Builder::new().name("names".to_owned()).spawn(late).ok()?;
-    receiver.recv_timeout(limit).ok()
+    std::thread::Builder::new().name("names".to_owned()).spawn(worker).ok()?;
+    receiver.recv_timeout(timeout).ok()
 }

@@ -6,7 +6,7 @@ use super::plan_input::PlanInput;
 use crate::analyze::Criteria;
 use crate::cluster::parse_duration;
 use crate::collect::Probing;
-use crate::execute::PROBE_LIMIT;
+use crate::execute::PROBE_TIMEOUT;
 use crate::model::WorkloadName;
 use crate::plan::Limit;
 
@@ -25,15 +25,15 @@ pub struct EngineArgs {
 }
 
 impl EngineArgs {
-    /// What is read to plan a change of a StatefulSet.
+    /// The input for planning a change of a StatefulSet.
     pub(super) fn plan_input(&self, name: &WorkloadName) -> PlanInput {
         let container = self.container.clone();
-        PlanInput { name: name.clone(), probe_limit: self.probe_timeout, container, attachments: false }
+        PlanInput { name: name.clone(), probe_timeout: self.probe_timeout, container, attachments: false }
     }
 
     /// The timeout of queries between steps, if it is longer than the default.
-    pub(super) fn probe_limit(&self) -> Option<Limit> {
-        (self.probe_timeout > PROBE_LIMIT).then(|| Limit::seconds(self.probe_timeout.as_secs()))
+    pub(super) fn probe_timeout(&self) -> Option<Limit> {
+        (self.probe_timeout > PROBE_TIMEOUT).then(|| Limit::seconds(self.probe_timeout.as_secs()))
     }
 
     /// The criteria of the analysis.
@@ -54,10 +54,10 @@ pub struct ProbeArgs {
 }
 
 impl ProbeArgs {
-    /// Decides whether databases are queried. `reluctance` is the reason why the command does not do so by default.
+    /// Decides whether databases are queried. `skip_reason` is the reason why the command does not do so by default.
     #[must_use]
-    pub fn probing(&self, reluctance: Option<&str>) -> Probing {
-        match reluctance {
+    pub fn probing(&self, skip_reason: Option<&str>) -> Probing {
+        match skip_reason {
             _ if self.no_probe => Probing::No("not queried (--no-probe)".to_owned()),
             Some(why) => Probing::No(why.to_owned()),
             None => Probing::Within(self.engine.probe_timeout),

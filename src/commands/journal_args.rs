@@ -21,7 +21,7 @@ pub struct JournalArgs {
     take_over: bool,
 }
 
-/// The places for a journal.
+/// The values of `--journal`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 enum JournalArg {
     /// In the cluster, with a copy on this machine
@@ -32,7 +32,7 @@ enum JournalArg {
 }
 
 impl JournalArgs {
-    /// The place for new journals.
+    /// The location of new journals.
     pub(super) fn location(&self) -> JournalLocation {
         match self.journal {
             JournalArg::Cluster => JournalLocation::Cluster,
@@ -47,68 +47,75 @@ impl Context {
         &self,
         cluster: &'c Cluster,
         workload: WorkloadRef,
-        log: &JournalArgs,
+        journal_args: &JournalArgs,
     ) -> Journals<'c> {
-        self.journals_as(who(cluster).await, cluster, workload, log)
+        self.journals_as(current_author(cluster).await, cluster, workload, journal_args)
     }
 
     /// Opens the journals of a StatefulSet for a user whose name is known already.
     pub(super) fn journals_as<'c>(
         &self,
-        who: String,
+        author: String,
         cluster: &'c Cluster,
         workload: WorkloadRef,
-        log: &JournalArgs,
+        journal_args: &JournalArgs,
     ) -> Journals<'c> {
-        Journals { cluster, subject: workload, location: log.location(), who, now: self.now, take_over: log.take_over }
+        Journals {
+            cluster,
+            workload,
+            location: journal_args.location(),
+            author,
+            now: self.now,
+            take_over: journal_args.take_over,
+        }
     }
 }
 
 /// The user and process that run this command: `alice@laptop pid 4242`.
-pub(super) async fn who(cluster: &Cluster) -> String {
+pub(super) async fn current_author(cluster: &Cluster) -> String {
     // API servers before 1.28 do not return the name of the user.
     let local = || ["USER", "USERNAME"].iter().find_map(|name| std::env::var(name).ok()).unwrap_or_default();
     let user = cluster.user().await.unwrap_or_else(|_| local());
-    format!("{user}@{} pid {}", machine(), std::process::id())
+    format!("{user}@{} pid {}", hostname(), std::process::id())
 }
 
 /// The host name of this machine.
-fn machine() -> String {
+fn hostname() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok().map(|name| name.trim().to_owned());
     name.or_else(|| std::env::var("COMPUTERNAME").ok()).unwrap_or_else(|| "this machine".to_owned())
 }
 
 /// Warns if some journals could not be read.
-pub(super) fn warn_unseen(ui: &Ui, why: Option<&str>) {
+pub(super) fn warn_unreadable_journals(ui: &Ui, why: Option<&str>) {
     if let Some(why) = why {
         ui.warn(&format!("only the journals on this machine were read: {why}"));
     }
 }
 
 /// The hint for continuing a run.
-pub(super) fn resume_hint(workload: &WorkloadRef, home: JournalLocation) -> String {
-    format!("continue with `kubectl stateful resume {}`", aim(workload, home))
+pub(super) fn resume_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
+    format!("continue with `kubectl stateful resume {}`", target_args(workload, location))
 }
 
 /// The hint for undoing a run.
-pub(super) fn undo_hint(workload: &WorkloadRef, home: JournalLocation) -> String {
-    format!("revert with `kubectl stateful undo {}`", aim(workload, home))
+pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
+    format!("revert with `kubectl stateful undo {}`", target_args(workload, location))
 }
 
 /// The hint for closing a run that can be neither continued nor undone.
-pub(super) fn abandon_hint(workload: &WorkloadRef, home: JournalLocation) -> String {
-    format!("or abandon its remaining steps with `kubectl stateful undo --abandon {}`", aim(workload, home))
+pub(super) fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
+    format!("or abandon its remaining steps with `kubectl stateful undo --abandon {}`", target_args(workload, location))
 }
 
-fn aim(workload: &WorkloadRef, home: JournalLocation) -> String {
-    let local = if home == JournalLocation::Local { " --journal local" } else { "" };
+fn target_args(workload: &WorkloadRef, location: JournalLocation) -> String {
+    let local = if location == JournalLocation::Local { " --journal local" } else { "" };
     format!("{} -n {}{local}", workload.name, workload.namespace)
 }
 
 /// Converts an error of the journal.
-pub(super) fn held(error: &JournalError) -> Failure {
+pub(super) fn journal_failure(error: &JournalError) -> Failure {
     match error {
-        JournalError::Held { .. } | JournalError::Overtaken => Failure::new(FailureKind::Held, error.to_string())
+        JournalError::Locked { .. } | JournalError::TakenOver => Failure::new(FailureKind::Locked, error.to_string())
             .hint("wait until it ends, or pass --take-over if its process has died"),
         JournalError::Cluster(error @ ClusterError::Forbidden { .. }) => Failure::from(error.clone()).hint(LOCAL_HINT),
         JournalError::Cluster(error) => Failure::from(error.clone()),

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::change::{Change, run_id};
-use super::plan_input::{PlanArgs, PlanInput, find_set, step_limit};
+use super::plan_input::{PlanArgs, PlanInput, find_workload, step_limit};
 use super::{Context, promote};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
@@ -13,7 +13,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::model::{NodeName, Pod, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
 use crate::plan::{Effect, Plan, Relocation, WorkloadRef};
 use crate::planner::{Migrate, Strategy, finish, migrate};
-use kubectl_stateful_mover::program::beside;
+use kubectl_stateful_mover::program::find_mover;
 
 /// Arguments of `migrate`.
 #[derive(Clone, Debug, clap::Args)]
@@ -56,7 +56,7 @@ pub struct Args {
     #[arg(long, value_enum, value_name = "rest|full", default_value = "rest")]
     verify: Verify,
     /// Override a safety check
-    #[arg(long, value_name = "WORD", value_delimiter = ',', value_parser = super::allowed_parser(ALLOWED_HERE))]
+    #[arg(long, value_name = "WORD", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
     allow: Vec<String>,
     #[command(flatten)]
     plan: PlanArgs,
@@ -85,8 +85,8 @@ enum StrategyArg {
 }
 
 impl From<StrategyArg> for Strategy {
-    fn from(way: StrategyArg) -> Self {
-        match way {
+    fn from(strategy: StrategyArg) -> Self {
+        match strategy {
             StrategyArg::Auto => Self::Auto,
             StrategyArg::Reattach => Self::Reattach,
             StrategyArg::Copy => Self::Copy,
@@ -96,12 +96,12 @@ impl From<StrategyArg> for Strategy {
 }
 
 /// The value of `--allow` that migrates a primary without a switchover.
-const CLIENTS_WAIT: &str = "downtime";
+const ALLOW_DOWNTIME: &str = "downtime";
 
 /// The values of `--allow` that apply to a migration.
-const ALLOWED_HERE: &[&str] = &[
+const OVERRIDES: &[&str] = &[
     "autoscaler",
-    CLIENTS_WAIT,
+    ALLOW_DOWNTIME,
     "host-path",
     "node-off",
     "not-ready",
@@ -119,16 +119,18 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
     match (&args.member, &args.off_node) {
         (Some(word), _) => {
-            let (name, ordinal) = member(word)?;
-            Box::pin(one(&args, context, &cluster, &name, ordinal)).await
+            let (name, ordinal) = parse_member(word)?;
+            Box::pin(migrate_member(&args, context, &cluster, &name, ordinal)).await
         }
-        (None, Some(node)) => all_of(&args, context, &cluster, node.strip_prefix("node/").unwrap_or(node)).await,
+        (None, Some(node)) => {
+            migrate_off_node(&args, context, &cluster, node.strip_prefix("node/").unwrap_or(node)).await
+        }
         (None, None) => Err(Failure::new(FailureKind::Usage, "specify a member")),
     }
 }
 
 /// Migrates one member.
-async fn one(
+async fn migrate_member(
     args: &Args,
     context: &Context,
     cluster: &Cluster,
@@ -138,33 +140,35 @@ async fn one(
     let change = args.plan.change(context, cluster);
     let input = PlanInput { attachments: true, ..args.plan.engine.plan_input(name) };
     let criteria = args.plan.engine.criteria(DEFAULT_MAX_LAG_BYTES);
-    let set = find_set(name, context, cluster).await?;
-    let wanted = Migrate {
+    let workload = find_workload(name, context, cluster).await?;
+    let request = Migrate {
         to: args.to.as_deref().map(|node| NodeName(node.strip_prefix("node/").unwrap_or(node).to_owned())),
         strategy: args.strategy.into(),
         allowed: args.allow.clone(),
-        interactive: !args.plan.change.is_agreed(),
+        interactive: !args.plan.change.skips_confirmation(),
         max_downtime_seconds: args.max_downtime.as_secs().max(1),
-        evict_limit: args.evict_timeout.map(step_limit),
+        evict_timeout: args.evict_timeout.map(step_limit),
         image: args.helper_image.clone(),
         bytes_per_second: args.bwlimit.map(|size| size.0),
         verify_all: args.verify == Verify::Full,
     };
-    let pod = set.pod_name(ordinal);
+    let pod = workload.pod_name(ordinal);
     if args.finish {
-        let make =
-            async || done_with(&change, &input, &criteria, &pod, &input.read(context, cluster, &criteria).await?);
-        return change.carry_out(WorkloadRef::of(&set), make).await;
+        let build_plan = async || {
+            build_cleanup_plan(&change, &input, &criteria, &pod, &input.read(context, cluster, &criteria).await?)
+        };
+        return change.plan_and_run(WorkloadRef::of(&workload), build_plan).await;
     }
-    if !args.allow.iter().any(|word| word == CLIENTS_WAIT)
-        && Box::pin(switch_over_first(&change, &input, &criteria, &set, &pod, &wanted)).await?
-        && !change.is_real()
+    if !args.allow.iter().any(|word| word == ALLOW_DOWNTIME)
+        && Box::pin(switch_over_first(&change, &input, &criteria, &workload, &pod, &request)).await?
+        && !change.applies_changes()
     {
         return Ok(());
     }
-    let make =
-        async || make(&change, &input, &criteria, &pod, &wanted, &input.read(context, cluster, &criteria).await?);
-    change.carry_out(WorkloadRef::of(&set), make).await
+    let build_plan = async || {
+        build_plan(&change, &input, &criteria, &pod, &request, &input.read(context, cluster, &criteria).await?)
+    };
+    change.plan_and_run(WorkloadRef::of(&workload), build_plan).await
 }
 
 /// Switches over to another member if the one to migrate is the primary and its migration would not be refused afterwards.
@@ -173,83 +177,92 @@ async fn switch_over_first(
     change: &Change<'_>,
     input: &PlanInput,
     criteria: &Criteria,
-    set: &Workload,
+    workload: &Workload,
     pod: &PodName,
-    wanted: &Migrate,
+    request: &Migrate,
 ) -> Result<bool, Failure> {
     let context = change.context;
-    let seen = input.read(context, change.cluster, criteria).await?;
-    let situation = input.situation(&seen, criteria)?;
+    let snapshot = input.read(context, change.cluster, criteria).await?;
+    let situation = input.situation(&snapshot, criteria)?;
     let node = situation.node_of(pod).filter(|_| situation.is_primary(pod));
     let Some(replacement) = node.and_then(|node| promote::replacement_primary(&situation, pod, node)) else {
         return Ok(false);
     };
-    let mut trial = wanted.clone();
-    trial.allowed.push(CLIENTS_WAIT.to_owned());
+    let mut with_downtime = request.clone();
+    with_downtime.allowed.push(ALLOW_DOWNTIME.to_owned());
     // If the migration would be refused, its own plan reports why.
-    let Ok(then) = make(change, input, criteria, pod, &trial, &seen) else { return Ok(false) };
-    let journals = context.journals(change.cluster, WorkloadRef::of(set), &change.args.log).await;
-    change.permitted(&then, &journals).await?;
-    context
-        .ui
-        .status(&format!("{pod} is the primary. Two plans follow: switchover to {replacement}, then {}", then.goal));
-    promote::switch_over(change, input, criteria, set, (pod, &replacement)).await?;
+    let Ok(migration) = build_plan(change, input, criteria, pod, &with_downtime, &snapshot) else { return Ok(false) };
+    let journals = context.journals(change.cluster, WorkloadRef::of(workload), &change.args.journal_args).await;
+    change.check_permissions(&migration, &journals).await?;
+    context.ui.status(&format!(
+        "{pod} is the primary. Two plans follow: switchover to {replacement}, then {}",
+        migration.goal
+    ));
+    promote::switch_over(change, input, criteria, workload, (pod, &replacement)).await?;
     Ok(true)
 }
 
 /// Migrates all members on a node, one after another. Refused ones are skipped and listed at the end; any other failure stops the
 /// command.
-async fn all_of(args: &Args, context: &Context, cluster: &Cluster, node: &str) -> Result<(), Failure> {
+async fn migrate_off_node(args: &Args, context: &Context, cluster: &Cluster, node: &str) -> Result<(), Failure> {
     let ui = &context.ui;
-    let members = on_node(context, cluster, node).await?;
+    let members = members_on_node(context, cluster, node).await?;
     ui.status(&format!("only StatefulSet pods are migrated; `kubectl drain {node}` evicts the others"));
     if members.is_empty() {
         ui.status(&format!("no StatefulSet pod of this namespace is on {node}: nothing to do"));
         return Ok(());
     }
-    let mut stay = Vec::new();
+    let mut remaining = Vec::new();
     for (name, ordinal) in &members {
         ui.status(&format!("=== {name}-{ordinal} ==="));
         // The out-of-service taint for an earlier member also removes the other pods from the node.
-        if !on_node(context, cluster, node).await?.contains(&(name.clone(), *ordinal)) {
+        if !members_on_node(context, cluster, node).await?.contains(&(name.clone(), *ordinal)) {
             ui.status(&format!("{name}-{ordinal} is no longer on {node}"));
             continue;
         }
-        match Box::pin(one(args, context, cluster, name, *ordinal)).await {
+        match Box::pin(migrate_member(args, context, cluster, name, *ordinal)).await {
             Ok(()) => {}
             Err(failure) if failure.kind == FailureKind::Refused => {
                 ui.status(&failure.message);
-                stay.push(format!("{name}-{ordinal}"));
+                remaining.push(format!("{name}-{ordinal}"));
             }
             Err(failure) => return Err(failure),
         }
     }
-    if stay.is_empty() {
+    if remaining.is_empty() {
         return Ok(());
     }
-    let message = format!("{} of {} members remain on {node}: {}", stay.len(), members.len(), stay.join(", "));
+    let message =
+        format!("{} of {} members remain on {node}: {}", remaining.len(), members.len(), remaining.join(", "));
     Err(Failure::new(FailureKind::Refused, message).hint("the reasons are shown above for each member"))
 }
 
 /// The members of the namespace's StatefulSets on a node, highest ordinals first.
-async fn on_node(context: &Context, cluster: &Cluster, node: &str) -> Result<Vec<(WorkloadName, u32)>, Failure> {
-    let wanted = ReadRequest::objects_of(context.one_namespace(cluster)?);
-    let seen = read_cluster(cluster, &wanted, Keep::Nothing, (context.now)(), &|_| ()).await?.snapshot;
-    if !seen.nodes.iter().any(|one| one.meta.name == node) {
+async fn members_on_node(
+    context: &Context,
+    cluster: &Cluster,
+    node: &str,
+) -> Result<Vec<(WorkloadName, u32)>, Failure> {
+    let request = ReadRequest::objects_of(context.one_namespace(cluster)?);
+    let snapshot = read_cluster(cluster, &request, Keep::Nothing, (context.now)(), &|_| ()).await?.snapshot;
+    if !snapshot.nodes.iter().any(|one| one.meta.name == node) {
         return Err(Failure::new(FailureKind::Usage, format!("node/{node} not found")));
     }
-    let here = seen.pods.iter().filter(|pod| pod.node.as_ref().is_some_and(|name| name.0 == node));
+    let pods_on_node = snapshot.pods.iter().filter(|pod| pod.node.as_ref().is_some_and(|name| name.0 == node));
     let member = |pod: &Pod| {
-        let set = seen.workloads.iter().find(|set| pod.meta.controller().is_some_and(|own| own.uid == set.meta.uid))?;
-        Some((set.name(), set.ordinal_of(&pod.meta.name)?))
+        let workload = snapshot
+            .workloads
+            .iter()
+            .find(|workload| pod.meta.controller().is_some_and(|owner| owner.uid == workload.meta.uid))?;
+        Some((workload.name(), workload.ordinal_of(&pod.meta.name)?))
     };
-    let mut members: Vec<_> = here.filter_map(member).collect();
+    let mut members: Vec<_> = pods_on_node.filter_map(member).collect();
     members.sort_by(|one, other| one.0.cmp(&other.0).then(other.1.cmp(&one.1)));
     Ok(members)
 }
 
 /// Parses the name of a member.
-fn member(word: &str) -> Result<(WorkloadName, u32), Failure> {
+fn parse_member(word: &str) -> Result<(WorkloadName, u32), Failure> {
     let plain =
         ["pod/", "pods/", "sts/", "statefulset/"].iter().find_map(|kind| word.strip_prefix(kind)).unwrap_or(word);
     let parts = plain.rsplit_once('/').or_else(|| plain.rsplit_once('-'));
@@ -261,43 +274,45 @@ fn member(word: &str) -> Result<(WorkloadName, u32), Failure> {
     })
 }
 
-fn make(
+fn build_plan(
     change: &Change<'_>,
     input: &PlanInput,
     criteria: &Criteria,
     pod: &PodName,
-    wanted: &Migrate,
-    seen: &Snapshot,
+    request: &Migrate,
+    snapshot: &Snapshot,
 ) -> Result<Plan, Failure> {
-    let situation = input.situation(seen, criteria)?;
+    let situation = input.situation(snapshot, criteria)?;
     let now = (change.context.now)();
-    let plan = migrate(&situation, pod, wanted, run_id(now), now).map_err(|refusal| change.refused(&refusal))?;
-    relocation(&plan).filter(|of| !of.empty).map_or(Ok(()), movers_are_there)?;
+    let plan =
+        migrate(&situation, pod, request, run_id(now), now).map_err(|refusal| change.refusal_failure(&refusal))?;
+    find_relocation(&plan).filter(|relocation| !relocation.empty).map_or(Ok(()), ensure_movers_installed)?;
     Ok(plan)
 }
 
-fn done_with(
+fn build_cleanup_plan(
     change: &Change<'_>,
     input: &PlanInput,
     criteria: &Criteria,
     pod: &PodName,
-    seen: &Snapshot,
+    snapshot: &Snapshot,
 ) -> Result<Plan, Failure> {
     let now = (change.context.now)();
-    finish(&input.situation(seen, criteria)?, pod, run_id(now), now).map_err(|refusal| change.refused(&refusal))
+    finish(&input.situation(snapshot, criteria)?, pod, run_id(now), now)
+        .map_err(|refusal| change.refusal_failure(&refusal))
 }
 
-fn relocation(plan: &Plan) -> Option<&Relocation> {
+fn find_relocation(plan: &Plan) -> Option<&Relocation> {
     plan.steps.iter().find_map(|step| {
         if let Effect::Relocate { relocation, .. } = &step.effect { Some(relocation.as_ref()) } else { None }
     })
 }
 
-/// Checks before any change that the programs that copy are installed.
-fn movers_are_there(of: &Relocation) -> Result<(), Failure> {
-    let own = std::env::current_exe()?;
-    for place in [&of.source, &of.target] {
-        beside(&own, &place.architecture)
+/// Checks before any change that the mover binaries are installed.
+fn ensure_movers_installed(relocation: &Relocation) -> Result<(), Failure> {
+    let plugin_path = std::env::current_exe()?;
+    for node in [&relocation.source, &relocation.target] {
+        find_mover(&plugin_path, &node.architecture)
             .map_err(|error| Failure::new(FailureKind::Refused, format!("nothing was changed: {error}")))?;
     }
     Ok(())
@@ -310,12 +325,15 @@ mod tests {
     #[test]
     fn a_member_is_specified_by_pod_or_by_statefulset_and_ordinal() {
         for word in ["db-2", "pod/db-2", "db/2", "sts/db/2", "statefulset/db/2"] {
-            let (name, ordinal) = member(word).unwrap_or_else(|error| panic!("{word}: {error:?}"));
+            let (name, ordinal) = parse_member(word).unwrap_or_else(|error| panic!("{word}: {error:?}"));
             assert_eq!((name.as_str(), ordinal), ("db", 2), "{word}");
         }
-        assert_eq!(member("my-db-10").map(|(name, ordinal)| (name.0, ordinal)).ok(), Some(("my-db".to_owned(), 10)));
+        assert_eq!(
+            parse_member("my-db-10").map(|(name, ordinal)| (name.0, ordinal)).ok(),
+            Some(("my-db".to_owned(), 10))
+        );
         for word in ["db", "db-", "-2", "db-02", "db/x", ""] {
-            assert!(member(word).is_err(), "{word}");
+            assert!(parse_member(word).is_err(), "{word}");
         }
     }
 }

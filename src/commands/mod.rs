@@ -40,9 +40,9 @@ fn engine_parser() -> PossibleValuesParser {
 }
 
 /// Accepts those values of `--allow` that apply to a command.
-fn allowed_parser(here: &'static [&'static str]) -> PossibleValuesParser {
-    let here = ALLOWED.iter().filter(|(word, _)| here.contains(word));
-    PossibleValuesParser::new(here.map(|(word, help)| PossibleValue::new(*word).help(*help)))
+fn allowed_parser(overrides: &'static [&'static str]) -> PossibleValuesParser {
+    let overrides = ALLOWED.iter().filter(|(word, _)| overrides.contains(word));
+    PossibleValuesParser::new(overrides.map(|(word, help)| PossibleValue::new(*word).help(*help)))
 }
 
 /// The subcommands.

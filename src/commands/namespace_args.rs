@@ -31,7 +31,7 @@ impl NamespaceArgs {
     }
 
     /// The namespace given with `-n`. Like kubectl, ignores an empty one, as from an unset variable.
-    pub(super) fn asked(&self) -> Option<&str> {
+    pub(super) fn explicit_namespace(&self) -> Option<&str> {
         self.namespace.as_deref().filter(|name| !name.is_empty())
     }
 
@@ -41,47 +41,47 @@ impl NamespaceArgs {
         if self.all_namespaces {
             return Scope::All;
         }
-        Scope::One(self.asked().unwrap_or_else(|| cluster.default_namespace()).into())
+        Scope::One(self.explicit_namespace().unwrap_or_else(|| cluster.default_namespace()).into())
     }
 
     /// The namespaces to read from a file: all of them, unless one is given.
     #[must_use]
     pub fn offline_scope(&self) -> Scope {
-        self.asked().map_or(Scope::All, |name| Scope::One(Namespace::from(name)))
+        self.explicit_namespace().map_or(Scope::All, |name| Scope::One(Namespace::from(name)))
     }
 }
 
 /// Validates a namespace: it becomes part of a URL path.
 fn parse_namespace(text: &str) -> Result<String, String> {
-    let possible = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-    if text.len() > 63 || !text.bytes().all(possible) {
+    let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    if text.len() > 63 || !text.bytes().all(is_valid) {
         return Err("a namespace has only lower-case letters, digits and dashes".to_owned());
     }
     Ok(text.to_owned())
 }
 
-/// What kubectl accepts before the slash of `statefulset/db`.
+/// The resource names that kubectl accepts before the slash of `statefulset/db`.
 pub(super) const KINDS: [&str; 4] = ["sts", "statefulset", "statefulsets", "statefulset.apps"];
 
 /// Parses `NAME`, `sts/NAME`, `statefulset/NAME`, or a kind followed by names, as kubectl does.
 ///
 /// # Errors
 /// If another kind is given, or a name is not valid.
-pub fn parse_names(words: &[String]) -> Result<Vec<WorkloadName>, Failure> {
+pub fn parse_names(args: &[String]) -> Result<Vec<WorkloadName>, Failure> {
     // `status sts db`, as in `kubectl get sts db`. A StatefulSet with the name `sts` is selected as sts/sts.
-    let words = match words {
+    let args = match args {
         [kind, names @ ..] if KINDS.contains(&kind.as_str()) => names,
         all => all,
     };
-    words.iter().map(|word| parse_name(word)).collect()
+    args.iter().map(|word| parse_name(word)).collect()
 }
 
 /// Parses the name of one StatefulSet.
 ///
 /// # Errors
 /// Like [`parse_names`], and if there are several.
-pub(super) fn parse_single_name(words: &[String]) -> Result<WorkloadName, Failure> {
-    match <[WorkloadName; 1]>::try_from(parse_names(words)?) {
+pub(super) fn parse_single_name(args: &[String]) -> Result<WorkloadName, Failure> {
+    match <[WorkloadName; 1]>::try_from(parse_names(args)?) {
         Ok([name]) => Ok(name),
         Err(_) => Err(Failure::new(FailureKind::Usage, "specify one StatefulSet")),
     }
@@ -96,8 +96,8 @@ fn parse_name(word: &str) -> Result<WorkloadName, Failure> {
                 .hint("pass a StatefulSet: NAME, sts/NAME or statefulset/NAME"));
         }
     };
-    let possible = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'.';
-    if name.is_empty() || name.len() > 253 || !name.bytes().all(possible) {
+    let is_valid = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'.';
+    if name.is_empty() || name.len() > 253 || !name.bytes().all(is_valid) {
         return Err(Failure::new(FailureKind::Usage, format!("`{word}` is not a valid name of a StatefulSet")).hint(
             "valid names have only lower-case letters, digits, dashes and dots; `kubectl stateful status` lists them",
         ));
@@ -109,17 +109,17 @@ fn parse_name(word: &str) -> Result<WorkloadName, Failure> {
 mod tests {
     use super::*;
 
-    fn names(words: &[&str]) -> Result<Vec<String>, String> {
-        let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-        parse_names(&words)
+    fn names(args: &[&str]) -> Result<Vec<String>, String> {
+        let args: Vec<String> = args.iter().map(|word| (*word).to_owned()).collect();
+        parse_names(&args)
             .map(|names| names.into_iter().map(|name| name.0).collect())
             .map_err(|failure| failure.message)
     }
 
     #[test]
     fn names_are_parsed_like_in_kubectl() {
-        for words in [&["db"][..], &["sts/db"], &["statefulset/db"], &["statefulset.apps/db"], &["sts", "db"]] {
-            assert_eq!(names(words), Ok(vec!["db".to_owned()]), "{words:?}");
+        for args in [&["db"][..], &["sts/db"], &["statefulset/db"], &["statefulset.apps/db"], &["sts", "db"]] {
+            assert_eq!(names(args), Ok(vec!["db".to_owned()]), "{args:?}");
         }
         assert_eq!(names(&["db", "sts/es"]), Ok(vec!["db".to_owned(), "es".to_owned()]));
         assert_eq!(names(&["sts"]), Ok(vec![]));

@@ -8,7 +8,7 @@ use super::change::{Change, ChangeArgs};
 use super::engine_args::EngineArgs;
 use crate::analyze::Criteria;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Keep, Probing, ReadRequest, ask_members, read_cluster, read_part};
+use crate::collect::{Keep, Probing, ReadRequest, probe_members, read_cluster, read_part};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Snapshot, Uid, Workload, WorkloadName};
 use crate::plan::{Limit, RequiredReads};
@@ -29,8 +29,8 @@ pub(super) struct PlanArgs {
 impl PlanArgs {
     /// The change that a plan is made for.
     pub(super) fn change<'a>(&'a self, context: &'a Context, cluster: &'a Cluster) -> Change<'a> {
-        let (unverified, probe_limit) = (self.unverified, self.engine.probe_limit());
-        Change { context, cluster, args: &self.change, unverified, probe_limit }
+        let (unverified, probe_timeout) = (self.unverified, self.engine.probe_timeout());
+        Change { context, cluster, args: &self.change, unverified, probe_timeout }
     }
 }
 
@@ -39,12 +39,12 @@ pub(super) fn step_limit(time: Duration) -> Limit {
     Limit::seconds(time.as_secs().max(1))
 }
 
-/// What is read to plan a change: one StatefulSet with all related objects.
+/// The input for planning a change: one StatefulSet with all related objects.
 pub(super) struct PlanInput {
     /// The name of the StatefulSet.
     pub(super) name: WorkloadName,
     /// The timeout of each query to a database.
-    pub(super) probe_limit: Duration,
+    pub(super) probe_timeout: Duration,
     /// The container given with `--container`.
     pub(super) container: Option<String>,
     /// Whether VolumeAttachments are read, too.
@@ -59,21 +59,21 @@ impl PlanInput {
         cluster: &Cluster,
         criteria: &Criteria,
     ) -> Result<Snapshot, Failure> {
-        let wanted = ReadRequest {
+        let request = ReadRequest {
             scope: context.one_namespace(cluster)?,
             names: vec![self.name.clone()],
             labels: None,
-            probe: Probing::Within(self.probe_limit),
+            probe: Probing::Within(self.probe_timeout),
             usage: true,
             attachments: self.attachments,
             container: self.container.clone(),
             engine: criteria.engine.clone(),
         };
         let progress = context.ui.progress("reading objects from the API server");
-        let say = |what: &str| progress.set(what);
+        let report_progress = |message: &str| progress.set(message);
         let now = (context.now)();
-        let mut collected = read_cluster(cluster, &wanted, Keep::Nothing, now, &say).await?;
-        ask_members(cluster, &wanted, &mut collected.snapshot, &say).await;
+        let mut collected = read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await?;
+        probe_members(cluster, &request, &mut collected.snapshot, &report_progress).await;
         drop(progress);
         Ok(collected.snapshot)
     }
@@ -82,9 +82,13 @@ impl PlanInput {
     ///
     /// # Errors
     /// If it no longer exists.
-    pub(super) fn situation<'s>(&'s self, seen: &'s Snapshot, criteria: &Criteria) -> Result<Situation<'s>, Failure> {
-        let uid = seen.workloads.first().map(|set| set.meta.uid.clone()).unwrap_or_default();
-        Situation::new(seen, &uid, self.container.as_deref(), criteria)
+    pub(super) fn situation<'s>(
+        &'s self,
+        snapshot: &'s Snapshot,
+        criteria: &Criteria,
+    ) -> Result<Situation<'s>, Failure> {
+        let uid = snapshot.workloads.first().map(|workload| workload.meta.uid.clone()).unwrap_or_default();
+        Situation::new(snapshot, &uid, self.container.as_deref(), criteria)
             .ok_or_else(|| Failure::new(FailureKind::Usage, format!("statefulset/{} not found", self.name)))
     }
 }
@@ -100,27 +104,35 @@ impl Context {
 }
 
 /// Finds the StatefulSet that has this name now.
-pub(super) async fn find_set(name: &WorkloadName, context: &Context, cluster: &Cluster) -> Result<Workload, Failure> {
+pub(super) async fn find_workload(
+    name: &WorkloadName,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<Workload, Failure> {
     let scope = context.one_namespace(cluster)?;
-    sets(vec![name.clone()], context, cluster).await?.pop().ok_or_else(|| missing(name, &scope))
+    read_workloads(vec![name.clone()], context, cluster).await?.pop().ok_or_else(|| not_found(name, &scope))
 }
 
 /// The UIDs of all StatefulSets in the namespace.
-pub(super) async fn existing_sets(context: &Context, cluster: &Cluster) -> Result<BTreeSet<Uid>, Failure> {
-    Ok(sets(Vec::new(), context, cluster).await?.into_iter().map(|set| set.meta.uid).collect())
+pub(super) async fn existing_workload_uids(context: &Context, cluster: &Cluster) -> Result<BTreeSet<Uid>, Failure> {
+    Ok(read_workloads(Vec::new(), context, cluster).await?.into_iter().map(|workload| workload.meta.uid).collect())
 }
 
 /// Reads StatefulSets without related objects; all of the namespace if `names` is empty.
-async fn sets(names: Vec<WorkloadName>, context: &Context, cluster: &Cluster) -> Result<Vec<Workload>, Failure> {
-    let wanted = ReadRequest { names, ..ReadRequest::objects_of(context.one_namespace(cluster)?) };
-    Ok(read_part(cluster, &wanted, RequiredReads::default(), (context.now)()).await?.workloads)
+async fn read_workloads(
+    names: Vec<WorkloadName>,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<Vec<Workload>, Failure> {
+    let request = ReadRequest { names, ..ReadRequest::objects_of(context.one_namespace(cluster)?) };
+    Ok(read_part(cluster, &request, RequiredReads::default(), (context.now)()).await?.workloads)
 }
 
-fn missing(name: &WorkloadName, scope: &Scope) -> Failure {
-    let place = match scope {
+fn not_found(name: &WorkloadName, scope: &Scope) -> Failure {
+    let in_namespace = match scope {
         Scope::All => String::new(),
         Scope::One(namespace) => format!(" in namespace {namespace}"),
     };
-    Failure::new(FailureKind::Usage, format!("statefulset/{name} not found{place}"))
+    Failure::new(FailureKind::Usage, format!("statefulset/{name} not found{in_namespace}"))
         .hint("`kubectl stateful status` lists the StatefulSets")
 }

@@ -2,9 +2,9 @@
 
 use super::Context;
 use super::change::{Change, ChangeArgs, run_id};
-use super::journal_args::{JournalArgs, held, warn_unseen};
+use super::journal_args::{JournalArgs, journal_failure, warn_unreadable_journals};
 use super::namespace_args::parse_names;
-use super::plan_input::{existing_sets, find_set};
+use super::plan_input::{existing_workload_uids, find_workload};
 use crate::cluster::{Cluster, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
@@ -47,7 +47,7 @@ pub struct HistoryArgs {
     #[arg(long, value_name = "ID")]
     run: Option<String>,
     #[command(flatten)]
-    log: JournalArgs,
+    journal_args: JournalArgs,
 }
 
 /// Continues an interrupted run.
@@ -56,9 +56,9 @@ pub struct HistoryArgs {
 /// If there is none, or it stops again.
 pub async fn resume(args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
-    let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_limit: None };
-    let mut journals = journals_of(&args.names, &args.change.log, context, &cluster).await?;
-    let run = choose(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
+    let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
+    let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
+    let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
     change.resume(run, &journals).await
 }
 
@@ -69,13 +69,13 @@ pub async fn resume(args: Args, context: &Context) -> Result<(), Failure> {
 pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
     let UndoArgs { abandon, args } = args;
     let cluster = Cluster::connect(&context.connect).await?;
-    let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_limit: None };
-    let mut journals = journals_of(&args.names, &args.change.log, context, &cluster).await?;
+    let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
+    let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     if abandon {
-        let run = choose(&context.ui, &mut journals, args.run.as_deref(), "abandoned", Run::is_unfinished).await?;
+        let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "abandoned", Run::is_unfinished).await?;
         return change.abandon(&run, &journals).await;
     }
-    let run = choose(&context.ui, &mut journals, args.run.as_deref(), "undone", |run| !run.is_closed()).await?;
+    let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "undone", |run| !run.is_closed()).await?;
     if let Some(why) = run.irreversible_reason() {
         let message = format!("nothing was changed: run {} is past its point of no return", run.plan.id);
         let failure = Failure::new(FailureKind::Refused, message).hint(why);
@@ -91,7 +91,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         journals
             .append_event(&run, JournalEvent::Undone { by: plan.id.clone() })
             .await
-            .map_err(|error| held(&error))?;
+            .map_err(|error| journal_failure(&error))?;
         context.ui.status(&format!("run {} made no changes to undo", run.plan.id));
         for note in &plan.notes {
             context.ui.status(&format!("  {note}"));
@@ -109,35 +109,36 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
     let screen = context.ui.screen();
     if args.names.is_empty() && args.run.is_none() {
-        let sets = changed_sets(args.log.location(), context, &cluster).await?;
-        if sets.is_empty() {
+        let workloads = runs_by_workload(args.journal_args.location(), context, &cluster).await?;
+        if workloads.is_empty() {
             context.ui.status("there are no runs in this namespace");
         }
-        for (WorkloadRef { name, namespace, .. }, found) in sets {
+        for (WorkloadRef { name, namespace, .. }, found) in workloads {
             let title = format!("statefulset/{name} in {namespace}\n");
-            let (Written::All | Written::ReaderGone) = context.ui.print(&(title + &drawn(found, &screen) + "\n"))?;
+            let (Written::All | Written::ReaderGone) =
+                context.ui.print(&(title + &render_history(found, &screen) + "\n"))?;
         }
         return Ok(());
     }
-    let mut journals = journals_of(&args.names, &args.log, context, &cluster).await?;
+    let mut journals = open_journals(&args.names, &args.journal_args, context, &cluster).await?;
     if let Some(id) = &args.run {
-        let run = choose(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
+        let run = select_run(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
         let text = plan::plan(&run.plan, &screen) + "\n" + &plan::run(&run, &screen);
         let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         return Ok(());
     }
-    let found = journals.runs().await.map_err(|error| held(&error))?;
-    warn_unseen(&context.ui, found.cluster_unreadable.as_deref());
+    let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+    warn_unreadable_journals(&context.ui, found.cluster_unreadable.as_deref());
     if found.runs.is_empty() {
-        context.ui.status(&format!("statefulset/{} has no run", journals.subject.name));
+        context.ui.status(&format!("statefulset/{} has no run", journals.workload.name));
         return Ok(());
     }
-    let (Written::All | Written::ReaderGone) = context.ui.print(&drawn(found, &screen))?;
+    let (Written::All | Written::ReaderGone) = context.ui.print(&render_history(found, &screen))?;
     Ok(())
 }
 
 /// The runs of one StatefulSet as a table.
-fn drawn(found: StoredRuns, screen: &Screen) -> String {
+fn render_history(found: StoredRuns, screen: &Screen) -> String {
     let line =
         |StoredRun { id, run, location, .. }| history::Line { id, run, local: location == JournalLocation::Local };
     let lines: Vec<_> = found.runs.into_iter().map(line).collect();
@@ -145,26 +146,26 @@ fn drawn(found: StoredRuns, screen: &Screen) -> String {
 }
 
 /// Opens the journals of the given StatefulSet, or of the one with an unfinished run.
-async fn journals_of<'c>(
-    words: &[String],
-    log: &JournalArgs,
+async fn open_journals<'c>(
+    args: &[String],
+    journal_args: &JournalArgs,
     context: &Context,
     cluster: &'c Cluster,
 ) -> Result<Journals<'c>, Failure> {
-    let names = parse_names(words)?;
+    let names = parse_names(args)?;
     let workload = match names.as_slice() {
-        [name] => WorkloadRef::of(&find_set(name, context, cluster).await?),
-        [] => the_unfinished(changed_sets(log.location(), context, cluster).await?)?,
+        [name] => WorkloadRef::of(&find_workload(name, context, cluster).await?),
+        [] => single_unfinished_workload(runs_by_workload(journal_args.location(), context, cluster).await?)?,
         [_, _, ..] => return Err(Failure::new(FailureKind::Usage, "specify one StatefulSet")),
     };
-    Ok(context.journals(cluster, workload, log).await)
+    Ok(context.journals(cluster, workload, journal_args).await)
 }
 
 /// Finds the one StatefulSet with an unfinished run.
-fn the_unfinished(sets: Vec<(WorkloadRef, StoredRuns)>) -> Result<WorkloadRef, Failure> {
+fn single_unfinished_workload(workloads: Vec<(WorkloadRef, StoredRuns)>) -> Result<WorkloadRef, Failure> {
     let mut open: Vec<WorkloadRef> =
-        sets.into_iter().filter(|(_, found)| found.unfinished().is_some()).map(|(workload, _)| workload).collect();
-    let names: Vec<String> = open.iter().map(|subject| subject.name.to_string()).collect();
+        workloads.into_iter().filter(|(_, found)| found.unfinished().is_some()).map(|(workload, _)| workload).collect();
+    let names: Vec<String> = open.iter().map(|workload| workload.name.to_string()).collect();
     match (open.pop(), names.as_slice()) {
         (Some(only), [_]) => Ok(only),
         (None, _) => Err(Failure::new(FailureKind::Usage, "no run of this namespace is unfinished")
@@ -178,48 +179,50 @@ fn the_unfinished(sets: Vec<(WorkloadRef, StoredRuns)>) -> Result<WorkloadRef, F
 }
 
 /// The runs of all StatefulSets of the namespace. Reads those in the cluster with one request.
-async fn changed_sets(
-    home: JournalLocation,
+async fn runs_by_workload(
+    location: JournalLocation,
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
     let Scope::One(namespace) = context.one_namespace(cluster)? else { return Ok(Vec::new()) };
-    let found = journal::of_namespace(cluster, &namespace, home).await.map_err(|error| held(&error))?;
-    let (mut sets, unseen) = found;
-    warn_unseen(&context.ui, unseen.as_deref());
+    let found =
+        journal::list_namespace_runs(cluster, &namespace, location).await.map_err(|error| journal_failure(&error))?;
+    let (mut workloads, cluster_unreadable) = found;
+    warn_unreadable_journals(&context.ui, cluster_unreadable.as_deref());
     // Journals in the cluster are deleted with their StatefulSet. Files remain, and may belong to another cluster.
     let only_files = |found: &StoredRuns| found.runs.iter().all(|stored| stored.location == JournalLocation::Local);
-    if sets.iter().any(|(_, found)| only_files(found)) {
-        let living = existing_sets(context, cluster).await?;
-        sets.retain(|(workload, found)| !only_files(found) || living.contains(&workload.uid));
+    if workloads.iter().any(|(_, found)| only_files(found)) {
+        let existing = existing_workload_uids(context, cluster).await?;
+        workloads.retain(|(workload, found)| !only_files(found) || existing.contains(&workload.uid));
     }
-    Ok(sets)
+    Ok(workloads)
 }
 
-/// Finds the run with this ID, or else the newest one that `fits`. From then on its journal is continued where it is kept.
-async fn choose(
+/// Finds the run with this ID, or else the newest eligible one. From then on its journal is continued where it is kept.
+async fn select_run(
     ui: &Ui,
     journals: &mut Journals<'_>,
     id: Option<&str>,
-    what: &str,
-    fits: impl Fn(&Run) -> bool,
+    action: &str,
+    is_eligible: impl Fn(&Run) -> bool,
 ) -> Result<Run, Failure> {
-    let found = journals.runs().await.map_err(|error| held(&error))?;
-    warn_unseen(ui, found.cluster_unreadable.as_deref());
-    let workload = &journals.subject;
-    let see = format!("`kubectl stateful history {} -n {}` lists the runs", workload.name, workload.namespace);
-    let none = |message: String| Failure::new(FailureKind::Usage, message).hint(see.clone());
+    let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+    warn_unreadable_journals(ui, found.cluster_unreadable.as_deref());
+    let workload = &journals.workload;
+    let hint = format!("`kubectl stateful history {} -n {}` lists the runs", workload.name, workload.namespace);
+    let none = |message: String| Failure::new(FailureKind::Usage, message).hint(hint.clone());
     let chosen = match id {
         Some(id) => found.runs.iter().find(|stored| stored.id == id),
-        None => found.runs.iter().rev().find(|stored| stored.run.as_ref().map_or(true, &fits)),
+        None => found.runs.iter().rev().find(|stored| stored.run.as_ref().map_or(true, &is_eligible)),
     };
-    let chosen = chosen.ok_or_else(|| none(format!("statefulset/{} has no run that can be {what}", workload.name)))?;
+    let chosen =
+        chosen.ok_or_else(|| none(format!("statefulset/{} has no run that can be {action}", workload.name)))?;
     let run = chosen.run.clone().map_err(|error| {
         Failure::new(FailureKind::Refused, format!("run {}: {error}", chosen.id))
             .hint("use the version of kubectl-stateful that wrote its journal")
     })?;
-    if !fits(&run) {
-        return Err(none(format!("run {} cannot be {what}", chosen.id)));
+    if !is_eligible(&run) {
+        return Err(none(format!("run {} cannot be {action}", chosen.id)));
     }
     journals.location = chosen.location;
     Ok(run)

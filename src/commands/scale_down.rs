@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Context;
 use super::change::{Change, run_id};
 use super::namespace_args::parse_single_name;
-use super::plan_input::{PlanArgs, PlanInput, find_set, step_limit};
+use super::plan_input::{PlanArgs, PlanInput, find_workload, step_limit};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
@@ -40,7 +40,7 @@ pub struct Args {
     #[arg(long)]
     delete_pvcs: bool,
     /// Override a safety check
-    #[arg(long, value_name = "WORD", value_delimiter = ',', value_parser = super::allowed_parser(ALLOWED_HERE))]
+    #[arg(long, value_name = "WORD", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
     allow: Vec<String>,
     /// Maximum lag at which a remaining replica counts as up to date (16MiB, 500M)
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
@@ -53,7 +53,7 @@ pub struct Args {
 }
 
 /// The values of `--allow` that apply to scaling down.
-const ALLOWED_HERE: &[&str] = &[
+const OVERRIDES: &[&str] = &[
     "autoscaler",
     "budget",
     "few-masters",
@@ -78,41 +78,42 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let change = args.plan.change(context, &cluster);
     let input = args.plan.engine.plan_input(name);
     let criteria = args.plan.engine.criteria(args.max_lag.0);
-    let set = find_set(name, context, &cluster).await?;
-    let Some(to) = goal(&args, set.replicas)? else {
-        context.ui.status(&format!("{name} already has {} replicas: nothing to do", set.replicas));
+    let workload = find_workload(name, context, &cluster).await?;
+    let Some(to) = desired_replicas(&args, workload.replicas)? else {
+        context.ui.status(&format!("{name} already has {} replicas: nothing to do", workload.replicas));
         return Ok(());
     };
-    let wanted = ScaleDown {
+    let request = ScaleDown {
         to,
         to_zero: args.to_zero,
         delete_pvcs: args.delete_pvcs,
         allowed: args.allow.clone(),
-        step_limit: args.step_timeout.map(step_limit),
+        step_timeout: args.step_timeout.map(step_limit),
     };
-    let make = async || make(&change, &input, &criteria, &wanted, &input.read(context, &cluster, &criteria).await?);
-    change.carry_out(WorkloadRef::of(&set), make).await
+    let build_plan =
+        async || build_plan(&change, &input, &criteria, &request, &input.read(context, &cluster, &criteria).await?);
+    change.plan_and_run(WorkloadRef::of(&workload), build_plan).await
 }
 
-fn make(
+fn build_plan(
     change: &Change<'_>,
     input: &PlanInput,
     criteria: &Criteria,
-    wanted: &ScaleDown,
-    seen: &Snapshot,
+    request: &ScaleDown,
+    snapshot: &Snapshot,
 ) -> Result<Plan, Failure> {
-    let situation = input.situation(seen, criteria)?;
-    let replicas = seen.workloads.first().map(|set| set.replicas).unwrap_or_default();
-    if replicas <= wanted.to {
+    let situation = input.situation(snapshot, criteria)?;
+    let replicas = snapshot.workloads.first().map(|workload| workload.replicas).unwrap_or_default();
+    if replicas <= request.to {
         let message = format!("nothing was changed: another user or controller set replicas to {replicas}");
         return Err(Failure::new(FailureKind::Refused, message));
     }
     let now = (change.context.now)();
-    scale_down(&situation, wanted, run_id(now), now).map_err(|refusal| change.refused(&refusal))
+    scale_down(&situation, request, run_id(now), now).map_err(|refusal| change.refusal_failure(&refusal))
 }
 
 /// The new number of replicas; `None` if the StatefulSet has it already.
-fn goal(args: &Args, now: u32) -> Result<Option<u32>, Failure> {
+fn desired_replicas(args: &Args, now: u32) -> Result<Option<u32>, Failure> {
     if let Some(expected) = args.current_replicas.filter(|expected| *expected != now) {
         return Err(Failure::new(
             FailureKind::Refused,

@@ -9,7 +9,7 @@ use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
 use crate::archive;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Collected, Keep, ReadRequest, ask_members, read_cluster};
+use crate::collect::{Collected, Keep, ReadRequest, probe_members, read_cluster};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Resource, Snapshot};
 use crate::ui::Written;
@@ -33,7 +33,7 @@ pub struct Args {
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
-    ask: ProbeArgs,
+    probe_args: ProbeArgs,
 }
 
 /// Saves a snapshot.
@@ -48,28 +48,28 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
     let cluster = Cluster::connect(&context.connect).await?;
     let scope = context.namespaces.scope(&cluster);
-    let wanted = ReadRequest {
+    let request = ReadRequest {
         scope: scope.clone(),
         names,
         labels: None,
-        probe: args.ask.probing(None),
+        probe: args.probe_args.probing(None),
         usage: true,
         attachments: false,
-        container: args.ask.engine.container,
-        engine: args.ask.engine.engine,
+        container: args.probe_args.engine.container,
+        engine: args.probe_args.engine.engine,
     };
     let progress = context.ui.progress("connecting");
-    let say = |what: &str| progress.set(what);
-    let mut collected = read_cluster(&cluster, &wanted, Keep::Objects, (context.now)(), &say).await;
+    let report_progress = |message: &str| progress.set(message);
+    let mut collected = read_cluster(&cluster, &request, Keep::Objects, (context.now)(), &report_progress).await;
     if let Ok(collected) = &mut collected {
-        ask_members(&cluster, &wanted, &mut collected.snapshot, &say).await;
+        probe_members(&cluster, &request, &mut collected.snapshot, &report_progress).await;
     }
     drop(progress);
     let Collected { snapshot, mut objects } = collected?;
     if let Some(gap) = snapshot.gap(Resource::StatefulSets) {
         context.ui.warn(&gap.to_string());
     }
-    objects.retain(|object| belongs(object, &snapshot, &scope));
+    objects.retain(|object| is_related(object, &snapshot, &scope));
     let count = objects.len();
     let text = archive::write(&snapshot, objects)
         .map_err(|error| Failure::new(FailureKind::Unexpected, format!("cannot write the snapshot: {error}")))?;
@@ -91,10 +91,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 }
 
 fn allow_overwriting(file: &Path, yes: bool, context: &Context) -> Result<(), Failure> {
-    let there = file
+    let exists = file
         .try_exists()
         .map_err(|error| Failure::new(FailureKind::Usage, format!("cannot access {}: {error}", file.display())))?;
-    if !there || yes {
+    if !exists || yes {
         return Ok(());
     }
     let question = format!("{} exists: overwrite it?", file.display());
@@ -107,18 +107,21 @@ fn allow_overwriting(file: &Path, yes: bool, context: &Context) -> Result<(), Fa
 }
 
 /// Whether an object relates to the selected StatefulSets: no pods of other StatefulSets, no PVs of other namespaces.
-fn belongs(object: &Value, snapshot: &Snapshot, scope: &Scope) -> bool {
+fn is_related(object: &Value, snapshot: &Snapshot, scope: &Scope) -> bool {
     let text = |path: &str| object.pointer(path).and_then(Value::as_str).unwrap_or_default();
     let chosen = |name: &str| {
         let namespace = text("/metadata/namespace");
-        snapshot.workloads.iter().any(|set| set.meta.name == name && set.meta.namespace.as_str() == namespace)
+        snapshot
+            .workloads
+            .iter()
+            .any(|workload| workload.meta.name == name && workload.meta.namespace.as_str() == namespace)
     };
     match text("/kind") {
         "StatefulSet" => chosen(text("/metadata/name")),
-        "Pod" => snapshot.workloads.iter().any(|set| {
-            set.ordinal_of(text("/metadata/name")).is_some()
-                && set.meta.namespace.as_str() == text("/metadata/namespace")
-                || text("/metadata/ownerReferences/0/uid") == set.meta.uid.as_str()
+        "Pod" => snapshot.workloads.iter().any(|workload| {
+            workload.ordinal_of(text("/metadata/name")).is_some()
+                && workload.meta.namespace.as_str() == text("/metadata/namespace")
+                || text("/metadata/ownerReferences/0/uid") == workload.meta.uid.as_str()
         }),
         "PersistentVolume" => scope.covers(&text("/spec/claimRef/namespace").into()),
         _ => true,

@@ -8,10 +8,10 @@ use super::Context;
 use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
 use crate::analyze::report::Report;
-use crate::analyze::{Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, without_sets};
+use crate::analyze::{Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, pods_only_operator_hints};
 use crate::archive;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Collected, Keep, ReadRequest, ask_members, no_such_set, read_cluster};
+use crate::collect::{Collected, Keep, ReadRequest, not_found_message, probe_members, read_cluster};
 use crate::failure::{Failure, FailureKind};
 use crate::journal;
 use crate::model::{Gap, Resource, Severity, Snapshot};
@@ -23,7 +23,7 @@ use crate::view::{Layout, Screen, Width, json, status};
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// After this time without a response, `--watch` marks the screen as out of date.
-const WATCH_PATIENCE: Duration = Duration::from_secs(5);
+const WATCH_STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// Arguments of `status`.
 #[derive(Clone, Debug, clap::Args)]
@@ -54,7 +54,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "no_probe")]
     probe: bool,
     #[command(flatten)]
-    ask: ProbeArgs,
+    probe_args: ProbeArgs,
     /// Report replicas whose lag exceeds this size (16MiB, 500M)
     #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
@@ -100,17 +100,17 @@ pub(super) fn parse_size(text: &str) -> Result<Size, String> {
 /// # Errors
 /// If they cannot be read or are not found, or `--check` has findings.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
-    let look = StatusView::new(args, context)?;
-    if let Some(path) = &look.args.from {
-        return look.offline(path);
+    let view = StatusView::new(args, context)?;
+    if let Some(path) = &view.args.from {
+        return view.show_from_file(path);
     }
     let cluster = Cluster::connect(&context.connect).await?;
-    if look.args.watch {
-        return look.watch(&cluster).await;
+    if view.args.watch {
+        return view.watch(&cluster).await;
     }
-    let collected = look.collect(&cluster, Draft::OnTerminal).await?;
+    let collected = view.collect(&cluster, Draft::OnTerminal).await?;
     let incomplete = collected.snapshot.gap(Resource::StatefulSets).map(ToString::to_string);
-    look.show(&collected.snapshot, incomplete.as_slice())
+    view.show(&collected.snapshot, incomplete.as_slice())
 }
 
 /// Whether a first screen is shown while the databases are still being queried.
@@ -137,10 +137,11 @@ impl<'a> StatusView<'a> {
     }
 
     async fn collect(&self, cluster: &Cluster, draft: Draft) -> Result<Collected, Failure> {
-        let wanted = self.wanted(cluster);
+        let request = self.read_request(cluster);
         let progress = self.context.ui.progress("reading the cluster's objects");
-        let say = |what: &str| progress.set(what);
-        let mut collected = read_cluster(cluster, &wanted, Keep::Nothing, (self.context.now)(), &say).await?;
+        let report_progress = |message: &str| progress.set(message);
+        let mut collected =
+            read_cluster(cluster, &request, Keep::Nothing, (self.context.now)(), &report_progress).await?;
         if !self.names.is_empty() {
             journal::read_unfinished(cluster, &mut collected.snapshot).await;
         }
@@ -148,10 +149,10 @@ impl<'a> StatusView<'a> {
             Draft::OnTerminal => self.draft(&collected.snapshot)?,
             Draft::Never => None,
         };
-        let ask = ask_members(cluster, &wanted, &mut collected.snapshot, &say);
+        let probing = probe_members(cluster, &request, &mut collected.snapshot, &report_progress);
         match draft {
-            None => ask.await,
-            Some(draft) => self.context.ui.meanwhile(&progress, &draft, ask).await?,
+            None => probing.await,
+            Some(draft) => self.context.ui.show_draft_during(&progress, &draft, probing).await?,
         }
         drop(progress);
         let traffic = cluster.traffic();
@@ -159,47 +160,48 @@ impl<'a> StatusView<'a> {
         Ok(collected)
     }
 
-    /// The screen to show while the databases are being queried; `None` if the output is no terminal.
+    /// The screen to show while the databases are being queried; `None` if the output is not a terminal.
     fn draft(&self, snapshot: &Snapshot) -> Result<Option<String>, Failure> {
         let text = matches!(self.args.output, None | Some(Output::Wide));
         if !self.context.ui.is_terminal() || !text || self.names.is_empty() || self.args.no_headers {
             return Ok(None);
         }
-        let mut so_far = snapshot.clone();
+        let mut partial = snapshot.clone();
         for resource in [Resource::Usage, Resource::Probes] {
-            so_far.miss(Gap { resource, why: "query in progress".to_owned(), asked: false });
+            partial.record_gap(Gap { resource, why: "query in progress".to_owned(), attempted: false });
         }
-        Ok(Some(self.render(&so_far, &self.context.ui.screen())?.0))
+        Ok(Some(self.render(&partial, &self.context.ui.screen())?.0))
     }
 
-    fn wanted(&self, cluster: &Cluster) -> ReadRequest {
+    fn read_request(&self, cluster: &Cluster) -> ReadRequest {
         let named = !self.names.is_empty();
-        let many = (!named && !self.args.probe).then_some("not queried for a list of StatefulSets (use --probe)");
+        let skip_reason =
+            (!named && !self.args.probe).then_some("not queried for a list of StatefulSets (use --probe)");
         ReadRequest {
             scope: self.context.namespaces.scope(cluster),
             names: self.names.clone(),
             labels: self.args.selector.clone(),
-            probe: self.args.ask.probing(many),
+            probe: self.args.probe_args.probing(skip_reason),
             usage: named || self.args.probe,
             attachments: false,
-            container: self.args.ask.engine.container.clone(),
-            engine: self.args.ask.engine.engine.clone(),
+            container: self.args.probe_args.engine.container.clone(),
+            engine: self.args.probe_args.engine.engine.clone(),
         }
     }
 
-    fn offline(&self, path: &str) -> Result<(), Failure> {
+    fn show_from_file(&self, path: &str) -> Result<(), Failure> {
         let mut contents = archive::read(path, std::io::stdin().lock(), (self.context.now)())?;
         let scope = self.context.namespaces.offline_scope();
         let sets = &mut contents.snapshot.workloads;
-        sets.retain(|set| scope.covers(&set.meta.namespace));
-        let there: Vec<String> = sets.iter().map(|set| set.meta.name.clone()).collect();
-        if let Some(missing) = self.names.iter().find(|name| !there.contains(&name.0)) {
+        sets.retain(|workload| scope.covers(&workload.meta.namespace));
+        let existing: Vec<String> = sets.iter().map(|workload| workload.meta.name.clone()).collect();
+        if let Some(missing) = self.names.iter().find(|name| !existing.contains(&name.0)) {
             return Err(Failure::new(
                 FailureKind::Usage,
-                no_such_set(missing, &scope, &there, &contents.snapshot.pods),
+                not_found_message(missing, &scope, &existing, &contents.snapshot.pods),
             ));
         }
-        sets.retain(|set| self.names.is_empty() || self.names.contains(&set.name()));
+        sets.retain(|workload| self.names.is_empty() || self.names.contains(&workload.name()));
         self.show(&contents.snapshot, &contents.problems)
     }
 
@@ -218,20 +220,21 @@ impl<'a> StatusView<'a> {
 
     fn nothing_found(&self, snapshot: &Snapshot) -> String {
         let with = self.args.selector.as_ref().map_or(String::new(), |labels| format!(" with labels {labels}"));
-        let nothing = match (self.context.namespaces.asked(), self.context.namespaces.all_namespaces) {
+        let nothing = match (self.context.namespaces.explicit_namespace(), self.context.namespaces.all_namespaces) {
             (_, true) => format!("No StatefulSet{with} in any namespace."),
             (Some(name), false) => format!("No StatefulSet{with} in namespace {name}."),
             (None, false) => format!("No StatefulSet{with} in this namespace; use -A for all namespaces."),
         };
-        let others = without_sets(&snapshot.pods, None);
+        let others = pods_only_operator_hints(&snapshot.pods, None);
         std::iter::once(nothing).chain(others).collect::<Vec<_>>().join("\n")
     }
 
     /// Returns the text and the worst severity.
     fn render(&self, snapshot: &Snapshot, screen: &Screen) -> Result<(String, Option<Severity>), Failure> {
-        let criteria = Criteria { max_lag_bytes: self.args.max_lag.0, engine: self.args.ask.engine.engine.clone() };
+        let criteria =
+            Criteria { max_lag_bytes: self.args.max_lag.0, engine: self.args.probe_args.engine.engine.clone() };
         let analysis = Analysis::new(snapshot, &criteria);
-        let reports = || snapshot.workloads.iter().map(|set| analysis.report(set));
+        let reports = || snapshot.workloads.iter().map(|workload| analysis.report(workload));
         let wide = if self.args.output == Some(Output::Wide) { Width::Wide } else { Width::Default };
         let layout = Layout { width: wide, no_headers: self.args.no_headers };
         let unexpected = |error: json::Error| Failure::new(FailureKind::Unexpected, error.to_string());
@@ -276,19 +279,19 @@ impl<'a> StatusView<'a> {
         loop {
             let round = async {
                 let stamp = self.stamp();
-                let mut look = std::pin::pin!(self.collect(cluster, Draft::Never));
+                let mut collecting = std::pin::pin!(self.collect(cluster, Draft::Never));
                 let collected = loop {
-                    match (tokio::time::timeout(WATCH_PATIENCE, &mut look).await, &last) {
+                    match (tokio::time::timeout(WATCH_STALE_AFTER, &mut collecting).await, &last) {
                         (Ok(collected), _) => break collected,
                         // Only a terminal can be redrawn; in a pipe, each screen follows the one before.
                         (Err(_), Some(last)) if self.context.ui.is_terminal() => {
                             let (Written::All | Written::ReaderGone) =
-                                redraw.draw(&old_screen("no response yet", last), &self.stamp())?;
+                                redraw.draw(&stale_screen("no response yet", last), &self.stamp())?;
                         }
                         (Err(_), Some(_) | None) => {}
                     }
                 };
-                let screen = self.watched(collected, &stamp, &mut last)?;
+                let screen = self.render_watch_screen(collected, &stamp, &mut last)?;
                 let written = redraw.draw(&screen, &stamp)?;
                 tokio::time::sleep(WATCH_INTERVAL).await;
                 Ok::<_, Failure>(written)
@@ -308,33 +311,33 @@ impl<'a> StatusView<'a> {
 
     /// One screen of `--watch`. An API error is shown above the last state and does not end the command. Only an error in the first
     /// round does: a wrong name or a missing permission would never go away.
-    fn watched(
+    fn render_watch_screen(
         &self,
         collected: Result<Collected, Failure>,
         stamp: &str,
-        last: &mut Option<Seen>,
+        last: &mut Option<LastScreen>,
     ) -> Result<String, Failure> {
         match (collected, &last) {
             (Ok(collected), _) => {
                 let (text, _) = self.render(&collected.snapshot, &self.context.ui.screen())?;
                 let text =
                     if text.is_empty() { format!("{}\n", self.nothing_found(&collected.snapshot)) } else { text };
-                *last = Some(Seen { at: stamp.to_owned(), text: text.clone() });
+                *last = Some(LastScreen { at: stamp.to_owned(), text: text.clone() });
                 Ok(text)
             }
             (Err(failure), None) => Err(failure),
-            (Err(failure), Some(last)) => Ok(old_screen(&format!("error: {} (retrying)", failure.message), last)),
+            (Err(failure), Some(last)) => Ok(stale_screen(&format!("error: {} (retrying)", failure.message), last)),
         }
     }
 }
 
 /// The last screen of `--watch`, and its time.
-struct Seen {
+struct LastScreen {
     at: String,
     text: String,
 }
 
-/// Puts the reason above an old screen why there is no newer one.
-fn old_screen(why: &str, last: &Seen) -> String {
+/// Prefixes the last screen with the reason why it is stale.
+fn stale_screen(why: &str, last: &LastScreen) -> String {
     format!("{why}\nlast state, from {}:\n\n{}", last.at, last.text)
 }

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::model::{Answer, Known, Pod, ProbeOutput};
 
 /// Longer error messages are truncated: they are shown in one cell, or at the end of a line.
-const REASON_CHARS: usize = 160;
+const MAX_REASON_CHARS: usize = 160;
 
 /// Returns the output of probe `id` in `pod`. The output of a failed command may be incomplete, so it is not used.
 pub(super) fn stdout_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, id: &str) -> Result<&'a str, String> {
-    let mine = |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == id;
-    match outputs.iter().find(mine).map(|output| &output.answer) {
+    let is_match = |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == id;
+    match outputs.iter().find(is_match).map(|output| &output.answer) {
         None => Err("not queried".to_owned()),
         Some(Answer::Failed(why)) => Err(one_line(why)),
         Some(Answer::Ended { exit_code: 0, stdout, .. }) => Ok(stdout),
@@ -20,7 +20,7 @@ pub(super) fn stdout_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, id: &str) ->
 
 /// Describes a failed command by its exit code and error message.
 fn error_text(exit_code: i32, stderr: &str) -> String {
-    match Answer::complaint(stderr) {
+    match Answer::error_message(stderr) {
         Some(line) => format!("exit code {exit_code}: {}", one_line(line)),
         None => format!("exit code {exit_code}"),
     }
@@ -29,29 +29,32 @@ fn error_text(exit_code: i32, stderr: &str) -> String {
 /// Makes text from a server fit into an error message: no control characters, no repeated blanks, limited length.
 pub(super) fn one_line(text: &str) -> String {
     let plain: String = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
-    let words = plain.split_whitespace().collect::<Vec<_>>().join(" ");
-    match words.char_indices().nth(REASON_CHARS) {
-        Some((end, _)) => format!("{}...", &words[..end]),
-        None => words,
+    let collapsed = plain.split_whitespace().collect::<Vec<_>>().join(" ");
+    match collapsed.char_indices().nth(MAX_REASON_CHARS) {
+        Some((end, _)) => format!("{}...", &collapsed[..end]),
+        None => collapsed,
     }
 }
 
 /// Collects the sections of an output. A duplicate section means that two outputs were mixed up, so neither is used.
-pub(super) fn unique_by_name<K: Ord, V>(said: impl IntoIterator<Item = (K, V)>) -> Result<BTreeMap<K, V>, String> {
-    let mut parts = BTreeMap::new();
-    for (name, text) in said {
-        if parts.insert(name, text).is_some() {
+pub(super) fn unique_by_name<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> Result<BTreeMap<K, V>, String> {
+    let mut sections = BTreeMap::new();
+    for (name, text) in entries {
+        if sections.insert(name, text).is_some() {
             return Err("unexpected output: duplicate section".to_owned());
         }
     }
-    Ok(parts)
+    Ok(sections)
 }
 
-/// Returns the version if all members have the same; `silent` is the reason why a member reported none.
-pub(super) fn common_value<'v>(versions: impl IntoIterator<Item = &'v str>, silent: Option<&str>) -> Known<String> {
+/// Returns the version if all members have the same; `probe_error` is the reason why a member reported none.
+pub(super) fn common_value<'v>(
+    versions: impl IntoIterator<Item = &'v str>,
+    probe_error: Option<&str>,
+) -> Known<String> {
     let versions: BTreeSet<&str> = versions.into_iter().collect();
     match Vec::from_iter(versions).as_slice() {
-        [] => Known::unknown(silent.unwrap_or("no pods")),
+        [] => Known::unknown(probe_error.unwrap_or("no pods")),
         [one] => Known::Value((*one).to_owned()),
         several => Known::unknown(format!("members differ: {}", several.join(", "))),
     }
@@ -61,7 +64,7 @@ pub(super) fn common_value<'v>(versions: impl IntoIterator<Item = &'v str>, sile
 mod tests {
     use super::*;
 
-    fn ended(exit_code: i32, stdout: &str, stderr: &str) -> ProbeOutput {
+    fn exited(exit_code: i32, stdout: &str, stderr: &str) -> ProbeOutput {
         let answer = Answer::Ended { exit_code, stdout: stdout.to_owned(), stderr: stderr.to_owned() };
         ProbeOutput {
             namespace: String::new().into(),
@@ -80,21 +83,21 @@ mod tests {
 
     #[test]
     fn only_the_output_of_successful_commands_is_used() {
-        assert_eq!(read(&ended(0, "{}\n", "noise")), Ok("{}\n".to_owned()));
+        assert_eq!(read(&exited(0, "{}\n", "noise")), Ok("{}\n".to_owned()));
         assert_eq!(
-            read(&ended(127, "{}", "\nsh: 1: psql: not found\n")),
+            read(&exited(127, "{}", "\nsh: 1: psql: not found\n")),
             Err("exit code 127: sh: 1: psql: not found".into())
         );
-        assert_eq!(read(&ended(137, "{}", "")), Err("exit code 137".to_owned()));
+        assert_eq!(read(&exited(137, "{}", "")), Err("exit code 137".to_owned()));
         // Some commands print log records before the error message.
         let logged = "{\"level\":\"warn\"}\nError: unhealthy cluster\n";
-        assert_eq!(read(&ended(1, "", logged)), Err("exit code 1: Error: unhealthy cluster".to_owned()));
-        assert_eq!(read(&ended(1, "", "{\"level\":\"warn\"}\n")), Err("exit code 1: {\"level\":\"warn\"}".to_owned()));
+        assert_eq!(read(&exited(1, "", logged)), Err("exit code 1: Error: unhealthy cluster".to_owned()));
+        assert_eq!(read(&exited(1, "", "{\"level\":\"warn\"}\n")), Err("exit code 1: {\"level\":\"warn\"}".to_owned()));
     }
 
     #[test]
     fn a_pod_without_output_was_not_queried() {
-        let mut other = ended(0, "{}", "");
+        let mut other = exited(0, "{}", "");
         other.pod = "db-1".into();
         assert_eq!(read(&other), Err("not queried".to_owned()));
     }
@@ -102,6 +105,6 @@ mod tests {
     #[test]
     fn control_characters_of_a_server_are_removed() {
         assert_eq!(one_line("a\x1b[31m\tb\r\nc"), "a [31m b c");
-        assert_eq!(one_line(&"é".repeat(500)).chars().count(), REASON_CHARS + 3);
+        assert_eq!(one_line(&"é".repeat(500)).chars().count(), MAX_REASON_CHARS + 3);
     }
 }

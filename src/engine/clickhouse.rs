@@ -24,7 +24,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["CLICKHOUSE_DB", "CLICKHOUSE_USER", "CLICKHOUSE_ADMIN_USER"],
 };
 
-/// Name of the engine and id of the probe.
+/// Name of the engine and ID of the probe.
 const ID: &str = "clickhouse";
 
 const SCRIPT: &str = concat!(
@@ -32,36 +32,36 @@ const SCRIPT: &str = concat!(
     include_str!("sections.sh"),
     r#"
 # The client reads the password from its environment.
-user=$(given CLICKHOUSE_ADMIN_USER CLICKHOUSE_USER)
-password=$(given CLICKHOUSE_ADMIN_PASSWORD CLICKHOUSE_PASSWORD)
+user=$(env_or_file CLICKHOUSE_ADMIN_USER CLICKHOUSE_USER)
+password=$(env_or_file CLICKHOUSE_ADMIN_PASSWORD CLICKHOUSE_PASSWORD)
 export CLICKHOUSE_USER="${user:-default}" CLICKHOUSE_PASSWORD="$password"
 query() { clickhouse-client --connect_timeout 2 --query "$1"; }
-tell version query 'SELECT version()' || exit
-tell replicas query 'SELECT * FROM system.replicas FORMAT JSONEachRow'
+print_section version query 'SELECT version()' || exit
+print_section replicas query 'SELECT * FROM system.replicas FORMAT JSONEachRow'
 # A Distributed table has data only until it has sent them to other servers.
-tell local query "SELECT (SELECT count() FROM system.tables WHERE (notEmpty(data_paths) OR total_rows > 0)
+print_section local query "SELECT (SELECT count() FROM system.tables WHERE (notEmpty(data_paths) OR total_rows > 0)
     AND database NOT IN ('system', 'INFORMATION_SCHEMA', 'information_schema')
     AND engine NOT LIKE 'Replicated%' AND engine NOT LIKE 'Shared%' AND engine NOT LIKE '%View'
     AND engine NOT IN ('Distributed', 'Merge', 'Alias', 'Dictionary'))
   + (SELECT count() FROM system.distribution_queue WHERE data_files > 0)"
-tell connections query "SELECT toUInt32(sum(value)) FROM system.metrics WHERE metric IN ('TCPConnection', 'HTTPConnection')"
+print_section connections query "SELECT toUInt32(sum(value)) FROM system.metrics WHERE metric IN ('TCPConnection', 'HTTPConnection')"
 echo '# end'
 "#
 );
 
-/// How to remove a server by hand.
-const TAKEN_OUT: &str = "stop writing to it; run `SYSTEM SYNC REPLICA TABLE` on the other servers, so that they \
+/// How to remove a server manually.
+const MANUAL_REMOVAL_HINT: &str = "stop writing to it; run `SYSTEM SYNC REPLICA TABLE` on the other servers, so that they \
                          fetch its data; drop its tables; once its pod is deleted, run \
                          `SYSTEM DROP REPLICA 'NAME'` on a remaining server";
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: ID,
     title: "ClickHouse",
     fingerprint: FINGERPRINT,
     probes: |_, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
-    removal: |answers, request| manual_removal(request, holds(answers, request), TAKEN_OUT),
+    removal: |answers, request| manual_removal(request, remaining_data(answers, request), MANUAL_REMOVAL_HINT),
     judge: no_checks,
     leader_transfer_hint: "every replica accepts writes: redirect clients in the proxy or load balancer in front of it",
     no_resync_reason: "tables that are not replicated would be lost",
@@ -93,7 +93,7 @@ impl Table {
     }
 
     /// Whether the replica still fetches the data from others.
-    fn is_behind(&self) -> bool {
+    fn is_lagging(&self) -> bool {
         number(&self.absolute_delay).is_some_and(|delay| delay > MAX_DELAY)
     }
 }
@@ -102,27 +102,27 @@ fn number(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
-fn tables(parts: &Sections<'_>) -> Result<Vec<Table>, String> {
-    let lines = parts.text("replicas")?.lines().filter(|line| !line.trim().is_empty());
+fn parse_tables(sections: &Sections<'_>) -> Result<Vec<Table>, String> {
+    let lines = sections.text("replicas")?.lines().filter(|line| !line.trim().is_empty());
     let table = |line| serde_json::from_str(line).map_err(|error| one_line(&format!("unexpected output: {error}")));
     lines.map(table).collect()
 }
 
-fn local(parts: &Sections<'_>) -> Result<usize, String> {
-    parts.text("local")?.trim().parse().map_err(|_| "unexpected output".to_owned())
+fn count_local_tables(sections: &Sections<'_>) -> Result<usize, String> {
+    sections.text("local")?.trim().parse().map_err(|_| "unexpected output".to_owned())
 }
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let tables_of = |pod: &&Pod| tables(&Sections::read(outputs, pod, ID).ok()?).ok();
-    let behind: Vec<Table> = pods.iter().filter_map(tables_of).flatten().filter(Table::is_behind).collect();
+    let tables_of = |pod: &&Pod| parse_tables(&Sections::read(outputs, pod, ID).ok()?).ok();
+    let lagging: Vec<Table> = pods.iter().filter_map(tables_of).flatten().filter(Table::is_lagging).collect();
     peers::topology(pods, |pod| {
-        let parts = Sections::read(outputs, pod, ID)?;
-        let version = parts.text("version")?.trim();
+        let sections = Sections::read(outputs, pod, ID)?;
+        let version = sections.text("version")?.trim();
         if !version.starts_with(|letter: char| letter.is_ascii_digit()) {
             return Err("unexpected output: no version".to_owned());
         }
-        let tables = tables(&parts);
-        let connections = parts.text("connections").ok().and_then(|text| text.trim().parse::<u32>().ok());
+        let tables = parse_tables(&sections);
+        let connections = sections.text("connections").ok().and_then(|text| text.trim().parse::<u32>().ok());
         Ok(Peer {
             name: pod.meta.name.clone(),
             serves: true,
@@ -131,46 +131,50 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
             // The connection of the probe is not counted.
             connections: Known::or_unknown(connections.map(|all| all.saturating_sub(1)), "not counted"),
             version: Known::Value(one_line(version)),
-            objections: objections(tables, &behind, local(&parts)),
+            objections: objections(tables, &lagging, count_local_tables(&sections)),
         })
     })
 }
 
-/// Objects if a table has no other complete replica; `behind` are the incomplete ones of all servers.
+/// Returns an objection if a table has no other complete replica; `lagging` are the incomplete ones of all servers.
 fn objections(
     tables: Result<Vec<Table>, String>,
-    behind: &[Table],
+    lagging: &[Table],
     local: Result<usize, String>,
 ) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     match tables {
         Ok(tables) => {
-            let named =
-                |fits: &dyn Fn(&&Table) -> bool| tables.iter().filter(fits).map(Table::path).collect::<Vec<_>>();
-            let unsure = named(&|one| number(&one.is_readonly) != Some(0));
-            if !unsure.is_empty() {
+            let table_names = |predicate: &dyn Fn(&&Table) -> bool| {
+                tables.iter().filter(predicate).map(Table::path).collect::<Vec<_>>()
+            };
+            let read_only = table_names(&|one| number(&one.is_readonly) != Some(0));
+            if !read_only.is_empty() {
                 found.push((
                     "readOnly",
-                    Known::Value(format!("{} read-only on this server: other replicas are unknown", few(&unsure))),
+                    Known::Value(format!("{} read-only on this server: other replicas are unknown", few(&read_only))),
                 ));
             }
             let others = |one: &Table| {
-                let incomplete = behind.iter().filter(|other| other.zookeeper_path == one.zookeeper_path).count();
-                let own = usize::from(!one.is_behind());
+                let incomplete = lagging.iter().filter(|other| other.zookeeper_path == one.zookeeper_path).count();
+                let own = usize::from(!one.is_lagging());
                 number(&one.active_replicas)?.checked_sub(u64::try_from(incomplete + own).ok()?)
             };
-            let only =
-                named(&|one| number(&one.is_readonly) == Some(0) && others(one).is_none_or(|others| others == 0));
-            if !only.is_empty() {
-                found.push(("lastCopy", Known::Value(format!("no other complete replica of {}", few(&only)))));
+            let last_copies =
+                table_names(&|one| number(&one.is_readonly) == Some(0) && others(one).is_none_or(|others| others == 0));
+            if !last_copies.is_empty() {
+                found.push(("lastCopy", Known::Value(format!("no other complete replica of {}", few(&last_copies)))));
             }
         }
         Err(why) => found.push(("lastCopy", Known::unknown(format!("replicas are unknown ({why})")))),
     }
     match local {
         Ok(0) => {}
-        Ok(some) => {
-            found.push(("lastCopy", Known::Value(format!("{} on this server", count(some, "unreplicated table")))));
+        Ok(number_local) => {
+            found.push((
+                "lastCopy",
+                Known::Value(format!("{} on this server", count(number_local, "unreplicated table"))),
+            ));
         }
         Err(why) => {
             let why = format!("it is unknown which tables exist only here ({why})");
@@ -180,12 +184,12 @@ fn objections(
     found
 }
 
-fn holds(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Known<Option<String>> {
+fn remaining_data(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Known<Option<String>> {
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return Known::unknown("pod not found");
     };
-    let parts = Sections::read(answers.outputs, pod, ID);
-    match parts.and_then(|parts| Ok((tables(&parts)?.len(), local(&parts)?))) {
+    let sections = Sections::read(answers.outputs, pod, ID);
+    match sections.and_then(|sections| Ok((parse_tables(&sections)?.len(), count_local_tables(&sections)?))) {
         Ok((0, 0)) => Known::Value(None),
         Ok((replicated, local)) => {
             Known::Value(Some(format!("{} has {}", request.name, count(replicated + local, "table"))))
@@ -197,42 +201,43 @@ fn holds(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Known<Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::tests::{against, holding, pod, printed, role_words, scene};
+    use crate::engine::tests::{blockers_of, pod, probe_stdout, removal_refusals, role_names, scene};
 
     fn answer(replicas: &str, local: &str) -> [ProbeOutput; 1] {
         let replicas = scene("clickhouse/documented", &[("replicas", replicas)]);
         let text = format!("# version\n24.8.4.13\n# local\n{local}\n# connections\n4\n{replicas}");
-        [printed("chi-0", "clickhouse", &text)]
+        [probe_stdout("chi-0", "clickhouse", &text)]
     }
 
-    fn said(replicas: &str, local: &str) -> Vec<String> {
-        against(&crate::engine::tests::read(&ENGINE, &[pod("chi-0")], &answer(replicas, local)), "chi-0")
+    fn blockers_for(replicas: &str, local: &str) -> Vec<String> {
+        blockers_of(&crate::engine::tests::read(&ENGINE, &[pod("chi-0")], &answer(replicas, local)), "chi-0")
     }
 
     #[test]
     fn a_server_is_safe_to_stop_if_its_tables_have_other_replicas() {
         let topology = crate::engine::tests::read(&ENGINE, &[pod("chi-0")], &answer("system-replicas-healthy", "0"));
-        assert_eq!((role_words(&topology), topology.version), (vec!["peer"], Known::Value("24.8.4.13".to_owned())));
+        assert_eq!((role_names(&topology), topology.version), (vec!["peer"], Known::Value("24.8.4.13".to_owned())));
         assert_eq!(topology.members[0].sessions.value().map(|sessions| sessions.total()), Some(3));
         assert_eq!(topology.objections, []);
-        assert_eq!(said("system-replicas-healthy-quoted", "0"), [] as [&str; 0]);
-        assert_eq!(said("system-replicas-one-down", "0"), [] as [&str; 0]);
+        assert_eq!(blockers_for("system-replicas-healthy-quoted", "0"), [] as [&str; 0]);
+        assert_eq!(blockers_for("system-replicas-one-down", "0"), [] as [&str; 0]);
     }
 
     #[test]
     fn tables_without_another_replica_are_an_objection() {
-        assert_eq!(said("system-replicas-healthy", "2"), ["lastCopy: 2 unreplicated tables on this server"]);
+        assert_eq!(blockers_for("system-replicas-healthy", "2"), ["lastCopy: 2 unreplicated tables on this server"]);
         let readonly = "readOnly: metrics.events read-only on this server: other replicas are unknown";
-        assert_eq!(said("system-replicas-readonly", "0"), [readonly]);
+        assert_eq!(blockers_for("system-replicas-readonly", "0"), [readonly]);
         assert_eq!(
-            said("system-replicas-healthy", "?"),
+            blockers_for("system-replicas-healthy", "?"),
             ["lastCopy? it is unknown which tables exist only here (unexpected output)"]
         );
     }
 
     #[test]
     fn a_server_with_tables_is_not_removed() {
-        let held = |local| holding(&ENGINE, &[pod("chi-0")], &answer("system-replicas-healthy", local), "chi-0");
-        assert_eq!(held("1"), ["notTakenOut: chi-0 has 2 tables"]);
+        let refusals =
+            |local| removal_refusals(&ENGINE, &[pod("chi-0")], &answer("system-replicas-healthy", local), "chi-0");
+        assert_eq!(refusals("1"), ["notTakenOut: chi-0 has 2 tables"]);
     }
 }

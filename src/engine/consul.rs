@@ -39,7 +39,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &[],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: "consul",
     title: "Consul",
@@ -54,14 +54,14 @@ pub(super) const ENGINE: System = System {
 };
 
 /// Consul's terms for the roles.
-const WORDS: RoleNames = RoleNames {
+const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "non-voter",
     unlisted_hint: "it does not count for the quorum",
 };
 
-/// Id of the probe.
+/// ID of the probe.
 const ID: &str = "consul";
 
 /// The error of a server without a leader.
@@ -98,17 +98,18 @@ fn probes(_: &Workload, container: &ContainerName) -> Vec<Probe> {
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let said = read_all(pods, outputs);
-    let silent = said.iter().find_map(|state| state.as_ref().err()).map(String::as_str);
-    let servers = said.iter().find_map(|state| state.as_ref().ok()).map(|state| &state.servers);
+    let states = read_all(pods, outputs);
+    let probe_error = states.iter().find_map(|state| state.as_ref().err()).map(String::as_str);
+    let servers = states.iter().find_map(|state| state.as_ref().ok()).map(|state| &state.servers);
     let versions = servers.into_iter().flatten().map(|(_, server)| server.version.as_str());
-    let version = common_value(versions, silent);
-    voting_group(pods, &said).topology(workload, version)
+    let version = common_value(versions, probe_error);
+    voting_group(pods, &states).topology(workload, version)
 }
 
 fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     // `operator raft remove-peer` does not last: the leader adds every server that gossip still lists.
-    let remove_member = |seat: &VotingMember| ["consul", "force-leave", seat.name.as_str()].map(str::to_owned).to_vec();
+    let remove_member =
+        |member: &VotingMember| ["consul", "force-leave", member.name.as_str()].map(str::to_owned).to_vec();
     let undo = Undo::NotNeeded { why: "a server that restarts rejoins automatically".to_owned() };
     voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).remove_after_pod_gone(
         request,
@@ -127,13 +128,13 @@ fn read_all(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Vec<Result<State, String
     pods.iter().map(read).collect()
 }
 
-fn voting_group<'a>(pods: &[&'a Pod], said: &[Result<State, String>]) -> VotingGroup<'a> {
-    let voice = |(pod, state): (&&'a Pod, &Result<State, String>)| {
-        let own = |state: &State| {
+fn voting_group<'a>(pods: &[&'a Pod], states: &[Result<State, String>]) -> VotingGroup<'a> {
+    let report = |(pod, state): (&&'a Pod, &Result<State, String>)| {
+        let find_id = |state: &State| {
             let found = state.servers.iter().find(|(_, server)| server.hosts().iter().any(|host| pod.is_host(host)));
             found.map(|(id, _)| id.clone())
         };
-        let id = state.as_ref().ok().and_then(own);
+        let id = state.as_ref().ok().and_then(find_id);
         let role = match state {
             Ok(state) if id.as_ref() == Some(&state.leader) => Ok(RaftRole::Leader),
             Ok(_) => Ok(RaftRole::Follower),
@@ -142,13 +143,13 @@ fn voting_group<'a>(pods: &[&'a Pod], said: &[Result<State, String>]) -> VotingG
         };
         MemberReport { pod, id, role }
     };
-    let silent = said.iter().find_map(|state| state.as_ref().err()).map_or("no pods", String::as_str);
-    let state = said.iter().find_map(|state| state.as_ref().ok());
-    let seats = state.map(|state| state.servers.iter().map(|(id, server)| voting_member(state, id, server)).collect());
+    let probe_error = states.iter().find_map(|state| state.as_ref().err()).map_or("no pods", String::as_str);
+    let state = states.iter().find_map(|state| state.as_ref().ok());
+    let listed = state.map(|state| state.servers.iter().map(|(id, server)| voting_member(state, id, server)).collect());
     VotingGroup {
-        reports: pods.iter().zip(said).map(voice).collect(),
-        members: Known::or_unknown(seats, silent),
-        role_names: &WORDS,
+        reports: pods.iter().zip(states).map(report).collect(),
+        members: Known::or_unknown(listed, probe_error),
+        role_names: &ROLE_NAMES,
     }
 }
 

@@ -1,5 +1,5 @@
 # Prints the value of the first variable that is set, or the content of its _FILE.
-given() {
+env_or_file() {
   for name in "$@"; do
     eval "value=\${$name-} file=\${${name}_FILE-}"
     if [ -z "$value" ] && [ -r "$file" ]; then value=$(cat "$file"); fi

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::postgres::{said_of_image, words};
+use super::postgres::{describe_image, split_name};
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
 
 /// The characteristics of an engine.
@@ -24,7 +24,7 @@ impl Fingerprint {
     pub(super) fn recognise(&self, workload: &Workload) -> Option<String> {
         let servers: Vec<_> =
             workload.template.containers.iter().filter(|container| !self.is_sidecar(container)).collect();
-        let image = || servers.iter().find(|container| self.has_image(container)).map(|server| said_of_image(server));
+        let image = || servers.iter().find(|container| self.has_image(container)).map(|server| describe_image(server));
         let label = || self.label(&[&workload.meta.labels, &workload.template.labels]).filter(|_| !servers.is_empty());
         let port = || servers.iter().find_map(|container| self.declared_ports(container));
         let variable = || servers.iter().find_map(|container| self.variable(container));
@@ -48,18 +48,18 @@ impl Fingerprint {
     }
 
     fn label(&self, labels: &[&BTreeMap<String, String>]) -> Option<String> {
-        self.labels.iter().find_map(|(key, wanted)| {
+        self.labels.iter().find_map(|(key, required)| {
             let value = labels.iter().find_map(|labels| labels.get(*key))?;
-            wanted.is_none_or(|wanted| wanted == value).then(|| format!("label {key}={value}"))
+            required.is_none_or(|required| required == value).then(|| format!("label {key}={value}"))
         })
     }
 
     fn has_image(&self, container: &ContainerSpec) -> bool {
-        words(container.image_base()).iter().any(|word| self.images.contains(&word.as_str()))
+        split_name(container.image_base()).iter().any(|word| self.images.contains(&word.as_str()))
     }
 
     fn is_sidecar(&self, container: &ContainerSpec) -> bool {
-        let (image, name) = (words(container.image_base()), words(container.name.as_str()));
+        let (image, name) = (split_name(container.image_base()), split_name(container.name.as_str()));
         image.iter().chain(&name).any(|word| self.sidecars.contains(&word.as_str()))
     }
 

@@ -5,7 +5,7 @@ use super::{Engine, ProbeAnswers, Removal, RemovalRequest, answer, hooks};
 use crate::model::{ContainerName, Known, Lag, Member, Pod, Probe, ProbeOutput, Role, Topology, Workload};
 use crate::plan::{AppliedWhen, Check, Effect, Limit, Objection, ObjectionKind, Pin, Step, Undo, When};
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: Generic = Generic;
 
 /// An engine that only reads labels and runs hooks.
@@ -79,21 +79,21 @@ impl Engine for Generic {
     }
 }
 
-/// Id of the probe for the role.
+/// ID of the probe for the role.
 const ROLE_ID: &str = "hook-role";
 
-/// Id of the probe for the lag.
+/// ID of the probe for the lag.
 const LAG_ID: &str = "hook-lag";
 
 /// The timeout of a hook that drains a member.
-const DRAIN_LIMIT: Limit = Limit::seconds(60 * 60);
+const DRAIN_TIMEOUT: Limit = Limit::seconds(60 * 60);
 
 /// Parses the output of the role hook.
 fn role_from_hook(outputs: &[&ProbeOutput], pod: &Pod) -> Known<Role> {
     match answer::stdout_of(outputs, pod, ROLE_ID) {
         Err(why) => Known::Unknown(why),
-        Ok(word) => named(word.trim()).unwrap_or_else(|| {
-            Known::unknown(format!("hook-role printed {:?}, which is not a role", answer::one_line(word)))
+        Ok(value) => parse_role(value.trim()).unwrap_or_else(|| {
+            Known::unknown(format!("hook-role printed {:?}, which is not a role", answer::one_line(value)))
         }),
     }
 }
@@ -101,25 +101,25 @@ fn role_from_hook(outputs: &[&ProbeOutput], pod: &Pod) -> Known<Role> {
 /// Parses the output of the lag hook.
 fn lag(outputs: &[&ProbeOutput], pod: &Pod) -> Lag {
     let bytes = answer::stdout_of(outputs, pod, LAG_ID).and_then(|text| {
-        let wrong = || format!("hook-lag printed {:?}, which is not a number", answer::one_line(text));
-        text.trim().parse().map_err(|_| wrong())
+        let invalid = || format!("hook-lag printed {:?}, which is not a number", answer::one_line(text));
+        text.trim().parse().map_err(|_| invalid())
     });
     Lag { bytes: bytes.map_or_else(Known::Unknown, Known::Value), delay_ms: Known::unknown("not queried") }
 }
 
 /// Plans a removal with the hooks of the StatefulSet.
 fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let set = request.workload;
+    let workload = request.workload;
     let name = request.name.as_str();
-    let before = hooks::command(set, hooks::BEFORE_REMOVAL, name);
-    let removed = hooks::command(set, hooks::REMOVED, name);
-    let back = hooks::command(set, hooks::UNDO_REMOVAL, name);
+    let before = hooks::command(workload, hooks::BEFORE_REMOVAL, name);
+    let removed = hooks::command(workload, hooks::REMOVED, name);
+    let undo_hook = hooks::command(workload, hooks::UNDO_REMOVAL, name);
     if before.is_none() && removed.is_none() {
         return Removal::unknown("this engine");
     }
-    let declared = [&before, &removed, &back];
-    let wrong: Vec<&String> = declared.into_iter().flatten().filter_map(|command| command.as_ref().err()).collect();
-    if let Some(why) = wrong.first() {
+    let declared = [&before, &removed, &undo_hook];
+    let invalid: Vec<&String> = declared.into_iter().flatten().filter_map(|command| command.as_ref().err()).collect();
+    if let Some(why) = invalid.first() {
         let limit = "a hook must be a command as a JSON array: [\"sh\", \"-c\", \"...\"]";
         return Removal {
             objections: vec![Objection::new("hook", ObjectionKind::Permanent, (*why).clone(), limit)],
@@ -127,9 +127,10 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
         };
     }
     let pod = answers.pods.iter().find(|pod| pod.meta.name == name);
-    let own = pod.map(|pod| Pin::of(&pod.meta)).zip(request.container.clone());
-    let wanted = before.is_some() && own.is_none() || removed.is_some() && request.any_remaining_pod().is_none();
-    if wanted {
+    let exec_target = pod.map(|pod| Pin::of(&pod.meta)).zip(request.container.clone());
+    let container_unknown =
+        before.is_some() && exec_target.is_none() || removed.is_some() && request.any_remaining_pod().is_none();
+    if container_unknown {
         let measured = "it is unknown in which container to run the hook";
         let limit = "set annotation kubectl-stateful.io/container, or pass --container";
         return Removal {
@@ -137,22 +138,22 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
             ..Removal::default()
         };
     }
-    let undo = match back.and_then(Result::ok).zip(request.any_remaining_pod()) {
+    let undo = match undo_hook.and_then(Result::ok).zip(request.any_remaining_pod()) {
         Some((argv, (pod, container))) => {
-            let words = format!("run hook-undo-removal for {name} in {}", pod.name);
-            Undo::by(Effect::Command { pod, container, words, argv }, AppliedWhen::Idempotent, Vec::new())
+            let description = format!("run hook-undo-removal for {name} in {}", pod.name);
+            Undo::by(Effect::Command { pod, container, description, argv }, AppliedWhen::Idempotent, Vec::new())
         }
         None => Undo::NotNeeded { why: "hook-undo-removal is not set".to_owned() },
     };
-    let drain = before.and_then(Result::ok).zip(own).map(|(argv, (pod, container))| {
-        let words = format!("run hook-before-removal in {name}");
-        let effect = Effect::Command { pod, container, words, argv };
+    let drain = before.and_then(Result::ok).zip(exec_target).map(|(argv, (pod, container))| {
+        let description = format!("run hook-before-removal in {name}");
+        let effect = Effect::Command { pod, container, description, argv };
         step(request, effect, undo)
     });
     let wait = removed.and_then(Result::ok).zip(request.any_remaining_pod()).map(|(argv, (pod, container))| {
-        let words = format!("wait until hook-removed confirms the removal of {name}");
+        let description = format!("wait until hook-removed confirms the removal of {name}");
         let undo = Undo::NotNeeded { why: "waiting changes nothing".to_owned() };
-        step(request, Effect::Poll { pod, container, words, argv }, undo)
+        step(request, Effect::Poll { pod, container, description, argv }, undo)
     });
     Removal { before: drain.into_iter().chain(wait).collect(), ..Removal::default() }
 }
@@ -165,20 +166,20 @@ fn step(request: &RemovalRequest<'_>, effect: Effect, undo: Undo) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
         undo,
-        limit: DRAIN_LIMIT,
+        limit: DRAIN_TIMEOUT,
     }
 }
 
 /// Reads the role from a pod's labels.
 fn role(pod: &Pod) -> Known<Role> {
     let labelled = ROLE_LABELS.iter().find_map(|label| Some((label, pod.meta.labels.get(*label)?)));
-    let Some((label, word)) = labelled else { return Known::unknown("no role label") };
-    named(word).unwrap_or_else(|| Known::unknown(format!("label {label}={word} is not a known role")))
+    let Some((label, value)) = labelled else { return Known::unknown("no role label") };
+    parse_role(value).unwrap_or_else(|| Known::unknown(format!("label {label}={value} is not a known role")))
 }
 
 /// Parses the name of a role.
-fn named(word: &str) -> Option<Known<Role>> {
-    match word.to_ascii_lowercase().as_str() {
+fn parse_role(value: &str) -> Option<Known<Role>> {
+    match value.to_ascii_lowercase().as_str() {
         "primary" | "master" | "leader" => Some(Known::Value(Role::Primary)),
         "replica" | "slave" | "secondary" | "standby" | "follower" => Some(Known::Value(Role::Replica)),
         "peer" => Some(Known::Value(Role::Peer)),
@@ -190,9 +191,9 @@ fn named(word: &str) -> Option<Known<Role>> {
 mod tests {
     use super::*;
 
-    fn labelled(label: &str, word: &str) -> Known<Role> {
+    fn labelled(label: &str, value: &str) -> Known<Role> {
         let mut pod = Pod::default();
-        pod.meta.labels.insert(label.to_owned(), word.to_owned());
+        pod.meta.labels.insert(label.to_owned(), value.to_owned());
         role(&pod)
     }
 

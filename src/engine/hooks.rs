@@ -24,11 +24,11 @@ pub(super) const UNDO_REMOVAL: &str = "kubectl-stateful.io/hook-undo-removal";
 ///
 /// # Errors
 /// If the annotation is not a JSON array of strings.
-pub(super) fn command(workload: &Workload, annotation: &str, leaving: &str) -> Option<Result<Vec<String>, String>> {
+pub(super) fn command(workload: &Workload, annotation: &str, removed_pod: &str) -> Option<Result<Vec<String>, String>> {
     let text = workload.meta.annotations.get(annotation)?;
-    let words = serde_json::from_str::<Vec<String>>(text).ok().filter(|words| !words.is_empty());
-    Some(match words {
-        Some(words) => Ok(words.into_iter().map(|word| word.replace("{pod}", leaving)).collect()),
+    let argv = serde_json::from_str::<Vec<String>>(text).ok().filter(|argv| !argv.is_empty());
+    Some(match argv {
+        Some(argv) => Ok(argv.into_iter().map(|arg| arg.replace("{pod}", removed_pod)).collect()),
         None => Err(format!("annotation {annotation} is not a JSON array of strings")),
     })
 }
@@ -48,7 +48,7 @@ pub(super) fn has_hooks(workload: &Workload) -> bool {
 mod tests {
     use super::*;
 
-    fn declared(text: &str) -> Option<Result<Vec<String>, String>> {
+    fn parse_hook(text: &str) -> Option<Result<Vec<String>, String>> {
         let mut workload = Workload::default();
         workload.meta.annotations.insert(REMOVED.to_owned(), text.to_owned());
         command(&workload, REMOVED, "web-2")
@@ -56,10 +56,10 @@ mod tests {
 
     #[test]
     fn hooks_are_json_arrays_in_which_the_removed_pod_is_replaced() {
-        let words = declared(r#"["sh", "-c", "test ! -e /members/{pod}"]"#);
-        assert_eq!(words, Some(Ok(["sh", "-c", "test ! -e /members/web-2"].map(str::to_owned).to_vec())));
+        let argv = parse_hook(r#"["sh", "-c", "test ! -e /members/{pod}"]"#);
+        assert_eq!(argv, Some(Ok(["sh", "-c", "test ! -e /members/web-2"].map(str::to_owned).to_vec())));
         for bad in ["", "[]", "sh -c true", r#"["sh", 1]"#, r#"{"a": "b"}"#] {
-            assert!(declared(bad).is_some_and(|read| read.is_err()), "{bad}");
+            assert!(parse_hook(bad).is_some_and(|read| read.is_err()), "{bad}");
         }
         assert_eq!(command(&Workload::default(), REMOVED, "web-2"), None);
     }

@@ -18,26 +18,26 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD", "MINIO_VOLUMES"],
 };
 
-/// Name of the engine and id of the probe.
+/// Name of the engine and ID of the probe.
 const ID: &str = "minio";
 
 const SCRIPT: &str = concat!(
     include_str!("sections.sh"),
     r#"
 code() { curl -sSk -o /dev/null --max-time 2 -w '%{http_code}' "$scheme://127.0.0.1:${MINIO_API_PORT_NUMBER:-9000}/minio/health/$1"; }
-command -v curl >/dev/null 2>&1 || { echo "no curl to ask with" >&2; exit 127; }
+command -v curl >/dev/null 2>&1 || { echo "curl not found in the container" >&2; exit 127; }
 scheme=http
 # A server with TLS does not respond properly to plain HTTP.
 if [ "$(code live)" != 200 ]; then scheme=https; fi
-tell live code live || exit
-tell cluster code cluster
-tell maintenance code 'cluster?maintenance=true'
-tell version minio --version
+print_section live code live || exit
+print_section cluster code cluster
+print_section maintenance code 'cluster?maintenance=true'
+print_section version minio --version
 echo '# end'
 "#
 );
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: ID,
     title: "MinIO",
@@ -45,10 +45,10 @@ pub(super) const ENGINE: System = System {
     probes: |_, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
     removal: |_, request| {
-        let holds = format!("{} has a part of the objects, and its pool cannot be shrunk", request.name);
-        let pool =
+        let remaining_data = format!("{} has a part of the objects, and its pool cannot be shrunk", request.name);
+        let hint =
             "only a whole pool can be removed, if there is another one: `mc admin decommission start ALIAS POOL`";
-        manual_removal(request, Known::Value(Some(holds)), pool)
+        manual_removal(request, Known::Value(Some(remaining_data)), hint)
     },
     judge: no_checks,
     leader_transfer_hint: "every server accepts all requests: redirect clients in the proxy or load balancer in front of it",
@@ -58,14 +58,14 @@ pub(super) const ENGINE: System = System {
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     peers::topology(pods, |pod| {
-        let parts = Sections::read(outputs, pod, ID)?;
-        let code = |word| parts.text(word).map(str::trim);
+        let sections = Sections::read(outputs, pod, ID)?;
+        let code = |section| sections.text(section).map(str::trim);
         let serves = match (code("live")?, code("cluster")?) {
             ("200", "200") => true,
             ("200", "503") => false,
             (live, cluster) => return Err(format!("unexpected health status: HTTP {live} and {cluster}")),
         };
-        let version = parts.text("version").ok().and_then(|text| text.split_whitespace().nth(2));
+        let version = sections.text("version").ok().and_then(|text| text.split_whitespace().nth(2));
         Ok(Peer {
             name: pod.meta.name.clone(),
             serves,
@@ -92,13 +92,13 @@ fn objections(code: Result<&str, String>) -> Vec<PeerObjection> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::tests::{against, holding, pod, printed, role_words};
+    use crate::engine::tests::{blockers_of, pod, probe_stdout, removal_refusals, role_names};
 
     fn answer(cluster: &str, maintenance: &str) -> [ProbeOutput; 1] {
         let version = "minio version RELEASE.2024-11-07T00-52-20Z (commit-id=8a1c0e44)\nRuntime: go1.23.2 linux/amd64";
         let text =
             format!("# live\n200\n# cluster\n{cluster}\n# maintenance\n{maintenance}\n# version\n{version}\n# end\n");
-        [printed("minio-0", "minio", &text)]
+        [probe_stdout("minio-0", "minio", &text)]
     }
 
     fn read(cluster: &str, maintenance: &str) -> Topology {
@@ -109,19 +109,19 @@ mod tests {
     fn a_server_reports_whether_it_is_safe_to_stop() {
         let healthy = read("200", "200");
         assert_eq!(healthy.version, Known::Value("RELEASE.2024-11-07T00-52-20Z".to_owned()));
-        assert_eq!((role_words(&healthy), against(&healthy, "minio-0")), (vec!["peer"], vec![]));
-        let needed = against(&read("200", "412"), "minio-0");
+        assert_eq!((role_names(&healthy), blockers_of(&healthy, "minio-0")), (vec!["peer"], vec![]));
+        let needed = blockers_of(&read("200", "412"), "minio-0");
         assert_eq!(needed, ["quorum: some objects would lose their quorum"]);
-        let silent = against(&read("200", "000"), "minio-0");
-        assert_eq!(silent, ["quorum? it is unknown whether a quorum would remain (HTTP 000)"]);
-        assert_eq!(role_words(&read("503", "503")), ["detached"]);
+        let unresponsive = blockers_of(&read("200", "000"), "minio-0");
+        assert_eq!(unresponsive, ["quorum? it is unknown whether a quorum would remain (HTTP 000)"]);
+        assert_eq!(role_names(&read("503", "503")), ["detached"]);
         let unexpected = Known::unknown("unexpected health status: HTTP 200 and 403");
         assert_eq!(read("403", "403").members[0].role, unexpected);
     }
 
     #[test]
     fn a_server_cannot_be_removed() {
-        let said = holding(&ENGINE, &[pod("minio-0")], &answer("200", "200"), "minio-0");
-        assert_eq!(said, ["notTakenOut: minio-0 has a part of the objects, and its pool cannot be shrunk"]);
+        let objections = removal_refusals(&ENGINE, &[pod("minio-0")], &answer("200", "200"), "minio-0");
+        assert_eq!(objections, ["notTakenOut: minio-0 has a part of the objects, and its pool cannot be shrunk"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Knowledge about database engines: how each is recognised, queried and changed.
+//! Database engines: how each is recognised, queried and changed.
 //!
 //! An engine does no I/O. It returns the commands to run in a container ([`Engine::probes`]) and parses their output ([`Engine::read`]).
 //! A new engine needs one module here and one entry in the list below.
@@ -80,7 +80,7 @@ pub trait Engine: Sync {
     /// The display name.
     fn title(&self) -> &'static str;
 
-    /// Returns what identifies the workload as this engine, as a fragment: "image postgres:15".
+    /// Returns the evidence that the workload runs this engine, such as "image postgres:15".
     fn recognise(&self, workload: &Workload) -> Option<String>;
 
     /// Returns the container of a pod that runs the engine.
@@ -104,14 +104,14 @@ pub trait Engine: Sync {
         Removal::unknown(self.title())
     }
 
-    /// Whether removal, migration and return of a member were tested on a real cluster. Otherwise these operations need `--unverified`.
+    /// Whether removal, migration and rejoin of a member were tested on a real cluster. Otherwise these operations need `--unverified`.
     fn is_verified(&self) -> bool {
         false
     }
 
-    /// Returns what the engine needs while a member is down for a short time, before it restarts on another node with its volumes.
+    /// Plans the steps around a short downtime, after which the member restarts on another node with its volumes.
     ///
-    /// What the member does by itself on shutdown is not included, nor whether the others can work without it.
+    /// Excludes the member's own shutdown handling, and does not check that it is safe to stop.
     fn prepare_maintenance(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
         let _ = (answers, request);
         Maintenance::default()
@@ -141,7 +141,7 @@ pub trait Engine: Sync {
         None
     }
 
-    /// How to move leaders by hand, as a sentence, for engines with equal members.
+    /// How to move leaders manually, as a sentence, for engines without a primary.
     fn leader_transfer_hint(&self) -> Option<&'static str> {
         None
     }
@@ -168,7 +168,7 @@ pub trait Engine: Sync {
         Err(removal::no_resync(why))
     }
 
-    /// What to do by hand if too few members are up for a failover, as a fragment.
+    /// The hint for a failover that is refused because too few members are up.
     fn quorum_loss_hint(&self, answers: &ProbeAnswers<'_>) -> Option<&'static str> {
         let _ = answers;
         None
@@ -205,11 +205,11 @@ pub fn by_name(name: &str) -> Option<&'static dyn Engine> {
 /// # Panics
 /// Never: `generic` accepts every workload.
 #[must_use]
-pub fn recognise(workload: &Workload, asked: Option<&str>) -> (&'static dyn Engine, Recognised) {
+pub fn recognise(workload: &Workload, requested: Option<&str>) -> (&'static dyn Engine, Recognised) {
     let annotated = workload.meta.annotations.get(ENGINE_ANNOTATION).map(String::as_str);
-    let named = [(asked, "--engine"), (annotated, "annotation kubectl-stateful.io/engine")];
-    let by_word = named.into_iter().find_map(|(word, by)| Some((by_name(word?)?, by.to_owned())));
-    let (engine, by) = by_word
+    let named = [(requested, "--engine"), (annotated, "annotation kubectl-stateful.io/engine")];
+    let explicit = named.into_iter().find_map(|(name, by)| Some((by_name(name?)?, by.to_owned())));
+    let (engine, by) = explicit
         .or_else(|| ENGINES.iter().find_map(|engine| Some((*engine, engine.recognise(workload)?))))
         .expect("generic accepts every workload");
     (engine, Recognised { engine: engine.name().to_owned(), title: engine.title().to_owned(), by })
@@ -223,9 +223,14 @@ pub fn needs_probes(workload: &Workload, recognised: &Recognised) -> bool {
 
 /// Determines the container for probes: the one that the user names, then the annotation, then the engine's choice.
 #[must_use]
-pub fn container(engine: &dyn Engine, workload: &Workload, pod: &Pod, asked: Option<&str>) -> Option<ContainerName> {
+pub fn container(
+    engine: &dyn Engine,
+    workload: &Workload,
+    pod: &Pod,
+    requested: Option<&str>,
+) -> Option<ContainerName> {
     let annotated = workload.meta.annotations.get(CONTAINER_ANNOTATION).map(String::as_str);
-    asked.or(annotated).map(ContainerName::from).or_else(|| engine.container(pod))
+    requested.or(annotated).map(ContainerName::from).or_else(|| engine.container(pod))
 }
 
 #[cfg(test)]

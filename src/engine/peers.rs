@@ -1,4 +1,4 @@
-//! Clusters of equal members that are queried one by one: the state of each, and the reasons not to take it down.
+//! Clusters without a primary whose members are queried one by one: the state and the blockers of each.
 
 use std::collections::BTreeSet;
 
@@ -33,9 +33,11 @@ pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String
     let objection = |pod: &Pod, (code, why): &PeerObjection| MemberBlocker { pod: pod.name(), code, why: why.clone() };
     Topology {
         version: version(&members),
-        objections: known().flat_map(|(pod, one)| one.objections.iter().map(move |why| objection(pod, why))).collect(),
-        findings: known().filter(|(_, one)| !one.serves).map(|(pod, one)| outside_cluster(pod, one)).collect(),
-        members: members.iter().map(|(pod, one)| member(pod, one)).collect(),
+        objections: known()
+            .flat_map(|(pod, peer)| peer.objections.iter().map(move |why| objection(pod, why)))
+            .collect(),
+        findings: known().filter(|(_, peer)| !peer.serves).map(|(pod, peer)| outside_cluster(pod, peer)).collect(),
+        members: members.iter().map(|(pod, peer)| member(pod, peer)).collect(),
         ..Topology::unknown([], "the members are queried one by one")
     }
 }
@@ -43,41 +45,41 @@ pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String
 /// Adds an objection to all other members for each member that was queried and did not respond: the others may take a minute to report it
 /// as down.
 pub(super) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -> Vec<MemberBlocker> {
-    let was_asked = |one: &&Member| outputs.iter().any(|output| output.pod == one.pod);
-    let said = |one: &&Member| one.role.value().is_some();
-    let silent = members.iter().filter(was_asked).filter_map(|one| Some((&one.pod, one.role.why()?)));
-    let against = silent.flat_map(|(silent, why)| {
-        let why = Known::unknown(format!("it is unknown whether {silent} is up ({why})"));
-        let others = members.iter().filter(said);
+    let was_probed = |peer: &&Member| outputs.iter().any(|output| output.pod == peer.pod);
+    let responded = |peer: &&Member| peer.role.value().is_some();
+    let unresponsive = members.iter().filter(was_probed).filter_map(|peer| Some((&peer.pod, peer.role.why()?)));
+    let blockers = unresponsive.flat_map(|(pod, why)| {
+        let why = Known::unknown(format!("it is unknown whether {pod} is up ({why})"));
+        let others = members.iter().filter(responded);
         others.map(move |other| MemberBlocker { pod: other.pod.clone(), code: "unheard", why: why.clone() })
     });
-    against.collect()
+    blockers.collect()
 }
 
-fn member(pod: &Pod, one: &Result<Peer, String>) -> Member {
-    let one = match one {
-        Ok(one) => one,
+fn member(pod: &Pod, peer: &Result<Peer, String>) -> Member {
+    let peer = match peer {
+        Ok(peer) => peer,
         Err(why) => return Member::unknown(pod.name(), why),
     };
     let sessions = |unclassified| Sessions { unclassified, ..Sessions::default() };
     Member {
-        name: Some(one.name.clone()).filter(|name| *name != pod.meta.name),
-        role: Known::Value(if one.serves { Role::Peer } else { Role::Detached }),
-        shown_as: one.shown_as.clone(),
-        share: one.share.clone(),
-        sessions: one.connections.clone().map(sessions),
+        name: Some(peer.name.clone()).filter(|name| *name != pod.meta.name),
+        role: Known::Value(if peer.serves { Role::Peer } else { Role::Detached }),
+        shown_as: peer.shown_as.clone(),
+        share: peer.share.clone(),
+        sessions: peer.connections.clone().map(sessions),
         ..Member::unknown(pod.name(), "")
     }
 }
 
 /// A member that is running but takes no part in the cluster.
-fn outside_cluster(pod: &Pod, one: &Peer) -> Finding {
+fn outside_cluster(pod: &Pod, peer: &Peer) -> Finding {
     let subject = format!("pod/{}", pod.meta.name);
-    let how = one.shown_as.as_deref().unwrap_or("not a member");
+    let state = peer.shown_as.as_deref().unwrap_or("not a member");
     Finding {
         severity: Severity::Warning,
         code: Code::MemberNotServing,
-        message: format!("{subject} is running but takes no part in the cluster: {how}"),
+        message: format!("{subject} is running but takes no part in the cluster: {state}"),
         subject,
         why: "its data is unavailable".to_owned(),
         next: None,
@@ -86,18 +88,19 @@ fn outside_cluster(pod: &Pod, one: &Peer) -> Finding {
 
 /// Returns the version if all members have the same.
 fn version(members: &[(&Pod, Result<Peer, String>)]) -> Known<String> {
-    let told = |one: &Result<Peer, String>| one.as_ref().map_or_else(Known::unknown, |one| one.version.clone());
-    let versions: Vec<Known<String>> = members.iter().map(|(_, one)| told(one)).collect();
-    let said: BTreeSet<&str> = versions.iter().filter_map(Known::value).map(String::as_str).collect();
-    match said.into_iter().collect::<Vec<_>>().as_slice() {
+    let version_of =
+        |peer: &Result<Peer, String>| peer.as_ref().map_or_else(Known::unknown, |peer| peer.version.clone());
+    let versions: Vec<Known<String>> = members.iter().map(|(_, peer)| version_of(peer)).collect();
+    let distinct: BTreeSet<&str> = versions.iter().filter_map(Known::value).map(String::as_str).collect();
+    match distinct.into_iter().collect::<Vec<_>>().as_slice() {
         [] => Known::unknown(versions.iter().find_map(Known::why).unwrap_or("no pods")),
-        [one] => Known::Value((*one).to_owned()),
+        [peer] => Known::Value((*peer).to_owned()),
         several => Known::unknown(format!("members differ: {}", several.join(", "))),
     }
 }
 
 /// Returns a reason if too few members would remain when one of those that are up is taken down. Decisions need a majority of all.
-pub(super) fn peer_majority_lost(up: usize, all: usize, noun: &str) -> Option<String> {
-    let left = up.saturating_sub(1);
-    majority_lost(left, all, noun)
+pub(super) fn peer_majority_lost(up: usize, total: usize, noun: &str) -> Option<String> {
+    let remaining = up.saturating_sub(1);
+    majority_lost(remaining, total, noun)
 }

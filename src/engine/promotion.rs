@@ -1,4 +1,4 @@
-//! What an engine needs for a switchover or failover.
+//! The request for a switchover or failover, and the steps that an engine returns for it.
 
 use crate::model::{ContainerName, Known, PodName, Workload};
 use crate::plan::{Check, Effect, Limit, Objection, ObjectionKind, Pin, Process, Step};
@@ -29,14 +29,19 @@ impl MemberServer {
 
     /// The effect of a command in this container that runs once.
     #[must_use]
-    pub fn command(&self, words: impl Into<String>, argv: Vec<String>) -> Effect {
-        Effect::Command { pod: self.pod.clone(), container: self.container.clone(), words: words.into(), argv }
+    pub fn command(&self, description: impl Into<String>, argv: Vec<String>) -> Effect {
+        Effect::Command {
+            pod: self.pod.clone(),
+            container: self.container.clone(),
+            description: description.into(),
+            argv,
+        }
     }
 
     /// The effect of a command in this container that is repeated until it succeeds.
     #[must_use]
-    pub fn poll(&self, words: impl Into<String>, argv: Vec<String>) -> Effect {
-        Effect::Poll { pod: self.pod.clone(), container: self.container.clone(), words: words.into(), argv }
+    pub fn poll(&self, description: impl Into<String>, argv: Vec<String>) -> Effect {
+        Effect::Poll { pod: self.pod.clone(), container: self.container.clone(), description: description.into(), argv }
     }
 }
 
@@ -93,8 +98,8 @@ pub struct DataLoss {
     pub bytes: Known<u64>,
     /// Committed transactions that exist only on the failed primary.
     pub transactions: Known<u64>,
-    /// A further limit of the loss, as a sentence: the time up to which the candidate has all changes.
-    pub bound: Option<String>,
+    /// An indirect measure for the plan's summary, such as the age of the candidate's last transaction.
+    pub estimate: Option<String>,
 }
 
 /// The data loss of a failover, and how the failed primary rejoins.
@@ -109,8 +114,8 @@ pub struct FailoverEffects {
 /// How the volumes of the failed primary are prepared before it may start again as a replica.
 #[derive(Clone, Debug)]
 pub struct Rejoin {
-    /// What the helper pod does, for people.
-    pub words: String,
+    /// The description of the step in the plan.
+    pub description: String,
     /// The command of the helper pod.
     pub argv: Vec<String>,
     /// The command whose output the helper pod reads.
@@ -121,9 +126,9 @@ pub struct Rejoin {
     pub limit: Limit,
     /// Why it cannot be undone.
     pub why: String,
-    /// What must hold once the member's pod is running again.
+    /// The checks that must pass once the member's pod is running again.
     pub rejoined_when: Vec<Check>,
-    /// Steps after that, if the volumes alone do not make it replicate.
+    /// Further steps, if the prepared volumes are not enough to start replication.
     pub after: Vec<Step>,
 }
 
@@ -168,7 +173,7 @@ impl PromotionRequest<'_> {
     /// If it does not respond.
     pub(super) fn healthy_primary(&self) -> Result<&MemberServer, Objection> {
         match &self.old_primary {
-            OldPrimary::Healthy(place) => Ok(place),
+            OldPrimary::Healthy(member) => Ok(member),
             OldPrimary::Failed(failed) => {
                 let measured = format!("{} does not respond", failed.pod);
                 let limit = "a switchover needs a primary that responds";
@@ -185,28 +190,28 @@ impl PromotionRequest<'_> {
         &self,
         read: impl Fn(&MemberServer) -> Result<T, String>,
     ) -> Result<MemberAnswers<'_, T>, Objection> {
-        let read = |place: &MemberServer| {
-            read(place).map_err(|why| {
-                let measured = format!("{} does not respond: {why}", place.pod.name);
+        let read = |member: &MemberServer| {
+            read(member).map_err(|why| {
+                let measured = format!("{} does not respond: {why}", member.pod.name);
                 Objection::new("silent", ObjectionKind::Unknown, measured, "every member must respond")
             })
         };
         let from = self.healthy_primary()?;
         let (primary, candidate) = (read(from)?, read(&self.candidate)?);
-        let siblings = self.siblings.iter().map(|place| Ok((place, read(place)?))).collect::<Result<_, _>>()?;
+        let siblings = self.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
         Ok(MemberAnswers { from, primary, candidate, siblings })
     }
 }
 
-/// What an engine needs for a switchover or failover. The steps are in the order of execution; clients are redirected between `fence` and
+/// An engine's plan for a switchover or failover. The steps are in the order of execution; clients are redirected between `fence` and
 /// `promote`.
 #[derive(Clone, Debug, Default)]
 pub struct Promotion {
     /// Reasons not to promote this candidate.
     pub objections: Vec<Objection>,
-    /// The method and its cost, as a sentence: "no write is lost; writes pause for about 3 s".
+    /// The method and its cost, shown above the steps: "no write is lost; writes pause for about 3 s".
     pub summary: String,
-    /// Notes for people.
+    /// Notes shown with the plan.
     pub notes: Vec<String>,
     /// Steps while the old primary still accepts writes.
     pub before: Vec<Step>,
@@ -225,7 +230,7 @@ pub struct Promotion {
     pub failover: Option<FailoverEffects>,
     /// In a failover: the step that makes the failed primary a replica once it is running again, if its volumes cannot be prepared before.
     pub demote_on_return: Option<Step>,
-    /// In a failover where a manager makes the failed primary a replica: what holds afterwards. The failed primary's pod is deleted only
+    /// In a failover where a manager makes the failed primary a replica: the check for its rejoin. The failed primary's pod is deleted only
     /// once there is a new primary, because it would still be the primary if it restarted before.
     pub rejoins_when: Option<Check>,
     /// Whether the failover manager redirects clients as well, with its own labels.
@@ -235,12 +240,12 @@ pub struct Promotion {
 }
 
 impl Promotion {
-    /// Makes the result of an engine that cannot promote; `why` and `way_out` are sentences.
+    /// Builds the result of an engine that cannot promote; `why` and `hint` are sentences.
     #[must_use]
-    pub fn none(why: impl Into<String>, limit: impl Into<String>, way_out: Option<&str>) -> Self {
+    pub fn none(why: impl Into<String>, limit: impl Into<String>, hint: Option<&str>) -> Self {
         let objection = Objection::new("noPromotion", ObjectionKind::Permanent, why, limit);
-        let objection = match way_out {
-            Some(words) => objection.way_out(words),
+        let objection = match hint {
+            Some(description) => objection.hint(description),
             None => objection,
         };
         Self { objections: vec![objection], ..Self::default() }

@@ -1,4 +1,4 @@
-//! What an engine needs to remove a member.
+//! Removal and maintenance of a member: the types and checks that engines share.
 
 use crate::model::{self, ContainerName, Known, Pod, PodName, ProbeOutput, Topology, Workload};
 use crate::phrase::count;
@@ -15,14 +15,14 @@ pub struct ProbeAnswers<'a> {
 }
 
 impl ProbeAnswers<'_> {
-    /// Returns the first usable result from the pods that `by` selects. The pod to be removed is usually skipped: its view may be stale.
+    /// Returns the first usable result from the pods that `include` selects. The pod to be removed is usually skipped: its view may be stale.
     pub(super) fn first_answer<T>(
         &self,
-        by: impl Fn(&Pod) -> bool,
+        include: impl Fn(&Pod) -> bool,
         read: impl Fn(&Pod) -> Result<T, String>,
     ) -> Result<T, String> {
-        let told = self.pods.iter().filter(|pod| by(pod)).map(|pod| read(pod));
-        told.reduce(Result::or).unwrap_or_else(|| Err("there is no other pod to query".to_owned()))
+        let results = self.pods.iter().filter(|pod| include(pod)).map(|pod| read(pod));
+        results.reduce(Result::or).unwrap_or_else(|| Err("there is no other pod to query".to_owned()))
     }
 }
 
@@ -69,18 +69,18 @@ impl RemovalRequest<'_> {
     }
 }
 
-/// What an engine needs to remove a member.
+/// An engine's part of a removal plan.
 #[derive(Clone, Debug, Default)]
 pub struct Removal {
     /// Reasons not to remove it.
     pub objections: Vec<Objection>,
     /// Steps while it is still running.
     pub before: Vec<Step>,
-    /// What must still hold right before its pod is deleted, if it is drained: it has no data.
+    /// Checks, right before the pod is deleted, that a drained member still has no data.
     pub still_empty: Option<Check>,
-    /// What else must hold after its pod is deleted.
+    /// Additional checks after its pod is deleted.
     pub removed_when: Vec<Check>,
-    /// What else must hold once its pod exists again, if the removal is undone.
+    /// Additional checks once its pod exists again, if the removal is undone.
     pub rejoined_when: Vec<Check>,
     /// Steps after its pod is deleted.
     pub after: Vec<Step>,
@@ -111,19 +111,19 @@ pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
         let measured = format!("no pod of {} would remain", request.workload.display());
         let limit = "a member is removed from its cluster by commands in another pod of its StatefulSet";
         Objection::new("lastPod", ObjectionKind::Permanent, measured, limit)
-            .way_out("remove the member from its cluster manually, then scale to zero with `kubectl scale`")
+            .hint("remove the member from its cluster manually, then scale to zero with `kubectl scale`")
     })
 }
 
-/// Turns the reasons not to take a member down into reasons not to remove it, if `counts` accepts them. Measured ones may resolve.
+/// Converts the member's blockers that `applies` accepts into objections. Measured blockers are transient.
 pub(super) fn current_objections<'a>(
     answers: &'a ProbeAnswers<'_>,
     request: &'a RemovalRequest<'_>,
     limit: &'a str,
-    counts: fn(&model::MemberBlocker) -> bool,
+    applies: fn(&model::MemberBlocker) -> bool,
 ) -> impl Iterator<Item = Objection> + 'a {
-    let own = answers.topology.objections.iter().filter(|one| one.pod == request.name);
-    own.filter(move |one| counts(one)).map(move |one| match &one.why {
+    let blockers = answers.topology.objections.iter().filter(|one| one.pod == request.name);
+    blockers.filter(move |one| applies(one)).map(move |one| match &one.why {
         Known::Value(why) => Objection::new(one.code, ObjectionKind::Transient, why, limit),
         Known::Unknown(why) => Objection::new(one.code, ObjectionKind::Unknown, why, limit),
     })
@@ -135,12 +135,12 @@ pub(super) fn holds_if(holds: bool, why: impl FnOnce() -> String) -> Verdict {
 }
 
 /// The verdict of a condition that no element is left: "3 queues still on mq-2", with their number.
-pub(super) fn none_remaining(left: usize, noun: &str, how: &str) -> Verdict {
+pub(super) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
     if left == 0 {
         return Verdict::Holds;
     }
-    let measure = u64::try_from(left).ok().map(|left| Measure { left, whole: None });
-    Verdict::measured(format!("{} {how}", count(left, noun)), measure)
+    let measure = u64::try_from(left).ok().map(|left| Measure { remaining: left, total: None });
+    Verdict::measured(format!("{} {state}", count(left, noun)), measure)
 }
 
 impl Removal {
@@ -153,13 +153,13 @@ impl Removal {
             format!("it is unknown how to remove a member from {title}"),
             "a member must be removed from its cluster before its pod is deleted, or quorum and data can be lost",
         )
-        .way_out("override this only if its members have neither votes nor data that the others need")
+        .hint("override this only if its members have neither votes nor data that the others need")
         .allow("no-drain");
         Self { objections: vec![objection], ..Self::default() }
     }
 }
 
-/// What an engine needs while a member is down for a short time: its pod is deleted, and a new one mounts its volumes. Empty if the other
+/// An engine's steps around a short downtime of a member: its pod is deleted, and a new one mounts its volumes. Empty if the other
 /// members only wait for it.
 #[derive(Clone, Debug, Default)]
 pub struct Maintenance {
@@ -167,8 +167,8 @@ pub struct Maintenance {
     pub objections: Vec<Objection>,
     /// Steps before it is taken down.
     pub before: Vec<Step>,
-    /// What must hold once it is back. Its pod may become ready only after the steps in `after`.
+    /// Checks that the member has rejoined. Its pod may become ready only after the steps in `after`.
     pub rejoined_when: Vec<Check>,
-    /// Steps after it is back.
+    /// Steps after it has rejoined.
     pub after: Vec<Step>,
 }

@@ -15,15 +15,15 @@ ok() { result ok "$@"; exit 0; }
 again() { result again "$@"; exit 1; }
 failed() { result failed "$@"; exit 1; }
 unknown() { result unknown "$@"; exit 1; }
-# Reports that everything is prepared: from now on, the script waits for the other one of the two that run together.
+# Reports that the script is prepared and now waits for its counterpart in a coordinated pair.
 ready() { echo ready >&3; }
 # Reads the line that another command returned, as $received. No other program reads the standard input.
 receive() {
   IFS= read -r received || failed "nothing was received on the standard input"
   exec </dev/null
 }
-# Ends the script after a program failed with the exit code $1 and the output $2. A missing program or permission does not get better.
-refused() {
+# Ends the script after a program failed with the exit code $1 and the output $2. A missing program or permission is not retried.
+exit_on_error() {
   printf '%s\n' "$2" >&2
   case "$1 $2" in
     12[67]' '* | *'ccess denied'* | *'ermission denied'* | *'uthentication failed'* | *'uthenticationException'* | \
@@ -32,5 +32,5 @@ refused() {
   esac
   again
 }
-# Runs a program that can be repeated, and keeps its output in $said. Ends the script if it fails.
-attempt() { said=$("$@" 2>&1) || refused $? "$said"; }
+# Runs a program that can be repeated, and keeps its output in $output. Ends the script if it fails.
+attempt() { output=$("$@" 2>&1) || exit_on_error $? "$output"; }

@@ -1,28 +1,28 @@
-//! Scripts that run in a container. Their shared functions are in front of them.
+//! Scripts that run in a container. Shared functions are prepended to each.
 
 use crate::model::Script;
 
 /// Functions with which a script that changes something reports its result.
-const RESULT: &str = include_str!("result.sh");
+const CHANGE_PRELUDE: &str = include_str!("result.sh");
 
 /// The same functions in a probe, whose result is its output.
-const OUTPUT: &str = "failed() { printf '%s\\n' \"$*\" >&2; exit 1; }\nagain() { failed \"$@\"; }\n";
+const PROBE_PRELUDE: &str = "failed() { printf '%s\\n' \"$*\" >&2; exit 1; }\nagain() { failed \"$@\"; }\n";
 
 /// With a read-only root file system, only this is writable. Old versions of bash need it for here-documents.
-const TEMPORARY: &str = "export TMPDIR=/dev/shm\n";
+const SET_TMPDIR: &str = "export TMPDIR=/dev/shm\n";
 
 /// Builds the command of a script that changes nothing.
-pub(super) fn probe_argv(script: &str, words: &[&str]) -> Vec<String> {
-    argv(&[TEMPORARY, OUTPUT, script], words)
+pub(super) fn probe_argv(script: &str, args: &[&str]) -> Vec<String> {
+    argv(&[SET_TMPDIR, PROBE_PRELUDE, script], args)
 }
 
 /// Builds the command of a script that changes something, or whose output another command reads.
-pub(super) fn change_argv(script: &str, words: &[&str]) -> Vec<String> {
-    argv(&[TEMPORARY, RESULT, script], words)
+pub(super) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
+    argv(&[SET_TMPDIR, CHANGE_PRELUDE, script], args)
 }
 
 /// Joins the parts of a script without their comments, a third of the text: shells read it byte by byte.
-fn argv(parts: &[&str], words: &[&str]) -> Vec<String> {
+fn argv(parts: &[&str], args: &[&str]) -> Vec<String> {
     let lines = parts.iter().flat_map(|part| part.lines()).filter(|line| !line.trim_start().starts_with('#'));
-    Script::argv(&lines.collect::<Vec<_>>().join("\n"), words)
+    Script::argv(&lines.collect::<Vec<_>>().join("\n"), args)
 }

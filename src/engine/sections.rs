@@ -20,20 +20,20 @@ impl<'a> Sections<'a> {
         if text.is_empty() {
             return Err("empty output".to_owned());
         }
-        let whole = text.strip_suffix(END).filter(|text| text.is_empty() || text.ends_with('\n'));
-        let whole = whole.ok_or("incomplete output")?;
-        let said = whole.strip_prefix("# ").into_iter().flat_map(|text| text.split("\n# "));
-        Ok(Self(answer::unique_by_name(said.map(|part| part.split_once('\n').unwrap_or((part, ""))))?))
+        let body = text.strip_suffix(END).filter(|text| text.is_empty() || text.ends_with('\n'));
+        let body = body.ok_or("incomplete output")?;
+        let sections = body.strip_prefix("# ").into_iter().flat_map(|text| text.split("\n# "));
+        Ok(Self(answer::unique_by_name(sections.map(|part| part.split_once('\n').unwrap_or((part, ""))))?))
     }
 
     /// Returns a section as text.
-    pub(super) fn text(&self, word: &str) -> Result<&'a str, String> {
-        self.0.get(word).copied().ok_or_else(|| format!("no response for {word}"))
+    pub(super) fn text(&self, name: &str) -> Result<&'a str, String> {
+        self.0.get(name).copied().ok_or_else(|| format!("no response for {name}"))
     }
 
     /// Parses a section as JSON.
-    pub(super) fn json<T: DeserializeOwned>(&self, word: &str) -> Result<T, String> {
+    pub(super) fn json<T: DeserializeOwned>(&self, name: &str) -> Result<T, String> {
         let read = |text: &str| serde_json::from_str(text).map_err(|error| error.to_string());
-        read(self.text(word)?).map_err(|error| one_line(&format!("unexpected output: {error}")))
+        read(self.text(name)?).map_err(|error| one_line(&format!("unexpected output: {error}")))
     }
 }

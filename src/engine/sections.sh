@@ -1,8 +1,8 @@
-# Prints the line `# WORD` and the output of a command. If it fails, it prints only the command's stderr.
-tell() {
-  word=$1
+# Prints the line `# NAME` and the output of a command. If it fails, it prints only the command's stderr.
+print_section() {
+  section_name=$1
   shift
-  said=$("$@" </dev/null) && printf '# %s\n%s\n' "$word" "$said"
+  output=$("$@" </dev/null) && printf '# %s\n%s\n' "$section_name" "$output"
 }
 # Prints the value of a flag (--NAME=VALUE) of the processes in this container.
 flag() {

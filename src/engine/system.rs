@@ -23,7 +23,7 @@ pub(super) struct System {
     pub(super) removal: fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Removal,
     /// Evaluates one of its checks.
     pub(super) judge: fn(&EngineCheck, &ProbeAnswers<'_>) -> Verdict,
-    /// How to move its leaders by hand, as a sentence.
+    /// How to move its leaders manually, as a sentence.
     pub(super) leader_transfer_hint: &'static str,
     /// Why a member cannot start with empty volumes.
     pub(super) no_resync_reason: &'static str,
@@ -60,7 +60,7 @@ impl Engine for System {
         (self.removal)(answers, request)
     }
 
-    fn promotion(&self, _asked: &ProbeAnswers<'_>, _promoting: &PromotionRequest<'_>) -> Promotion {
+    fn promotion(&self, _answers: &ProbeAnswers<'_>, _request: &PromotionRequest<'_>) -> Promotion {
         Promotion::none(
             format!("{} has its own commands to move leaders", self.title),
             "a promotion must rule out data loss",
@@ -76,7 +76,7 @@ impl Engine for System {
         Some(self.leader_transfer_hint)
     }
 
-    fn resynced_when(&self, _asked: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
+    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
         Err(no_resync(self.no_resync_reason))
     }
 
@@ -90,11 +90,15 @@ pub(super) fn single_probe(id: &'static str, container: &ContainerName, script: 
     vec![Probe { id, container: container.clone(), argv: probe_argv(script, &[]) }]
 }
 
-/// Refuses to remove a member that is still part of its cluster, for engines whose members are removed by hand; `taken_out` says how.
-/// `holds` is what the member still has, or `None` if it was removed.
-pub(super) fn manual_removal(request: &RemovalRequest<'_>, holds: Known<Option<String>>, taken_out: &str) -> Removal {
+/// Refuses to remove a member that is still part of its cluster, for engines whose members are removed manually; `hint` says how.
+/// `remaining_data` describes the member's data or membership, or `None` if it was removed.
+pub(super) fn manual_removal(
+    request: &RemovalRequest<'_>,
+    remaining_data: Known<Option<String>>,
+    hint: &str,
+) -> Removal {
     let limit = "a member must be removed from its cluster before its pod is deleted";
-    let objection = match holds {
+    let objection = match remaining_data {
         Known::Value(None) => return Removal::default(),
         Known::Value(Some(what)) => Objection::new("notTakenOut", ObjectionKind::Permanent, what, limit),
         Known::Unknown(why) => {
@@ -102,10 +106,10 @@ pub(super) fn manual_removal(request: &RemovalRequest<'_>, holds: Known<Option<S
             Objection::new("notTakenOut", ObjectionKind::Unknown, measured, limit)
         }
     };
-    Removal { objections: vec![objection.way_out(taken_out)], ..Removal::default() }
+    Removal { objections: vec![objection.hint(hint)], ..Removal::default() }
 }
 
-/// The checks of an engine whose members are removed by hand: there are none.
-pub(super) fn no_checks(check: &EngineCheck, _asked: &ProbeAnswers<'_>) -> Verdict {
+/// The checks of an engine whose members are removed manually: there are none.
+pub(super) fn no_checks(check: &EngineCheck, _answers: &ProbeAnswers<'_>) -> Verdict {
     Verdict::broken(format!("there is no check named {}", check.code))
 }

@@ -26,7 +26,7 @@ pub(super) fn pod(name: &str) -> Pod {
 }
 
 /// Makes the result of a probe.
-pub(super) fn answered(pod: &str, id: &str, answer: Answer) -> ProbeOutput {
+pub(super) fn probe_result(pod: &str, id: &str, answer: Answer) -> ProbeOutput {
     ProbeOutput {
         namespace: String::new().into(),
         pod: pod.into(),
@@ -37,39 +37,39 @@ pub(super) fn answered(pod: &str, id: &str, answer: Answer) -> ProbeOutput {
 }
 
 /// Makes the result of a probe that succeeded.
-pub(super) fn printed(pod: &str, id: &str, stdout: &str) -> ProbeOutput {
-    answered(pod, id, Answer::Ended { exit_code: 0, stdout: stdout.to_owned(), stderr: String::new() })
+pub(super) fn probe_stdout(pod: &str, id: &str, stdout: &str) -> ProbeOutput {
+    probe_result(pod, id, Answer::Ended { exit_code: 0, stdout: stdout.to_owned(), stderr: String::new() })
 }
 
 /// Reads the recorded results of all probes of a pod, including those that failed.
-pub(super) fn answers_of(server: &str, scene: &str, pod: &str) -> Vec<ProbeOutput> {
+pub(super) fn recorded_outputs(server: &str, scene: &str, pod: &str) -> Vec<ProbeOutput> {
     let text = recorded(&format!("{server}/{scene}-{pod}.txt"));
     let failed = text.lines().filter_map(|line| line.strip_prefix("!! ")).map(|line| {
         let (id, rest) = line.split_once(' ').unwrap();
         let (code, stderr) = rest.split_once(' ').unwrap();
         let answer =
             Answer::Ended { exit_code: code.parse().unwrap(), stdout: String::new(), stderr: stderr.to_owned() };
-        answered(pod, id, answer)
+        probe_result(pod, id, answer)
     });
     let printed = text.split("== ").skip(1).map(|part| {
         let (id, text) = part.split_once('\n').unwrap();
-        printed(pod, id, text)
+        probe_stdout(pod, id, text)
     });
     failed.collect::<Vec<_>>().into_iter().chain(printed).collect()
 }
 
 /// The reasons not to take a member down: `code: why`, or `code? why` if a value is unknown.
-pub(super) fn against(topology: &Topology, pod: &str) -> Vec<String> {
+pub(super) fn blockers_of(topology: &Topology, pod: &str) -> Vec<String> {
     let of = topology.objections.iter().filter(|objection| objection.pod.as_str() == pod);
-    let said = of.map(|objection| match &objection.why {
+    let describe = of.map(|objection| match &objection.why {
         Known::Value(why) => format!("{}: {why}", objection.code),
         Known::Unknown(why) => format!("{}? {why}", objection.code),
     });
-    said.collect()
+    describe.collect()
 }
 
 /// The findings.
-pub(super) fn found(topology: &Topology) -> Vec<(Severity, Code, &str)> {
+pub(super) fn findings_of(topology: &Topology) -> Vec<(Severity, Code, &str)> {
     topology.findings.iter().map(|finding| (finding.severity, finding.code, finding.message.as_str())).collect()
 }
 
@@ -84,7 +84,7 @@ pub(super) fn roles(topology: &Topology) -> Vec<Option<Role>> {
 }
 
 /// The engine's terms for the state of the members.
-pub(super) fn shown(topology: &Topology) -> Vec<Option<&str>> {
+pub(super) fn shown_states(topology: &Topology) -> Vec<Option<&str>> {
     topology.members.iter().map(|member| member.shown_as.as_deref()).collect()
 }
 
@@ -96,12 +96,12 @@ pub(super) fn read(engine: &dyn Engine, pods: &[Pod], outputs: &[ProbeOutput]) -
 }
 
 /// Calls an engine with a member to be removed and the remaining pods.
-fn about<T>(
+fn with_request<T>(
     engine: &dyn Engine,
     pods: &[Pod],
     outputs: &[ProbeOutput],
-    (leaving, staying): (&str, &[&str]),
-    ask: impl FnOnce(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> T,
+    (removed, remaining): (&str, &[&str]),
+    call: impl FnOnce(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> T,
 ) -> T {
     let mut pods = pods.to_vec();
     for pod in &mut pods {
@@ -111,15 +111,15 @@ fn about<T>(
     let all: Vec<&Pod> = pods.iter().collect();
     let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
     let container = || Some(ContainerName::from("main"));
-    let staying = all.iter().filter(|pod| staying.contains(&pod.meta.name.as_str())).map(|pod| (*pod, container()));
+    let remaining = all.iter().filter(|pod| remaining.contains(&pod.meta.name.as_str())).map(|pod| (*pod, container()));
     let workload = Workload::default();
     let request = RemovalRequest {
         workload: &workload,
-        name: leaving.into(),
+        name: removed.into(),
         container: container(),
-        remaining: staying.collect(),
+        remaining: remaining.collect(),
     };
-    ask(&ProbeAnswers { pods: &all, outputs: &outputs, topology: &topology }, &request)
+    call(&ProbeAnswers { pods: &all, outputs: &outputs, topology: &topology }, &request)
 }
 
 /// Returns an engine's plan to remove a member.
@@ -127,26 +127,28 @@ pub(super) fn removal(
     engine: &dyn Engine,
     pods: &[Pod],
     outputs: &[ProbeOutput],
-    leaving: &str,
-    staying: &[&str],
+    removed: &str,
+    remaining: &[&str],
 ) -> Removal {
-    about(engine, pods, outputs, (leaving, staying), |answers, request| engine.removal(answers, request))
+    with_request(engine, pods, outputs, (removed, remaining), |answers, request| engine.removal(answers, request))
 }
 
 /// Returns what an engine needs while a member is down for a short time.
-pub(super) fn absence(
+pub(super) fn plan_maintenance(
     engine: &dyn Engine,
     pods: &[Pod],
     outputs: &[ProbeOutput],
-    leaving: &str,
-    staying: &[&str],
+    removed: &str,
+    remaining: &[&str],
 ) -> Maintenance {
-    about(engine, pods, outputs, (leaving, staying), |answers, request| engine.prepare_maintenance(answers, request))
+    with_request(engine, pods, outputs, (removed, remaining), |answers, request| {
+        engine.prepare_maintenance(answers, request)
+    })
 }
 
 /// Makes an engine evaluate one of its checks.
 pub(super) fn judge(engine: &dyn Engine, pods: &[Pod], outputs: &[ProbeOutput], check: &EngineCheck) -> Verdict {
-    about(engine, pods, outputs, ("", &[]), |answers, _| engine.judge(check, answers))
+    with_request(engine, pods, outputs, ("", &[]), |answers, _| engine.judge(check, answers))
 }
 
 /// The reason why a check does not hold; empty if it does.
@@ -158,19 +160,19 @@ pub(super) fn why(verdict: Verdict) -> String {
 }
 
 /// The reasons not to remove a member: `code: measured (limit)`.
-pub(super) fn said_against(removal: &Removal) -> Vec<String> {
-    let said = |one: &Objection| format!("{}: {} ({})", one.code, one.measured, one.limit);
-    removal.objections.iter().map(said).collect()
+pub(super) fn objection_texts(removal: &Removal) -> Vec<String> {
+    let describe = |one: &Objection| format!("{}: {} ({})", one.code, one.measured, one.limit);
+    removal.objections.iter().map(describe).collect()
 }
 
 /// Combines recorded files to an output with sections.
-pub(super) fn scene(folder: &str, parts: &[(&str, &str)]) -> String {
+pub(super) fn scene(folder: &str, sections: &[(&str, &str)]) -> String {
     let part = |(word, file): &(&str, &str)| format!("# {word}\n{}", recorded(&format!("{folder}/{file}.txt")));
-    parts.iter().map(part).chain(["# end\n".to_owned()]).collect()
+    sections.iter().map(part).chain(["# end\n".to_owned()]).collect()
 }
 
 /// Replaces text in all outputs.
-pub(super) fn changed(outputs: &[ProbeOutput], from: &str, to: &str) -> Vec<ProbeOutput> {
+pub(super) fn replace_in_outputs(outputs: &[ProbeOutput], from: &str, to: &str) -> Vec<ProbeOutput> {
     let mut outputs = outputs.to_vec();
     for output in &mut outputs {
         if let Answer::Ended { stdout, .. } = &mut output.answer {
@@ -181,14 +183,19 @@ pub(super) fn changed(outputs: &[ProbeOutput], from: &str, to: &str) -> Vec<Prob
 }
 
 /// The role of each member, `?` if unknown.
-pub(super) fn role_words(topology: &Topology) -> Vec<&'static str> {
+pub(super) fn role_names(topology: &Topology) -> Vec<&'static str> {
     topology.members.iter().map(|member| member.role.value().map_or("?", |role| role.word())).collect()
 }
 
 /// The reasons not to remove a member if all others remain: `code: measured`.
-pub(super) fn holding(engine: &dyn Engine, pods: &[Pod], outputs: &[ProbeOutput], leaving: &str) -> Vec<String> {
-    let staying: Vec<&str> = pods.iter().map(|pod| pod.meta.name.as_str()).filter(|name| *name != leaving).collect();
-    let removal = removal(engine, pods, outputs, leaving, &staying);
+pub(super) fn removal_refusals(
+    engine: &dyn Engine,
+    pods: &[Pod],
+    outputs: &[ProbeOutput],
+    removed: &str,
+) -> Vec<String> {
+    let remaining: Vec<&str> = pods.iter().map(|pod| pod.meta.name.as_str()).filter(|name| *name != removed).collect();
+    let removal = removal(engine, pods, outputs, removed, &remaining);
     removal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect()
 }
 
@@ -207,8 +214,8 @@ fn engine_names_are_unique_and_lower_case() {
 
 #[test]
 fn generic_is_last_and_the_only_engine_that_accepts_every_workload() {
-    let takes: Vec<_> = ENGINES.iter().filter(|engine| engine.recognise(&Workload::default()).is_some()).collect();
-    assert_eq!(takes.iter().map(|engine| engine.name()).collect::<Vec<_>>(), ["generic"]);
+    let matching: Vec<_> = ENGINES.iter().filter(|engine| engine.recognise(&Workload::default()).is_some()).collect();
+    assert_eq!(matching.iter().map(|engine| engine.name()).collect::<Vec<_>>(), ["generic"]);
     assert_eq!(ENGINES.last().map(|engine| engine.name()), Some("generic"));
 }
 
@@ -257,7 +264,7 @@ fn unexpected_output_never_becomes_a_value() {
     for engine in ENGINES {
         for text in texts {
             let ids = engine.probes(&Workload::default(), &pods[0], &container).into_iter().map(|probe| probe.id);
-            let outputs: Vec<_> = ids.map(|id| printed("db-0", id, text)).collect();
+            let outputs: Vec<_> = ids.map(|id| probe_stdout("db-0", id, text)).collect();
             let topology = read(*engine, &pods, &outputs);
             assert_eq!(topology.members[0].role.value(), None, "{}: {text:?}", engine.name());
             assert_eq!(topology.members[0].sessions.value(), None, "{}: {text:?}", engine.name());
@@ -270,8 +277,8 @@ fn a_drained_member_is_checked_again_before_its_pod_is_deleted() {
     let mut drained = 0;
     for scene in scenes::scenes() {
         let names: Vec<&str> = scene.pods.iter().map(|pod| pod.meta.name.as_str()).collect();
-        let Some((leaving, staying)) = names.split_last() else { continue };
-        let removal = removal(scene.engine, &scene.pods, &scene.outputs, leaving, staying);
+        let Some((removed, remaining)) = names.split_last() else { continue };
+        let removal = removal(scene.engine, &scene.pods, &scene.outputs, removed, remaining);
         let is_empty = |check: &&Check| matches!(check, Check::Engine(check) if check.code == "empty");
         let waited_for = removal.before.iter().flat_map(|step| &step.ensures).find(is_empty);
         assert!(waited_for.is_none() || waited_for == removal.still_empty.as_ref(), "{}", scene.engine.name());
@@ -287,7 +294,7 @@ fn errors_of_probes_are_passed_on() {
     for engine in ENGINES.iter().filter(|engine| !engine.probes(&Workload::default(), &pods[0], &container).is_empty())
     {
         let probes = engine.probes(&Workload::default(), &pods[0], &container);
-        let failed = |probe: &Probe| answered("db-0", probe.id, Answer::Failed("no response within 5s".to_owned()));
+        let failed = |probe: &Probe| probe_result("db-0", probe.id, Answer::Failed("no response within 5s".to_owned()));
         let outputs: Vec<_> = probes.iter().map(failed).collect();
         let topology = read(*engine, &pods, &outputs);
         assert_eq!(topology.members[0].role, Known::unknown("no response within 5s"), "{}", engine.name());
@@ -315,19 +322,19 @@ fn a_named_engine_is_preferred_to_a_recognised_one() {
     let mut workload = Workload::default();
     let image = |image: &str| ContainerSpec { image: image.to_owned(), ..ContainerSpec::default() };
     workload.template.containers = vec![image("postgres:15")];
-    let found = |workload: &Workload, asked| recognise(workload, asked).1;
+    let detect = |workload: &Workload, requested| recognise(workload, requested).1;
     assert_eq!(
-        (found(&workload, None).engine.as_str(), found(&workload, None).by.as_str()),
+        (detect(&workload, None).engine.as_str(), detect(&workload, None).by.as_str()),
         ("postgres", "image postgres:15")
     );
     workload.meta.annotations.insert(ENGINE_ANNOTATION.to_owned(), "patroni".to_owned());
-    assert_eq!(found(&workload, None).by, "annotation kubectl-stateful.io/engine");
-    assert_eq!(found(&workload, Some("generic")).by, "--engine");
+    assert_eq!(detect(&workload, None).by, "annotation kubectl-stateful.io/engine");
+    assert_eq!(detect(&workload, Some("generic")).by, "--engine");
 }
 
 /// The output of one pod of each engine that prints sections.
-fn whole_answers() -> Vec<(&'static str, &'static str, String)> {
-    let of = |engine, pod, folder: &str, parts: &[(&str, &str)]| (engine, pod, scene(folder, parts));
+fn complete_outputs() -> Vec<(&'static str, &'static str, String)> {
+    let of = |engine, pod, folder: &str, sections: &[(&str, &str)]| (engine, pod, scene(folder, sections));
     let masters = ("masters", "list_all_masters-healthy");
     vec![
         of("cockroachdb", "ledger-crdb-0", "cockroachdb/documented", &[("nodes", "node-status-all-csv-healthy")]),
@@ -348,14 +355,14 @@ fn whole_answers() -> Vec<(&'static str, &'static str, String)> {
 
 #[test]
 fn output_with_sections_is_used_only_if_it_is_complete() {
-    for (engine, name, whole) in whole_answers() {
+    for (engine, name, complete) in complete_outputs() {
         let engine = by_name(engine).expect("in the list");
-        let read = |text: &str| read(engine, &[pod(name)], &[printed(name, engine.name(), text)]);
-        for end in (0..whole.len()).filter(|end| whole.is_char_boundary(*end)) {
-            assert_eq!(read(&whole[..end]).members[0].role.value(), None, "{} cut at {end}", engine.name());
+        let read = |text: &str| read(engine, &[pod(name)], &[probe_stdout(name, engine.name(), text)]);
+        for end in (0..complete.len()).filter(|end| complete.is_char_boundary(*end)) {
+            assert_eq!(read(&complete[..end]).members[0].role.value(), None, "{} cut at {end}", engine.name());
             // If only one command was cut off, its section is invalid and the others are used. Parsing that many outputs takes long.
             if end % 7 == 0 {
-                assert_eq!(read(&format!("{}\n# end\n", &whole[..end])).members.len(), 1, "{}", engine.name());
+                assert_eq!(read(&format!("{}\n# end\n", &complete[..end])).members.len(), 1, "{}", engine.name());
             }
         }
     }

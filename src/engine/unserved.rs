@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use crate::model::{Code, Finding, Severity, Workload};
 use crate::phrase::few;
 
-/// Finds the tables, queues or partitions that accept no writes. `said` has what each member reported of them. A member that is isolated
+/// Finds the tables, queues or partitions that accept no writes. `reports` has the view of each member. A member that is isolated
 /// has stale information, so one that reports writes as possible is enough.
 pub(super) fn data_without_writes(
     workload: &Workload,
-    said: impl IntoIterator<Item = (String, bool)>,
+    reports: impl IntoIterator<Item = (String, bool)>,
 ) -> Option<Finding> {
     let mut all: BTreeMap<String, bool> = BTreeMap::new();
-    for (name, is_served) in said {
-        *all.entry(name).or_default() |= is_served;
+    for (name, is_writable) in reports {
+        *all.entry(name).or_default() |= is_writable;
     }
-    let names: Vec<String> = all.into_iter().filter_map(|(name, is_served)| (!is_served).then_some(name)).collect();
+    let names: Vec<String> = all.into_iter().filter_map(|(name, is_writable)| (!is_writable).then_some(name)).collect();
     let subject = workload.display();
     (!names.is_empty()).then(|| Finding {
         severity: Severity::Critical,
@@ -33,12 +33,12 @@ mod tests {
 
     #[test]
     fn data_is_served_if_one_member_reports_so() {
-        let said = |said: &[(&str, bool)]| {
-            let said = said.iter().map(|(name, is_served)| ((*name).to_owned(), *is_served));
-            data_without_writes(&Workload::default(), said).map(|finding| finding.message)
+        let message = |reports: &[(&str, bool)]| {
+            let reports = reports.iter().map(|(name, is_writable)| ((*name).to_owned(), *is_writable));
+            data_without_writes(&Workload::default(), reports).map(|finding| finding.message)
         };
-        assert_eq!(said(&[("a", true), ("b", false), ("b", true), ("a", false)]), None);
-        let found = said(&[("b", false), ("c", true), ("a", false), ("b", false)]);
+        assert_eq!(message(&[("a", true), ("b", false), ("b", true), ("a", false)]), None);
+        let found = message(&[("b", false), ("c", true), ("a", false), ("b", false)]);
         assert_eq!(found.as_deref(), Some("statefulset/ accepts no writes to a and b"));
     }
 }

@@ -26,7 +26,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["VAULT_K8S_POD_NAME", "BAO_K8S_POD_NAME"],
 };
 
-/// Name of the engine and id of the probe.
+/// Name of the engine and ID of the probe.
 const ID: &str = "vault";
 
 /// Without arguments it queries the server; with the ID of a peer it removes this peer.
@@ -42,13 +42,13 @@ fi
 # The exit code is 2 if the server is sealed.
 state() { "$server" status -format=json || [ $? = 2 ]; }
 printf '# program\n%s\n' "$server"
-tell status state || exit
-tell peers "$server" operator raft list-peers -format=json
+print_section status state || exit
+print_section peers "$server" operator raft list-peers -format=json
 echo '# end'
 "#
 );
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: ID,
     title: "Vault",
@@ -63,7 +63,7 @@ pub(super) const ENGINE: System = System {
 };
 
 /// Vault's terms for the roles.
-const WORDS: RoleNames = RoleNames {
+const ROLE_NAMES: RoleNames = RoleNames {
     leader: "active",
     follower: "standby",
     learner: "non-voter",
@@ -85,7 +85,7 @@ struct Status {
 }
 
 impl Status {
-    fn part(&self) -> RaftRole {
+    fn role(&self) -> RaftRole {
         match self {
             Self { sealed: true, .. } => RaftRole::NoLeader,
             Self { is_self: true, .. } | Self { ha_enabled: false, .. } => RaftRole::Leader,
@@ -128,16 +128,16 @@ struct Answer {
 
 fn read_all(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Vec<Result<Answer, String>> {
     let read = |pod: &&Pod| {
-        let parts = Sections::read(outputs, pod, ID)?;
-        let status: Status = parts.json("status")?;
-        let program = if parts.text("program").is_ok_and(|name| name.trim() == "bao") { "bao" } else { "vault" };
-        let elsewhere = !matches!(status.storage_type.as_str(), "raft" | "");
-        let peers = if elsewhere {
+        let sections = Sections::read(outputs, pod, ID)?;
+        let status: Status = sections.json("status")?;
+        let program = if sections.text("program").is_ok_and(|name| name.trim() == "bao") { "bao" } else { "vault" };
+        let external_storage = !matches!(status.storage_type.as_str(), "raft" | "");
+        let peers = if external_storage {
             Err(format!("data is stored in {}", one_line(&status.storage_type)))
-        } else if parts.text("peers").is_err() {
+        } else if sections.text("peers").is_err() {
             Err(format!("listing peers needs a token: run `{program} login` in a pod"))
         } else {
-            parts.json("peers")
+            sections.json("peers")
         };
         Ok(Answer { program, status, peers })
     };
@@ -145,17 +145,17 @@ fn read_all(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Vec<Result<Answer, Strin
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let said = read_all(pods, outputs);
-    let known = || said.iter().filter_map(|one| one.as_ref().ok());
-    let silent = said.iter().find_map(|one| one.as_ref().err()).map(String::as_str);
+    let answers = read_all(pods, outputs);
+    let known = || answers.iter().filter_map(|one| one.as_ref().ok());
+    let probe_error = answers.iter().find_map(|one| one.as_ref().err()).map(String::as_str);
     let version =
-        common_value(known().map(|one| one.status.version.as_str()), silent).map(|version| one_line(&version));
-    let mut topology = voting_group(pods, &said).topology(workload, version);
+        common_value(known().map(|one| one.status.version.as_str()), probe_error).map(|version| one_line(&version));
+    let mut topology = voting_group(pods, &answers).topology(workload, version);
     topology.title = known().any(|one| one.program == "bao").then(|| "OpenBao".to_owned());
-    for (member, said) in topology.members.iter_mut().zip(&said) {
-        if let Ok(Answer { program, status: Status { sealed: true, .. }, .. }) = said {
+    for (member, answer) in topology.members.iter_mut().zip(&answers) {
+        if let Ok(Answer { program, status: Status { sealed: true, .. }, .. }) = answer {
             member.shown_as = Some("sealed".to_owned());
-            let finding = sealed(workload, member.pod.as_str(), program);
+            let finding = sealed_finding(workload, member.pod.as_str(), program);
             topology.findings.retain(|one| one.subject != finding.subject);
             topology.findings.push(finding);
         }
@@ -164,7 +164,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
 }
 
 /// A server that must be unsealed, as after every start without auto-unseal.
-fn sealed(workload: &Workload, pod: &str, program: &str) -> Finding {
+fn sealed_finding(workload: &Workload, pod: &str, program: &str) -> Finding {
     let subject = format!("pod/{pod}");
     Finding {
         severity: Severity::Warning,
@@ -183,27 +183,27 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     let removal = voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).remove_after_pod_gone(
         request,
         "raft remove-peer",
-        |seat| change_argv(SCRIPT, &[&seat.id]),
+        |member| change_argv(SCRIPT, &[&member.id]),
         undo,
     );
     Removal { stale_volume_reason: Some(why), ..removal }
 }
 
-fn voting_group<'a>(pods: &[&'a Pod], said: &[Result<Answer, String>]) -> VotingGroup<'a> {
-    let voice = |(pod, said): (&&'a Pod, &Result<Answer, String>)| MemberReport {
+fn voting_group<'a>(pods: &[&'a Pod], answers: &[Result<Answer, String>]) -> VotingGroup<'a> {
+    let report = |(pod, answer): (&&'a Pod, &Result<Answer, String>)| MemberReport {
         pod,
         id: None,
-        role: said.as_ref().map(|said| said.status.part()).map_err(Clone::clone),
+        role: answer.as_ref().map(|answer| answer.status.role()).map_err(Clone::clone),
     };
-    let mut lists = said
-        .iter()
-        .map(|said| said.as_ref().map_err(Clone::clone).and_then(|said| said.peers.as_ref().map_err(Clone::clone)));
-    let silent = lists.clone().find_map(Result::err).unwrap_or_else(|| "no pods".to_owned());
-    let seats = lists.find_map(Result::ok).map(|peers| peers.data.config.servers.iter().map(voting_member).collect());
+    let mut lists = answers.iter().map(|answer| {
+        answer.as_ref().map_err(Clone::clone).and_then(|answer| answer.peers.as_ref().map_err(Clone::clone))
+    });
+    let probe_error = lists.clone().find_map(Result::err).unwrap_or_else(|| "no pods".to_owned());
+    let listed = lists.find_map(Result::ok).map(|peers| peers.data.config.servers.iter().map(voting_member).collect());
     VotingGroup {
-        reports: pods.iter().zip(said).map(voice).collect(),
-        members: Known::or_unknown(seats, &silent),
-        role_names: &WORDS,
+        reports: pods.iter().zip(answers).map(report).collect(),
+        members: Known::or_unknown(listed, &probe_error),
+        role_names: &ROLE_NAMES,
     }
 }
 
@@ -221,8 +221,8 @@ fn voting_member(peer: &Peer) -> VotingMember {
 mod tests {
     use super::*;
     use crate::engine::tests::{
-        against, changed, found, judge, pod, printed, read, removal, role_words, said_against, scene, shown,
-        without_pod,
+        blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, removal, replace_in_outputs,
+        role_names, scene, shown_states, without_pod,
     };
     use crate::plan::{Check, Effect, Verdict};
 
@@ -230,15 +230,15 @@ mod tests {
         ["vault-0", "vault-1", "vault-2"].map(pod)
     }
 
-    /// The output of each pod; `how` is its status.
-    fn answers(how: &[&str]) -> Vec<ProbeOutput> {
-        let text = |how: &str| {
-            let own = format!("status-{how}");
-            let parts = [("status", own.as_str()), ("peers", "peers-healthy")];
+    /// The output of each pod; `state` is its status.
+    fn answers(state: &[&str]) -> Vec<ProbeOutput> {
+        let text = |state: &str| {
+            let own = format!("status-{state}");
+            let sections = [("status", own.as_str()), ("peers", "peers-healthy")];
             // A sealed server lists no peers.
-            scene("vault/documented", &parts[..if how == "sealed" { 1 } else { 2 }])
+            scene("vault/documented", &sections[..if state == "sealed" { 1 } else { 2 }])
         };
-        how.iter().zip(pods()).map(|(how, pod)| printed(&pod.meta.name, "vault", &text(how))).collect()
+        state.iter().zip(pods()).map(|(state, pod)| probe_stdout(&pod.meta.name, "vault", &text(state))).collect()
     }
 
     #[test]
@@ -246,27 +246,27 @@ mod tests {
         let topology = read(&ENGINE, &pods(), &answers(&["active", "standby", "standby"]));
         assert_eq!(topology.version, Known::Value("1.19.2".to_owned()));
         assert_eq!(topology.cluster.as_deref(), Some("3 of 3 voters up, active vault-0"));
-        assert_eq!((role_words(&topology), shown(&topology)[1]), (vec!["peer"; 3], Some("standby")));
-        assert_eq!((found(&topology), &topology.objections), (vec![], &vec![]));
+        assert_eq!((role_names(&topology), shown_states(&topology)[1]), (vec!["peer"; 3], Some("standby")));
+        assert_eq!((findings_of(&topology), &topology.objections), (vec![], &vec![]));
     }
 
     #[test]
     fn openbao_is_read_like_vault() {
         let pods = ["openbao-0", "openbao-1", "openbao-2"].map(pod);
-        let say = |how: &str, pod: &Pod| {
+        let output_of = |state: &str, pod: &Pod| {
             // A sealed server lists no peers.
-            let known = if how == "status-sealed" { 1 } else { 2 };
-            let text = scene("vault/openbao-2.6", &[("status", how), ("peers", "peers-healthy")][..known]);
-            printed(&pod.meta.name, "vault", &format!("# program\nbao\n{text}"))
+            let known = if state == "status-sealed" { 1 } else { 2 };
+            let text = scene("vault/openbao-2.6", &[("status", state), ("peers", "peers-healthy")][..known]);
+            probe_stdout(&pod.meta.name, "vault", &format!("# program\nbao\n{text}"))
         };
         let outputs: Vec<_> = ["status-active", "status-standby", "status-sealed"]
             .iter()
             .zip(&pods)
-            .map(|(how, pod)| say(how, pod))
+            .map(|(state, pod)| output_of(state, pod))
             .collect();
         let topology = read(&ENGINE, &pods, &outputs);
         assert_eq!((topology.title.as_deref(), without_pod(&topology)), (Some("OpenBao"), Some(vec!["openbao-3"])));
-        assert_eq!(shown(&topology), [Some("active"), Some("standby"), Some("sealed")]);
+        assert_eq!(shown_states(&topology), [Some("active"), Some("standby"), Some("sealed")]);
         let unseal = topology.findings.iter().find_map(|finding| finding.next.as_deref());
         assert_eq!(unseal, Some("kubectl exec -it -n  openbao-2 -- bao operator unseal"));
     }
@@ -274,42 +274,46 @@ mod tests {
     #[test]
     fn with_a_sealed_server_no_other_is_safe_to_stop() {
         let topology = read(&ENGINE, &pods(), &answers(&["active", "standby", "sealed"]));
-        assert_eq!(shown(&topology), [Some("active"), Some("standby"), Some("sealed")]);
-        assert!(found(&topology).contains(&(Severity::Warning, Code::MemberNotServing, "pod/vault-2 is sealed")));
+        assert_eq!(shown_states(&topology), [Some("active"), Some("standby"), Some("sealed")]);
+        assert!(findings_of(&topology).contains(&(Severity::Warning, Code::MemberNotServing, "pod/vault-2 is sealed")));
         let why = "quorum: 1 of 3 voters would remain; a quorum needs 2";
-        assert_eq!(against(&topology, "vault-1"), [why]);
+        assert_eq!(blockers_of(&topology, "vault-1"), [why]);
     }
 
     #[test]
     fn voters_are_unknown_without_a_token_or_with_other_storage() {
         let outputs = answers(&["active", "standby", "standby"]);
-        let unknown = |outputs: &[ProbeOutput]| against(&read(&ENGINE, &pods(), outputs), "vault-1");
-        let refused = changed(&outputs, "# peers", "# nothing");
+        let unknown = |outputs: &[ProbeOutput]| blockers_of(&read(&ENGINE, &pods(), outputs), "vault-1");
+        let refused = replace_in_outputs(&outputs, "# peers", "# nothing");
         let token = "listing peers needs a token: run `vault login` in a pod";
         assert_eq!(unknown(&refused), [format!("quorum? its vote is unknown ({token})")]);
-        let elsewhere = changed(&outputs, "\"storage_type\": \"raft\"", "\"storage_type\": \"consul\"");
-        assert_eq!(unknown(&elsewhere), ["quorum? its vote is unknown (data is stored in consul)"]);
+        let external_storage =
+            replace_in_outputs(&outputs, "\"storage_type\": \"raft\"", "\"storage_type\": \"consul\"");
+        assert_eq!(unknown(&external_storage), ["quorum? its vote is unknown (data is stored in consul)"]);
     }
 
     #[test]
     fn a_peer_is_removed_after_its_pod_is_deleted() {
         let outputs = answers(&["active", "standby", "standby"]);
-        let leave = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
-        let small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
-        assert_eq!((said_against(&leave), leave.before.len()), (vec![small.to_owned()], 0));
-        let Effect::Command { pod, argv, .. } = &leave.after[0].effect else { panic!("a command") };
+        let plan = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
+        let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
+        assert_eq!((objection_texts(&plan), plan.before.len()), (vec![too_small.to_owned()], 0));
+        let Effect::Command { pod, argv, .. } = &plan.after[0].effect else { panic!("a command") };
         assert_eq!((pod.name.as_str(), argv[4..].join(" ")), ("vault-0", "vault-2".to_owned()));
-        let Check::Engine(left) = &leave.after[0].ensures[0] else { panic!("a check") };
+        let Check::Engine(left) = &plan.after[0].ensures[0] else { panic!("a check") };
         assert!(matches!(judge(&ENGINE, &pods(), &outputs, left), Verdict::NotYet { .. }));
-        let without = changed(&outputs, "\"node_id\": \"vault-2\"", "\"node_id\": \"vault-3\"");
+        let without = replace_in_outputs(&outputs, "\"node_id\": \"vault-2\"", "\"node_id\": \"vault-3\"");
         assert_eq!(judge(&ENGINE, &pods()[..2], &without, left), Verdict::Holds);
     }
 
     #[test]
     fn a_server_that_matches_no_listed_peer_is_not_removed() {
-        let outputs = changed(&answers(&["active", "standby", "standby"]), "vault-2", "strong-room");
-        let leave = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
-        let said = said_against(&leave);
-        assert!(said.iter().any(|why| why.starts_with("quorum: the vote of vault-2 is unknown")), "{said:?}");
+        let outputs = replace_in_outputs(&answers(&["active", "standby", "standby"]), "vault-2", "strong-room");
+        let plan = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
+        let objections = objection_texts(&plan);
+        assert!(
+            objections.iter().any(|why| why.starts_with("quorum: the vote of vault-2 is unknown")),
+            "{objections:?}"
+        );
     }
 }

@@ -14,60 +14,66 @@ use crate::plan::{Objection, ObjectionKind};
 /// Smaller clusters do not survive the loss of a member.
 const SAFE_SIZE: usize = 3;
 
-/// Whether `role` of the voters are a majority.
+/// Whether `part` of the voters are a majority.
 pub(super) fn is_majority(part: usize, voters: usize) -> bool {
     part * 2 > voters
 }
 
 /// Returns a reason if too few voters would remain; `noun` is the engine's term for one of them.
-pub(super) fn majority_lost(left: usize, voters: usize, noun: &str) -> Option<String> {
-    let of = count(voters, noun);
-    (!is_majority(left, voters)).then(|| format!("{left} of {of} would remain; a quorum needs {}", voters / 2 + 1))
+pub(super) fn majority_lost(remaining: usize, voters: usize, noun: &str) -> Option<String> {
+    let total = count(voters, noun);
+    (!is_majority(remaining, voters))
+        .then(|| format!("{remaining} of {total} would remain; a quorum needs {}", voters / 2 + 1))
 }
 
 /// Objects to a cluster that cannot survive the loss of a member, unless it is removed completely.
-pub(super) fn quorum_at_risk(left: usize) -> Option<Objection> {
-    (0 < left && left < SAFE_SIZE).then(|| {
+pub(super) fn quorum_at_risk(remaining: usize) -> Option<Objection> {
+    (0 < remaining && remaining < SAFE_SIZE).then(|| {
         Objection::new(
             "quorum",
             ObjectionKind::Permanent,
-            format!("{} would remain", count(left, "member")),
+            format!("{} would remain", count(remaining, "member")),
             format!("at least {SAFE_SIZE} members must remain to survive the loss of one"),
         )
         .allow("quorum")
     })
 }
 
-/// Finds the members without a leader among those that responded; `seen` says whether each has one.
-pub(super) fn leaderless(workload: &Workload, member: &str, leader: &str, seen: &[(&Pod, bool)]) -> Vec<Finding> {
-    let lost = seen.iter().filter(|(_, led)| !led);
-    if seen.iter().any(|(_, led)| *led) {
-        let how = format!("is running but not in the cluster: it has no {leader}");
-        return lost.map(|(pod, _)| not_a_member(pod, &how, "its data is unavailable")).collect();
+/// Finds the members without a leader among those that responded; `responders` says whether each has one.
+pub(super) fn leaderless_findings(
+    workload: &Workload,
+    member: &str,
+    leader: &str,
+    responders: &[(&Pod, bool)],
+) -> Vec<Finding> {
+    let isolated = responders.iter().filter(|(_, has_leader)| !has_leader);
+    if responders.iter().any(|(_, has_leader)| *has_leader) {
+        let state = format!("is running but not in the cluster: it has no {leader}");
+        return isolated.map(|(pod, _)| non_member_finding(pod, &state, "its data is unavailable")).collect();
     }
-    let set = workload.display();
-    let who = match seen.len() {
+    let subject = workload.display();
+    let prefix = match responders.len() {
         0 => return Vec::new(),
-        1 => format!("the only {member} of {set} that responded has"),
-        all => format!("the {all} {member}s of {set} that responded have"),
+        1 => format!("the only {member} of {subject} that responded has"),
+        all => format!("the {all} {member}s of {subject} that responded have"),
     };
     vec![Finding {
         severity: Severity::Critical,
         code: Code::NoPrimary,
-        subject: set,
-        message: format!("{who} no {leader}"),
+        subject,
+        message: format!("{prefix} no {leader}"),
         why: format!("nothing can be written without a quorum of voting {member}s"),
         next: None,
     }]
 }
 
 /// A pod whose member takes no part in the cluster.
-fn not_a_member(pod: &Pod, how: &str, why: &str) -> Finding {
+fn non_member_finding(pod: &Pod, state: &str, why: &str) -> Finding {
     let subject = format!("pod/{}", pod.meta.name);
     Finding {
         severity: Severity::Warning,
         code: Code::PodWithoutMember,
-        message: format!("{subject} {how}"),
+        message: format!("{subject} {state}"),
         subject,
         why: why.to_owned(),
         next: None,
@@ -129,7 +135,7 @@ pub(super) struct VotingMember {
     pub(super) hosts: Vec<String>,
 }
 
-/// What the member list says about the member of a pod.
+/// The result of looking up a pod's member in the member list.
 pub(super) enum Membership<'s> {
     /// It is this entry.
     Listed(&'s VotingMember),
@@ -168,14 +174,14 @@ impl<'a> VotingGroup<'a> {
 
     /// Finds the list entry of a pod; `None` also if the list is unknown.
     pub(super) fn member_of(&self, pod: &Pod) -> Option<&VotingMember> {
-        self.listed().iter().find(|member| self.is_of(member, pod))
+        self.listed().iter().find(|member| self.belongs_to(member, pod))
     }
 
     fn listed(&self) -> &[VotingMember] {
         self.members.value().map(Vec::as_slice).unwrap_or_default()
     }
 
-    fn is_of(&self, member: &VotingMember, pod: &Pod) -> bool {
+    fn belongs_to(&self, member: &VotingMember, pod: &Pod) -> bool {
         self.report_of(member).is_some_and(|one| one.pod.meta.name == pod.meta.name)
     }
 
@@ -193,12 +199,12 @@ impl<'a> VotingGroup<'a> {
             return Known::unknown(UNMATCHED);
         }
         let leaders = self.reports.iter().filter(|one| one.role == Ok(RaftRole::Leader)).count();
-        let is_led = match report.role {
+        let has_leader = match report.role {
             Ok(RaftRole::Leader) => true,
             Ok(RaftRole::Follower | RaftRole::Learner) => leaders > 1,
             Ok(RaftRole::NoLeader) | Err(_) => false,
         };
-        Known::Value(if is_led { Membership::OtherCluster } else { Membership::Removed })
+        Known::Value(if has_leader { Membership::OtherCluster } else { Membership::Removed })
     }
 
     /// Returns the report of a pod.
@@ -222,25 +228,25 @@ impl<'a> VotingGroup<'a> {
     }
 
     /// Returns a reason if the voters that are up are not a quorum, or may not be.
-    fn quorum_loss(&self, left: &[&VotingMember], voters: usize) -> Option<Known<String>> {
-        let (mut there, mut silent) = (0, Vec::new());
-        for member in left {
+    fn quorum_loss(&self, remaining: &[&VotingMember], voters: usize) -> Option<Known<String>> {
+        let (mut up, mut unknown) = (0, Vec::new());
+        for member in remaining {
             match self.is_reachable(member) {
-                Known::Value(is_there) => there += usize::from(is_there),
-                Known::Unknown(why) => silent.push(format!("it is unknown whether {} is up ({why})", member.name)),
+                Known::Value(is_up) => up += usize::from(is_up),
+                Known::Unknown(why) => unknown.push(format!("it is unknown whether {} is up ({why})", member.name)),
             }
         }
-        let why = majority_lost(there, voters, "voter")?;
-        let may = is_majority(there + silent.len(), voters);
-        Some(silent.into_iter().next().filter(|_| may).map_or(Known::Value(why), Known::Unknown))
+        let why = majority_lost(up, voters, "voter")?;
+        let quorum_possible = is_majority(up + unknown.len(), voters);
+        Some(unknown.into_iter().next().filter(|_| quorum_possible).map_or(Known::Value(why), Known::Unknown))
     }
 
     /// The reasons not to take a member down: it still counts as a voter, but cannot vote.
     fn objections(&self) -> Vec<model::MemberBlocker> {
         // A member that did not respond has an unknown role, which is an objection already.
-        let answering = self.reports.iter().filter(|report| report.role.is_ok());
-        let judge = |voice: &MemberReport<'_>| match self.membership(voice) {
-            Known::Unknown(_) if voice.role == Ok(RaftRole::NoLeader) => {
+        let responding = self.reports.iter().filter(|report| report.role.is_ok());
+        let judge = |report: &MemberReport<'_>| match self.membership(report) {
+            Known::Unknown(_) if report.role == Ok(RaftRole::NoLeader) => {
                 Some(("quorum", Known::Value("it has no leader".to_owned())))
             }
             Known::Unknown(why) => Some(("quorum", Known::unknown(format!("its vote is unknown ({why})")))),
@@ -249,20 +255,21 @@ impl<'a> VotingGroup<'a> {
                 Some(("lastCopy", Known::Value("it is not in the cluster of the other members".to_owned())))
             }
             Known::Value(Membership::Listed(member)) => {
-                let voters = || self.listed().iter().filter(|seat| seat.is_voter);
-                let others: Vec<&VotingMember> = voters().filter(|seat| !self.is_of(seat, voice.pod)).collect();
-                let lack = member.is_voter.then(|| self.quorum_loss(&others, voters().count())).flatten();
-                lack.map(|why| ("quorum", why))
+                let voters = || self.listed().iter().filter(|member| member.is_voter);
+                let others: Vec<&VotingMember> =
+                    voters().filter(|member| !self.belongs_to(member, report.pod)).collect();
+                let quorum_loss = member.is_voter.then(|| self.quorum_loss(&others, voters().count())).flatten();
+                quorum_loss.map(|why| ("quorum", why))
             }
         };
-        let object = |voice: &MemberReport<'_>| {
-            let (code, why) = judge(voice)?;
-            Some(model::MemberBlocker { pod: voice.pod.name(), code, why })
+        let to_blocker = |report: &MemberReport<'_>| {
+            let (code, why) = judge(report)?;
+            Some(model::MemberBlocker { pod: report.pod.name(), code, why })
         };
-        answering.filter_map(object).collect()
+        responding.filter_map(to_blocker).collect()
     }
 
-    /// For engines whose members are removed by hand: returns a reason if the member list still contains the member.
+    /// For engines whose members are removed manually: returns a reason if the member list still contains the member.
     pub(super) fn listed_by_others(&self, request: &RemovalRequest<'_>) -> Known<Option<String>> {
         let Some(own) = self.report(&request.name) else { return Known::unknown("pod not found") };
         self.membership(own).map(|found| match found {
@@ -274,8 +281,8 @@ impl<'a> VotingGroup<'a> {
 
     /// The voters that remain after a removal, including those of other StatefulSets.
     pub(super) fn remaining_voters(&self, request: &RemovalRequest<'_>) -> Vec<&VotingMember> {
-        let stays = |member: &&VotingMember| self.report_of(member).is_none_or(|report| request.remains(report.pod));
-        self.listed().iter().filter(|seat| seat.is_voter).filter(stays).collect()
+        let remains = |member: &&VotingMember| self.report_of(member).is_none_or(|report| request.remains(report.pod));
+        self.listed().iter().filter(|member| member.is_voter).filter(remains).collect()
     }
 
     /// The reasons not to remove a member: the remaining voters need a quorum among themselves.
@@ -292,24 +299,24 @@ impl<'a> VotingGroup<'a> {
                 return vec![Objection::new("quorum", ObjectionKind::Unknown, measured, limit)];
             }
         }
-        let staying = self.remaining_voters(request);
-        if staying.is_empty() {
+        let remaining = self.remaining_voters(request);
+        if remaining.is_empty() {
             let limit = "the last voter cannot be removed: all data would be lost";
             return vec![Objection::new("quorum", ObjectionKind::Permanent, "no voter would remain", limit)];
         }
         if let Some(objection) = last_pod(request) {
             return vec![objection];
         }
-        let lack = self.quorum_loss(&staying, staying.len()).map(|why| match why {
+        let quorum_loss = self.quorum_loss(&remaining, remaining.len()).map(|why| match why {
             Known::Value(why) => Objection::new("quorum", ObjectionKind::Transient, why, limit),
             Known::Unknown(why) => Objection::new("quorum", ObjectionKind::Unknown, why, limit),
         });
-        lack.into_iter().chain(quorum_at_risk(staying.len())).collect()
+        quorum_loss.into_iter().chain(quorum_at_risk(remaining.len())).collect()
     }
 
     /// Builds the topology, as far as it is the same for all engines.
     pub(super) fn topology(&self, workload: &Workload, version: Known<String>) -> Topology {
-        let seen: Vec<_> = self
+        let responders: Vec<_> = self
             .reports
             .iter()
             .filter_map(|one| Some((one.pod, *one.role.as_ref().ok()? != RaftRole::NoLeader)))
@@ -324,21 +331,21 @@ impl<'a> VotingGroup<'a> {
             cluster: self.summary(),
             members_without_pod: self.members.clone().map(without_pod),
             objections: self.objections(),
-            findings: leaderless(workload, "member", "leader", &seen)
+            findings: leaderless_findings(workload, "member", "leader", &responders)
                 .into_iter()
-                .chain(unlisted.map(|voice| self.unlisted(voice)))
+                .chain(unlisted.map(|report| self.unlisted_finding(report)))
                 .collect(),
             ..Topology::unknown([], "")
         }
     }
 
     fn member(&self, report: &MemberReport<'_>) -> Member {
-        let seat = self.member_of(report.pod);
+        let member = self.member_of(report.pod);
         let (role, word) = match &report.role {
             Ok(RaftRole::NoLeader) => (Role::Detached, "no leader"),
             _ if self.is_unlisted(report) => (Role::Detached, "not listed"),
             Err(why) => return Member::unknown(report.pod.name(), why),
-            Ok(RaftRole::Follower) if seat.is_some_and(|seat| !seat.is_voter) => {
+            Ok(RaftRole::Follower) if member.is_some_and(|member| !member.is_voter) => {
                 (Role::Replica, self.role_names.learner)
             }
             Ok(RaftRole::Learner) => (Role::Replica, self.role_names.learner),
@@ -346,7 +353,7 @@ impl<'a> VotingGroup<'a> {
             Ok(RaftRole::Leader) => (Role::Peer, self.role_names.leader),
         };
         Member {
-            name: seat.map(|seat| seat.id.clone()),
+            name: member.map(|member| member.id.clone()),
             role: Known::Value(role),
             shown_as: Some(word.to_owned()),
             sessions: Known::unknown("not counted"),
@@ -354,21 +361,21 @@ impl<'a> VotingGroup<'a> {
         }
     }
 
-    fn unlisted(&self, report: &MemberReport<'_>) -> Finding {
-        let how = if report.role.is_ok() { "is running but is" } else { "does not respond and is" };
-        not_a_member(report.pod, &format!("{how} not in the member list"), self.role_names.unlisted_hint)
+    fn unlisted_finding(&self, report: &MemberReport<'_>) -> Finding {
+        let state = if report.role.is_ok() { "is running but is" } else { "does not respond and is" };
+        non_member_finding(report.pod, &format!("{state} not in the member list"), self.role_names.unlisted_hint)
     }
 
     /// Summarises the cluster: "3 of 3 voters up, leader etcd-1".
     fn summary(&self) -> Option<String> {
         let voters: Vec<&VotingMember> = self.listed().iter().filter(|member| member.is_voter).collect();
-        let there = voters.iter().filter(|seat| self.is_reachable(seat) == Known::Value(true)).count();
-        let silent = voters.iter().filter(|seat| self.is_reachable(seat).value().is_none()).count();
-        let silent = if silent == 0 { String::new() } else { format!(" ({silent} unknown)") };
+        let up = voters.iter().filter(|member| self.is_reachable(member) == Known::Value(true)).count();
+        let unknown = voters.iter().filter(|member| self.is_reachable(member).value().is_none()).count();
+        let unknown = if unknown == 0 { String::new() } else { format!(" ({unknown} unknown)") };
         let leader = self.reports.iter().find(|report| report.role == Ok(RaftRole::Leader));
         let leader =
-            leader.map(|voice| format!(", {} {}", self.role_names.leader, voice.pod.meta.name)).unwrap_or_default();
-        (!voters.is_empty()).then(|| format!("{there} of {} up{silent}{leader}", count(voters.len(), "voter")))
+            leader.map(|report| format!(", {} {}", self.role_names.leader, report.pod.meta.name)).unwrap_or_default();
+        (!voters.is_empty()).then(|| format!("{up} of {} up{unknown}{leader}", count(voters.len(), "voter")))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use super::World;
+use super::ExecutionTarget;
 use crate::cluster::ClusterError;
 use crate::plan::{AppliedWhen, Check, Plan, RequiredReads, Verdict, When};
 use crate::planner;
@@ -11,20 +11,20 @@ use crate::planner;
 ///
 /// # Errors
 /// If the cluster cannot be read.
-pub async fn first_step_blocker(plan: &Plan, world: &impl World) -> Result<Option<String>, ClusterError> {
+pub async fn first_step_blocker(plan: &Plan, target: &impl ExecutionTarget) -> Result<Option<String>, ClusterError> {
     let Some(first) = plan.steps.first() else { return Ok(None) };
-    let judged = async |checks: &[Check]| {
-        Ok::<_, ClusterError>(planner::judge(checks, plan, &world.observe(RequiredReads::of(checks)).await?))
+    let evaluate = async |checks: &[Check]| {
+        Ok::<_, ClusterError>(planner::judge(checks, plan, &target.observe(RequiredReads::of(checks)).await?))
     };
     if first.requires.is_empty() {
         return Ok(None);
     }
     if let (When::UnlessApplied, AppliedWhen::Observed(check)) = (first.when, &first.applied_when)
-        && judged(slice::from_ref(check)).await? == Verdict::Holds
+        && evaluate(slice::from_ref(check)).await? == Verdict::Holds
     {
         return Ok(None);
     }
-    Ok(match judged(&first.requires).await? {
+    Ok(match evaluate(&first.requires).await? {
         Verdict::Broken { why } => Some(why),
         Verdict::Holds | Verdict::NotYet { .. } | Verdict::Unknown { .. } => None,
     })

@@ -1,11 +1,11 @@
-//! Interrupts: the first signal stops the run in order, the second one immediately.
+//! Interrupts: the first signal stops the run gracefully, the second one immediately.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use tokio::sync::Notify;
 
-/// A request to stop, shared by all that wait.
+/// A request to stop, shared by all waiting tasks.
 #[derive(Clone, Default)]
 pub struct Interrupt {
     shared: Rc<Shared>,
@@ -13,39 +13,39 @@ pub struct Interrupt {
 
 #[derive(Default)]
 struct Shared {
-    asked: Cell<bool>,
-    bell: Notify,
+    requested: Cell<bool>,
+    notify: Notify,
 }
 
 impl Interrupt {
     /// Requests to stop.
     pub fn request(&self) {
-        self.shared.asked.set(true);
-        self.shared.bell.notify_waiters();
+        self.shared.requested.set(true);
+        self.shared.notify.notify_waiters();
     }
 
     /// Whether a stop was requested.
     #[must_use]
     pub fn is_requested(&self) -> bool {
-        self.shared.asked.get()
+        self.shared.requested.get()
     }
 
     /// Waits for a request to stop.
     pub async fn requested(&self) {
-        let bell = self.shared.bell.notified();
+        let notified = self.shared.notify.notified();
         if !self.is_requested() {
-            bell.await;
+            notified.await;
         }
     }
 
     /// Handles signals (Ctrl-C, on Unix also SIGTERM and SIGHUP), and returns at the second one.
     ///
     /// # Errors
-    /// If signals cannot be handled. Then nothing may start, because it could not be stopped.
-    pub async fn listen(&self, first: impl Fn()) -> std::io::Result<()> {
+    /// If signals cannot be handled. The run must not start then, because it could not be interrupted.
+    pub async fn listen(&self, on_first_signal: impl Fn()) -> std::io::Result<()> {
         let mut signals = Signals::new()?;
         signals.next().await;
-        first();
+        on_first_signal();
         self.request();
         signals.next().await;
         Ok(())

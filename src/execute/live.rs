@@ -3,9 +3,9 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use kubectl_stateful_mover::program::beside;
+use kubectl_stateful_mover::program::find_mover;
 
-use super::{SendError, World, one_by_one};
+use super::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{
     Cluster, ClusterError, CopyError, HelperState, RelocationContext, RequestMode, Scope, StageProgress, VolumeCopy,
 };
@@ -17,41 +17,41 @@ use crate::plan::{
 use crate::planner;
 
 /// Timeout of a probe while a plan waits, unless the plan has its own.
-pub const PROBE_LIMIT: Duration = Duration::from_secs(20);
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Timeout of a command. What takes longer must run in the background, and a check must wait for it.
-const COMMAND_LIMIT: Duration = Duration::from_secs(60);
+/// Timeout of a command. Longer operations must run in the background and be polled by a check.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Writes a line from its standard input to the file $1, readable for its own user only.
+/// Writes a line from its standard input to the file $1, readable only by its owner.
 const SAVE_LINE: &str = r#"umask 077
 IFS= read -r line && printf '%s\n' "$line" >"$1.new" && mv "$1.new" "$1" && echo ok"#;
 
-/// A cluster, for one plan.
+/// Applies the effects of one plan to a real cluster.
 pub struct LiveCluster<'a> {
     cluster: &'a Cluster,
     plan: &'a Plan,
     now: fn() -> jiff::Timestamp,
-    /// What is being copied now, and the remaining amount.
-    doing: RefCell<Option<(String, Option<Measure>)>>,
+    /// The copy in progress and its remaining amount.
+    current_activity: RefCell<Option<(String, Option<Measure>)>>,
     /// Whether the last changes of a migrated member were copied by this process.
-    is_copied: Cell<bool>,
+    final_copy_done: Cell<bool>,
 }
 
 impl<'a> LiveCluster<'a> {
     /// Connects a plan to its cluster.
     #[must_use]
     pub fn new(cluster: &'a Cluster, plan: &'a Plan, now: fn() -> jiff::Timestamp) -> Self {
-        Self { cluster, plan, now, doing: RefCell::default(), is_copied: Cell::default() }
+        Self { cluster, plan, now, current_activity: RefCell::default(), final_copy_done: Cell::default() }
     }
 
-    fn wanted(&self, reading: RequiredReads) -> ReadRequest {
+    fn read_request(&self, reads: RequiredReads) -> ReadRequest {
         ReadRequest {
             scope: Scope::One(self.plan.workload.namespace.clone()),
             names: vec![self.plan.workload.name.clone()],
             labels: None,
-            probe: Probing::Within(self.plan.probe_limit.map_or(PROBE_LIMIT, Limit::duration)),
+            probe: Probing::Within(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Limit::duration)),
             usage: true,
-            attachments: reading.attachments,
+            attachments: reads.attachments,
             container: self.plan.container.clone(),
             engine: Some(self.plan.engine.clone()),
         }
@@ -61,41 +61,46 @@ impl<'a> LiveCluster<'a> {
     ///
     /// # Errors
     /// If it was refused, or if it is unknown whether it was applied.
-    pub async fn send_as(&self, effect: &Effect, trial: RequestMode) -> Result<(), SendError> {
+    pub async fn send_with_mode(&self, effect: &Effect, mode: RequestMode) -> Result<(), SendError> {
         let workload = &self.plan.workload;
         let namespace = &workload.namespace;
         match effect {
             Effect::SetReplicas { from, to } => {
-                self.cluster.scale(workload, *from, *to, trial).await.map_err(|error| not_sent(&error))
+                self.cluster.scale(workload, *from, *to, mode).await.map_err(|error| to_send_error(&error))
             }
             Effect::DeleteClaim { claim } => {
-                self.cluster.delete_claim(namespace, claim, trial).await.map_err(|error| not_sent(&error))
+                self.cluster.delete_claim(namespace, claim, mode).await.map_err(|error| to_send_error(&error))
             }
-            Effect::Select { service, key, from, to } => {
-                let words = (from.as_str(), to.as_str());
-                self.cluster.select(namespace, service, key, words, trial).await.map_err(|error| not_sent(&error))
+            Effect::SetServiceSelector { service, key, from, to } => {
+                let values = (from.as_str(), to.as_str());
+                self.cluster
+                    .set_selector(namespace, service, key, values, mode)
+                    .await
+                    .map_err(|error| to_send_error(&error))
             }
             Effect::ReplaceEndpoint { service: _, list, from, to } => self
                 .cluster
-                .replace_endpoint(namespace, list, (from, to), trial)
+                .replace_endpoint(namespace, list, (from, to), mode)
                 .await
-                .map_err(|error| not_sent(&error)),
-            Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), trial).await,
+                .map_err(|error| to_send_error(&error)),
+            Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), mode).await,
             Effect::Annotate { key, value } => {
-                self.cluster.annotate(workload, key, value, trial).await.map_err(|error| not_sent(&error))
+                self.cluster.annotate(workload, key, value, mode).await.map_err(|error| to_send_error(&error))
             }
             Effect::Cordon { node, cordoned } => {
-                self.cluster.cordon(node, *cordoned, trial).await.map_err(|error| not_sent(&error))
+                self.cluster.cordon(node, *cordoned, mode).await.map_err(|error| to_send_error(&error))
             }
-            Effect::OutOfService { node, out, member } => self.out_of_service(node, *out, member, trial).await,
-            Effect::DeletePod { pod, grace_seconds } => {
-                self.cluster.delete_pod(namespace, pod, *grace_seconds, trial).await.map_err(|error| not_sent(&error))
-            }
-            Effect::DeleteVolume { .. } if trial == RequestMode::DryRun => Ok(()),
+            Effect::OutOfService { node, tainted, member } => self.out_of_service(node, *tainted, member, mode).await,
+            Effect::DeletePod { pod, grace_seconds } => self
+                .cluster
+                .delete_pod(namespace, pod, *grace_seconds, mode)
+                .await
+                .map_err(|error| to_send_error(&error)),
+            Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
             Effect::DeleteVolume { volume, orphaned } => {
-                self.cluster.delete_volume(volume, *orphaned).await.map_err(|error| not_sent(&error))
+                self.cluster.delete_volume(volume, *orphaned).await.map_err(|error| to_send_error(&error))
             }
-            Effect::Evict { pod } => self.evict(pod, trial).await,
+            Effect::Evict { pod } => self.evict(pod, mode).await,
             // The server cannot validate commands without running them, nor helper pods before their member is down.
             Effect::Command { .. }
             | Effect::Poll { .. }
@@ -105,28 +110,30 @@ impl<'a> LiveCluster<'a> {
             | Effect::RunHelperPod(_)
             | Effect::DeleteHelperPod { .. }
             | Effect::Relocate { .. }
-                if trial == RequestMode::DryRun =>
+                if mode == RequestMode::DryRun =>
             {
                 Ok(())
             }
             Effect::Wait { .. } => Ok(()),
-            Effect::Relocate { stage, relocation } => self.relocate(*stage, relocation).await,
-            Effect::RunHelperPod(help) => self.run_helper_pod(help).await,
+            Effect::Relocate { stage, relocation } => self.run_relocation_stage(*stage, relocation).await,
+            Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
             Effect::DeleteHelperPod { helper, member: _ } => {
-                self.cluster.delete_helper_pod(workload, helper).await.map_err(|error| not_sent(&error))
+                self.cluster.delete_helper_pod(workload, helper).await.map_err(|error| to_send_error(&error))
             }
-            Effect::Pipe { from, into, words: _ } => {
-                self.is_same(&into.pod).await?;
+            Effect::Pipe { from, into, description: _ } => {
+                self.ensure_same_member(&into.pod).await?;
                 self.pipe(from, &PodName(into.pod.name.clone()), &into.container, &into.argv).await
             }
-            Effect::PipeToNewPod { from, member, container, words: _, argv } => {
+            Effect::PipeToNewPod { from, member, container, description: _, argv } => {
                 self.pipe(from, member, container, argv).await
             }
-            Effect::Coordinate { waits, acts, words: _ } => {
-                self.coordinate(waits, acts, &[]).await.map_err(|(_, why)| why)
+            Effect::Coordinate { waiter, trigger, description: _ } => {
+                self.coordinate(waiter, trigger, &[]).await.map_err(|(_, why)| why)
             }
-            Effect::Command { pod, container, words: _, argv } => self.run(pod, container, argv).await.map(|_| ()),
-            Effect::Poll { pod, container, words: _, argv } => self.poll(pod, container, argv).await,
+            Effect::Command { pod, container, description: _, argv } => {
+                self.run(pod, container, argv).await.map(|_| ())
+            }
+            Effect::Poll { pod, container, description: _, argv } => self.poll(pod, container, argv).await,
         }
     }
 
@@ -135,54 +142,54 @@ impl<'a> LiveCluster<'a> {
         pod: &Pin,
         key: &str,
         (from, to): (Option<&str>, Option<&str>),
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), SendError> {
-        let new = self.successor(pod).await?;
+        let new = self.recreated_pod(pod).await?;
         // A new pod has only the labels of its template.
         let (pin, from) = match &new {
             Some(new) => (Pin::of(&new.meta), new.meta.labels.get(key).map(String::as_str)),
             None => (pod.clone(), from),
         };
         let namespace = &self.plan.workload.namespace;
-        self.cluster.label(namespace, &pin, key, (from, to), trial).await.map_err(|error| not_sent(&error))
+        self.cluster.set_label(namespace, &pin, key, (from, to), mode).await.map_err(|error| to_send_error(&error))
     }
 
-    async fn evict(&self, pod: &Pin, trial: RequestMode) -> Result<(), SendError> {
-        match self.cluster.evict(&self.plan.workload.namespace, pod, trial).await {
+    async fn evict(&self, pod: &Pin, mode: RequestMode) -> Result<(), SendError> {
+        match self.cluster.evict(&self.plan.workload.namespace, pod, mode).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(SendError::RetryLater("a PDB does not allow the eviction now".to_owned())),
-            Err(error) => Err(not_sent(&error)),
+            Err(error) => Err(to_send_error(&error)),
         }
     }
 
     async fn out_of_service(
         &self,
         node: &Pin,
-        out: bool,
+        tainted: bool,
         member: &PodName,
-        trial: RequestMode,
+        mode: RequestMode,
     ) -> Result<(), SendError> {
-        let of = (&self.plan.workload.namespace, member);
-        self.cluster.out_of_service(node, out, of, trial).await.map_err(|error| not_sent(&error))
+        let member_ref = (&self.plan.workload.namespace, member);
+        self.cluster.set_out_of_service(node, tainted, member_ref, mode).await.map_err(|error| to_send_error(&error))
     }
 
-    /// Runs a command in the planned pod, and returns its value.
+    /// Runs a command in the pod recorded in the plan, and returns its output.
     async fn run(&self, pod: &Pin, container: &ContainerName, argv: &[String]) -> Result<String, SendError> {
-        self.is_same(pod).await?;
-        self.change(&PodName(pod.name.clone()), container, argv, None).await
+        self.ensure_same_member(pod).await?;
+        self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await
     }
 
-    /// Runs a command that is repeated. A program that is no script of ours has only an exit code: it is repeated until that is 0.
+    /// Runs one polling attempt. External programs report only an exit code, so any non-zero code means retry.
     async fn poll(&self, pod: &Pin, container: &ContainerName, argv: &[String]) -> Result<(), SendError> {
-        self.is_same(pod).await?;
-        match self.change(&PodName(pod.name.clone()), container, argv, None).await {
+        self.ensure_same_member(pod).await?;
+        match self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await {
             Err(SendError::Refused(why)) if Script::of(argv).is_none() => Err(SendError::RetryLater(why)),
             sent => sent.map(|_| ()),
         }
     }
 
-    /// Runs a command that changes something, with a line on its standard input, and returns its value.
-    async fn change(
+    /// Runs a command that changes something, with a line on its standard input, and returns its output.
+    async fn exec_mutating(
         &self,
         pod: &PodName,
         container: &ContainerName,
@@ -190,10 +197,13 @@ impl<'a> LiveCluster<'a> {
         line: Option<&str>,
     ) -> Result<String, SendError> {
         let namespace = &self.plan.workload.namespace;
-        value(pod, self.cluster.exec_change(namespace, pod, &command(container, argv), line, COMMAND_LIMIT).await)
+        command_output(
+            pod,
+            self.cluster.exec_change(namespace, pod, &command(container, argv), line, COMMAND_TIMEOUT).await,
+        )
     }
 
-    /// Pipes the value of one command into another one. It may be a secret, so it is only held in memory.
+    /// Pipes the output of one command into another one. It may be a secret, so it is only held in memory.
     async fn pipe(
         &self,
         from: &Process,
@@ -202,31 +212,32 @@ impl<'a> LiveCluster<'a> {
         argv: &[String],
     ) -> Result<(), SendError> {
         let text = self.run(&from.pod, &from.container, &from.argv).await?;
-        self.change(pod, container, argv, Some(&text)).await.map(|_| ())
+        self.exec_mutating(pod, container, argv, Some(&text)).await.map(|_| ())
     }
 
     /// Starts a helper pod, and writes its input file.
-    async fn run_helper_pod(&self, help: &HelperPod) -> Result<(), SendError> {
-        match self.cluster.create_helper_pod(&self.plan.workload, &self.plan.id, help).await {
+    async fn run_helper_pod(&self, helper: &HelperPod) -> Result<(), SendError> {
+        match self.cluster.create_helper_pod(&self.plan.workload, &self.plan.id, helper).await {
             Ok(HelperState::Starting(why)) => return Err(SendError::RetryLater(why)),
             Ok(HelperState::Succeeded) => return Ok(()),
             Ok(HelperState::Running) => {}
-            Err(error) => return Err(not_sent(&error)),
+            Err(error) => return Err(to_send_error(&error)),
         }
         let save = Script::argv(SAVE_LINE, &[HELPER_INPUT]);
-        self.pipe(&help.input, &PodName(help.name.clone()), &help.container, &save).await
+        self.pipe(&helper.input, &PodName(helper.name.clone()), &helper.container, &save).await
     }
 
     /// Runs one stage of a migration.
-    async fn relocate(&self, stage: Stage, relocation: &Relocation) -> Result<(), SendError> {
-        let context = RelocationContext { subject: &self.plan.workload, run: self.of_run(), relocation };
-        let part = async |stage| match self.cluster.relocate(context, stage).await {
+    async fn run_relocation_stage(&self, stage: Stage, relocation: &Relocation) -> Result<(), SendError> {
+        let context = RelocationContext { workload: &self.plan.workload, run: self.original_run_id(), relocation };
+        let run_stage = async |stage| match self.cluster.relocate(context, stage).await {
             Ok(StageProgress::Done) => Ok(()),
             Ok(StageProgress::Waiting(why)) => Err(SendError::RetryLater(why)),
-            Err(error) => Err(not_sent(&error)),
+            Err(error) => Err(to_send_error(&error)),
         };
-        let needs_copy = matches!(stage, Stage::Reserve | Stage::Swap) && !relocation.empty && !self.is_copied.get();
-        if needs_copy && self.cluster.has_old_claims(&context).await.map_err(|error| not_sent(&error))? {
+        let needs_copy =
+            matches!(stage, Stage::Reserve | Stage::Swap) && !relocation.empty && !self.final_copy_done.get();
+        if needs_copy && self.cluster.has_old_claims(&context).await.map_err(|error| to_send_error(&error))? {
             return Err(SendError::Refused(format!(
                 "the run was interrupted after the last changes of {0} were copied, and {0} may have written more since: run `undo`, then \
                  start a new migration",
@@ -234,117 +245,129 @@ impl<'a> LiveCluster<'a> {
             )));
         }
         if !stage.is_interruptible() {
-            return part(stage).await;
+            return run_stage(stage).await;
         }
         if stage == Stage::Copy {
             // The copy pods may have ended or been deleted: create them again while the member still runs.
-            part(Stage::Prepare).await?;
+            run_stage(Stage::Prepare).await?;
         }
         let program = |architecture: &str| -> Result<Vec<u8>, SendError> {
-            let own = std::env::current_exe().map_err(|error| SendError::Refused(error.to_string()))?;
-            let path = beside(&own, architecture).map_err(|error| SendError::Refused(error.to_string()))?;
+            let plugin_path = std::env::current_exe().map_err(|error| SendError::Refused(error.to_string()))?;
+            let path = find_mover(&plugin_path, architecture).map_err(|error| SendError::Refused(error.to_string()))?;
             std::fs::read(path).map_err(|error| SendError::Refused(error.to_string()))
         };
         let programs = [program(&relocation.source.architecture)?, program(&relocation.target.architecture)?];
-        let say = |what, measure| *self.doing.borrow_mut() = Some((what, measure));
-        let copying = VolumeCopy { cluster: self.cluster, context, programs, say: &say };
-        let done = if stage == Stage::Copy { copying.live().await } else { copying.rest().await };
-        *self.doing.borrow_mut() = None;
-        self.is_copied.set(stage == Stage::Finish && done.is_ok());
+        let report_progress = |activity, measure| *self.current_activity.borrow_mut() = Some((activity, measure));
+        let copy = VolumeCopy { cluster: self.cluster, context, programs, on_progress: &report_progress };
+        let done = if stage == Stage::Copy { copy.copy_live().await } else { copy.copy_final().await };
+        *self.current_activity.borrow_mut() = None;
+        self.final_copy_done.set(stage == Stage::Finish && done.is_ok());
         done.map_err(|error| match error {
             CopyError::Refused(why) => SendError::Refused(why),
             CopyError::Retryable(why) => SendError::OutcomeUnknown(why),
         })
     }
 
-    /// The run whose name the temporary objects have: this one, or the one that it undoes.
-    fn of_run(&self) -> &RunId {
+    /// The run ID in the names of temporary objects. An undo uses the ID of the original run.
+    fn original_run_id(&self) -> &RunId {
         if let Goal::Undo { of } = &self.plan.goal { of } else { &self.plan.id }
     }
 
-    /// Starts two commands, and sends `first` as soon as the waiting one is ready. The other one only acts if all of that was applied. The
-    /// result is that of the waiting command; the output of the other one is added to its error.
-    async fn coordinate(&self, waits: &Process, acts: &Process, first: &[&Effect]) -> Result<(), (usize, SendError)> {
+    /// Starts `waiter` and `trigger`, and sends `preceding` once `waiter` is ready. `trigger` proceeds only if all those effects were
+    /// applied. Returns the result of `waiter`; if both fail, the error has both messages.
+    async fn coordinate(
+        &self,
+        waiter: &Process,
+        trigger: &Process,
+        preceding: &[&Effect],
+    ) -> Result<(), (usize, SendError)> {
         let namespace = &self.plan.workload.namespace;
-        let own = |not_sent| (first.len(), not_sent);
-        let (one, other) = tokio::join!(self.is_same(&waits.pod), self.is_same(&acts.pod));
-        one.and(other).map_err(own)?;
+        let with_index = |error| (preceding.len(), error);
+        let (one, other) = tokio::join!(self.ensure_same_member(&waiter.pod), self.ensure_same_member(&trigger.pod));
+        one.and(other).map_err(with_index)?;
         let mut sent = Ok(());
         let before = async {
-            sent = Box::pin(one_by_one(self, first)).await;
+            sent = Box::pin(send_sequentially(self, preceding)).await;
             sent.is_ok()
         };
         let name = |process: &Process| PodName(process.pod.name.clone());
         let probe = |process: &Process| command(&process.container, &process.argv);
-        let (waiting, acting) = (name(waits), name(acts));
-        let (waited, acted) = self
+        let (waiter_pod, trigger_pod) = (name(waiter), name(trigger));
+        let (waiter_outcome, trigger_outcome) = self
             .cluster
-            .exec_coordinated(namespace, (&waiting, &probe(waits)), (&acting, &probe(acts)), before, COMMAND_LIMIT)
+            .exec_coordinated(
+                namespace,
+                (&waiter_pod, &probe(waiter)),
+                (&trigger_pod, &probe(trigger)),
+                before,
+                COMMAND_TIMEOUT,
+            )
             .await;
         sent?;
-        match (value(&waiting, waited), value(&acting, acted)) {
+        match (command_output(&waiter_pod, waiter_outcome), command_output(&trigger_pod, trigger_outcome)) {
             (Ok(_), _) => Ok(()),
-            (Err(SendError::Refused(why)), Err(SendError::Refused(first))) => {
-                Err(own(SendError::Refused(format!("{first}; {why}"))))
+            (Err(SendError::Refused(why)), Err(SendError::Refused(trigger_error))) => {
+                Err(with_index(SendError::Refused(format!("{trigger_error}; {why}"))))
             }
-            (Err(not_sent), _) => Err(own(not_sent)),
+            (Err(error), _) => Err(with_index(error)),
         }
     }
 
-    /// Refuses a pod that is not the planned member.
-    async fn is_same(&self, pod: &Pin) -> Result<(), SendError> {
-        self.successor(pod).await.map(|_| ())
+    /// Fails if the pod was recreated with different volumes since planning.
+    async fn ensure_same_member(&self, pod: &Pin) -> Result<(), SendError> {
+        self.recreated_pod(pod).await.map(|_| ())
     }
 
     /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned one still exists.
-    async fn successor(&self, pod: &Pin) -> Result<Option<Pod>, SendError> {
+    async fn recreated_pod(&self, pod: &Pin) -> Result<Option<Pod>, SendError> {
         let namespace = &self.plan.workload.namespace;
-        if self.cluster.pod_uid(namespace, &pod.name).await.map_err(|error| not_sent(&error))? == pod.uid.as_str() {
+        if self.cluster.pod_uid(namespace, &pod.name).await.map_err(|error| to_send_error(&error))? == pod.uid.as_str()
+        {
             return Ok(None);
         }
-        let reading = RequiredReads { pods: true, claims: true, ..RequiredReads::default() };
-        let seen = Box::pin(self.observe(reading)).await.map_err(|error| not_sent(&error))?;
-        match planner::current_pod(self.plan, &seen, pod) {
+        let reads = RequiredReads { pods: true, claims: true, ..RequiredReads::default() };
+        let snapshot = Box::pin(self.observe(reads)).await.map_err(|error| to_send_error(&error))?;
+        match planner::current_pod(self.plan, &snapshot, pod) {
             Known::Value(Some(found)) => Ok(Some(found.clone())),
             Known::Value(None) => Err(SendError::Refused(format!(
                 "pod/{} was recreated since the plan was made, and does not have the same volumes",
                 pod.name
             ))),
             Known::Unknown(why) => {
-                Err(SendError::RetryLater(format!("it is unknown which volumes {} has: {why}", pod.name)))
+                Err(SendError::RetryLater(format!("cannot determine the volumes of pod/{}: {why}", pod.name)))
             }
         }
     }
 }
 
-impl World for LiveCluster<'_> {
-    async fn observe(&self, reading: RequiredReads) -> Result<Snapshot, ClusterError> {
-        let wanted = self.wanted(reading);
-        if !reading.everything {
-            return collect::read_part(self.cluster, &wanted, reading, (self.now)()).await;
+impl ExecutionTarget for LiveCluster<'_> {
+    async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
+        let request = self.read_request(reads);
+        if !reads.everything {
+            return collect::read_part(self.cluster, &request, reads, (self.now)()).await;
         }
-        let mut collected = collect::read_cluster(self.cluster, &wanted, Keep::Nothing, (self.now)(), &|_| ()).await?;
-        collect::ask_members(self.cluster, &wanted, &mut collected.snapshot, &|_| ()).await;
+        let mut collected = collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ()).await?;
+        collect::probe_members(self.cluster, &request, &mut collected.snapshot, &|_| ()).await;
         Ok(collected.snapshot)
     }
 
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {
-        self.send_as(effect, RequestMode::Apply).await
+        self.send_with_mode(effect, RequestMode::Apply).await
     }
 
     async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
-        if let Some((Effect::Coordinate { waits, acts, words: _ }, first)) = effects.split_last() {
-            return self.coordinate(waits, acts, first).await;
+        if let Some((Effect::Coordinate { waiter, trigger, description: _ }, preceding)) = effects.split_last() {
+            return self.coordinate(waiter, trigger, preceding).await;
         }
-        one_by_one(self, effects).await
+        send_sequentially(self, effects).await
     }
 
     fn current_activity(&self) -> Option<(String, Option<Measure>)> {
-        self.doing.borrow().clone()
+        self.current_activity.borrow().clone()
     }
 
-    fn unanswered(&self) -> Option<String> {
-        self.cluster.unanswered()
+    fn unresponsive_server(&self) -> Option<String> {
+        self.cluster.unresponsive_server()
     }
 }
 
@@ -352,10 +375,10 @@ fn command(container: &ContainerName, argv: &[String]) -> Probe {
     Probe { id: "command", container: container.clone(), argv: argv.to_vec() }
 }
 
-fn not_sent(error: &ClusterError) -> SendError {
+fn to_send_error(error: &ClusterError) -> SendError {
     if matches!(error, ClusterError::Outdated(_)) {
         // A controller changed the same object, or a node sent a heartbeat: read it again.
-        return SendError::RetryLater("it was modified concurrently; retrying".to_owned());
+        return SendError::RetryLater("the object was modified concurrently; retrying".to_owned());
     }
     if error.is_outcome_unknown() {
         SendError::OutcomeUnknown(error.to_string())
@@ -364,8 +387,8 @@ fn not_sent(error: &ClusterError) -> SendError {
     }
 }
 
-/// The value of a command that succeeded.
-fn value(pod: &PodName, outcome: Outcome) -> Result<String, SendError> {
+/// The output of a command that succeeded.
+fn command_output(pod: &PodName, outcome: Outcome) -> Result<String, SendError> {
     match outcome {
         Outcome::Done(value) => Ok(value),
         Outcome::Again(why) => Err(SendError::RetryLater(format!("{pod}: {why}"))),

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! for each step:  done before?      skip
-//!                 started before?   was its effect applied? then settle `ensures`, else start it again
-//!                 settle `requires` -> journal Began -> send the effect -> settle `ensures` -> journal Done
-//!                 not applied?      settle `requires` -> confirm the lock -> send it again
-//! steps of a group: the same, with all of them at each arrow
-//! settle = read, judge, pause; until all checks hold, one is broken, the timeout is over, or a person interrupts
+//!                 started before?   was its effect applied? then wait for `ensures`, else restart the step
+//!                 wait for `requires` -> journal Began -> send the effect -> wait for `ensures` -> journal Done
+//!                 not applied?      wait for `requires` -> confirm the lock -> send it again
+//! a batch of steps: each phase runs for all steps before the next phase starts
+//! wait for = poll until all checks pass, one fails permanently, the timeout expires, or the user interrupts
 //! ```
 //!
 //! Every wait reports its progress, and which servers do not respond.
@@ -25,7 +25,7 @@ use tokio::time::Instant;
 
 pub use blocker::first_step_blocker;
 pub use interrupt::Interrupt;
-pub use live::{LiveCluster, PROBE_LIMIT};
+pub use live::{LiveCluster, PROBE_TIMEOUT};
 
 use crate::cluster::ClusterError;
 use crate::journal::{Journal, JournalError};
@@ -41,22 +41,22 @@ use wait::{Wait, with_ticks};
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 
 /// The longest pause between two reads.
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// The longest pause if reading itself is slow.
-const LONGEST_REST: Duration = Duration::from_secs(10);
+const MAX_PAUSE_AFTER_SLOW_READ: Duration = Duration::from_secs(10);
 
-/// How often an effect is sent if the server is busy or its response is lost.
-const TRIES: u32 = 5;
+/// Maximum number of attempts to send an effect if the server is busy or its response is lost.
+const MAX_ATTEMPTS: u32 = 5;
 
-/// What a plan changes: a cluster, or a simulation in tests.
+/// The target of a plan: a cluster, or a simulation in tests.
 #[expect(async_fn_in_trait, reason = "everything runs on one thread, so that no future has to be Send")]
-pub trait World {
+pub trait ExecutionTarget {
     /// Reads what the checks need. The StatefulSet itself is always read.
     ///
     /// # Errors
     /// If it cannot be read now.
-    async fn observe(&self, reading: RequiredReads) -> Result<Snapshot, ClusterError>;
+    async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError>;
 
     /// Sends an effect once.
     ///
@@ -69,21 +69,24 @@ pub trait World {
     /// # Errors
     /// With the index of the effect that failed.
     async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
-        one_by_one(self, effects).await
+        send_sequentially(self, effects).await
     }
 
-    /// What is being done now if that takes long, as a fragment, with its progress.
+    /// The current long-running operation and its progress, for the progress line.
     fn current_activity(&self) -> Option<(String, Option<Measure>)> {
         None
     }
 
-    /// Which server has not responded yet, as a fragment.
-    fn unanswered(&self) -> Option<String>;
+    /// Names the server that has not responded yet, for the progress line.
+    fn unresponsive_server(&self) -> Option<String>;
 }
 
-async fn one_by_one<W: World + ?Sized>(world: &W, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
-    for (at, effect) in effects.iter().enumerate() {
-        world.send(effect).await.map_err(|not_sent| (at, not_sent))?;
+async fn send_sequentially<T: ExecutionTarget + ?Sized>(
+    target: &T,
+    effects: &[&Effect],
+) -> Result<(), (usize, SendError)> {
+    for (index, effect) in effects.iter().enumerate() {
+        target.send(effect).await.map_err(|error| (index, error))?;
     }
     Ok(())
 }
@@ -91,9 +94,9 @@ async fn one_by_one<W: World + ?Sized>(world: &W, effects: &[&Effect]) -> Result
 /// Why an effect may not have been applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SendError {
-    /// It was refused, and would be again.
+    /// The request was refused; retrying will not help.
     Refused(String),
-    /// It is unknown whether it was applied: check, and retry if necessary.
+    /// The effect may have been applied: check, and retry if necessary.
     OutcomeUnknown(String),
     /// It cannot be applied yet: retry until the timeout of the step.
     RetryLater(String),
@@ -101,13 +104,13 @@ pub enum SendError {
 
 /// Why an execution stopped before its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Stop {
-    /// A person interrupted it.
+pub enum StopReason {
+    /// The user interrupted the run.
     Interrupted {
         /// The current step.
         step: usize,
-        /// What it was waiting for; empty if it was not waiting.
-        waited: String,
+        /// The condition the step was waiting for; empty if none.
+        wait_reason: String,
     },
     /// A step failed.
     Failed {
@@ -116,14 +119,14 @@ pub enum Stop {
         /// The reason.
         why: String,
     },
-    /// The purpose is reached, and the remaining steps wait for a node that is down.
+    /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
     Pending {
         /// The first of these steps.
         step: usize,
-        /// What it waits for.
+        /// The unmet condition.
         why: String,
     },
-    /// The journal cannot be written, and nothing is done that is not recorded.
+    /// The journal cannot be written. A step must be recorded before it runs.
     Journal {
         /// The step.
         step: usize,
@@ -134,7 +137,7 @@ pub enum Stop {
 
 /// The limits of an execution, and the receiver of progress events.
 pub struct ExecutionOptions<'a> {
-    /// When it must have ended (`--timeout`).
+    /// Deadline of the whole run (`--timeout`).
     pub deadline: Option<Instant>,
     /// The request to stop.
     pub interrupt: &'a Interrupt,
@@ -142,50 +145,50 @@ pub struct ExecutionOptions<'a> {
     pub report: &'a dyn Fn(Event),
 }
 
-/// Executes a plan, from the progress that `run` has.
+/// Executes a plan, skipping the steps that `run` has completed.
 ///
 /// # Errors
-/// If it stopped before its end. The journal has its progress.
-pub async fn execute<W: World, J: Journal>(
+/// If the run stops early. The journal records the completed steps.
+pub async fn execute<T: ExecutionTarget, J: Journal>(
     approved: &Approved,
     run: &Run,
-    world: &W,
+    target: &T,
     journal: &mut J,
-    terms: &ExecutionOptions<'_>,
-) -> Result<(), Stop> {
-    let mut execution = Execution { plan: approved.plan(), world, journal, terms, waits: String::new() };
-    let mut at = 0;
-    while let Some(step) = approved.plan().steps.get(at) {
-        let group = group(run, at);
-        let next = group.as_ref().map_or(at, |group| *group.end()) + 1;
-        let outcome = match (group, run.progress(at)) {
-            (Some(group), _) => execution.together(group).await,
+    options: &ExecutionOptions<'_>,
+) -> Result<(), StopReason> {
+    let mut execution = Execution { plan: approved.plan(), target, journal, options, wait_reason: String::new() };
+    let mut index = 0;
+    while let Some(step) = approved.plan().steps.get(index) {
+        let batch = batch_starting_at(run, index);
+        let next = batch.as_ref().map_or(index, |batch| *batch.end()) + 1;
+        let outcome = match (batch, run.progress(index)) {
+            (Some(batch), _) => execution.run_batch(batch).await,
             (None, Progress::Done) => Ok(()),
-            (None, progress) => execution.step(at, step, &progress).await,
+            (None, progress) => execution.run_step(index, step, &progress).await,
         };
         if let Err(stop) = outcome {
-            return Err(execution.stopped(stop).await);
+            return Err(execution.record_stop(stop).await);
         }
-        at = next;
+        index = next;
     }
     let last = approved.plan().steps.len();
     execution.write(last, vec![JournalEvent::Finished]).await
 }
 
-/// The group of steps that starts with this one. Once one of them was started, each continues on its own.
-fn group(run: &Run, at: usize) -> Option<RangeInclusive<usize>> {
-    let pause = run.plan.write_pause.filter(|pause| pause.batch_from == Some(at) && pause.last > at)?;
-    let group = at..=pause.last;
-    group.clone().all(|at| run.progress(at) == Progress::Waiting).then_some(group)
+/// The batch that starts at this step. `None` if any of its steps has started: they then resume one by one.
+fn batch_starting_at(run: &Run, index: usize) -> Option<RangeInclusive<usize>> {
+    let pause = run.plan.write_pause.filter(|pause| pause.batch_from == Some(index) && pause.last > index)?;
+    let batch = index..=pause.last;
+    batch.clone().all(|index| run.progress(index) == Progress::Waiting).then_some(batch)
 }
 
-struct Execution<'e, W, J> {
+struct Execution<'e, T, J> {
     plan: &'e Plan,
-    world: &'e W,
+    target: &'e T,
     journal: &'e mut J,
-    terms: &'e ExecutionOptions<'e>,
-    /// What it is waiting for.
-    waits: String,
+    options: &'e ExecutionOptions<'e>,
+    /// Reported if the run is interrupted.
+    wait_reason: String,
 }
 
 /// Whether an effect was applied.
@@ -195,249 +198,261 @@ enum Applied {
     No,
 }
 
-impl<W: World, J: Journal> Execution<'_, W, J> {
-    async fn step(&mut self, at: usize, step: &Step, progress: &Progress) -> Result<(), Stop> {
-        let began = Instant::now();
-        self.waits.clear();
-        (self.terms.report)(Event::Begins { step: at });
-        let landed = match (progress, step.when) {
+impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
+    async fn run_step(&mut self, index: usize, step: &Step, progress: &Progress) -> Result<(), StopReason> {
+        let started = Instant::now();
+        self.wait_reason.clear();
+        (self.options.report)(Event::Begins { step: index });
+        let applied = match (progress, step.when) {
             (Progress::Waiting, When::Always) => Applied::No,
             (Progress::Waiting, When::UnlessApplied) | (Progress::Began | Progress::Done, _) => {
-                self.is_applied(at, step).await?
+                self.is_applied(index, step).await?
             }
         };
-        if landed == Applied::No {
-            self.apply(at, step).await?;
+        if applied == Applied::No {
+            self.apply(index, step).await?;
         }
-        self.wait_until(at, &step.ensures).await?;
-        self.write(at, vec![JournalEvent::Done { step: at }]).await?;
-        (self.terms.report)(Event::Done { step: at, took: began.elapsed() });
+        self.wait_until(index, &step.ensures).await?;
+        self.write(index, vec![JournalEvent::Done { step: index }]).await?;
+        (self.options.report)(Event::Done { step: index, took: started.elapsed() });
         Ok(())
     }
 
-    /// Executes a group of steps: all `requires` before the first effect, all `ensures` after the last one. If it is unknown whether one
+    /// Executes a batch of steps: all `requires` before the first effect, all `ensures` after the last one. If it is unknown whether one
     /// was applied, each step continues on its own.
-    async fn together(&mut self, group: RangeInclusive<usize>) -> Result<(), Stop> {
-        let began = Instant::now();
-        let (first, last) = (*group.start(), *group.end());
-        let steps = self.plan.steps.get(group.clone()).unwrap_or_default();
-        self.waits.clear();
-        (self.terms.report)(Event::Begins { step: first });
-        let all = |of: fn(&Step) -> &[Check]| steps.iter().flat_map(of).cloned().collect::<Vec<_>>();
+    async fn run_batch(&mut self, batch: RangeInclusive<usize>) -> Result<(), StopReason> {
+        let started = Instant::now();
+        let (first, last) = (*batch.start(), *batch.end());
+        let steps = self.plan.steps.get(batch.clone()).unwrap_or_default();
+        self.wait_reason.clear();
+        (self.options.report)(Event::Begins { step: first });
+        let all = |checks: fn(&Step) -> &[Check]| steps.iter().flat_map(checks).cloned().collect::<Vec<_>>();
         self.wait_until(last, &all(|step| &step.requires)).await?;
-        self.stop_if_asked(first)?;
-        self.write(first, group.clone().map(|step| JournalEvent::Began { step }).collect()).await?;
-        (self.terms.report)(Event::Begins { step: last });
+        self.stop_if_interrupted(first)?;
+        self.write(first, batch.clone().map(|step| JournalEvent::Began { step }).collect()).await?;
+        (self.options.report)(Event::Begins { step: last });
         let effects: Vec<&Effect> = steps.iter().map(|step| &step.effect).collect();
-        let wait = Wait::of(self.plan, last, "sending the requests");
-        let (world, terms) = (self.world, self.terms);
-        match with_ticks(world.send_all(&effects), || wait.tick(world, terms)).await {
+        let wait = Wait::start(self.plan, last, "sending the requests");
+        let (target, options) = (self.target, self.options);
+        match with_ticks(target.send_all(&effects), || wait.tick(target, options)).await {
             Ok(()) => {}
-            Err((at, SendError::Refused(why))) => return Err(Stop::Failed { step: first + at, why }),
-            Err((at, SendError::OutcomeUnknown(why) | SendError::RetryLater(why))) => {
-                (self.terms.report)(Event::TriesAgain { step: first + at, why });
-                for (at, step) in group.zip(steps) {
-                    self.step(at, step, &Progress::Began).await?;
+            Err((index, SendError::Refused(why))) => return Err(StopReason::Failed { step: first + index, why }),
+            Err((index, SendError::OutcomeUnknown(why) | SendError::RetryLater(why))) => {
+                (self.options.report)(Event::TriesAgain { step: first + index, why });
+                for (index, step) in batch.zip(steps) {
+                    self.run_step(index, step, &Progress::Began).await?;
                 }
                 return Ok(());
             }
         }
         self.wait_until(last, &all(|step| &step.ensures)).await?;
-        self.write(last, group.clone().map(|step| JournalEvent::Done { step }).collect()).await?;
-        group.for_each(|step| (self.terms.report)(Event::Done { step, took: began.elapsed() }));
+        self.write(last, batch.clone().map(|step| JournalEvent::Done { step }).collect()).await?;
+        batch.for_each(|step| (self.options.report)(Event::Done { step, took: started.elapsed() }));
         Ok(())
     }
 
-    /// Records why it stopped. If the journal cannot be written either, the first reason is kept.
-    async fn stopped(&mut self, stop: Stop) -> Stop {
-        let what = match &stop {
-            Stop::Interrupted { step, waited: _ } => JournalEvent::Interrupted { step: *step },
-            Stop::Pending { step, why } => JournalEvent::Waits { step: *step, why: why.clone() },
-            Stop::Failed { step, why } => JournalEvent::Failed { step: *step, why: why.clone() },
-            Stop::Journal { .. } => return stop,
+    /// Records why the run stopped. If the journal cannot be written either, the first reason is kept.
+    async fn record_stop(&mut self, stop: StopReason) -> StopReason {
+        let event = match &stop {
+            StopReason::Interrupted { step, wait_reason: _ } => JournalEvent::Interrupted { step: *step },
+            StopReason::Pending { step, why } => JournalEvent::Pending { step: *step, why: why.clone() },
+            StopReason::Failed { step, why } => JournalEvent::Failed { step: *step, why: why.clone() },
+            StopReason::Journal { .. } => return stop,
         };
-        match (self.journal.append(vec![what]).await, stop) {
+        match (self.journal.append(vec![event]).await, stop) {
             (Ok(()), stop) => stop,
-            (Err(error), Stop::Failed { step, why }) => Stop::Failed { step, why: format!("{why}; and {error}") },
-            (Err(why), Stop::Interrupted { step, .. } | Stop::Pending { step, .. } | Stop::Journal { step, .. }) => {
-                Stop::Journal { step, why }
+            (Err(error), StopReason::Failed { step, why }) => {
+                StopReason::Failed { step, why: format!("{why}; and {error}") }
             }
+            (
+                Err(why),
+                StopReason::Interrupted { step, .. }
+                | StopReason::Pending { step, .. }
+                | StopReason::Journal { step, .. },
+            ) => StopReason::Journal { step, why },
         }
     }
 
-    async fn write(&mut self, step: usize, what: Vec<JournalEvent>) -> Result<(), Stop> {
-        let wait = Wait::of(self.plan, step, "writing the journal");
-        let (world, terms) = (self.world, self.terms);
-        let written = with_ticks(self.journal.append(what), || wait.tick(world, terms)).await;
-        written.map_err(|why| Stop::Journal { step, why })
+    async fn write(&mut self, step: usize, events: Vec<JournalEvent>) -> Result<(), StopReason> {
+        let wait = Wait::start(self.plan, step, "writing the journal");
+        let (target, options) = (self.target, self.options);
+        let written = with_ticks(self.journal.append(events), || wait.tick(target, options)).await;
+        written.map_err(|why| StopReason::Journal { step, why })
     }
 
-    fn interrupted(&self, step: usize) -> Stop {
-        Stop::Interrupted { step, waited: self.waits.clone() }
+    fn interrupted(&self, step: usize) -> StopReason {
+        StopReason::Interrupted { step, wait_reason: self.wait_reason.clone() }
     }
 
-    fn stop_if_asked(&self, step: usize) -> Result<(), Stop> {
-        if self.terms.interrupt.is_requested() { Err(self.interrupted(step)) } else { Ok(()) }
+    fn stop_if_interrupted(&self, step: usize) -> Result<(), StopReason> {
+        if self.options.interrupt.is_requested() { Err(self.interrupted(step)) } else { Ok(()) }
     }
 
-    /// Sends the effect until it was applied or refused. Immediately before each attempt, what it requires is checked, and a conditional
-    /// write proves that no other process has taken over: this one may have slept since the last attempt.
-    async fn apply(&mut self, at: usize, step: &Step) -> Result<(), Stop> {
-        let mut wait = Wait::of(self.plan, at, "sending the request");
+    /// Sends the effect until it is applied or refused. Before each attempt, the preconditions are checked, and a conditional
+    /// write proves that no other process has taken over: this process may have been suspended since the last attempt.
+    async fn apply(&mut self, index: usize, step: &Step) -> Result<(), StopReason> {
+        let mut wait = Wait::start(self.plan, index, "sending the request");
         let mut pause = FIRST_PAUSE;
         let mut unknown_outcomes = 0;
         let mut is_recorded = false;
         loop {
-            self.wait_until(at, &step.requires).await?;
-            self.stop_if_asked(at)?;
+            self.wait_until(index, &step.requires).await?;
+            self.stop_if_interrupted(index)?;
             if is_recorded {
-                self.journal.confirm_lock().await.map_err(|why| Stop::Journal { step: at, why })?;
+                self.journal.confirm_lock().await.map_err(|why| StopReason::Journal { step: index, why })?;
             } else {
-                self.write(at, vec![JournalEvent::Began { step: at }]).await?;
+                self.write(index, vec![JournalEvent::Began { step: index }]).await?;
                 is_recorded = true;
             }
-            let (world, terms) = (self.world, self.terms);
+            let (target, options) = (self.target, self.options);
             let sent = if step.effect.is_interruptible() {
-                self.send_long(&wait, step).await?
+                self.send_interruptible(&wait, step).await?
             } else {
-                with_ticks(world.send(&step.effect), || wait.tick(world, terms)).await
+                with_ticks(target.send(&step.effect), || wait.tick(target, options)).await
             };
             let why = match sent {
                 Ok(()) => return Ok(()),
-                Err(SendError::Refused(why)) => return Err(Stop::Failed { step: at, why }),
+                Err(SendError::Refused(why)) => return Err(StopReason::Failed { step: index, why }),
                 Err(SendError::RetryLater(why)) => {
-                    wait.is_for(why, None);
-                    let pause = if self.writes_pause(at) { FIRST_PAUSE } else { LONGEST_PAUSE };
+                    wait.set_reason(why, None);
+                    let pause = if self.is_in_write_pause(index) { FIRST_PAUSE } else { MAX_PAUSE };
                     self.wait(&wait, pause).await?;
                     continue;
                 }
                 Err(SendError::OutcomeUnknown(why)) => why,
             };
             unknown_outcomes += 1;
-            if self.is_applied(at, step).await? == Applied::Yes {
+            if self.is_applied(index, step).await? == Applied::Yes {
                 return Ok(());
             }
-            if unknown_outcomes == TRIES {
-                return Err(Stop::Failed { step: at, why });
+            if unknown_outcomes == MAX_ATTEMPTS {
+                return Err(StopReason::Failed { step: index, why });
             }
-            (self.terms.report)(Event::TriesAgain { step: at, why });
-            self.pause(at, pause).await?;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            (self.options.report)(Event::TriesAgain { step: index, why });
+            self.pause(index, pause).await?;
+            pause = (pause * 2).min(MAX_PAUSE);
         }
     }
 
     /// Sends an effect that takes long and may be interrupted. The lock is renewed meanwhile.
-    async fn send_long(&mut self, wait: &Wait, step: &Step) -> Result<Result<(), SendError>, Stop> {
-        let (world, terms) = (self.world, self.terms);
-        let mut sending = pin!(with_ticks(world.send(&step.effect), || wait.tick(world, terms)));
+    async fn send_interruptible(&mut self, wait: &Wait, step: &Step) -> Result<Result<(), SendError>, StopReason> {
+        let (target, options) = (self.target, self.options);
+        let mut sending = pin!(with_ticks(target.send(&step.effect), || wait.tick(target, options)));
         loop {
             tokio::select! {
                 sent = &mut sending => return Ok(sent),
-                () = terms.interrupt.requested() => return Err(self.interrupted(wait.step)),
-                () = tokio::time::sleep(LONGEST_PAUSE) => {
-                    self.stop_if_over(wait)?;
-                    self.journal.renew_lock().await.map_err(|why| Stop::Journal { step: wait.step, why })?;
+                () = options.interrupt.requested() => return Err(self.interrupted(wait.step)),
+                () = tokio::time::sleep(MAX_PAUSE) => {
+                    self.stop_if_timed_out(wait)?;
+                    self.journal.renew_lock().await.map_err(|why| StopReason::Journal { step: wait.step, why })?;
                 }
             }
         }
     }
 
     /// Finds out whether an effect that may have been sent was applied, and waits while that is unknown.
-    async fn is_applied(&mut self, at: usize, step: &Step) -> Result<Applied, Stop> {
+    async fn is_applied(&mut self, index: usize, step: &Step) -> Result<Applied, StopReason> {
         let check = match &step.applied_when {
             AppliedWhen::Idempotent => return Ok(Applied::No),
             AppliedWhen::Unknowable => {
-                let why = format!("it is unknown whether \"{}\" was applied: check it, then run `undo`", step.effect);
-                return Err(Stop::Failed { step: at, why });
+                let why = format!(
+                    "cannot determine whether \"{}\" was applied: check manually, then run `undo`",
+                    step.effect
+                );
+                return Err(StopReason::Failed { step: index, why });
             }
             AppliedWhen::Observed(check) => check,
         };
-        let mut wait = Wait::of(self.plan, at, "checking whether it was applied");
+        let mut wait = Wait::start(self.plan, index, "checking whether the step was applied");
         loop {
-            let (world, terms) = (self.world, self.terms);
-            let why = match with_ticks(world.observe(check.required_reads()), || wait.tick(world, terms)).await {
-                Ok(seen) => match planner::judge(slice::from_ref(check), self.plan, &seen) {
+            let (target, options) = (self.target, self.options);
+            let why = match with_ticks(target.observe(check.required_reads()), || wait.tick(target, options)).await {
+                Ok(snapshot) => match planner::judge(slice::from_ref(check), self.plan, &snapshot) {
                     Verdict::Holds => return Ok(Applied::Yes),
                     Verdict::NotYet { .. } | Verdict::Broken { .. } => return Ok(Applied::No),
                     Verdict::Unknown { why } => why,
                 },
                 Err(error) => error.to_string(),
             };
-            wait.is_for(format!("it is unknown whether it was applied: {why}"), None);
-            self.wait(&wait, LONGEST_PAUSE).await?;
+            wait.set_reason(format!("cannot determine whether the step was applied: {why}"), None);
+            self.wait(&wait, MAX_PAUSE).await?;
         }
     }
 
     /// Waits until all checks hold. Without checks, nothing is read.
-    async fn wait_until(&mut self, at: usize, checks: &[Check]) -> Result<(), Stop> {
+    async fn wait_until(&mut self, index: usize, checks: &[Check]) -> Result<(), StopReason> {
         if checks.is_empty() {
             return Ok(());
         }
-        let mut wait = Wait::of(self.plan, at, "reading the state of the StatefulSet");
+        let mut wait = Wait::start(self.plan, index, "reading the state of the StatefulSet");
         let mut pause = FIRST_PAUSE;
         loop {
-            let began = Instant::now();
-            let (world, terms) = (self.world, self.terms);
-            let looked = tokio::select! {
-                looked = with_ticks(world.observe(RequiredReads::of(checks)), || wait.tick(world, terms)) => looked,
-                () = terms.interrupt.requested() => return Err(self.interrupted(at)),
+            let started = Instant::now();
+            let (target, options) = (self.target, self.options);
+            let observed = tokio::select! {
+                observed = with_ticks(target.observe(RequiredReads::of(checks)), || wait.tick(target, options)) => observed,
+                () = options.interrupt.requested() => return Err(self.interrupted(index)),
             };
             // A server that responds slowly is busy: do not add to its load.
-            let rest = if self.writes_pause(at) { pause } else { pause.max(began.elapsed().min(LONGEST_REST)) };
-            let verdict = match looked {
-                Ok(seen) => planner::judge(checks, self.plan, &seen),
+            let delay = if self.is_in_write_pause(index) {
+                pause
+            } else {
+                pause.max(started.elapsed().min(MAX_PAUSE_AFTER_SLOW_READ))
+            };
+            let verdict = match observed {
+                Ok(snapshot) => planner::judge(checks, self.plan, &snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),
             };
             match verdict {
                 Verdict::Holds => return Ok(()),
-                Verdict::Broken { why } => return Err(Stop::Failed { step: at, why }),
-                Verdict::NotYet { why, measure } => wait.is_for(why, measure),
-                Verdict::Unknown { why } => wait.is_for(why, None),
+                Verdict::Broken { why } => return Err(StopReason::Failed { step: index, why }),
+                Verdict::NotYet { why, measure } => wait.set_reason(why, measure),
+                Verdict::Unknown { why } => wait.set_reason(why, None),
             }
-            self.wait(&wait, rest).await?;
-            pause = if self.writes_pause(at) { pause } else { (pause * 3 / 2).min(LONGEST_PAUSE) };
+            self.wait(&wait, delay).await?;
+            pause = if self.is_in_write_pause(index) { pause } else { (pause * 3 / 2).min(MAX_PAUSE) };
         }
     }
 
-    /// Whether no member accepts writes during a step. Then every pause is short.
-    fn writes_pause(&self, at: usize) -> bool {
-        self.plan.write_pause.is_some_and(|pause| (pause.first..=pause.last).contains(&at))
+    /// Whether writes are paused during this step. If so, polling uses the shortest interval.
+    fn is_in_write_pause(&self, index: usize) -> bool {
+        self.plan.write_pause.is_some_and(|pause| (pause.first..=pause.last).contains(&index))
     }
 
-    fn stop_if_over(&self, wait: &Wait) -> Result<(), Stop> {
+    fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
         let (step, why) = (wait.step, &wait.why);
-        let over = if wait.is_over() {
-            format!("timed out after {:?}", wait.limit)
-        } else if self.terms.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            "the total --timeout is over".to_owned()
+        let expired = if wait.has_timed_out() {
+            format!("timed out after {:?}", wait.timeout)
+        } else if self.options.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            "the run exceeded --timeout".to_owned()
         } else {
             return Ok(());
         };
-        // The node may be off for days, and the purpose is reached: that is no failure.
+        // Not a failure: the plan has achieved its goal, and the node may be down for days.
         if self.plan.can_wait_from == Some(step) {
-            return Err(Stop::Pending { step, why: why.clone() });
+            return Err(StopReason::Pending { step, why: why.clone() });
         }
-        Err(Stop::Failed { step, why: format!("{why} ({over})") })
+        Err(StopReason::Failed { step, why: format!("{why} ({expired})") })
     }
 
-    /// Reports the wait and pauses, unless a timeout is over.
-    async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), Stop> {
-        self.stop_if_over(wait)?;
+    /// Reports the wait and pauses, unless a timeout has expired.
+    async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
+        self.stop_if_timed_out(wait)?;
         let (step, why) = (wait.step, &wait.why);
-        self.waits.clone_from(why);
-        (self.terms.report)(wait.event(why.clone()));
+        self.wait_reason.clone_from(why);
+        (self.options.report)(wait.event(why.clone()));
         self.pause(step, pause).await
     }
 
-    async fn pause(&mut self, at: usize, pause: Duration) -> Result<(), Stop> {
-        let wait = Wait::of(self.plan, at, "renewing the lock");
-        let (world, terms) = (self.world, self.terms);
-        with_ticks(self.journal.renew_lock(), || wait.tick(world, terms))
+    async fn pause(&mut self, index: usize, pause: Duration) -> Result<(), StopReason> {
+        let wait = Wait::start(self.plan, index, "renewing the lock");
+        let (target, options) = (self.target, self.options);
+        with_ticks(self.journal.renew_lock(), || wait.tick(target, options))
             .await
-            .map_err(|why| Stop::Journal { step: at, why })?;
+            .map_err(|why| StopReason::Journal { step: index, why })?;
         tokio::select! {
             () = tokio::time::sleep(pause) => Ok(()),
-            () = self.terms.interrupt.requested() => Err(self.interrupted(at)),
+            () = self.options.interrupt.requested() => Err(self.interrupted(index)),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{ExecutionOptions, World};
+use super::{ExecutionOptions, ExecutionTarget};
 use crate::plan::{Amount, Event, Measure, Plan};
 
 /// How often a long wait is reported.
@@ -15,56 +15,57 @@ const TICK: Duration = Duration::from_secs(2);
 pub(super) struct Wait {
     /// The step.
     pub(super) step: usize,
-    /// The reason, as a fragment.
+    /// The reason, as shown in the progress line.
     pub(super) why: String,
     /// The timeout.
-    pub(super) limit: Duration,
-    began: Instant,
+    pub(super) timeout: Duration,
+    started: Instant,
     progress: Option<Amount>,
 }
 
 impl Wait {
     /// Starts a wait.
-    pub(super) fn of(plan: &Plan, step: usize, why: &str) -> Self {
-        // Writing the end of the journal counts as part of the last step.
+    pub(super) fn start(plan: &Plan, step: usize, why: &str) -> Self {
+        // Writing the `Finished` event counts as part of the last step.
         let step = step.min(plan.steps.len().saturating_sub(1));
-        let limit = plan.steps.get(step).map(|step| step.limit.duration()).unwrap_or_default();
-        Self { step, why: why.to_owned(), limit, began: Instant::now(), progress: None }
+        let timeout = plan.steps.get(step).map(|step| step.limit.duration()).unwrap_or_default();
+        Self { step, why: why.to_owned(), timeout, started: Instant::now(), progress: None }
     }
 
     /// Changes the reason. If only the remaining amount is known, its maximum so far counts as the total.
-    pub(super) fn is_for(&mut self, why: String, measure: Option<Measure>) {
+    pub(super) fn set_reason(&mut self, why: String, measure: Option<Measure>) {
         self.why = why;
         let before = self.progress.map_or(0, |amount| amount.total);
-        self.progress = measure.map(|Measure { left, whole }| {
-            let total = whole.unwrap_or(before.max(left));
-            Amount { done: total.saturating_sub(left), total }
+        self.progress = measure.map(|Measure { remaining, total }| {
+            let total = total.unwrap_or(before.max(remaining));
+            Amount { done: total.saturating_sub(remaining), total }
         });
     }
 
-    /// Whether the timeout is over.
-    pub(super) fn is_over(&self) -> bool {
-        self.began.elapsed() >= self.limit
+    /// Whether the step's timeout has expired.
+    pub(super) fn has_timed_out(&self) -> bool {
+        self.started.elapsed() >= self.timeout
     }
 
-    /// Makes the event that reports it.
+    /// Builds the progress event for this wait.
     pub(super) fn event(&self, why: String) -> Event {
-        let (step, since, limit, progress) = (self.step, self.began.elapsed(), self.limit, self.progress);
+        let (step, since, limit, progress) = (self.step, self.started.elapsed(), self.timeout, self.progress);
         Event::Waits { step, why, since, limit, progress }
     }
 
     /// Reports that the wait continues, and which server does not respond.
-    pub(super) fn tick<W: World>(&self, world: &W, terms: &ExecutionOptions<'_>) {
-        if let Some((what, measure)) = world.current_activity() {
-            let (step, since, limit) = (self.step, self.began.elapsed(), self.limit);
-            let progress = measure.map(|Measure { left, whole }| {
-                let total = whole.unwrap_or(left);
-                Amount { done: total.saturating_sub(left), total }
+    pub(super) fn tick<T: ExecutionTarget>(&self, target: &T, options: &ExecutionOptions<'_>) {
+        if let Some((activity, measure)) = target.current_activity() {
+            let (step, since, limit) = (self.step, self.started.elapsed(), self.timeout);
+            let progress = measure.map(|Measure { remaining, total }| {
+                let total = total.unwrap_or(remaining);
+                Amount { done: total.saturating_sub(remaining), total }
             });
-            return (terms.report)(Event::Waits { step, why: what, since, limit, progress });
+            return (options.report)(Event::Waits { step, why: activity, since, limit, progress });
         }
-        let silent = world.unanswered().map(|silent| format!("; {silent}")).unwrap_or_default();
-        (terms.report)(self.event(format!("{}{silent}", self.why)));
+        let unresponsive =
+            target.unresponsive_server().map(|unresponsive| format!("; {unresponsive}")).unwrap_or_default();
+        (options.report)(self.event(format!("{}{unresponsive}", self.why)));
     }
 }
 
@@ -85,21 +86,21 @@ mod tests {
     use super::*;
 
     fn wait() -> Wait {
-        Wait { step: 0, why: String::new(), limit: Duration::from_secs(9), began: Instant::now(), progress: None }
+        Wait { step: 0, why: String::new(), timeout: Duration::from_secs(9), started: Instant::now(), progress: None }
     }
 
     #[tokio::test(start_paused = true)]
     async fn progress_is_measured_against_the_largest_remaining_amount() {
         let mut wait = wait();
-        let mut seen = Vec::new();
-        for left in [4, 6, 3, 0] {
-            wait.is_for("shards".to_owned(), Some(Measure { left, whole: None }));
-            seen.extend(wait.progress.map(|amount| (amount.done, amount.total)));
+        let mut reported = Vec::new();
+        for remaining in [4, 6, 3, 0] {
+            wait.set_reason("shards".to_owned(), Some(Measure { remaining, total: None }));
+            reported.extend(wait.progress.map(|amount| (amount.done, amount.total)));
         }
-        assert_eq!(seen, [(0, 4), (0, 6), (3, 6), (6, 6)]);
-        wait.is_for("bytes".to_owned(), Some(Measure { left: 30, whole: Some(100) }));
+        assert_eq!(reported, [(0, 4), (0, 6), (3, 6), (6, 6)]);
+        wait.set_reason("bytes".to_owned(), Some(Measure { remaining: 30, total: Some(100) }));
         assert_eq!(wait.progress, Some(Amount { done: 70, total: 100 }));
-        wait.is_for("pods".to_owned(), None);
+        wait.set_reason("pods".to_owned(), None);
         assert_eq!(wait.progress, None);
     }
 

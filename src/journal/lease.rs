@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::run_journal::until_known;
+use super::run_journal::retry_while_outcome_unknown;
 use super::{JournalError, process};
 use crate::cluster::{Address, Cluster, ClusterError};
 use crate::plan::WorkloadRef;
@@ -18,17 +18,17 @@ const LEASE_DURATION: Duration = Duration::from_secs(30);
 const RENEW_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The annotation that identifies the process that holds the Lease.
-const PROCESS: &str = "kubectl-stateful.io/process";
+const PROCESS_ANNOTATION: &str = "kubectl-stateful.io/process";
 
-/// How often to try to create a Lease that others create and delete at the same time.
-const TRIES: u32 = 5;
+/// Maximum attempts to acquire a Lease that is deleted concurrently.
+const MAX_ATTEMPTS: u32 = 5;
 
 const ROOT: &str = "/apis/coordination.k8s.io/v1";
 
 /// A Lease that this process holds.
 pub(super) struct Lease {
     address: Address,
-    /// When this process acquired it, as in the Lease. The name of the holder alone may be that of another process.
+    /// The `acquireTime` this process wrote. `holderIdentity` alone is not unique.
     acquired: String,
     version: String,
     renewed: Instant,
@@ -43,7 +43,7 @@ pub(super) enum TakeOver {
 
 impl Lease {
     /// Acquires the Lease of a StatefulSet.
-    pub(super) async fn take(
+    pub(super) async fn acquire(
         cluster: &Cluster,
         workload: &WorkloadRef,
         holder: &str,
@@ -57,34 +57,43 @@ impl Lease {
             "kind": "Lease",
             "metadata": {
                 "name": name(workload),
-                "annotations": {PROCESS: process::own()},
-                "ownerReferences": [super::journals::owner(workload)],
+                "annotations": {PROCESS_ANNOTATION: process::current_identity()},
+                "ownerReferences": [super::journals::owner_reference(workload)],
             },
             "spec": spec(holder, now),
         });
-        let mut tries = 0;
-        let made = loop {
-            tries += 1;
-            let made = match cluster.create_object(&list, &lease).await {
-                Err(ClusterError::Conflict(_)) => take_again(cluster, &address, holder, now, take_over).await,
-                made => made.map_err(JournalError::Cluster),
+        let mut attempts = 0;
+        let acquired_lease = loop {
+            attempts += 1;
+            let acquired_lease = match cluster.create_object(&list, &lease).await {
+                Err(ClusterError::Conflict(_)) => acquire_existing(cluster, &address, holder, now, take_over).await,
+                acquired_lease => acquired_lease.map_err(JournalError::Cluster),
             };
-            match made {
+            match acquired_lease {
                 // The Lease that existed was deleted meanwhile.
-                Err(JournalError::Cluster(ClusterError::NotFound(_))) if tries < TRIES => {}
-                made => break made?,
+                Err(JournalError::Cluster(ClusterError::NotFound(_))) if attempts < MAX_ATTEMPTS => {}
+                acquired_lease => break acquired_lease?,
             }
         };
-        Ok(Self { address, acquired: acquired(&made).to_owned(), version: version(&made), renewed: Instant::now() })
+        Ok(Self {
+            address,
+            acquired: acquire_time(&acquired_lease).to_owned(),
+            version: version(&acquired_lease),
+            renewed: Instant::now(),
+        })
     }
 
-    /// Who holds the Lease of a StatefulSet, if anyone does.
-    pub(super) async fn holder(cluster: &Cluster, workload: &WorkloadRef, now: Timestamp) -> Option<JournalError> {
+    /// Returns a lock error that names the holder; `None` if the Lease is free or unreadable.
+    pub(super) async fn lock_conflict(
+        cluster: &Cluster,
+        workload: &WorkloadRef,
+        now: Timestamp,
+    ) -> Option<JournalError> {
         let found = cluster.read_object(&address(workload)).await.ok()?;
-        (!is_released(&found) && !has_expired(&found, now)).then(|| held(&found))
+        (!is_released(&found) && !has_expired(&found, now)).then(|| locked_error(&found))
     }
 
-    /// Renews the Lease if it is time. A server that does not respond is no reason to stop: nothing new starts meanwhile, and later the
+    /// Renews the Lease when due. An unresponsive API server does not stop the run: no step starts meanwhile, and later the
     /// resource version shows whether another process has taken over.
     pub(super) async fn renew(&mut self, cluster: &Cluster, now: Timestamp) -> Result<(), JournalError> {
         if self.renewed.elapsed() < RENEW_INTERVAL {
@@ -102,24 +111,24 @@ impl Lease {
 
     /// Renews the Lease now, and retries until it is known whether this process still holds it.
     pub(super) async fn confirm(&mut self, cluster: &Cluster, now: fn() -> Timestamp) -> Result<(), JournalError> {
-        until_known(async || self.write(cluster, now()).await).await
+        retry_while_outcome_unknown(async || self.write(cluster, now()).await).await
     }
 
     /// Renews the Lease once, if no other process has acquired it.
     async fn write(&mut self, cluster: &Cluster, now: Timestamp) -> Result<(), JournalError> {
-        let patch = json!({"metadata": {"resourceVersion": self.version}, "spec": {"renewTime": micro(now)}});
+        let patch = json!({"metadata": {"resourceVersion": self.version}, "spec": {"renewTime": micro_time(now)}});
         let lease = match cluster.patch_object(&self.address, &patch).await {
-            // Unless it was taken over, the last renewal succeeded, but its response was lost.
+            // Conflict: either the Lease was taken over, or the response to our last renewal was lost.
             Err(ClusterError::Outdated(_)) => {
                 cluster.read_object(&self.address).await.map_err(JournalError::Cluster)?
             }
             written => written.map_err(JournalError::Cluster)?,
         };
         if holder(&lease).is_empty() {
-            return Err(JournalError::Overtaken);
+            return Err(JournalError::TakenOver);
         }
-        if acquired(&lease) != self.acquired {
-            return Err(held(&lease));
+        if acquire_time(&lease) != self.acquired {
+            return Err(locked_error(&lease));
         }
         self.version = version(&lease);
         self.renewed = Instant::now();
@@ -127,34 +136,35 @@ impl Lease {
     }
 
     /// Releases the Lease. If this fails, it expires.
-    pub(super) async fn give_back(self, cluster: &Cluster) {
+    pub(super) async fn release(self, cluster: &Cluster) {
         let patch = json!({"metadata": {"resourceVersion": self.version}, "spec": {"holderIdentity": ""}});
         let _ = cluster.patch_object(&self.address, &patch).await;
     }
 }
 
-/// Acquires a Lease that exists but is not held.
-async fn take_again(
+/// Acquires an existing Lease if it is released or expired, or with `--take-over`.
+async fn acquire_existing(
     cluster: &Cluster,
     address: &Address,
-    who: &str,
+    author: &str,
     now: Timestamp,
     take_over: TakeOver,
 ) -> Result<Value, JournalError> {
     let found = cluster.read_object(address).await.map_err(JournalError::Cluster)?;
     let mut now = now;
     if take_over == TakeOver::No && !is_released(&found) {
-        // Clocks differ: an expired Lease is free only once nobody has renewed it while this process watched.
+        // To allow for clock skew, wait one lease duration and acquire the Lease only if it was not renewed.
         if !has_expired(&found, now) {
-            return Err(held(&found));
+            return Err(locked_error(&found));
         }
         tokio::time::sleep(LEASE_DURATION).await;
         now += LEASE_DURATION;
     }
-    let metadata = json!({"resourceVersion": version(&found), "annotations": {PROCESS: process::own()}});
-    let patch = json!({"metadata": metadata, "spec": spec(who, now)});
+    let metadata =
+        json!({"resourceVersion": version(&found), "annotations": {PROCESS_ANNOTATION: process::current_identity()}});
+    let patch = json!({"metadata": metadata, "spec": spec(author, now)});
     match cluster.patch_object(address, &patch).await {
-        Err(ClusterError::Outdated(_)) => Err(held(&found)),
+        Err(ClusterError::Outdated(_)) => Err(locked_error(&found)),
         taken => taken.map_err(JournalError::Cluster),
     }
 }
@@ -167,21 +177,22 @@ fn address(workload: &WorkloadRef) -> Address {
     Address::new(ROOT, &workload.namespace, "leases", Some(&name(workload)))
 }
 
-/// Whether the Lease was given back, or its process has ended on this machine.
+/// Whether the Lease was released, or its process has ended on this machine.
 fn is_released(lease: &Value) -> bool {
-    let process = lease.pointer("/metadata/annotations").and_then(|all| all.get(PROCESS)).and_then(Value::as_str);
+    let process =
+        lease.pointer("/metadata/annotations").and_then(|all| all.get(PROCESS_ANNOTATION)).and_then(Value::as_str);
     holder(lease).is_empty() || process.is_some_and(process::has_ended)
 }
 
 fn spec(holder: &str, now: Timestamp) -> Value {
     json!({
         "holderIdentity": holder, "leaseDurationSeconds": LEASE_DURATION.as_secs(),
-        "acquireTime": micro(now), "renewTime": micro(now),
+        "acquireTime": micro_time(now), "renewTime": micro_time(now),
     })
 }
 
-/// A `MicroTime`: the API requires exactly six digits after the second.
-fn micro(at: Timestamp) -> String {
+/// A `MicroTime`: the API requires exactly six fractional digits.
+fn micro_time(at: Timestamp) -> String {
     at.strftime("%Y-%m-%dT%H:%M:%S.%6fZ").to_string()
 }
 
@@ -189,7 +200,7 @@ fn holder(lease: &Value) -> &str {
     lease.pointer("/spec/holderIdentity").and_then(Value::as_str).unwrap_or_default()
 }
 
-fn acquired(lease: &Value) -> &str {
+fn acquire_time(lease: &Value) -> &str {
     lease.pointer("/spec/acquireTime").and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -200,12 +211,12 @@ fn version(object: &Value) -> String {
 fn has_expired(lease: &Value, now: Timestamp) -> bool {
     let renewed =
         lease.pointer("/spec/renewTime").and_then(Value::as_str).and_then(|text| text.parse::<Timestamp>().ok());
-    let lasts = lease.pointer("/spec/leaseDurationSeconds").and_then(Value::as_i64).unwrap_or(0);
-    renewed.is_some_and(|renewed| now.duration_since(renewed).as_secs() > lasts)
+    let duration_seconds = lease.pointer("/spec/leaseDurationSeconds").and_then(Value::as_i64).unwrap_or(0);
+    renewed.is_some_and(|renewed| now.duration_since(renewed).as_secs() > duration_seconds)
 }
 
-fn held(lease: &Value) -> JournalError {
-    JournalError::Held { holder: holder(lease).to_owned(), since: acquired(lease).to_owned() }
+fn locked_error(lease: &Value) -> JournalError {
+    JournalError::Locked { holder: holder(lease).to_owned(), since: acquire_time(lease).to_owned() }
 }
 
 #[cfg(test)]
@@ -219,13 +230,13 @@ mod tests {
     /// The response to a patch of an older version.
     const OUTDATED: (u16, &str) = (409, r#"{"kind": "Status", "message": "the object has been modified"}"#);
 
-    fn subject() -> WorkloadRef {
+    fn workload() -> WorkloadRef {
         WorkloadRef { namespace: "shop".into(), name: "db".into(), uid: "set".to_owned().into() }
     }
 
     /// A server whose response depends only on the method.
     #[expect(clippy::disallowed_types, reason = "the client under test")]
-    fn answering(reply: impl Fn(&str) -> (u16, &'static str) + Send + 'static) -> Cluster {
+    fn mock_cluster(reply: impl Fn(&str) -> (u16, &'static str) + Send + 'static) -> Cluster {
         let (service, mut handle) = tower_test::mock::pair::<http::Request<Body>, http::Response<Body>>();
         tokio::spawn(async move {
             while let Some((request, answer)) = handle.next_request().await {
@@ -234,7 +245,7 @@ mod tests {
                 answer.send_response(http::Response::builder().status(code).body(body).unwrap());
             }
         });
-        Cluster::over(kube::Client::new(service, "shop"), "shop", Duration::from_secs(10))
+        Cluster::from_client(kube::Client::new(service, "shop"), "shop", Duration::from_secs(10))
     }
 
     #[test]
@@ -249,46 +260,46 @@ mod tests {
     #[test]
     fn a_lease_can_be_acquired_once_its_process_has_ended() {
         let now = Timestamp::UNIX_EPOCH;
-        let held = |process: Option<String>| {
+        let held_by = |process: Option<String>| {
             json!({
-                "metadata": {"annotations": {PROCESS: process}},
-                "spec": {"holderIdentity": "me@here pid 1", "renewTime": micro(now), "leaseDurationSeconds": 30},
+                "metadata": {"annotations": {PROCESS_ANNOTATION: process}},
+                "spec": {"holderIdentity": "me@here pid 1", "renewTime": micro_time(now), "leaseDurationSeconds": 30},
             })
         };
-        assert!(!is_released(&held(None)), "user names and process IDs are reused, so they prove nothing");
-        let Some(own) = process::own() else { return };
-        assert!(!is_released(&held(Some(own.clone()))));
-        assert!(is_released(&held(Some(own + "9"))), "the process ID was reused");
+        assert!(!is_released(&held_by(None)), "user names and process IDs are reused, so they prove nothing");
+        let Some(identity) = process::current_identity() else { return };
+        assert!(!is_released(&held_by(Some(identity.clone()))));
+        assert!(is_released(&held_by(Some(identity + "9"))), "the process ID was reused");
     }
 
     #[tokio::test]
     async fn a_lease_that_is_deleted_during_the_attempt_is_created_again() {
-        for (vanishes, requests) in [(1, 3), (9, 2 * TRIES)] {
-            let asked = std::sync::Arc::new(std::sync::atomic::AtomicU32::new(0));
-            let seen = std::sync::Arc::clone(&asked);
-            let cluster = answering(move |method| {
-                let at = seen.fetch_add(1, Relaxed);
+        for (vanishes, requests) in [(1, 3), (9, 2 * MAX_ATTEMPTS)] {
+            let request_count = std::sync::Arc::new(std::sync::atomic::AtomicU32::new(0));
+            let counter = std::sync::Arc::clone(&request_count);
+            let cluster = mock_cluster(move |method| {
+                let at = counter.fetch_add(1, Relaxed);
                 match method {
                     "POST" if at < 2 * vanishes => (409, r#"{"kind": "Status", "message": "there is one"}"#),
                     "POST" => (201, r#"{"metadata": {"resourceVersion": "7"}}"#),
                     _ => (404, r#"{"kind": "Status", "message": "not found"}"#),
                 }
             });
-            let taken = Lease::take(&cluster, &subject(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
+            let taken = Lease::acquire(&cluster, &workload(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
             assert_eq!(taken.map(|lease| lease.version).ok(), (vanishes == 1).then(|| "7".to_owned()));
-            assert_eq!(asked.load(Relaxed), requests);
+            assert_eq!(request_count.load(Relaxed), requests);
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_run_survives_an_unavailable_server_but_not_a_refusal() {
-        for (code, goes_on) in [(503, true), (403, false)] {
-            let cluster = answering(move |_| (code, ""));
-            let (address, acquired) = (address(&subject()), "then".to_owned());
+        for (code, continues) in [(503, true), (403, false)] {
+            let cluster = mock_cluster(move |_| (code, ""));
+            let (address, acquired) = (address(&workload()), "then".to_owned());
             let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Instant::now() };
             tokio::time::advance(LEASE_DURATION * 2).await;
             let kept = lease.renew(&cluster, Timestamp::UNIX_EPOCH).await;
-            assert_eq!(kept.is_ok(), goes_on, "{code}: {kept:?}");
+            assert_eq!(kept.is_ok(), continues, "{code}: {kept:?}");
         }
     }
 
@@ -297,8 +308,8 @@ mod tests {
         const LEASE: &str =
             r#"{"metadata": {"resourceVersion": "9"}, "spec": {"holderIdentity": "me", "acquireTime": "now"}}"#;
         for (acquired, still_held) in [("now", true), ("before", false)] {
-            let cluster = answering(|method| if method == "PATCH" { OUTDATED } else { (200, LEASE) });
-            let (address, acquired) = (address(&subject()), acquired.to_owned());
+            let cluster = mock_cluster(|method| if method == "PATCH" { OUTDATED } else { (200, LEASE) });
+            let (address, acquired) = (address(&workload()), acquired.to_owned());
             let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Instant::now() };
             assert_eq!(lease.confirm(&cluster, || Timestamp::UNIX_EPOCH).await.is_ok(), still_held);
         }
@@ -309,19 +320,19 @@ mod tests {
         const LEASE: &str =
             r#"{"spec": {"holderIdentity": "other", "renewTime": "1969-01-01T00:00:00Z", "leaseDurationSeconds": 30}}"#;
         for (renewed, free) in [(false, true), (true, false)] {
-            let cluster = answering(move |method| match method {
+            let cluster = mock_cluster(move |method| match method {
                 "POST" => (409, "{}"),
                 "PATCH" if renewed => OUTDATED,
                 _ => (200, LEASE),
             });
             let began = Instant::now();
-            let taken = Lease::take(&cluster, &subject(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
+            let taken = Lease::acquire(&cluster, &workload(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
             assert_eq!((taken.is_ok(), began.elapsed()), (free, LEASE_DURATION));
         }
     }
 
     #[test]
     fn times_have_six_digits() {
-        assert_eq!(micro("2026-01-01T00:00:00Z".parse().unwrap()), "2026-01-01T00:00:00.000000Z");
+        assert_eq!(micro_time("2026-01-01T00:00:00Z".parse().unwrap()), "2026-01-01T00:00:00.000000Z");
     }
 }

@@ -10,14 +10,14 @@ mod lease;
 mod process;
 mod run_journal;
 
-pub use journals::{JournalLocation, Journals, StoredRun, StoredRuns, of_namespace, read_unfinished};
+pub use journals::{JournalLocation, Journals, StoredRun, StoredRuns, list_namespace_runs, read_unfinished};
 pub use run_journal::RunJournal;
 
 use crate::cluster::ClusterError;
 use crate::plan::JournalEvent;
 
 /// The label with the uid of the StatefulSet.
-const LABEL: &str = "kubectl-stateful.io/set-uid";
+const STATEFULSET_UID_LABEL: &str = "kubectl-stateful.io/set-uid";
 
 /// Records the events of a run before it continues.
 #[expect(async_fn_in_trait, reason = "everything runs on one thread, so that no future has to be Send")]
@@ -26,7 +26,7 @@ pub trait Journal {
     ///
     /// # Errors
     /// If they may not have been written, or if another process writes this journal. Then the run must stop.
-    async fn append(&mut self, what: Vec<JournalEvent>) -> Result<(), JournalError>;
+    async fn append(&mut self, events: Vec<JournalEvent>) -> Result<(), JournalError>;
 
     /// Renews the lock.
     ///
@@ -37,7 +37,7 @@ pub trait Journal {
     /// Proves with a conditional write that this process still holds the lock. [`Self::append`] does the same when a step begins.
     ///
     /// # Errors
-    /// If another process has taken over, or if that cannot be found out.
+    /// If another process has taken over, or if the lock holder cannot be determined.
     async fn confirm_lock(&mut self) -> Result<(), JournalError>;
 }
 
@@ -46,7 +46,7 @@ pub trait Journal {
 pub enum JournalError {
     /// Another process has locked the StatefulSet.
     #[error("locked by {holder} since {since}")]
-    Held {
+    Locked {
         /// The process.
         holder: String,
         /// The time at which it was locked, as in the Lease.
@@ -54,8 +54,8 @@ pub enum JournalError {
     },
     /// Another process has continued or undone this run.
     #[error("another process has taken over this run")]
-    Overtaken,
-    /// The cluster refused it, or did not respond.
+    TakenOver,
+    /// The API server refused the request, or did not respond.
     #[error("cannot write the journal: {0}")]
     Cluster(ClusterError),
     /// The local file cannot be written.
@@ -69,7 +69,7 @@ pub enum JournalError {
 }
 
 /// A plan or an entry as it is stored: on one line.
-fn line(value: &impl serde::Serialize) -> String {
+fn to_json_line(value: &impl serde::Serialize) -> String {
     let mut line = serde_json::to_string(value).expect("plans and entries are plain data");
     line.push('\n');
     line

@@ -3,45 +3,45 @@
 use std::fs;
 use std::path::Path;
 
-/// Identifies this process by the boot of the machine, the PID namespace, its ID and its start time. `None` if the system does not have
+/// Identifies this process by boot ID, PID namespace, PID and start time. `None` if the system does not have
 /// this information.
-pub(super) fn own() -> Option<String> {
+pub(super) fn current_identity() -> Option<String> {
     let pid = std::process::id().to_string();
     // `/proc` may belong to another PID namespace.
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     (stat.split(' ').next() == Some(&pid)).then_some(())?;
-    let place = place()?;
-    Some(format!("{place} {pid} {}", began(&stat)?))
+    let scope = pid_scope()?;
+    Some(format!("{scope} {pid} {}", start_time(&stat)?))
 }
 
 /// Whether a process has certainly ended. This is unknown for processes of other machines or PID namespaces.
 pub(super) fn has_ended(process: &str) -> bool {
-    let Some((there, pid, start)) = parts(process) else { return false };
-    // If process 1 is hidden, other processes may be hidden as well.
-    if place().as_deref() != Some(there) || !Path::new("/proc/1").exists() {
+    let Some((scope, pid, start)) = parse_identity(process) else { return false };
+    // If /proc hides PID 1 (hidepid), other processes may be hidden as well.
+    if pid_scope().as_deref() != Some(scope) || !Path::new("/proc/1").exists() {
         return false;
     }
     let directory = Path::new("/proc").join(pid);
     match fs::read_to_string(directory.join("stat")) {
-        Ok(now) => began(&now).is_some_and(|other| other != start),
+        Ok(stat) => start_time(&stat).is_some_and(|other| other != start),
         Err(_) => !directory.exists(),
     }
 }
 
-fn parts(process: &str) -> Option<(&str, &str, &str)> {
+fn parse_identity(process: &str) -> Option<(&str, &str, &str)> {
     let (rest, start) = process.rsplit_once(' ')?;
-    let (place, pid) = rest.rsplit_once(' ')?;
-    pid.bytes().all(|byte| byte.is_ascii_digit()).then_some((place, pid, start))
+    let (scope, pid) = rest.rsplit_once(' ')?;
+    pid.bytes().all(|byte| byte.is_ascii_digit()).then_some((scope, pid, start))
 }
 
-fn place() -> Option<String> {
+fn pid_scope() -> Option<String> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    let space = fs::read_link("/proc/self/ns/pid").ok()?;
-    Some(format!("{} {}", boot.trim(), space.display()))
+    let pid_namespace = fs::read_link("/proc/self/ns/pid").ok()?;
+    Some(format!("{} {}", boot.trim(), pid_namespace.display()))
 }
 
-/// The start time of a process, in clock ticks. The name before it may contain spaces and parentheses.
-fn began(stat: &str) -> Option<&str> {
+/// The start time of a process, in clock ticks. The preceding `comm` field may contain spaces and parentheses.
+fn start_time(stat: &str) -> Option<&str> {
     stat.rsplit_once(')')?.1.split_whitespace().nth(19)
 }
 
@@ -52,13 +52,13 @@ mod tests {
     #[test]
     fn only_a_process_of_this_boot_and_namespace_is_known_to_have_ended() {
         // Other systems do not have this information.
-        let Some(own) = own() else { return };
-        assert!(!has_ended(&own), "{own}");
-        let (place, pid, start) = parts(&own).unwrap();
-        assert!(has_ended(&format!("{place} 4194305 {start}")), "no process has this number");
-        assert!(has_ended(&format!("{place} {pid} 1{start}")), "another process has its number now");
-        assert!(!has_ended(&format!("another {place} 4194305 {start}")), "another boot of the machine");
-        assert!(!has_ended(&format!("{place}x 4194305 {start}")), "another container on this machine");
+        let Some(identity) = current_identity() else { return };
+        assert!(!has_ended(&identity), "{identity}");
+        let (scope, pid, start) = parse_identity(&identity).unwrap();
+        assert!(has_ended(&format!("{scope} 4194305 {start}")), "no process has this number");
+        assert!(has_ended(&format!("{scope} {pid} 1{start}")), "another process has its number now");
+        assert!(!has_ended(&format!("another {scope} 4194305 {start}")), "another boot of the machine");
+        assert!(!has_ended(&format!("{scope}x 4194305 {start}")), "another container on this machine");
         for unknown in ["", "x", "me@here pid 4194305"] {
             assert!(!has_ended(unknown), "{unknown}");
         }
@@ -67,6 +67,6 @@ mod tests {
     #[test]
     fn process_names_may_contain_spaces_and_parentheses() {
         let stat = "12 (a) b (c) S 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 9876 20 21";
-        assert_eq!(began(stat), Some("9876"));
+        assert_eq!(start_time(stat), Some("9876"));
     }
 }

@@ -7,26 +7,26 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::journals::entries;
+use super::journals::serialize_entries;
 use super::lease::Lease;
 use super::{Journal, JournalError, disk};
 use crate::cluster::{Address, Cluster, ClusterError};
 use crate::plan::{JournalEntry, JournalEvent, Run};
 
 /// How long to wait for a server that does not respond. Nothing else is done meanwhile.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The pause between two attempts.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The open journal of one run. Only the holder of the lock writes it, and each write names the resource version that it replaces.
+/// The open journal of one run. Only the holder of the lock writes it, and each write is conditional on the `resourceVersion`.
 pub struct RunJournal<'c> {
     run: Run,
     file: File,
     /// Held until the run ends.
     _lock: File,
     remote: Option<Remote<'c>>,
-    who: String,
+    author: String,
     now: fn() -> Timestamp,
 }
 
@@ -44,10 +44,10 @@ impl<'c> RunJournal<'c> {
         file: File,
         lock: File,
         remote: Option<Remote<'c>>,
-        who: String,
+        author: String,
         now: fn() -> Timestamp,
     ) -> Self {
-        Self { run, file, _lock: lock, remote, who, now }
+        Self { run, file, _lock: lock, remote, author, now }
     }
 
     /// Returns the run with all entries so far.
@@ -59,21 +59,21 @@ impl<'c> RunJournal<'c> {
     /// Releases the lock.
     pub async fn close(self) {
         if let Some(remote) = self.remote {
-            remote.lease.give_back(remote.cluster).await;
+            remote.lease.release(remote.cluster).await;
         }
     }
 }
 
 impl Journal for RunJournal<'_> {
-    async fn append(&mut self, what: Vec<JournalEvent>) -> Result<(), JournalError> {
+    async fn append(&mut self, events: Vec<JournalEvent>) -> Result<(), JournalError> {
         let at = (self.now)();
-        let begins = what.iter().any(|what| matches!(what, JournalEvent::Began { .. }));
+        let begins = events.iter().any(|event| matches!(event, JournalEvent::Began { .. }));
         let new: Vec<JournalEntry> =
-            what.into_iter().map(|what| JournalEntry { at, who: self.who.clone(), what }).collect();
+            events.into_iter().map(|event| JournalEntry { at, author: self.author.clone(), event }).collect();
         disk::append(&mut self.file, &self.run, &new)?;
-        let before = entries(&self.run.entries);
+        let before = serialize_entries(&self.run.entries);
         self.run.entries.extend(new);
-        let after = entries(&self.run.entries);
+        let after = serialize_entries(&self.run.entries);
         match &mut self.remote {
             Some(remote) => remote.write((&before, &after), begins.then_some(self.now)).await,
             None => Ok(()),
@@ -96,24 +96,26 @@ impl Journal for RunJournal<'_> {
 }
 
 impl Remote<'_> {
-    /// Writes the entries, with `confirm` also the Lease, and retries until it is known that they were written.
+    /// Writes the entries, retrying while the outcome is unknown. If `confirm` is set, also renews the Lease.
     async fn write(&mut self, entries: (&str, &str), confirm: Option<fn() -> Timestamp>) -> Result<(), JournalError> {
         let (cluster, address, version, lease) = (self.cluster, &self.address, &mut self.version, &mut self.lease);
-        let written = until_known(async || write(cluster, address, version, entries).await);
+        let written = retry_while_outcome_unknown(async || write(cluster, address, version, entries).await);
         let Some(now) = confirm else { return written.await };
-        // At the same time: clients may be waiting for this step.
+        // Database clients may be blocked during this step, so send both requests concurrently.
         let (written, held) = tokio::join!(written, lease.confirm(cluster, now));
         held.and(written)
     }
 }
 
 /// Repeats a conditional write until its outcome is known.
-pub(super) async fn until_known(mut write: impl AsyncFnMut() -> Result<(), JournalError>) -> Result<(), JournalError> {
+pub(super) async fn retry_while_outcome_unknown(
+    mut write: impl AsyncFnMut() -> Result<(), JournalError>,
+) -> Result<(), JournalError> {
     let began = Instant::now();
     loop {
         match write().await {
-            Err(JournalError::Cluster(error)) if error.is_outcome_unknown() && began.elapsed() <= PATIENCE => {
-                tokio::time::sleep(PAUSE).await;
+            Err(JournalError::Cluster(error)) if error.is_outcome_unknown() && began.elapsed() <= RETRY_TIMEOUT => {
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
             done => return done,
         }
@@ -130,13 +132,13 @@ async fn write(
     loop {
         let patch = json!({"metadata": {"resourceVersion": version}, "data": {"entries": after}});
         let found = match cluster.patch_object(address, &patch).await {
-            // This may be the previous attempt, whose response was lost.
+            // The conflict may come from our previous attempt, if its response was lost.
             Err(ClusterError::Outdated(_)) => cluster.read_object(address).await.map_err(JournalError::Cluster)?,
             written => written.map_err(JournalError::Cluster)?,
         };
         let entries = text(&found, "/data/entries");
         if entries != after && entries != before {
-            return Err(JournalError::Overtaken);
+            return Err(JournalError::TakenOver);
         }
         *version = text(&found, "/metadata/resourceVersion");
         if entries == after {

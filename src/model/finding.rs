@@ -79,7 +79,7 @@ codes! {
     /// A PVC differs from its template.
     ClaimDiffers = "pvc-differs";
     /// Orphaned PVCs: their ordinals are no longer in range.
-    ClaimsLeftOver = "pvc-orphaned";
+    ClaimsOrphaned = "pvc-orphaned";
     /// The expansion of a PVC has not finished.
     ResizePending = "resize-pending";
     /// A PVC refers to a PV that does not exist.
@@ -141,11 +141,11 @@ codes! {
     /// A pod has no DNS name.
     NameMissing = "name-missing";
     /// No PDB protects the pods.
-    BudgetMissing = "pdb-missing";
+    PdbMissing = "pdb-missing";
     /// The PDB allows no eviction at the moment.
-    BudgetBlocks = "pdb-blocks";
+    PdbBlocks = "pdb-blocks";
     /// A pod matches two PDBs, so it cannot be evicted.
-    BudgetsOverlap = "pdbs-overlap";
+    PdbsOverlap = "pdbs-overlap";
     /// An autoscaler changes `spec.replicas`.
     AutoscalerPresent = "autoscaler-present";
     /// An operator, or another controller, manages the StatefulSet.

@@ -15,7 +15,7 @@ pub enum Known<T> {
 }
 
 impl<T> Known<T> {
-    /// Makes an unknown value with its reason.
+    /// Creates an unknown value with its reason.
     pub fn unknown(why: impl Into<String>) -> Self {
         Self::Unknown(why.into())
     }

@@ -99,14 +99,14 @@ impl Selector {
     #[must_use]
     pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
         self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
-            && self.expressions.iter().all(|requirement| requirement.holds_for(labels))
+            && self.expressions.iter().all(|requirement| requirement.matches(labels))
     }
 }
 
 impl Requirement {
     /// Whether `labels` meet the requirement. An unknown operator never matches.
     #[must_use]
-    pub fn holds_for(&self, labels: &BTreeMap<String, String>) -> bool {
+    pub fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
         let value = labels.get(&self.key);
         let compared = || Some((value?.parse::<i64>().ok()?, self.values.first()?.parse::<i64>().ok()?));
         match self.operator.as_str() {

@@ -70,13 +70,13 @@ impl SchedulingRules {
     pub fn selects(&self, node: &Node) -> bool {
         let labels = &node.meta.labels;
         self.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
-            && (self.terms.is_empty() || self.terms.iter().any(|term| term.holds_for(node)))
+            && (self.terms.is_empty() || self.terms.iter().any(|term| term.matches(node)))
     }
 }
 
 impl Toleration {
     pub(super) fn covers(&self, taint: &Taint) -> bool {
-        let same = |own: &str, its: &str| own.is_empty() || own == its;
+        let same = |pattern: &str, actual: &str| pattern.is_empty() || pattern == actual;
         let value = match self.operator.as_str() {
             "Exists" => true,
             "" | "Equal" => self.value == taint.value,
@@ -94,7 +94,7 @@ mod tests {
         Taint { key: key.to_owned(), value: value.to_owned(), effect: effect.to_owned() }
     }
 
-    fn bearing(key: &str, operator: &str, value: &str, effect: &str) -> SchedulingRules {
+    fn rules_with_toleration(key: &str, operator: &str, value: &str, effect: &str) -> SchedulingRules {
         let [key, operator, value, effect] = [key, operator, value, effect].map(str::to_owned);
         SchedulingRules { tolerations: vec![Toleration { key, operator, value, effect }], ..SchedulingRules::default() }
     }
@@ -104,16 +104,16 @@ mod tests {
         let dedicated = taint("dedicated", "db", "NoSchedule");
         let cases = [
             (SchedulingRules::default(), false),
-            (bearing("dedicated", "Equal", "db", "NoSchedule"), true),
-            (bearing("dedicated", "", "db", ""), true),
-            (bearing("dedicated", "Equal", "web", ""), false),
-            (bearing("dedicated", "Exists", "", "NoExecute"), false),
-            (bearing("other", "Exists", "", ""), false),
-            (bearing("", "Exists", "", ""), true),
-            (bearing("dedicated", "Lt", "db", ""), false),
+            (rules_with_toleration("dedicated", "Equal", "db", "NoSchedule"), true),
+            (rules_with_toleration("dedicated", "", "db", ""), true),
+            (rules_with_toleration("dedicated", "Equal", "web", ""), false),
+            (rules_with_toleration("dedicated", "Exists", "", "NoExecute"), false),
+            (rules_with_toleration("other", "Exists", "", ""), false),
+            (rules_with_toleration("", "Exists", "", ""), true),
+            (rules_with_toleration("dedicated", "Lt", "db", ""), false),
         ];
-        for (placing, bears) in cases {
-            assert_eq!(placing.tolerates(&dedicated), bears, "{placing:?}");
+        for (rules, tolerated) in cases {
+            assert_eq!(rules.tolerates(&dedicated), tolerated, "{rules:?}");
         }
         assert!(SchedulingRules::default().tolerates(&taint("slow", "", "PreferNoSchedule")));
     }
@@ -121,9 +121,9 @@ mod tests {
     #[test]
     fn a_cordon_is_tolerated_like_a_taint() {
         assert!(!SchedulingRules::default().tolerates_cordon());
-        assert!(bearing(UNSCHEDULABLE_TAINT, "Exists", "", "").tolerates_cordon());
-        let all = bearing("", "Exists", "", "NoSchedule");
+        assert!(rules_with_toleration(UNSCHEDULABLE_TAINT, "Exists", "", "").tolerates_cordon());
+        let all = rules_with_toleration("", "Exists", "", "NoSchedule");
         assert!(all.tolerates_cordon() && all.tolerates_everything());
-        assert!(!bearing("", "Exists", "", "NoExecute").tolerates_everything());
+        assert!(!rules_with_toleration("", "Exists", "", "NoExecute").tolerates_everything());
     }
 }

@@ -21,7 +21,7 @@ pub struct Script<'a> {
 }
 
 impl<'a> Script<'a> {
-    /// Makes a command from a script and its arguments.
+    /// Creates a command from a script and its arguments.
     #[must_use]
     pub fn argv(text: &str, arguments: &[&str]) -> Vec<String> {
         ["sh", "-c", text, NAME].iter().chain(arguments).map(|word| (*word).to_owned()).collect()
@@ -44,12 +44,12 @@ impl<'a> Script<'a> {
         Self::argv(LOADER, &[])
     }
 
-    /// The start of its standard input. `reads` means that more follows, which the script reads.
+    /// The start of its standard input. `keep_stdin_open` means that more follows, which the script reads.
     #[must_use]
-    pub fn input(&self, reads: bool) -> String {
+    pub fn input(&self, keep_stdin_open: bool) -> String {
         let quoted = self.arguments.iter().map(|word| format!(" '{}'", word.replace('\'', r"'\''")));
         let arguments: String = quoted.collect();
-        let closed = if reads { "" } else { "exec </dev/null\n" };
+        let closed = if keep_stdin_open { "" } else { "exec </dev/null\n" };
         format!("set --{arguments}\n{closed}{}\n{NAME}\n", self.text)
     }
 }
@@ -61,7 +61,7 @@ pub enum Outcome {
     Done(String),
     /// Not yet, with the reason. Repeating the command may help, and does no harm.
     Again(String),
-    /// It was refused, and would be again.
+    /// The request was refused; retrying will not help.
     Failed(String),
     /// It is unknown whether anything was changed, with the reason.
     Unknown(String),

@@ -36,9 +36,9 @@ pub struct Snapshot {
     /// The last heartbeats of nodes that are down.
     pub heartbeats: Vec<Heartbeat>,
     /// The pods on nodes that are down.
-    pub neighbours: Vec<StrandedPod>,
+    pub stranded_pods: Vec<StrandedPod>,
     /// PodDisruptionBudgets.
-    pub budgets: Vec<Pdb>,
+    pub pdbs: Vec<Pdb>,
     /// HorizontalPodAutoscalers.
     pub autoscalers: Vec<Autoscaler>,
     /// Services.
@@ -59,7 +59,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Records why a resource could not be read completely. The first reason counts.
-    pub fn miss(&mut self, gap: Gap) {
+    pub fn record_gap(&mut self, gap: Gap) {
         if self.has_read(gap.resource) {
             self.gaps.push(gap);
         }
@@ -105,7 +105,7 @@ impl Snapshot {
     }
 
     /// Adds everything from another snapshot.
-    pub fn absorb(&mut self, other: Self) {
+    pub fn merge(&mut self, other: Self) {
         let Self {
             taken_at: _,
             workloads,
@@ -117,8 +117,8 @@ impl Snapshot {
             attachments,
             csi_nodes,
             heartbeats,
-            neighbours,
-            budgets,
+            stranded_pods,
+            pdbs,
             autoscalers,
             services,
             endpoints,
@@ -137,8 +137,8 @@ impl Snapshot {
         self.attachments.extend(attachments);
         self.csi_nodes.extend(csi_nodes);
         self.heartbeats.extend(heartbeats);
-        self.neighbours.extend(neighbours);
-        self.budgets.extend(budgets);
+        self.stranded_pods.extend(stranded_pods);
+        self.pdbs.extend(pdbs);
         self.autoscalers.extend(autoscalers);
         self.services.extend(services);
         self.endpoints.extend(endpoints);
@@ -147,7 +147,7 @@ impl Snapshot {
         self.probes.extend(probes);
         self.runs.extend(runs);
         for gap in gaps {
-            self.miss(gap);
+            self.record_gap(gap);
         }
     }
 
@@ -168,8 +168,8 @@ impl Snapshot {
         by_name(&mut self.attachments, |attachment| &attachment.meta);
         by_name(&mut self.csi_nodes, |node| &node.meta);
         self.heartbeats.sort_by(|a, b| a.node.cmp(&b.node));
-        by_name(&mut self.neighbours, |pod| &pod.meta);
-        by_name(&mut self.budgets, |budget| &budget.meta);
+        by_name(&mut self.stranded_pods, |pod| &pod.meta);
+        by_name(&mut self.pdbs, |pdb| &pdb.meta);
         by_name(&mut self.autoscalers, |autoscaler| &autoscaler.meta);
         by_name(&mut self.services, |service| &service.meta);
         self.endpoints.sort_by(|a, b| {
@@ -198,7 +198,7 @@ pub struct UnfinishedRun {
     /// Its purpose and its state, as a fragment: "promote db-0 -> db-1 stopped at step 3 of 8".
     pub summary: String,
     /// Whether it may be running now.
-    pub may_run: bool,
+    pub possibly_running: bool,
 }
 
 /// The resources in a snapshot.
@@ -277,7 +277,8 @@ pub struct Gap {
     /// The reason, as a lower-case fragment: "forbidden: list nodes".
     pub why: String,
     /// Whether reading it was attempted. If not, it is unknown, but there is no error to report.
-    pub asked: bool,
+    #[serde(rename = "asked")]
+    pub attempted: bool,
 }
 
 impl fmt::Display for Gap {
@@ -336,7 +337,7 @@ pub enum Answer {
 impl Answer {
     /// Returns the error message of a failed command: the first line that is not a JSON log record, which some print before it.
     #[must_use]
-    pub fn complaint(stderr: &str) -> Option<&str> {
+    pub fn error_message(stderr: &str) -> Option<&str> {
         let lines = || stderr.lines().map(str::trim).filter(|line| !line.is_empty());
         lines().find(|line| !line.starts_with('{')).or_else(|| lines().next())
     }

@@ -16,12 +16,12 @@ const LABEL_LENGTH: usize = 63;
 /// The label value of a member: `NAMESPACE.POD`, or a hash of it (FNV-1a) if that is too long.
 #[must_use]
 pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
-    let whole = format!("{namespace}.{pod}");
-    if whole.len() <= LABEL_LENGTH {
-        return whole;
+    let full_name = format!("{namespace}.{pod}");
+    if full_name.len() <= LABEL_LENGTH {
+        return full_name;
     }
     let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    format!("{:016x}", whole.bytes().fold(0xcbf2_9ce4_8422_2325, hash))
+    format!("{:016x}", full_name.bytes().fold(0xcbf2_9ce4_8422_2325, hash))
 }
 
 /// A PersistentVolumeClaim.
@@ -106,12 +106,12 @@ pub struct NodeTerm {
 impl NodeTerm {
     /// Whether a node matches the term. An empty term matches no node, as in the scheduler.
     #[must_use]
-    pub fn holds_for(&self, node: &Node) -> bool {
+    pub fn matches(&self, node: &Node) -> bool {
         let empty = self.labels.is_empty() && self.fields.is_empty();
         let fields = || BTreeMap::from([("metadata.name".to_owned(), node.meta.name.clone())]);
         !empty
-            && self.labels.iter().all(|requirement| requirement.holds_for(&node.meta.labels))
-            && (self.fields.is_empty() || self.fields.iter().all(|requirement| requirement.holds_for(&fields())))
+            && self.labels.iter().all(|requirement| requirement.matches(&node.meta.labels))
+            && (self.fields.is_empty() || self.fields.iter().all(|requirement| requirement.matches(&fields())))
     }
 }
 

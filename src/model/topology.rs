@@ -43,7 +43,7 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Makes a topology in which everything is unknown for the same reason.
+    /// Creates a topology in which everything is unknown for the same reason.
     pub fn unknown(pods: impl IntoIterator<Item = PodName>, why: &str) -> Self {
         Self {
             version: Known::unknown(why),
@@ -71,7 +71,7 @@ impl Topology {
         Role::are_peers(self.members.iter().filter_map(|member| member.role.value().copied()))
     }
 
-    /// The members that report to be the primary.
+    /// The members that report the primary role.
     pub fn primaries(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.role == Known::Value(Role::Primary))
     }
@@ -128,7 +128,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// Makes a member whose state is unknown.
+    /// Creates a member whose state is unknown.
     #[must_use]
     pub fn unknown(pod: PodName, why: &str) -> Self {
         Self {
@@ -174,7 +174,7 @@ impl Role {
     #[must_use]
     pub fn are_peers(roles: impl Iterator<Item = Self>) -> bool {
         let roles: Vec<Self> = roles.collect();
-        let has = |wanted: &[Self]| roles.iter().any(|role| wanted.contains(role));
+        let has = |expected: &[Self]| roles.iter().any(|role| expected.contains(role));
         has(&[Self::Peer]) || has(&[Self::Detached]) && !has(&[Self::Primary, Self::Replica, Self::StandbyLeader])
     }
 

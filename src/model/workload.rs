@@ -150,7 +150,7 @@ pub struct ContainerSpec {
     /// Whether it has a readiness probe. Without one, "ready" only means "started".
     pub readiness_probe: bool,
     /// Whether it runs the image's own entrypoint. A `command` in the template may do anything.
-    pub own_entrypoint: bool,
+    pub uses_image_entrypoint: bool,
 }
 
 impl ContainerSpec {

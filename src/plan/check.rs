@@ -12,7 +12,7 @@ use crate::model::{AddressList, NodeName, PodName};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Check {
-    /// `spec.replicas` has this value; another one means that somebody else scaled the StatefulSet.
+    /// `spec.replicas` has this value; another one means that another user or controller scaled the StatefulSet.
     Replicas {
         /// The number of replicas.
         are: u32,
@@ -160,17 +160,17 @@ pub enum Check {
         /// The node.
         node: Pin,
         /// Whether it must have the taint.
-        out: bool,
+        tainted: bool,
     },
     /// No pod of a member is scheduled, except the one that is terminating.
     NotScheduled {
         /// The member.
         member: PodName,
         /// The terminating pod; `None` if there was none.
-        going: Option<Pin>,
+        terminating: Option<Pin>,
         /// A node on which a new pod of it is accepted, because its volumes can only be there.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        but_on: Option<NodeName>,
+        allowed_node: Option<NodeName>,
     },
     /// The helper pod of this run succeeded.
     HelperPodSucceeded {
@@ -184,7 +184,7 @@ pub enum Check {
     },
     /// A condition that only the engine can evaluate.
     Engine(EngineCheck),
-    /// A member has received no data since it was drained. There is no wait for what is left, because nothing moves it any more.
+    /// A member has received no data since it was drained. Remaining data fails the check at once, because the drain has ended.
     StillEmpty(Box<Self>),
 }
 
@@ -195,23 +195,23 @@ pub struct EngineCheck {
     /// The engine's name for the condition.
     pub code: String,
     /// Its parameters: names that the engine needs, never secrets.
-    pub about: BTreeMap<String, String>,
+    pub params: BTreeMap<String, String>,
     /// The condition as a clause for people: "db-2 streams from db-1".
-    pub words: String,
+    pub description: String,
 }
 
 impl EngineCheck {
-    /// Makes a check with its parameters.
+    /// Creates a check with its parameters.
     #[must_use]
-    pub fn new(code: &str, about: &[(&str, &str)], words: impl Into<String>) -> Self {
-        let about = about.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        Self { code: code.to_owned(), about, words: words.into() }
+    pub fn new(code: &str, params: &[(&str, &str)], description: impl Into<String>) -> Self {
+        let params = params.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        Self { code: code.to_owned(), params, description: description.into() }
     }
 
     /// Returns a parameter; empty if there is none of that name.
     #[must_use]
-    pub fn name(&self, key: &str) -> &str {
-        self.about.get(key).map(String::as_str).unwrap_or_default()
+    pub fn param(&self, key: &str) -> &str {
+        self.params.get(key).map(String::as_str).unwrap_or_default()
     }
 }
 
@@ -253,12 +253,12 @@ impl std::fmt::Display for Check {
             Self::Cordoned { node, cordoned: false } => write!(f, "node/{} is not cordoned", node.name),
             Self::NodeReady { node } => write!(f, "node/{} is Ready", node.name),
             Self::NodeUnreachable { node, .. } => write!(f, "node/{} sends no heartbeats", node.name),
-            Self::OutOfService { node, out: true } => write!(f, "node/{} has the out-of-service taint", node.name),
-            Self::OutOfService { node, out: false } => write!(f, "node/{} has no out-of-service taint", node.name),
+            Self::OutOfService { node, tainted: true } => write!(f, "node/{} has the out-of-service taint", node.name),
+            Self::OutOfService { node, tainted: false } => write!(f, "node/{} has no out-of-service taint", node.name),
             Self::NotScheduled { member, .. } => write!(f, "no new pod of {member} is scheduled"),
             Self::HelperPodSucceeded { helper } => write!(f, "helper pod {helper} succeeded"),
             Self::HelperPodGone { helper } => write!(f, "helper pod {helper} is deleted"),
-            Self::Engine(check) => f.write_str(&check.words),
+            Self::Engine(check) => f.write_str(&check.description),
             Self::StillEmpty(check) => check.fmt(f),
         }
     }
@@ -331,7 +331,7 @@ impl Check {
 }
 
 impl RequiredReads {
-    /// Combines the resources of two readings.
+    /// Returns the union of both sets of resources.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self {
@@ -363,19 +363,19 @@ pub enum Verdict {
     Holds,
     /// Not met yet: worth waiting for.
     NotYet {
-        /// What is missing, as a fragment.
+        /// The unmet condition, for the progress line.
         why: String,
         /// The remaining amount, if it can be measured.
         measure: Option<Measure>,
     },
-    /// It could not be found out: worth waiting for, but neither met nor not met.
+    /// The condition could not be evaluated; polling continues.
     Unknown {
-        /// What is unknown, as a fragment.
+        /// The missing information, for the progress line.
         why: String,
     },
     /// Waiting will not help.
     Broken {
-        /// What is wrong, as a fragment.
+        /// The error with which the step fails.
         why: String,
     },
 }
@@ -384,33 +384,33 @@ pub enum Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Measure {
     /// The remaining amount.
-    pub left: u64,
+    pub remaining: u64,
     /// The total; `None` if only the remaining amount is known.
-    pub whole: Option<u64>,
+    pub total: Option<u64>,
 }
 
 impl Verdict {
-    /// Makes a verdict that is worth waiting for.
+    /// Creates a verdict that is worth waiting for.
     pub fn not_yet(why: impl Into<String>) -> Self {
         Self::NotYet { why: why.into(), measure: None }
     }
 
-    /// Makes a verdict that is worth waiting for, with the remaining amount.
+    /// Creates a verdict that is worth waiting for, with the remaining amount.
     pub fn measured(why: impl Into<String>, measure: Option<Measure>) -> Self {
         Self::NotYet { why: why.into(), measure }
     }
 
-    /// Makes a verdict for a condition that could not be evaluated.
+    /// Creates a verdict for a condition that could not be evaluated.
     pub fn unknown(why: impl Into<String>) -> Self {
         Self::Unknown { why: why.into() }
     }
 
-    /// Makes a verdict that ends the wait.
+    /// Creates a verdict that ends the wait.
     pub fn broken(why: impl Into<String>) -> Self {
         Self::Broken { why: why.into() }
     }
 
-    /// Combines two verdicts: `Broken` wins over `NotYet`, that over `Unknown`, and that over `Holds`.
+    /// Combines two verdicts: `Broken` takes precedence, then `NotYet`, then `Unknown`.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         match (self, other) {

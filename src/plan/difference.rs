@@ -22,13 +22,13 @@ pub enum ChangeKind {
 pub struct Difference {
     /// How the element changed.
     pub kind: ChangeKind,
-    /// The element, as a fragment.
-    pub words: String,
+    /// The description of the change, on one line.
+    pub description: String,
 }
 
 impl Difference {
-    fn new(kind: ChangeKind, words: impl Into<String>) -> Self {
-        Self { kind, words: words.into() }
+    fn new(kind: ChangeKind, description: impl Into<String>) -> Self {
+        Self { kind, description: description.into() }
     }
 }
 
@@ -36,19 +36,19 @@ impl Difference {
 #[must_use]
 pub fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
     let mut found = Vec::new();
-    found.extend(replicas(&before.goal, &now.goal));
+    found.extend(diff_goal(&before.goal, &now.goal));
     if before.engine != now.engine {
         found
             .push(Difference::new(ChangeKind::Changed, format!("the engine is {}, not {}", now.engine, before.engine)));
     }
-    let replaced = replaced(before, now);
+    let replaced = replaced_objects(before, now);
     found.extend(replaced.iter().map(|name| Difference::new(ChangeKind::Changed, format!("{name} was replaced"))));
-    found.extend(steps(before, now, replaced.is_empty()));
-    found.extend(notes(before, now));
+    found.extend(diff_steps(before, now, replaced.is_empty()));
+    found.extend(diff_notes(before, now));
     found
 }
 
-fn replicas(before: &Goal, now: &Goal) -> Option<Difference> {
+fn diff_goal(before: &Goal, now: &Goal) -> Option<Difference> {
     match (before, now) {
         (Goal::ScaleDown { from: before, .. }, Goal::ScaleDown { from: now, .. }) if before != now => {
             Some(Difference::new(ChangeKind::Changed, format!("replicas is {now}, not {before}")))
@@ -59,10 +59,10 @@ fn replicas(before: &Goal, now: &Goal) -> Option<Difference> {
 }
 
 /// Returns the objects that have the same name in both plans, and different uids.
-fn replaced(before: &Plan, now: &Plan) -> Vec<String> {
+fn replaced_objects(before: &Plan, now: &Plan) -> Vec<String> {
     let (before, now) = (pins(before), pins(now));
-    let another = |(name, uid): &(&String, &String)| now.get(*name).is_some_and(|other| other != *uid);
-    before.iter().filter(another).map(|(name, _)| name.clone()).collect()
+    let has_other_uid = |(name, uid): &(&String, &String)| now.get(*name).is_some_and(|other| other != *uid);
+    before.iter().filter(has_other_uid).map(|(name, _)| name.clone()).collect()
 }
 
 /// Collects all objects in the steps of a plan with their uids: `pod/db-2`.
@@ -100,23 +100,23 @@ fn resource(kind: &str) -> &str {
     }
 }
 
-/// Compares the steps that have the same effect. `identities` says whether to report a change of uids only.
-fn steps(before: &Plan, now: &Plan, identities: bool) -> Vec<Difference> {
+/// Compares the steps that have the same effect. `report_uid_changes` includes steps that differ only in uids.
+fn diff_steps(before: &Plan, now: &Plan, report_uid_changes: bool) -> Vec<Difference> {
     let same = |one: &Step, other: &Step| one.effect.to_string() == other.effect.to_string();
     let mut found = Vec::new();
     for old in &before.steps {
         match now.steps.iter().find(|new| same(old, new)) {
             None => found.push(Difference::new(ChangeKind::Gone, format!("step \"{}\"", old.effect))),
             Some(new) if old != new => {
-                let inside = inside(old, new);
-                if !inside.is_empty() {
+                let changes = describe_step_changes(old, new);
+                if !changes.is_empty() {
                     found.push(Difference::new(
                         ChangeKind::Changed,
-                        format!("step \"{}\": {}", old.effect, inside.join(", ")),
+                        format!("step \"{}\": {}", old.effect, changes.join(", ")),
                     ));
-                } else if identities {
-                    let words = format!("step \"{}\" runs in another pod or changes another member", old.effect);
-                    found.push(Difference::new(ChangeKind::Changed, words));
+                } else if report_uid_changes {
+                    let description = format!("step \"{}\" runs in another pod or changes another member", old.effect);
+                    found.push(Difference::new(ChangeKind::Changed, description));
                 }
             }
             Some(_) => {}
@@ -128,40 +128,40 @@ fn steps(before: &Plan, now: &Plan, identities: bool) -> Vec<Difference> {
 }
 
 /// Describes the differences between two steps with the same effect, as far as they are visible in a plan.
-fn inside(old: &Step, new: &Step) -> Vec<String> {
-    let mut words = Vec::new();
+fn describe_step_changes(old: &Step, new: &Step) -> Vec<String> {
+    let mut changes = Vec::new();
     for (verb, old, new) in
         [("requires that", &old.requires, &new.requires), ("waits until", &old.ensures, &new.ensures)]
     {
         let (old, new) = (descriptions(old), descriptions(new));
-        words.extend(new.difference(&old).map(|check| format!("now {verb} {check}")));
-        words.extend(old.difference(&new).map(|check| format!("no longer {verb} {check}")));
+        changes.extend(new.difference(&old).map(|check| format!("now {verb} {check}")));
+        changes.extend(old.difference(&new).map(|check| format!("no longer {verb} {check}")));
     }
     if old.limit != new.limit {
         let seconds = |step: &Step| step.limit.duration().as_secs();
-        words.push(format!("timeout {}s, not {}s", seconds(new), seconds(old)));
+        changes.push(format!("timeout {}s, not {}s", seconds(new), seconds(old)));
     }
-    if undo(old) != undo(new) {
-        words.push(format!("undo is now: {}", undo(new)));
+    if describe_undo(old) != describe_undo(new) {
+        changes.push(format!("undo is now: {}", describe_undo(new)));
     }
-    words
+    changes
 }
 
 fn descriptions(checks: &[Check]) -> BTreeSet<String> {
     checks.iter().map(ToString::to_string).collect()
 }
 
-fn undo(step: &Step) -> String {
+fn describe_undo(step: &Step) -> String {
     match &step.undo {
         Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } => reversal.effect.to_string(),
         Undo::NotNeeded { why } | Undo::Impossible { why } => format!("none ({why})"),
     }
 }
 
-fn notes(before: &Plan, now: &Plan) -> Vec<Difference> {
-    let missing = |turn, from: &Plan, other: &Plan| {
+fn diff_notes(before: &Plan, now: &Plan) -> Vec<Difference> {
+    let missing = |kind, from: &Plan, other: &Plan| {
         let only = from.notes.iter().filter(|note| !other.notes.contains(note));
-        only.map(|note| Difference::new(turn, note.clone())).collect::<Vec<_>>()
+        only.map(|note| Difference::new(kind, note.clone())).collect::<Vec<_>>()
     };
     [missing(ChangeKind::Gone, before, now), missing(ChangeKind::New, now, before)].concat()
 }
@@ -194,7 +194,7 @@ mod tests {
             workload: WorkloadRef { namespace: "shop".into(), name: "db".into(), uid: "u".into() },
             engine: "generic".to_owned(),
             container: None,
-            probe_limit: None,
+            probe_timeout: None,
             max_lag_bytes: 0,
             overrides: Vec::new(),
             summary: String::new(),
@@ -207,15 +207,15 @@ mod tests {
         }
     }
 
-    fn compared(before: &Plan, now: &Plan) -> Vec<String> {
-        let word = |one: &Difference| format!("{:?}: {}", one.kind, one.words);
-        differences(before, now).iter().map(word).collect()
+    fn describe_differences(before: &Plan, now: &Plan) -> Vec<String> {
+        let describe = |one: &Difference| format!("{:?}: {}", one.kind, one.description);
+        differences(before, now).iter().map(describe).collect()
     }
 
     #[test]
     fn equal_plans_have_no_differences() {
         let one = plan(3, vec![step(3, "db-2", "a")], &["keeps pvc/data-db-2"]);
-        assert_eq!(compared(&one, &one), [] as [&str; 0]);
+        assert_eq!(describe_differences(&one, &one), [] as [&str; 0]);
     }
 
     #[test]
@@ -224,11 +224,11 @@ mod tests {
         let notes = ["keeps pvc/data-db-3", "keeps pvc/data-db-2"];
         let now = plan(4, vec![step(4, "db-3", "b"), step(3, "db-2", "a")], &notes);
         assert_eq!(
-            compared(&before, &now),
+            describe_differences(&before, &now),
             ["Changed: replicas is 4, not 3", "New: step \"scale from 4 to 3 replicas\"", "New: keeps pvc/data-db-3"]
         );
         assert_eq!(
-            compared(&now, &before),
+            describe_differences(&now, &before),
             ["Changed: replicas is 3, not 4", "Gone: step \"scale from 4 to 3 replicas\"", "Gone: keeps pvc/data-db-3"]
         );
     }
@@ -237,7 +237,7 @@ mod tests {
     fn a_replaced_pod_is_reported_once() {
         let before = plan(3, vec![step(3, "db-2", "a")], &[]);
         let now = plan(3, vec![step(3, "db-2", "b")], &[]);
-        assert_eq!(compared(&before, &now), ["Changed: pod/db-2 was replaced"]);
+        assert_eq!(describe_differences(&before, &now), ["Changed: pod/db-2 was replaced"]);
     }
 
     #[test]
@@ -248,8 +248,8 @@ mod tests {
         other.limit = Limit::seconds(90);
         let now = plan(3, vec![other], &[]);
         let step = "Changed: step \"scale from 3 to 2 replicas\"";
-        let role_names = format!("{step}: now waits until 2 pods are ready, timeout 90s, not 60s");
-        assert_eq!(compared(&before, &now), [role_names]);
+        let expected = format!("{step}: now waits until 2 pods are ready, timeout 90s, not 60s");
+        assert_eq!(describe_differences(&before, &now), [expected]);
     }
 
     #[test]
@@ -258,6 +258,6 @@ mod tests {
         let mut other = step(3, "db-2", "a");
         other.applied_when = AppliedWhen::Unknowable;
         let now = plan(3, vec![other], &[]);
-        assert_eq!(compared(&before, &now).len(), 1);
+        assert_eq!(describe_differences(&before, &now).len(), 1);
     }
 }

@@ -22,8 +22,8 @@ pub enum Effect {
         pod: Pin,
         /// The container.
         container: ContainerName,
-        /// What it does, for people: "drop the replication slot".
-        words: String,
+        /// The text shown in the plan: "drop the replication slot".
+        description: String,
         /// The command and its arguments; secrets are expanded inside the container.
         argv: Vec<String>,
     },
@@ -33,21 +33,21 @@ pub enum Effect {
         pod: Pin,
         /// The container.
         container: ContainerName,
-        /// What it waits for, for people.
-        words: String,
+        /// The text shown in the plan.
+        description: String,
         /// The command and its arguments.
         argv: Vec<String>,
     },
-    /// Pipes the value of a command into a command in another pod. It may be a secret, so it is only held in memory.
+    /// Pipes the output of a command into a command in another pod. It may be a secret, so it is only held in memory.
     Pipe {
         /// The command that writes the output.
         from: Process,
         /// The command that reads it.
         into: Process,
-        /// What it does, for people.
-        words: String,
+        /// The text shown in the plan.
+        description: String,
     },
-    /// The same with a reading pod that does not exist yet when the plan is made. It is identified by the volumes it mounts: no two pods
+    /// Like `Pipe`, into a pod that does not exist yet when the plan is made. It is identified by the volumes it mounts: no two pods
     /// mount them.
     PipeToNewPod {
         /// The command that writes the output.
@@ -56,22 +56,22 @@ pub enum Effect {
         member: PodName,
         /// The container.
         container: ContainerName,
-        /// What it does, for people.
-        words: String,
+        /// The text shown in the plan.
+        description: String,
         /// The command that reads, and its arguments.
         argv: Vec<String>,
     },
     /// Runs two commands at the same time. Both are started before either acts, to keep the interruption short.
     Coordinate {
         /// The command that waits for the effect of the other one. It prints `ready` once it does.
-        waits: Process,
+        waiter: Process,
         /// The command that acts. It prints `ready`, and does nothing before it reads a line from stdin.
-        acts: Process,
-        /// What they do, for people.
-        words: String,
+        trigger: Process,
+        /// The text shown in the plan.
+        description: String,
     },
     /// Changes a label in a Service's selector, if it still has the old value.
-    Select {
+    SetServiceSelector {
         /// The Service.
         service: Pin,
         /// The label in the selector.
@@ -136,7 +136,7 @@ pub enum Effect {
         /// The node.
         node: Pin,
         /// Whether to add the taint.
-        out: bool,
+        tainted: bool,
         /// The member that is moved off the node.
         member: PodName,
     },
@@ -161,8 +161,8 @@ pub enum Effect {
     },
     /// Changes nothing: the step only waits for its conditions.
     Wait {
-        /// What it waits for, for people.
-        words: String,
+        /// The text shown in the plan.
+        description: String,
     },
     /// Runs a helper pod on the volumes of a member that is down.
     RunHelperPod(Box<HelperPod>),
@@ -189,8 +189,8 @@ pub struct HelperPod {
     pub node: Pin,
     /// The container in the StatefulSet's template whose image and environment it uses.
     pub container: ContainerName,
-    /// What it does, for people.
-    pub words: String,
+    /// The text shown in the plan.
+    pub description: String,
     /// The command that it runs. It may start once [`HELPER_INPUT`] exists.
     pub argv: Vec<String>,
     /// The command whose output is written to [`HELPER_INPUT`]; it may be a secret, so it is only held in memory.
@@ -230,13 +230,13 @@ impl std::fmt::Display for Effect {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::SetReplicas { from, to } => write!(f, "scale from {from} to {to} replicas"),
-            Self::Command { words, .. }
-            | Self::Poll { words, .. }
-            | Self::Pipe { words, .. }
-            | Self::PipeToNewPod { words, .. }
-            | Self::Coordinate { words, .. }
-            | Self::Wait { words } => f.write_str(words),
-            Self::Select { service, to, .. } => write!(f, "point service/{} to {to}", service.name),
+            Self::Command { description, .. }
+            | Self::Poll { description, .. }
+            | Self::Pipe { description, .. }
+            | Self::PipeToNewPod { description, .. }
+            | Self::Coordinate { description, .. }
+            | Self::Wait { description } => f.write_str(description),
+            Self::SetServiceSelector { service, to, .. } => write!(f, "point service/{} to {to}", service.name),
             Self::ReplaceEndpoint { service, list, to, .. } => {
                 write!(f, "point service/{service} to {} ({} in {list})", to.pod.name, to.address)
             }
@@ -250,14 +250,14 @@ impl std::fmt::Display for Effect {
             }
             Self::Cordon { node, cordoned: true } => write!(f, "cordon node/{}", node.name),
             Self::Cordon { node, cordoned: false } => write!(f, "uncordon node/{}", node.name),
-            Self::OutOfService { node, out: true, .. } => write!(f, "taint node/{} as out-of-service", node.name),
-            Self::OutOfService { node, out: false, .. } => {
+            Self::OutOfService { node, tainted: true, .. } => write!(f, "taint node/{} as out-of-service", node.name),
+            Self::OutOfService { node, tainted: false, .. } => {
                 write!(f, "remove the out-of-service taint from node/{}", node.name)
             }
             Self::DeletePod { pod, .. } => write!(f, "delete pod/{}", pod.name),
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
-            Self::Relocate { stage, relocation } => f.write_str(&stage.words(relocation)),
-            Self::RunHelperPod(help) => f.write_str(&help.words),
+            Self::Relocate { stage, relocation } => f.write_str(&stage.description(relocation)),
+            Self::RunHelperPod(helper) => f.write_str(&helper.description),
             Self::DeleteHelperPod { member, .. } => write!(f, "make sure no helper pod uses the volumes of {member}"),
         }
     }
@@ -271,7 +271,7 @@ pub enum AppliedWhen {
     Observed(Check),
     /// Sending it again does no harm.
     Idempotent,
-    /// This cannot be found out automatically: a person must look.
+    /// Cannot be determined automatically; the user must check.
     Unknowable,
 }
 
@@ -289,7 +289,7 @@ pub struct Permission {
 }
 
 impl Permission {
-    /// Makes a permission; `resource` may be `RESOURCE/SUBRESOURCE`.
+    /// Creates a permission; `resource` may be `RESOURCE/SUBRESOURCE`.
     #[must_use]
     pub fn new(verb: &'static str, group: &'static str, resource: &'static str) -> Self {
         let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
@@ -326,7 +326,7 @@ impl Effect {
             | Self::Coordinate { .. } => {
                 vec![Permission::new("create", "", "pods/exec")]
             }
-            Self::Select { .. } => {
+            Self::SetServiceSelector { .. } => {
                 vec![Permission::new("get", "", "services"), Permission::new("patch", "", "services")]
             }
             Self::ReplaceEndpoint { list, .. } => {

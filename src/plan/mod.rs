@@ -6,7 +6,7 @@
 //! Run  = Plan + Entries           the content of the journal: the progress of a plan
 //! ```
 //!
-//! Nothing here acts. The same value is printed by a dry run, approved by a person, stored in the journal and executed: there is
+//! This module does no I/O. The same value is printed by a dry run, approved by a person, stored in the journal and executed: there is
 //! no separate code path for dry runs.
 
 mod check;
@@ -152,8 +152,8 @@ impl std::fmt::Display for Goal {
 /// A word that must be typed at the prompt in addition to the confirmation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confirmation {
-    /// What it confirms, as a clause: "unreplicated transactions on db-0 are lost".
-    pub what: String,
+    /// The statement that the user confirms: "unreplicated transactions on db-0 are lost".
+    pub statement: String,
     /// The word.
     pub word: String,
 }
@@ -191,7 +191,7 @@ pub struct Plan {
     pub container: Option<String>,
     /// The timeout of a probe during a step, if it is longer than the default (`--probe-timeout`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub probe_limit: Option<Limit>,
+    pub probe_timeout: Option<Limit>,
     /// The maximum lag of an up-to-date replica, in bytes (`--max-lag`).
     pub max_lag_bytes: u64,
     /// The overrides that were given with `--allow`.
@@ -207,7 +207,7 @@ pub struct Plan {
     /// The steps during which nothing accepts writes, or during which a migrated member is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_pause: Option<WritePause>,
-    /// The first step that may wait for a node that is down: the purpose is reached before it.
+    /// The first step that may wait for a node that is down: the earlier steps achieve the goal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub can_wait_from: Option<usize>,
     /// The PVCs of the members. They identify a member whose pod was replaced.

@@ -22,26 +22,26 @@ pub struct Objection {
     pub code: &'static str,
     /// Its severity.
     pub kind: ObjectionKind,
-    /// The measured value, as a fragment.
+    /// The measured value, shown as `reason` in a refusal.
     pub measured: String,
-    /// The limit or rule that it violates, as a fragment.
+    /// The limit or rule that it violates, shown as `rule`.
     pub limit: String,
     /// How to resolve it: a sentence, or a command in backticks.
-    pub way_out: Option<String>,
+    pub hint: Option<String>,
     /// The value of `--allow` that overrides it; `None` if it cannot be overridden.
     pub allow: Option<&'static str>,
 }
 
 impl Objection {
-    /// Makes an objection that cannot be overridden.
+    /// Creates an objection that cannot be overridden.
     pub fn new(code: &'static str, kind: ObjectionKind, measured: impl Into<String>, limit: impl Into<String>) -> Self {
-        Self { code, kind, measured: measured.into(), limit: limit.into(), way_out: None, allow: None }
+        Self { code, kind, measured: measured.into(), limit: limit.into(), hint: None, allow: None }
     }
 
-    /// Adds how to resolve it.
+    /// Adds a hint on how to resolve the objection.
     #[must_use]
-    pub fn way_out(mut self, words: impl Into<String>) -> Self {
-        self.way_out = Some(words.into());
+    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+        self.hint = Some(hint.into());
         self
     }
 

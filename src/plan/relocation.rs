@@ -81,7 +81,7 @@ impl Relocation {
         format!("kubectl-stateful-{}-target", self.member)
     }
 
-    fn names(&self) -> String {
+    fn claim_names(&self) -> String {
         let names: Vec<&str> = self.claims.iter().map(|one| one.claim.name.as_str()).collect();
         names.join(", ")
     }
@@ -105,7 +105,7 @@ pub enum Stage {
     BlockNode,
     /// Removes that taint.
     UnblockNode,
-    /// Uncordons a source node that somebody else has cordoned, until the member is scheduled there.
+    /// Uncordons a source node that another user or controller has cordoned, until the member is scheduled there.
     AllowReturn,
     /// Copies the remaining changes and compares both sides.
     Finish,
@@ -120,28 +120,28 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// What it does, for people.
+    /// The text shown in the plan.
     #[must_use]
-    pub fn words(self, of: &Relocation) -> String {
-        let (member, source, target) = (&of.member, &of.source.node.name, &of.target.node.name);
-        let names = of.names();
-        let several = of.claims.len() > 1;
-        let one_or = |one, more| if several { more } else { one };
-        let (volume, old) = (one_or("volume", "volumes"), one_or("its old volume", "their old volumes"));
+    pub fn description(self, relocation: &Relocation) -> String {
+        let (member, source, target) = (&relocation.member, &relocation.source.node.name, &relocation.target.node.name);
+        let names = relocation.claim_names();
+        let several = relocation.claims.len() > 1;
+        let pluralize = |one, more| if several { more } else { one };
+        let (volume, old) = (pluralize("volume", "volumes"), pluralize("its old volume", "their old volumes"));
         match self {
             Self::Protect => format!("set reclaim policy Retain on the {volume} of {names}"),
             Self::Unprotect => format!("restore the reclaim policy of the {volume} of {names}"),
-            Self::Prepare if of.empty => {
-                format!("create {} and a placeholder pod on {target}", one_or("an empty volume", "empty volumes"))
+            Self::Prepare if relocation.empty => {
+                format!("create {} and a placeholder pod on {target}", pluralize("an empty volume", "empty volumes"))
             }
-            Self::Discard if of.empty => {
+            Self::Discard if relocation.empty => {
                 format!(
                     "delete the placeholder pod, and the {volume} on {target} unless {member} has used {}",
-                    one_or("it", "them")
+                    pluralize("it", "them")
                 )
             }
             Self::Prepare => {
-                format!("create {} on {target}, and two pods that copy the data", one_or("a volume", "volumes"))
+                format!("create {} on {target}, and two pods that copy the data", pluralize("a volume", "volumes"))
             }
             Self::Discard => format!("delete the copy pods, and the copy unless {member} has used it"),
             Self::Copy => format!("copy {names} to {target} while {member} runs"),
@@ -149,13 +149,15 @@ impl Stage {
             Self::UnblockNode => format!("remove the taint from node/{source}"),
             Self::AllowReturn => format!("uncordon node/{source} until {member} is scheduled there"),
             Self::Finish => "copy the remaining changes, and compare both sides".to_owned(),
-            Self::Reserve if of.empty => {
+            Self::Reserve if relocation.empty => {
                 format!("delete the placeholder pod, and reserve the empty {volume} for {names}")
             }
-            Self::Swap if of.empty => {
+            Self::Swap if relocation.empty => {
                 format!("bind {names} to the empty {volume} on {target}; {member} resyncs from the other members")
             }
-            Self::SwapBack if of.empty => format!("evict {member}, and bind {names} to {old} on {source} again"),
+            Self::SwapBack if relocation.empty => {
+                format!("evict {member}, and bind {names} to {old} on {source} again")
+            }
             Self::Reserve => format!("delete the copy pods, and reserve the new {volume} for {names}"),
             Self::Swap => format!("bind {names} to the new {volume} on {target}"),
             Self::SwapBack => format!("bind {names} to {old} on {source} again"),

@@ -13,9 +13,9 @@ pub struct JournalEntry {
     /// The time.
     pub at: Timestamp,
     /// The user as the API server knows it, and the machine.
-    pub who: String,
+    pub author: String,
     /// The event.
-    pub what: JournalEvent,
+    pub event: JournalEvent,
 }
 
 /// An event in the journal. Steps count from 0.
@@ -43,11 +43,11 @@ pub enum JournalEvent {
         /// The reason.
         why: String,
     },
-    /// The purpose is reached, and the remaining steps wait for a node that is down.
-    Waits {
+    /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
+    Pending {
         /// The first of these steps.
         step: usize,
-        /// What it waits for.
+        /// The unmet condition.
         why: String,
     },
     /// The run was interrupted by a person.
@@ -98,11 +98,11 @@ pub enum RunStatus {
         /// The reason.
         why: String,
     },
-    /// Its purpose is reached, and the remaining steps wait for a node that is down.
+    /// The plan has achieved its goal, and the remaining steps wait for a node that is down.
     Pending {
         /// The first of these steps.
         step: usize,
-        /// What it waits for.
+        /// The unmet condition.
         why: String,
     },
     /// Everything is done.
@@ -150,7 +150,7 @@ impl Run {
     pub fn progress(&self, step: usize) -> Progress {
         let mut progress = Progress::Waiting;
         for entry in &self.entries {
-            match &entry.what {
+            match &entry.event {
                 JournalEvent::Began { step: one } if *one == step => progress = Progress::Began,
                 JournalEvent::Done { step: one } if *one == step => progress = Progress::Done,
                 JournalEvent::Opened
@@ -158,7 +158,7 @@ impl Run {
                 | JournalEvent::Began { .. }
                 | JournalEvent::Done { .. }
                 | JournalEvent::Failed { .. }
-                | JournalEvent::Waits { .. }
+                | JournalEvent::Pending { .. }
                 | JournalEvent::Interrupted { .. }
                 | JournalEvent::Finished
                 | JournalEvent::Abandoned
@@ -171,12 +171,12 @@ impl Run {
     /// Returns the state of the run.
     #[must_use]
     pub fn status(&self) -> RunStatus {
-        match self.entries.last().map(|entry| &entry.what) {
+        match self.entries.last().map(|entry| &entry.event) {
             Some(JournalEvent::Finished) => RunStatus::Finished,
             Some(JournalEvent::Undone { by }) => RunStatus::Undone { by: by.clone() },
             Some(JournalEvent::Abandoned) => RunStatus::Abandoned,
             Some(JournalEvent::Failed { step, why }) => RunStatus::Stopped { step: *step, why: why.clone() },
-            Some(JournalEvent::Waits { step, why }) => RunStatus::Pending { step: *step, why: why.clone() },
+            Some(JournalEvent::Pending { step, why }) => RunStatus::Pending { step: *step, why: why.clone() },
             Some(JournalEvent::Interrupted { step }) => {
                 RunStatus::Stopped { step: *step, why: "interrupted".to_owned() }
             }

@@ -12,13 +12,13 @@ use super::{AppliedWhen, Check, Effect};
 pub struct Step {
     /// Whether its effect is always sent.
     pub when: When,
-    /// What must hold immediately before the effect is sent.
+    /// The preconditions, checked immediately before the effect is sent.
     pub requires: Vec<Check>,
     /// The effect.
     pub effect: Effect,
     /// How a later run finds out whether the effect was applied.
     pub applied_when: AppliedWhen,
-    /// What must hold before the next step starts.
+    /// The postconditions, awaited before the next step starts.
     pub ensures: Vec<Check>,
     /// How it is undone.
     pub undo: Undo,
@@ -27,7 +27,7 @@ pub struct Step {
 }
 
 impl Step {
-    /// Makes a step that is done when `done` holds. The same check tells a later run that the effect was applied.
+    /// Creates a step that is done when `done` holds. The same check tells a later run that the effect was applied.
     #[must_use]
     pub fn observed(effect: Effect, done: Check, undo: Undo, limit: Limit) -> Self {
         Self {
@@ -46,7 +46,7 @@ impl Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum When {
-    /// Always. If its result exists already, somebody else is changing the cluster.
+    /// Always. If its result exists already, another user or controller is changing the cluster.
     Always,
     /// Unless the effect was applied already. For undo steps: what they revert may never have been done.
     UnlessApplied,
@@ -60,7 +60,7 @@ pub struct Limit {
 }
 
 impl Limit {
-    /// Makes a timeout.
+    /// Creates a timeout.
     #[must_use]
     pub const fn seconds(seconds: u64) -> Self {
         Self { seconds }
@@ -89,7 +89,7 @@ pub enum Undo {
         /// The reason.
         why: String,
     },
-    /// Point of no return: once it is done, no step of the plan can be undone. Until then, `by` reverts what was started of it.
+    /// Point of no return: once it is done, no step of the plan can be undone. Until then, `by` reverts a partial application.
     PointOfNoReturn {
         /// The step that reverts it.
         by: Box<Reversal>,
@@ -106,12 +106,12 @@ pub struct Reversal {
     pub effect: Effect,
     /// How a later run finds out whether the effect was applied.
     pub applied_when: AppliedWhen,
-    /// What must hold afterwards.
+    /// The postconditions.
     pub ensures: Vec<Check>,
 }
 
 impl Undo {
-    /// Makes an undo with a step of its own.
+    /// Creates an undo with a step of its own.
     #[must_use]
     pub fn by(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>) -> Self {
         Self::Reverse(Box::new(Reversal { effect, applied_when, ensures }))

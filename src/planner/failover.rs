@@ -2,7 +2,7 @@
 
 use super::Situation;
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
-use super::promote::{AcceptedLoss, PlanParts, Promote, place};
+use super::promote::{AcceptedLoss, PlanParts, Promote, member_server};
 use crate::analyze::bound_node;
 use crate::engine::{FailedPrimary, FailoverEffects, OldPrimary, Rejoin};
 use crate::model::{Claim, ContainerName, Known, PodName, Resource};
@@ -12,13 +12,13 @@ use crate::plan::{
 };
 
 /// Timeout of one request.
-const REQUEST_LIMIT: Limit = Limit::seconds(30);
+const REQUEST_TIMEOUT: Limit = Limit::seconds(30);
 
 /// Time that a kubelet may need to stop a pod that is deleted with [`GRACE_SECONDS`].
-const END_LIMIT: Limit = Limit::seconds(120);
+const POD_STOP_TIMEOUT: Limit = Limit::seconds(120);
 
 /// How long to wait for the node of the failed primary. It may be off for days; the run can be resumed then.
-const RETURN_LIMIT: Limit = Limit::seconds(60);
+const NODE_RETURN_TIMEOUT: Limit = Limit::seconds(60);
 
 /// Grace period, in seconds, of a server that does not respond.
 const GRACE_SECONDS: u32 = 1;
@@ -38,24 +38,24 @@ pub(super) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPri
             format!("{} is the primary, and responds", primary.pod),
             "failover can lose data: it is only for a primary that does not respond",
         )
-        .way_out("run a switchover instead, without --failover: it loses no data"));
+        .hint("run a switchover instead, without --failover: it loses no data"));
     }
-    let silent: Vec<&PodName> = situation
+    let unresponsive: Vec<&PodName> = situation
         .report
         .rows
         .iter()
         .filter(|row| row.wanted && row.role.value().is_none())
         .map(|row| &row.pod)
         .collect();
-    match silent.as_slice() {
-        [one] => failed_primary(situation, one),
+    match unresponsive.as_slice() {
+        [one] => locate_failed_primary(situation, one),
         [] => Err(Objection::new(
             "noPrimary",
             ObjectionKind::Permanent,
             "all members respond, and none is the primary",
             "failover needs a primary that does not respond",
         )
-        .way_out("look for an interrupted switchover in `kubectl stateful history`, and `resume` or `undo` it")),
+        .hint("look for an interrupted switchover in `kubectl stateful history`, and `resume` or `undo` it")),
         several => {
             let names: Vec<String> = several.iter().map(ToString::to_string).collect();
             Err(Objection::new(
@@ -64,7 +64,7 @@ pub(super) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPri
                 format!("{} do not respond", list(&names)),
                 "only one member may be unresponsive: each of them may have the newest data",
             )
-            .way_out(
+            .hint(
                 situation
                     .with_answers(|answers| situation.engine.quorum_loss_hint(answers))
                     .unwrap_or("bring other members back first"),
@@ -74,10 +74,10 @@ pub(super) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPri
 }
 
 /// Finds the node to which the volumes of the failed primary are pinned.
-fn failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPrimary, Objection> {
-    let seen = situation.snapshot;
+fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPrimary, Objection> {
+    let snapshot = situation.snapshot;
     for (resource, noun) in [(Resource::Claims, "PVCs"), (Resource::Volumes, "PVs"), (Resource::Nodes, "nodes")] {
-        if let Some(gap) = seen.gap(resource) {
+        if let Some(gap) = snapshot.gap(resource) {
             let measured = format!("{noun} are unknown ({})", gap.why);
             let limit = "the node of the failed primary's volumes must be known to fence it";
             return Err(Objection::new("notRead", ObjectionKind::Unknown, measured, limit));
@@ -85,19 +85,19 @@ fn failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPri
     }
     let set = situation.workload;
     let claim = |template: &str| {
-        let wanted = format!("{template}-{name}");
-        let mut own = seen.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);
-        own.find(|claim| claim.meta.name == wanted)
+        let claim_name = format!("{template}-{name}");
+        let mut in_namespace = snapshot.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);
+        in_namespace.find(|claim| claim.meta.name == claim_name)
     };
     let claims: Vec<&Claim> = set.claim_templates.iter().filter_map(|template| claim(&template.name)).collect();
     let node_of = |claim: &&Claim| {
-        let volume = seen.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
-        bound_node(seen, volume)
+        let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
+        bound_node(snapshot, volume)
     };
     let mut nodes: Vec<Option<String>> = claims.iter().map(node_of).collect();
     if has_failover_manager(situation) {
-        let runs = situation.pod(name).and_then(|pod| pod.node.as_ref()).map(ToString::to_string);
-        nodes.extend(runs.map(Some));
+        let current_node = situation.pod(name).and_then(|pod| pod.node.as_ref()).map(ToString::to_string);
+        nodes.extend(current_node.map(Some));
         nodes.retain(Option::is_some);
     }
     nodes.dedup();
@@ -108,9 +108,9 @@ fn failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPri
             format!("the volumes of {name} are not pinned to one node"),
             "a pod that can start on another node cannot be fenced: it could return as a second primary",
         )
-        .way_out(format!("make sure that {name} cannot start, and promote another member manually")));
+        .hint(format!("make sure that {name} cannot start, and promote another member manually")));
     };
-    let Some(node) = seen.nodes.iter().find(|one| one.meta.name == *node) else {
+    let Some(node) = snapshot.nodes.iter().find(|one| one.meta.name == *node) else {
         return Err(Objection::new(
             "notHeld",
             ObjectionKind::Permanent,
@@ -118,11 +118,11 @@ fn failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPri
             "the node must be cordoned to fence the old primary in case it comes back",
         ));
     };
-    let place = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| place(situation, name).ok());
-    let running = place.filter(|place| situation.pod(name).is_some_and(|pod| pod.runs(&place.container)));
+    let server = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| member_server(situation, name).ok());
+    let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
     let container = match &running {
-        Some(place) => Some(place.container.clone()),
-        None => situation.report.rows.iter().find_map(|row| place_container(situation, &row.pod)),
+        Some(server) => Some(server.container.clone()),
+        None => situation.report.rows.iter().find_map(|row| database_container(situation, &row.pod)),
     };
     Ok(FailedPrimary {
         pod: name.clone(),
@@ -134,7 +134,7 @@ fn failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPri
     })
 }
 
-fn place_container(situation: &Situation<'_>, pod: &PodName) -> Option<ContainerName> {
+fn database_container(situation: &Situation<'_>, pod: &PodName) -> Option<ContainerName> {
     situation.container(situation.pod(pod)?)
 }
 
@@ -143,35 +143,37 @@ fn is_cordoned(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
     situation.snapshot.nodes.iter().any(|node| node.meta.uid == failed.node.uid && node.unschedulable)
 }
 
-/// What must hold right before a member is promoted: the failed primary is fenced, unless a failover manager decides who accepts writes,
+/// Preconditions of the promotion: the failed primary is fenced, unless a failover manager decides who accepts writes,
 /// and no other member is missing, since it may have received more changes than the others.
-pub(super) fn before_promotion(situation: &Situation<'_>, failed: &FailedPrimary, to: &PodName) -> Vec<Check> {
+pub(super) fn promotion_preconditions(situation: &Situation<'_>, failed: &FailedPrimary, to: &PodName) -> Vec<Check> {
     let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != failed.pod && row.pod != *to);
     let pods: Vec<PodName> = others.map(|row| row.pod.clone()).collect();
     let exist = (!pods.is_empty()).then_some(Check::Exist { pods });
-    let fenced = (!has_failover_manager(situation)).then(|| not_scheduled(situation, failed));
+    let fenced = (!has_failover_manager(situation)).then(|| fenced_check(situation, failed));
     exist.into_iter().chain(fenced).collect()
 }
 
-fn not_scheduled(situation: &Situation<'_>, failed: &FailedPrimary) -> Check {
+fn fenced_check(situation: &Situation<'_>, failed: &FailedPrimary) -> Check {
     Check::NotScheduled {
         member: failed.pod.clone(),
-        going: situation.pod(&failed.pod).map(|pod| Pin::of(&pod.meta)),
-        but_on: None,
+        terminating: situation.pod(&failed.pod).map(|pod| Pin::of(&pod.meta)),
+        allowed_node: None,
     }
 }
 
 /// The words to type at the prompt if no flag replaces them.
 pub(super) fn confirmations(failed: &FailedPrimary) -> Vec<Confirmation> {
-    let failed_primary =
-        Confirmation { what: format!("unreplicated data on {} is lost", failed.pod), word: failed.pod.to_string() };
+    let failed_primary = Confirmation {
+        statement: format!("unreplicated data on {} is lost", failed.pod),
+        word: failed.pod.to_string(),
+    };
     let off = (!failed.node_ready).then(|| node_off_confirmation(&failed.node.name));
     std::iter::once(failed_primary).chain(off).collect()
 }
 
 /// Refusals because more data would be lost than was accepted.
-pub(super) fn loss(parts: &PlanParts, wanted: &Promote) -> Vec<Objection> {
-    let (Some(accepted), Some(failover)) = (wanted.failover, &parts.promotion.failover) else { return Vec::new() };
+pub(super) fn check_data_loss(parts: &PlanParts, request: &Promote) -> Vec<Objection> {
+    let (Some(accepted), Some(failover)) = (request.failover, &parts.promotion.failover) else { return Vec::new() };
     let OldPrimary::Failed(failed) = &parts.old_primary else { return Vec::new() };
     let mut found = Vec::new();
     let from = &failed.pod;
@@ -182,10 +184,14 @@ pub(super) fn loss(parts: &PlanParts, wanted: &Promote) -> Vec<Objection> {
             Objection::new(
                 "loss",
                 ObjectionKind::Permanent,
-                format!("{from} has {} of unreplicated data ({} transactions)", bytes(*lost), transactions(failover)),
+                format!(
+                    "{from} has {} of unreplicated data ({} transactions)",
+                    bytes(*lost),
+                    format_lost_transactions(failover)
+                ),
                 format!("at most {} may be lost (--accept-loss)", bytes(limit)),
             )
-            .way_out(format!("bring {from} back, or pass --accept-loss {lost}")),
+            .hint(format!("bring {from} back, or pass --accept-loss {lost}")),
         ),
         (AcceptedLoss::Bytes(_), Known::Unknown(why)) => found.push(
             Objection::new(
@@ -194,7 +200,7 @@ pub(super) fn loss(parts: &PlanParts, wanted: &Promote) -> Vec<Objection> {
                 format!("unreplicated data on {from} cannot be measured ({why})"),
                 "unknown counts as more than --accept-loss",
             )
-            .way_out(format!("bring {from} back, or pass --accept-loss any")),
+            .hint(format!("bring {from} back, or pass --accept-loss any")),
         ),
     }
     if !failed.node_ready && accepted != AcceptedLoss::Confirm {
@@ -204,7 +210,7 @@ pub(super) fn loss(parts: &PlanParts, wanted: &Promote) -> Vec<Objection> {
     found
 }
 
-fn transactions(failover: &FailoverEffects) -> String {
+fn format_lost_transactions(failover: &FailoverEffects) -> String {
     failover.loss.transactions.value().map_or_else(|| "an unknown number of".to_owned(), ToString::to_string)
 }
 
@@ -214,10 +220,14 @@ fn has_failover_manager(situation: &Situation<'_>) -> bool {
 }
 
 /// Deletes the pod of the failed primary after the promotion. The failover manager makes it a replica when it returns.
-pub(super) fn delete_after_failover(situation: &Situation<'_>, failed: &FailedPrimary, returns: Check) -> Vec<Step> {
+pub(super) fn delete_after_failover(
+    situation: &Situation<'_>,
+    failed: &FailedPrimary,
+    rejoined_when: Check,
+) -> Vec<Step> {
     let mut steps = fence(situation, failed);
     if let Some(step) = steps.last_mut().filter(|_| failed.node_ready && !is_cordoned(situation, failed)) {
-        step.ensures.push(returns);
+        step.ensures.push(rejoined_when);
     }
     steps
 }
@@ -225,9 +235,9 @@ pub(super) fn delete_after_failover(situation: &Situation<'_>, failed: &FailedPr
 /// Fences the failed primary: cordons the node to which its volumes are pinned, and deletes its pod. With a failover manager the node
 /// is not cordoned.
 pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Step> {
-    let may_run = is_cordoned(situation, failed) || has_failover_manager(situation);
-    let hold = (!may_run).then(|| cordon(failed, true));
-    let end = situation.pod(&failed.pod).map(|pod| {
+    let skip_cordon = is_cordoned(situation, failed) || has_failover_manager(situation);
+    let cordon_step = (!skip_cordon).then(|| cordon(failed, true));
+    let delete_step = situation.pod(&failed.pod).map(|pod| {
         let pin = Pin::of(&pod.meta);
         let gone = Check::PodGone { pod: pin.clone() };
         Step {
@@ -239,10 +249,10 @@ pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<St
             // A node that is off cannot confirm it. It is enough that Services no longer send clients to the pod.
             ensures: if failed.node_ready { vec![gone] } else { Vec::new() },
             undo: Undo::NotNeeded { why: "the StatefulSet creates it again".to_owned() },
-            limit: END_LIMIT,
+            limit: POD_STOP_TIMEOUT,
         }
     });
-    hold.into_iter().chain(end).collect()
+    cordon_step.into_iter().chain(delete_step).collect()
 }
 
 /// Cordons or uncordons the node of the failed primary.
@@ -256,7 +266,7 @@ fn cordon(failed: &FailedPrimary, cordoned: bool) -> Step {
         applied_when: AppliedWhen::Observed(is(cordoned)),
         ensures: Vec::new(),
         undo: Undo::by(effect(!cordoned), AppliedWhen::Observed(is(!cordoned)), Vec::new()),
-        limit: REQUEST_LIMIT,
+        limit: REQUEST_TIMEOUT,
     }
 }
 
@@ -267,12 +277,12 @@ fn node_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Check> 
 }
 
 /// Lets the old primary start unchanged, and makes it a replica as soon as it responds.
-pub(super) fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, turn: Step) -> Vec<Step> {
-    let may_run = (!is_cordoned(situation, failed)).then(|| cordon(failed, false));
-    let mut steps: Vec<Step> = may_run.into_iter().chain([turn]).collect();
+pub(super) fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: Step) -> Vec<Step> {
+    let uncordon = (!is_cordoned(situation, failed)).then(|| cordon(failed, false));
+    let mut steps: Vec<Step> = uncordon.into_iter().chain([demote]).collect();
     if let Some(step) = steps.first_mut().filter(|_| !failed.node_ready) {
         step.requires.extend(node_checks(situation, failed));
-        step.limit = RETURN_LIMIT;
+        step.limit = NODE_RETURN_TIMEOUT;
     }
     steps
 }
@@ -281,7 +291,7 @@ pub(super) fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary
 pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: Rejoin) -> Vec<Step> {
     let helper = failed.helper_pod_name();
     let gone = Check::HelperPodGone { helper: helper.clone() };
-    let end = |requires: Vec<Check>, limit| Step {
+    let delete_step = |requires: Vec<Check>, limit| Step {
         when: When::Always,
         requires,
         effect: Effect::DeleteHelperPod { helper: helper.clone(), member: failed.pod.clone() },
@@ -290,17 +300,17 @@ pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: 
         undo: Undo::NotNeeded { why: "the helper pod is no longer needed".to_owned() },
         limit,
     };
-    let Rejoin { words, argv, input, port, limit, why, rejoined_when, after } = rejoin;
-    let help = Step {
+    let Rejoin { description: words, argv, input, port, limit, why, rejoined_when, after } = rejoin;
+    let run_helper = Step {
         when: When::Always,
-        requires: vec![not_scheduled(situation, failed)],
+        requires: vec![fenced_check(situation, failed)],
         effect: Effect::RunHelperPod(Box::new(HelperPod {
             name: helper.clone(),
             member: failed.pod.clone(),
             claims: failed.claims.clone(),
             node: failed.node.clone(),
             container: failed.container.clone(),
-            words,
+            description: words,
             argv,
             input,
             port,
@@ -313,22 +323,22 @@ pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: 
     let mut steps = Vec::new();
     // With a ready node, the fencing already waited until the pod had stopped.
     if !failed.node_ready {
-        steps.push(end(node_checks(situation, failed), RETURN_LIMIT));
+        steps.push(delete_step(node_checks(situation, failed), NODE_RETURN_TIMEOUT));
     }
-    steps.extend([help, end(Vec::new(), END_LIMIT)]);
+    steps.extend([run_helper, delete_step(Vec::new(), POD_STOP_TIMEOUT)]);
     if !is_cordoned(situation, failed) {
         steps.push(cordon(failed, false));
     }
     if let Some(last) = steps.last_mut() {
         last.ensures.extend(rejoined_when);
-        last.limit = END_LIMIT;
+        last.limit = POD_STOP_TIMEOUT;
     }
     steps.extend(after);
     steps
 }
 
 /// A note if the node was cordoned before this run.
-pub(super) fn note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
+pub(super) fn already_cordoned_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
     let (node, pod) = (&failed.node.name, &failed.pod);
     is_cordoned(situation, failed)
         .then(|| format!("node/{node} was cordoned before: {pod} starts again only after `kubectl uncordon {node}`"))
@@ -343,7 +353,7 @@ mod tests {
     use crate::planner::judge;
 
     #[test]
-    fn nobody_is_promoted_while_a_replica_of_the_plan_has_no_pod() {
+    fn failover_waits_while_a_planned_replica_has_no_pod() {
         let mut world = World::healthy();
         let criteria = Criteria { max_lag_bytes: 0, engine: Some("postgres".to_owned()) };
         let set = world.set().clone();
@@ -356,7 +366,7 @@ mod tests {
             node_ready: true,
         };
         let situation = Situation::new(&world.snapshot, &set.meta.uid, None, &criteria).expect("the set");
-        let checks = before_promotion(&situation, &failed, &"db-1".into());
+        let checks = promotion_preconditions(&situation, &failed, &"db-1".into());
         let plan = Plan {
             format: FORMAT,
             id: RunId("one".to_owned()),
@@ -365,7 +375,7 @@ mod tests {
             workload: WorkloadRef::of(&set),
             engine: "postgres".to_owned(),
             container: None,
-            probe_limit: None,
+            probe_timeout: None,
             max_lag_bytes: 0,
             overrides: Vec::new(),
             summary: String::new(),

@@ -1,26 +1,26 @@
 //! Changes that Argo CD, Flux or Helm would revert, because their source still has the old value.
 
 use super::Situation;
-use crate::analyze::delivery;
+use crate::analyze::gitops_owner;
 use crate::model::{Code, Service};
 use crate::plan::{Objection, ObjectionKind};
 
-/// Notes on what may scale the StatefulSet up again: Argo CD, Flux, Helm and autoscalers.
-pub(super) fn replicas(situation: &Situation<'_>, to: u32) -> Vec<String> {
+/// Notes on controllers that may scale the StatefulSet up again: Argo CD, Flux, Helm and autoscalers.
+pub(super) fn scale_up_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
     let from = situation.workload.replicas;
     let owner = situation.report.head.owner.as_ref().filter(|owner| owner.delivers);
     let owner = owner.map(|owner| {
-        let whence = owner.instead.as_deref().unwrap_or("its source");
+        let source = owner.instead.as_deref().unwrap_or("its source");
         let when = if owner.reverts { "" } else { " with the next upgrade" };
-        format!("{} scales it up to {from} again{when}, unless {whence} is changed to {to}", owner.title)
+        format!("{} scales it up to {from} again{when}, unless {source} is changed to {to}", owner.title)
     });
     let scalers = situation.report.findings.iter().filter(|finding| finding.code == Code::AutoscalerPresent);
     owner.into_iter().chain(scalers.map(|finding| finding.message.clone())).collect()
 }
 
 /// Refuses to change a Service that Argo CD, Flux or Helm would revert: clients would be sent to the old primary again.
-pub(super) fn service(service: &Service) -> Option<Objection> {
-    let owner = delivery(&service.meta, "/Service")?;
+pub(super) fn check_service_owner(service: &Service) -> Option<Objection> {
+    let owner = gitops_owner(&service.meta, "/Service")?;
     let measured = format!("service/{} is managed by {} ({})", service.meta.name, owner.title, owner.by);
     let objection = Objection::new(
         "delivered",
@@ -31,7 +31,7 @@ pub(super) fn service(service: &Service) -> Option<Objection> {
     let source = owner.instead.unwrap_or_else(|| "its source".to_owned());
     Some(
         objection
-            .way_out(format!("set the new primary in {source} at the same time, or suspend its synchronization"))
+            .hint(format!("set the new primary in {source} at the same time, or suspend its synchronization"))
             .allow("gitops"),
     )
 }
@@ -42,19 +42,20 @@ mod tests {
 
     #[test]
     fn a_service_managed_by_gitops_is_not_changed() {
-        let mut found = Service::default();
-        "db-rw".clone_into(&mut found.meta.name);
-        let said = |found: &Service| service(found).map(|one| (one.measured, one.way_out.unwrap_or_default()));
-        assert_eq!(said(&found), None);
+        let mut service = Service::default();
+        "db-rw".clone_into(&mut service.meta.name);
+        let message_and_hint =
+            |service: &Service| check_service_owner(service).map(|one| (one.measured, one.hint.unwrap_or_default()));
+        assert_eq!(message_and_hint(&service), None);
         let id = "argocd.argoproj.io/tracking-id";
         // Copied from the annotations of another object.
-        found.meta.annotations.insert(id.to_owned(), "shop:example.com/Database:shop/db".to_owned());
-        assert_eq!(said(&found), None);
-        found.meta.annotations.insert(id.to_owned(), "shop:/Service:shop/db-rw".to_owned());
-        let (measured, way_out) = said(&found).unwrap();
+        service.meta.annotations.insert(id.to_owned(), "shop:example.com/Database:shop/db".to_owned());
+        assert_eq!(message_and_hint(&service), None);
+        service.meta.annotations.insert(id.to_owned(), "shop:/Service:shop/db-rw".to_owned());
+        let (measured, hint) = message_and_hint(&service).unwrap();
         assert_eq!(measured, format!("service/db-rw is managed by Argo CD (annotation {id})"));
         assert_eq!(
-            way_out,
+            hint,
             "set the new primary in the source of application shop at the same time, or suspend its synchronization"
         );
     }

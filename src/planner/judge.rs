@@ -1,6 +1,6 @@
 //! Evaluates the checks of a plan.
 
-use super::objections::{of_set, overruled};
+use super::objections::{scale_down_objections, without_overridden};
 use super::{Situation, migrate, promote, scale_down};
 use crate::analyze::Criteria;
 use crate::model::{
@@ -10,8 +10,8 @@ use crate::plan::{Check, Measure, Objection, ObjectionKind, Pin, Plan, RunId, Ve
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
 #[must_use]
-pub fn current_pod<'s>(plan: &Plan, seen: &'s Snapshot, planned: &Pin) -> Known<Option<&'s Pod>> {
-    let situation = Situation::new(seen, &plan.workload.uid, None, &criteria(plan));
+pub fn current_pod<'s>(plan: &Plan, snapshot: &'s Snapshot, planned: &Pin) -> Known<Option<&'s Pod>> {
+    let situation = Situation::new(snapshot, &plan.workload.uid, None, &criteria(plan));
     situation.map_or(Known::Value(None), |situation| situation.member(plan, planned))
 }
 
@@ -21,23 +21,23 @@ fn criteria(plan: &Plan) -> Criteria {
 
 /// Evaluates checks against a snapshot.
 #[must_use]
-pub fn judge(checks: &[Check], plan: &Plan, seen: &Snapshot) -> Verdict {
+pub fn judge(checks: &[Check], plan: &Plan, snapshot: &Snapshot) -> Verdict {
     let criteria = criteria(plan);
     let container = plan.container.as_deref();
-    let Some(situation) = Situation::new(seen, &plan.workload.uid, container, &criteria) else {
+    let Some(situation) = Situation::new(snapshot, &plan.workload.uid, container, &criteria) else {
         return Verdict::broken(format!("statefulset/{} was deleted or recreated", plan.workload.name));
     };
-    checks.iter().map(|check| one(check, plan, &situation)).fold(Verdict::Holds, Verdict::and)
+    checks.iter().map(|check| judge_check(check, plan, &situation)).fold(Verdict::Holds, Verdict::and)
 }
 
-fn one(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict {
+fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict {
     match check {
-        Check::Replicas { are } => replicas(situation, *are),
-        Check::Ready { ordinals } => ready(situation, *ordinals),
-        Check::Exist { pods } => exist(situation, pods),
-        Check::PodGone { pod } => pod_gone(situation, pod),
-        Check::ClaimGone { claim } => claim_gone(situation.snapshot, claim),
-        Check::VolumeGone { volume } => gone(situation.snapshot.volume(&volume.uid), |one| {
+        Check::Replicas { are } => has_replicas(situation, *are),
+        Check::Ready { ordinals } => are_ready(situation, *ordinals),
+        Check::Exist { pods } => pods_exist(situation, pods),
+        Check::PodGone { pod } => is_pod_deleted(situation, pod),
+        Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
+        Check::VolumeGone { volume } => judge_deleted(situation.snapshot.volume(&volume.uid), |one| {
             if one.phase == "Failed" {
                 Verdict::broken(format!("pv/{} cannot be deleted: {}", volume.name, one.message))
             } else {
@@ -45,19 +45,19 @@ fn one(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict {
             }
         }),
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
-        Check::VolumeKept { volume } => volume_kept(situation.snapshot, volume),
+        Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, &plan.overrides),
-        Check::Selects { service, key, value } => selects(situation, service, key, value),
-        Check::Addressed { service, list, to, not } => addressed(situation.snapshot, service, list, (to, not)),
-        Check::Labelled { pod, key, value } => labelled(situation.member(plan, pod), pod, key, value.as_deref()),
+        Check::Selects { service, key, value } => service_selects(situation, service, key, value),
+        Check::Addressed { service, list, to, not } => service_points_to(situation.snapshot, service, list, (to, not)),
+        Check::Labelled { pod, key, value } => has_label(situation.member(plan, pod), pod, key, value.as_deref()),
         Check::Annotated { key, value } => match situation.workload.meta.annotations.get(key) {
             Some(found) if found == value => Verdict::Holds,
             Some(_) | None => Verdict::not_yet(format!("the StatefulSet does not have annotation {key} yet")),
         },
         Check::SafeToPromote { pod } => is_safe_to_promote(situation, pod, plan),
         Check::SafeToMove { pod, to } => {
-            let objections = migrate::objections_now(situation, pod, to.as_ref(), plan);
-            objections.iter().fold(Verdict::Holds, |sum, objection| sum.and(weigh(objection)))
+            let objections = migrate::recheck(situation, pod, to.as_ref(), plan);
+            objections.iter().fold(Verdict::Holds, |sum, objection| sum.and(to_verdict(objection)))
         }
         Check::Reattached { pod, from, to, volumes } => {
             migrate::is_reattached(situation, pod, from, to.as_ref(), volumes)
@@ -70,26 +70,26 @@ fn one(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict {
             })
         }
         Check::Cordoned { node, cordoned } => {
-            let unlike = if *cordoned { "is not cordoned" } else { "is cordoned" };
-            of_node(situation, node, |found| if found.unschedulable == *cordoned { None } else { Some(unlike) })
+            let mismatch = if *cordoned { "is not cordoned" } else { "is cordoned" };
+            judge_node(situation, node, |found| if found.unschedulable == *cordoned { None } else { Some(mismatch) })
         }
         Check::NodeReady { node } => {
-            of_node(situation, node, |found| if found.is_ready() { None } else { Some("is NotReady") })
+            judge_node(situation, node, |found| if found.is_ready() { None } else { Some("is NotReady") })
         }
         Check::NodeUnreachable { node, since } => migrate::is_unreachable(situation, node, *since),
-        Check::OutOfService { node, out } => {
-            let unlike = if *out { "does not have the out-of-service taint" } else { "has the out-of-service taint" };
-            of_node(situation, node, |found| if found.is_out_of_service() == *out { None } else { Some(unlike) })
+        Check::OutOfService { node, tainted: out } => {
+            let mismatch = if *out { "does not have the out-of-service taint" } else { "has the out-of-service taint" };
+            judge_node(situation, node, |found| if found.is_out_of_service() == *out { None } else { Some(mismatch) })
         }
-        Check::NotScheduled { member, going, but_on } => {
+        Check::NotScheduled { member, terminating: going, allowed_node: but_on } => {
             is_not_scheduled(situation, member, going.as_ref(), but_on.as_ref())
         }
         Check::HelperPodSucceeded { helper } => helper_pod_succeeded(situation, helper, &plan.id),
-        Check::HelperPodGone { helper } => {
-            gone(helper_pod(situation, helper), |_| Verdict::not_yet(format!("helper pod {helper} still exists")))
-        }
-        Check::StillEmpty(check) => match one(check, plan, situation) {
-            Verdict::NotYet { why, measure: Some(Measure { left: 1.., .. }) } => Verdict::broken(format!(
+        Check::HelperPodGone { helper } => judge_deleted(helper_pod(situation, helper), |_| {
+            Verdict::not_yet(format!("helper pod {helper} still exists"))
+        }),
+        Check::StillEmpty(check) => match judge_check(check, plan, situation) {
+            Verdict::NotYet { why, measure: Some(Measure { remaining: 1.., .. }) } => Verdict::broken(format!(
                 "{why}: this arrived after the drain, and would be deleted; run `undo`, then start a new removal"
             )),
             verdict @ (Verdict::Holds | Verdict::NotYet { .. } | Verdict::Unknown { .. } | Verdict::Broken { .. }) => {
@@ -105,25 +105,25 @@ fn one(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict {
 }
 
 /// Judges whether an object is deleted; `exists` is the verdict if it is not.
-fn gone<T>(found: Known<Option<T>>, exists: impl FnOnce(T) -> Verdict) -> Verdict {
+fn judge_deleted<T>(found: Known<Option<T>>, exists: impl FnOnce(T) -> Verdict) -> Verdict {
     match found {
         Known::Unknown(why) => Verdict::unknown(why),
         Known::Value(found) => found.map_or(Verdict::Holds, exists),
     }
 }
 
-fn replicas(situation: &Situation<'_>, are: u32) -> Verdict {
+fn has_replicas(situation: &Situation<'_>, are: u32) -> Verdict {
     match situation.workload.replicas {
         found if found == are => Verdict::Holds,
         found => Verdict::broken(format!("replicas is {found}, not {are}: another user or controller changed it")),
     }
 }
 
-fn ready(situation: &Situation<'_>, ordinals: u32) -> Verdict {
+fn are_ready(situation: &Situation<'_>, ordinals: u32) -> Verdict {
     let set = situation.workload;
     let names = (0..ordinals).map(|ordinal| set.pod_name(set.first_ordinal.saturating_add(ordinal)));
-    names.fold(Verdict::Holds, |sum, name| {
-        sum.and(match situation.pod(&name) {
+    names.fold(Verdict::Holds, |verdict, name| {
+        verdict.and(match situation.pod(&name) {
             Some(pod) if pod.is_ready() => Verdict::Holds,
             Some(pod) => Verdict::not_yet(format!("{name} is not ready ({})", pod.phase)),
             None => match situation.snapshot.gap(Resource::Pods) {
@@ -134,13 +134,13 @@ fn ready(situation: &Situation<'_>, ordinals: u32) -> Verdict {
     })
 }
 
-fn exist(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
+fn pods_exist(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
     let missing = pods.iter().find(|name| situation.pod(name).is_none());
     missing.map_or(Verdict::Holds, |name| Verdict::not_yet(format!("pod {name} not found")))
 }
 
-fn pod_gone(situation: &Situation<'_>, pin: &Pin) -> Verdict {
-    gone(situation.snapshot.pod(&pin.uid), |pod| {
+fn is_pod_deleted(situation: &Situation<'_>, pin: &Pin) -> Verdict {
+    judge_deleted(situation.snapshot.pod(&pin.uid), |pod| {
         Verdict::not_yet(format!("pod/{} {}", pin.name, deletion_progress(situation, pod)))
     })
 }
@@ -150,10 +150,10 @@ pub(super) fn deletion_progress(situation: &Situation<'_>, pod: &Pod) -> String 
     if pod.meta.deleting.is_none() {
         return "is not terminating yet".to_owned();
     }
-    let over = pod.meta.deleting.is_some_and(|until| until < situation.snapshot.taken_at);
+    let overdue = pod.meta.deleting.is_some_and(|until| until < situation.snapshot.taken_at);
     let node = pod.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
-    let state = over.then(|| node_state(situation.snapshot, pod)).flatten().unwrap_or_default();
-    match (pod.meta.finalizers.as_slice(), over) {
+    let state = overdue.then(|| describe_node_problem(situation.snapshot, pod)).flatten().unwrap_or_default();
+    match (pod.meta.finalizers.as_slice(), overdue) {
         ([], true) => format!("is terminating{node} beyond its grace period{state}"),
         ([], false) => format!("is terminating{node}"),
         (finalizers, _) => format!("is terminating{node}: finalizer {} is still set{state}", finalizers.join(", ")),
@@ -161,12 +161,12 @@ pub(super) fn deletion_progress(situation: &Situation<'_>, pod: &Pod) -> String 
 }
 
 /// The problem of the node of a pod that is stuck terminating: only its kubelet can confirm that the pod has stopped.
-fn node_state(seen: &Snapshot, pod: &Pod) -> Option<String> {
+fn describe_node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let name = pod.node.as_ref()?;
-    if let Some(gap) = seen.gap(Resource::Nodes) {
+    if let Some(gap) = snapshot.gap(Resource::Nodes) {
         return Some(format!("; it is unknown whether {name} is ready ({})", gap.why));
     }
-    match seen.nodes.iter().find(|node| node.name() == *name) {
+    match snapshot.nodes.iter().find(|node| node.name() == *name) {
         None => Some(format!("; node/{name} no longer exists")),
         Some(node) if node.is_ready() => None,
         Some(node) if node.is_out_of_service() => {
@@ -176,7 +176,7 @@ fn node_state(seen: &Snapshot, pod: &Pod) -> Option<String> {
     }
 }
 
-fn selects(situation: &Situation<'_>, pin: &Pin, key: &str, value: &str) -> Verdict {
+fn service_selects(situation: &Situation<'_>, pin: &Pin, key: &str, value: &str) -> Verdict {
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         return Verdict::unknown(gap.to_string());
     }
@@ -190,12 +190,12 @@ fn selects(situation: &Situation<'_>, pin: &Pin, key: &str, value: &str) -> Verd
     }
 }
 
-fn addressed(seen: &Snapshot, service: &str, list: &AddressList, (to, not): (&str, &str)) -> Verdict {
-    if let Some(gap) = seen.gap(Resource::Endpoints) {
+fn service_points_to(snapshot: &Snapshot, service: &str, list: &AddressList, (to, not): (&str, &str)) -> Verdict {
+    if let Some(gap) = snapshot.gap(Resource::Endpoints) {
         return Verdict::unknown(gap.to_string());
     }
-    let written = seen.endpoints.iter().filter(|one| one.written.as_ref().is_some_and(|it| it.uid == list.uid));
-    let found: Vec<&str> = written.flat_map(|one| &one.addresses).map(String::as_str).collect();
+    let endpoints = snapshot.endpoints.iter().filter(|one| one.written.as_ref().is_some_and(|it| it.uid == list.uid));
+    let found: Vec<&str> = endpoints.flat_map(|one| &one.addresses).map(String::as_str).collect();
     match (found.contains(&to), found.contains(&not)) {
         (true, false) => Verdict::Holds,
         _ if found.is_empty() => Verdict::not_yet(format!("{list} has no addresses")),
@@ -203,7 +203,7 @@ fn addressed(seen: &Snapshot, service: &str, list: &AddressList, (to, not): (&st
     }
 }
 
-fn labelled(pod: Known<Option<&Pod>>, pin: &Pin, key: &str, value: Option<&str>) -> Verdict {
+fn has_label(pod: Known<Option<&Pod>>, pin: &Pin, key: &str, value: Option<&str>) -> Verdict {
     let pod = match pod {
         Known::Unknown(why) => return Verdict::unknown(why),
         Known::Value(None) => return Verdict::broken(format!("pod/{} was deleted or recreated", pin.name)),
@@ -218,19 +218,21 @@ fn labelled(pod: Known<Option<&Pod>>, pin: &Pin, key: &str, value: Option<&str>)
 
 /// Runs the safety checks of a promotion again.
 fn is_safe_to_promote(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> Verdict {
-    let objections = promote::objections_now(situation, pod, plan);
-    objections.iter().fold(Verdict::Holds, |sum, objection| sum.and(weigh(objection)))
+    let objections = promote::recheck(situation, pod, plan);
+    objections.iter().fold(Verdict::Holds, |verdict, objection| verdict.and(to_verdict(objection)))
 }
 
-/// Evaluates a condition of a node; `lacks` returns what is wrong.
-fn of_node(situation: &Situation<'_>, pin: &Pin, lacks: impl Fn(&Node) -> Option<&'static str>) -> Verdict {
+/// Evaluates a condition of a node; `problem` returns what is wrong.
+fn judge_node(situation: &Situation<'_>, pin: &Pin, problem: impl Fn(&Node) -> Option<&'static str>) -> Verdict {
     let name = &pin.name;
     if let Some(gap) = situation.snapshot.gap(Resource::Nodes) {
         return Verdict::unknown(gap.to_string());
     }
     match situation.snapshot.nodes.iter().find(|node| node.meta.uid == pin.uid) {
         None => Verdict::not_yet(format!("node/{name} no longer exists")),
-        Some(node) => lacks(node).map_or(Verdict::Holds, |lacks| Verdict::not_yet(format!("node/{name} {lacks}"))),
+        Some(node) => {
+            problem(node).map_or(Verdict::Holds, |problem| Verdict::not_yet(format!("node/{name} {problem}")))
+        }
     }
 }
 
@@ -241,9 +243,9 @@ fn is_not_scheduled(
     going: Option<&Pin>,
     but_on: Option<&NodeName>,
 ) -> Verdict {
-    let is_going = |pod: &Pod| going.is_some_and(|pin| pin.uid == pod.meta.uid);
-    gone(situation.snapshot.found(Resource::Pods, situation.pod(member)), |pod| match &pod.node {
-        Some(node) if but_on != Some(node) && !is_going(pod) => {
+    let is_old_pod = |pod: &Pod| going.is_some_and(|pin| pin.uid == pod.meta.uid);
+    judge_deleted(situation.snapshot.found(Resource::Pods, situation.pod(member)), |pod| match &pod.node {
+        Some(node) if but_on != Some(node) && !is_old_pod(pod) => {
             Verdict::broken(format!("{member} was scheduled on {node}: it may have written data there"))
         }
         Some(_) | None => Verdict::Holds,
@@ -259,8 +261,8 @@ fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: &NodeName, bef
     }
     let namespace = &situation.workload.meta.namespace;
     for pin in before {
-        let own = |claim: &&Claim| claim.meta.namespace == *namespace && claim.meta.name == pin.name;
-        match situation.snapshot.claims.iter().find(own) {
+        let has_name = |claim: &&Claim| claim.meta.namespace == *namespace && claim.meta.name == pin.name;
+        match situation.snapshot.claims.iter().find(has_name) {
             Some(claim) if claim.meta.uid != pin.uid && claim.phase == "Bound" => {}
             Some(_) | None => return Verdict::not_yet(format!("pvc/{} is not bound to its new volume yet", pin.name)),
         }
@@ -276,14 +278,14 @@ fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: &NodeName, bef
 }
 
 fn helper_pod<'a>(situation: &Situation<'a>, name: &str) -> Known<Option<&'a Pod>> {
-    let is_it = |pod: &&Pod| pod.meta.name == name && pod.meta.labels.contains_key(HELPER_LABEL);
-    situation.snapshot.found(Resource::Pods, situation.snapshot.pods.iter().find(is_it))
+    let is_helper = |pod: &&Pod| pod.meta.name == name && pod.meta.labels.contains_key(HELPER_LABEL);
+    situation.snapshot.found(Resource::Pods, situation.snapshot.pods.iter().find(is_helper))
 }
 
 /// The result of the helper pod of a run, with the last line of its termination message.
 fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> Verdict {
-    let made = |pod: &&Pod| pod.meta.labels.get(HELPER_LABEL) == Some(&run.0);
-    let pod = match helper_pod(situation, name).map(|found| found.filter(made)) {
+    let created_by_run = |pod: &&Pod| pod.meta.labels.get(HELPER_LABEL) == Some(&run.0);
+    let pod = match helper_pod(situation, name).map(|found| found.filter(created_by_run)) {
         Known::Value(Some(pod)) => pod,
         Known::Value(None) => {
             return Verdict::broken(format!(
@@ -292,7 +294,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
         }
         Known::Unknown(why) => return Verdict::unknown(why),
     };
-    let words = pod.container_states.iter().find_map(|state| match &state.now {
+    let message = pod.container_states.iter().find_map(|state| match &state.now {
         Phase::Ended(end) => Some(match Outcome::of_script(&end.message, &end.message) {
             Outcome::Done(why) | Outcome::Again(why) | Outcome::Failed(why) | Outcome::Unknown(why) => why,
         }),
@@ -300,7 +302,7 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
     });
     match pod.phase.as_str() {
         "Succeeded" => Verdict::Holds,
-        "Failed" => Verdict::broken(format!("helper pod {name} failed: {}", words.unwrap_or_default())),
+        "Failed" => Verdict::broken(format!("helper pod {name} failed: {}", message.unwrap_or_default())),
         phase => Verdict::not_yet(format!("helper pod {name} has not finished yet ({phase})")),
     }
 }
@@ -315,20 +317,20 @@ fn has_other_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     }
 }
 
-fn volume_kept(seen: &Snapshot, pin: &Pin) -> Verdict {
-    match seen.volume(&pin.uid) {
+fn is_volume_kept(snapshot: &Snapshot, pin: &Pin) -> Verdict {
+    match snapshot.volume(&pin.uid) {
         Known::Unknown(why) => Verdict::unknown(why),
         Known::Value(Some(one)) if one.meta.deleting.is_none() => Verdict::Holds,
         Known::Value(_) => Verdict::broken(format!("pv/{} was deleted, with its data", pin.name)),
     }
 }
 
-fn claim_gone(seen: &Snapshot, pin: &Pin) -> Verdict {
-    gone(seen.claim(&pin.uid), |claim| {
+fn is_claim_deleted(snapshot: &Snapshot, pin: &Pin) -> Verdict {
+    judge_deleted(snapshot.claim(&pin.uid), |claim| {
         let state = if claim.meta.deleting.is_some() { "is terminating" } else { "still exists" };
         let finalizers = claim.meta.finalizers.join(", ");
-        let held = if finalizers.is_empty() { String::new() } else { format!(" (finalizer {finalizers})") };
-        Verdict::not_yet(format!("pvc/{} {state}{held}", pin.name))
+        let finalizer_note = if finalizers.is_empty() { String::new() } else { format!(" (finalizer {finalizers})") };
+        Verdict::not_yet(format!("pvc/{} {state}{finalizer_note}", pin.name))
     })
 }
 
@@ -340,12 +342,12 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, allowed: &[String
         return Verdict::broken(format!("{pod} does not have the highest ordinal of {} replicas", set.replicas));
     }
     let replicas = set.replicas.saturating_sub(1);
-    let mut objections = of_set(situation, replicas, allowed);
-    objections.extend(overruled(scale_down::removal(situation, pod, replicas).objections, allowed));
-    objections.iter().fold(Verdict::Holds, |sum, objection| sum.and(weigh(objection)))
+    let mut objections = scale_down_objections(situation, replicas, allowed);
+    objections.extend(without_overridden(scale_down::removal(situation, pod, replicas).objections, allowed));
+    objections.iter().fold(Verdict::Holds, |verdict, objection| verdict.and(to_verdict(objection)))
 }
 
-fn weigh(objection: &Objection) -> Verdict {
+fn to_verdict(objection: &Objection) -> Verdict {
     match objection.kind {
         ObjectionKind::Permanent => Verdict::broken(format!("{} ({})", objection.measured, objection.limit)),
         ObjectionKind::Unknown => Verdict::unknown(objection.measured.clone()),

@@ -1,4 +1,4 @@
-//! Whether the remaining members can do without the removed ones: their roles and their disk space.
+//! Checks the roles and the disk space of the members that remain after a scale-down.
 
 use super::Situation;
 use crate::analyze::report::{Row, RowClaim};
@@ -11,12 +11,12 @@ use crate::plan::{Objection, ObjectionKind};
 pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     let members = Members { situation, replicas };
     let primaries: Vec<&Member> = situation.topology.primaries().collect();
-    let mut objections = members.unknown_roles();
+    let mut objections = members.check_roles_known();
     match primaries.as_slice() {
         [primary] => {
-            objections.extend(members.primary_leaves(primary));
-            objections.extend(members.copies());
-            objections.extend(members.confirmations());
+            objections.extend(members.check_primary_remains(primary));
+            objections.extend(members.check_replica_remains());
+            objections.extend(members.check_sync_replicas());
         }
         [] if situation.topology.is_peer_cluster() => {}
         [] if members.has_roles() && !members.follows_external_primary() => objections.push(no_primary()),
@@ -39,7 +39,7 @@ fn no_primary() -> Objection {
         "no member is known to be the primary",
         "the member to be removed may have the newest data",
     )
-    .way_out("bring the primary back first; `kubectl stateful status` shows what is wrong")
+    .hint("bring the primary back first; `kubectl stateful status` shows what is wrong")
 }
 
 fn two_primaries(primaries: &[&Member]) -> Objection {
@@ -62,9 +62,9 @@ impl Members<'_, '_> {
         if self.situation.topology.upstream.is_some() {
             return true;
         }
-        let stays = |member: &Member| self.remains(member);
+        let remaining = |member: &Member| self.remains(member);
         let members = &self.situation.topology.members;
-        members.iter().any(|member| member.role == Known::Value(Role::StandbyLeader) && stays(member))
+        members.iter().any(|member| member.role == Known::Value(Role::StandbyLeader) && remaining(member))
     }
 
     fn remains(&self, member: &Member) -> bool {
@@ -76,14 +76,14 @@ impl Members<'_, '_> {
     }
 
     /// An unknown engine has no roles. With any other one, a member with an unknown role may be the primary.
-    fn unknown_roles(&self) -> Vec<Objection> {
+    fn check_roles_known(&self) -> Vec<Objection> {
         if !self.has_roles() && self.situation.report.head.engine.engine == "generic" {
             return Vec::new();
         }
         let limit = "a member with an unknown role may have the newest data";
         let unknown = |row: &&Row| row.role.value().is_none();
         let why = |row: &Row| row.role.why().unwrap_or_default().to_owned();
-        let stays = self.situation.remaining(self.replicas).filter(unknown).map(|row| {
+        let remaining = self.situation.remaining(self.replicas).filter(unknown).map(|row| {
             Objection::new(
                 "roleUnknown",
                 ObjectionKind::Unknown,
@@ -91,7 +91,7 @@ impl Members<'_, '_> {
                 limit,
             )
         });
-        let leaves = self.situation.removed(self.replicas).filter(unknown).map(|row| {
+        let removed = self.situation.removed(self.replicas).filter(unknown).map(|row| {
             Objection::new(
                 "roleUnknown",
                 ObjectionKind::Unknown,
@@ -100,11 +100,11 @@ impl Members<'_, '_> {
             )
             .allow("unknown-role")
         });
-        stays.chain(leaves).collect()
+        remaining.chain(removed).collect()
     }
 
     /// The primary can only be removed last, when scaling to zero.
-    fn primary_leaves(&self, primary: &Member) -> Option<Objection> {
+    fn check_primary_remains(&self, primary: &Member) -> Option<Objection> {
         if self.remains(primary) {
             return None;
         }
@@ -119,39 +119,39 @@ impl Members<'_, '_> {
                 format!("{} is the primary", primary.pod),
                 "the primary cannot be removed: writes would stop, and the latest ones could be lost",
             )
-            .way_out(self.another_primary()),
+            .hint(self.switchover_hint()),
         )
     }
 
     /// How to make a remaining member the primary.
-    fn another_primary(&self) -> String {
-        let words = format!("first make a member below {} the primary", self.first_to_leave());
+    fn switchover_hint(&self) -> String {
+        let hint = format!("first make a member below {} the primary", self.lowest_removed_pod());
         if !self.situation.engine.supports_switchover() {
-            return self.situation.engine.leader_transfer_hint().map_or(words.clone(), |how| format!("{words}: {how}"));
+            return self.situation.engine.leader_transfer_hint().map_or(hint.clone(), |how| format!("{hint}: {how}"));
         }
         let set = self.situation.workload;
-        format!("{words}, with `kubectl stateful promote {} -n {} --to POD`", set.meta.name, set.meta.namespace)
+        format!("{hint}, with `kubectl stateful promote {} -n {} --to POD`", set.meta.name, set.meta.namespace)
     }
 
-    fn first_to_leave(&self) -> String {
+    fn lowest_removed_pod(&self) -> String {
         let first = self.situation.workload.first_ordinal.saturating_add(self.replicas);
         self.situation.workload.pod_name(first).to_string()
     }
 
     /// If the primary remains, an up-to-date replica must remain, too.
-    fn copies(&self) -> Option<Objection> {
-        let leaves = self.situation.removed(self.replicas).any(|row| row.role == Known::Value(Role::Replica));
-        if self.replicas == 0 || !leaves {
+    fn check_replica_remains(&self) -> Option<Objection> {
+        let removed = self.situation.removed(self.replicas).any(|row| row.role == Known::Value(Role::Replica));
+        if self.replicas == 0 || !removed {
             return None;
         }
-        let mut least: Option<&Row> = None;
+        let mut lagging: Option<&Row> = None;
         for row in self.remaining_replicas() {
             match row.lag.as_ref().and_then(|lag| lag.bytes.value()) {
                 Some(lag) if *lag <= self.situation.max_lag_bytes => return None,
-                Some(_) | None => least = least.or(Some(row)),
+                Some(_) | None => lagging = lagging.or(Some(row)),
             }
         }
-        let Some(row) = least else {
+        let Some(row) = lagging else {
             return Some(
                 Objection::new(
                     "lastReplica",
@@ -163,7 +163,7 @@ impl Members<'_, '_> {
             );
         };
         let lag = row.lag.as_ref().map(|lag| &lag.bytes);
-        let (weight, measured) = match lag {
+        let (kind, measured) = match lag {
             Some(Known::Value(lag)) => {
                 (ObjectionKind::Transient, format!("{} is {} behind the primary", row.pod, bytes(*lag)))
             }
@@ -172,17 +172,17 @@ impl Members<'_, '_> {
         };
         let limit =
             format!("a remaining replica must be at most {} behind (--max-lag)", bytes(self.situation.max_lag_bytes));
-        Some(Objection::new("lag", weight, measured, limit).allow("lag"))
+        Some(Objection::new("lag", kind, measured, limit).allow("lag"))
     }
 
     /// Commits must not hang: enough synchronous replicas must remain.
-    fn confirmations(&self) -> Option<Objection> {
+    fn check_sync_replicas(&self) -> Option<Objection> {
         let rule = self.situation.topology.sync.as_ref().filter(|rule| rule.wanted > 0)?;
         if self.replicas == 0 {
             return None;
         }
-        let confirms = |row: &&Row| !matches!(row.sync, None | Some(SyncState::Async));
-        let left = self.remaining_replicas().filter(confirms).count();
+        let is_synchronous = |row: &&Row| !matches!(row.sync, None | Some(SyncState::Async));
+        let left = self.remaining_replicas().filter(is_synchronous).count();
         (left < rule.wanted as usize).then(|| {
             Objection::new(
                 "syncStandby",
@@ -190,20 +190,25 @@ impl Members<'_, '_> {
                 format!("{} would remain", count(left, "synchronous replica")),
                 format!("commits wait for {} ({})", rule.wanted, rule.setting),
             )
-            .way_out("change this setting first, or keep more replicas")
+            .hint("change this setting first, or keep more replicas")
         })
     }
 }
 
 /// Refuses for each volume with too little space. Each must have space for all the data, because the engine decides how to distribute it. If
 /// the engine does not report its size, the used space of the member's volumes counts.
-pub(super) fn free_space(situation: &Situation<'_>, pod: &PodName, removal: &Removal, replicas: u32) -> Vec<Objection> {
-    let limit = |moves: &str| format!("every remaining member must have space for {moves}");
+pub(super) fn check_free_space(
+    situation: &Situation<'_>,
+    pod: &PodName,
+    removal: &Removal,
+    replicas: u32,
+) -> Vec<Objection> {
+    let limit = |to_move: &str| format!("every remaining member must have space for {to_move}");
     let row = situation.report.rows.iter().find(|row| row.pod == *pod && !row.claims.is_empty());
     let used = || row?.claims.iter().map(|claim| claim.used_bytes.value().copied()).sum::<Option<u64>>();
-    let moves = match (&removal.bytes_to_move, used()) {
+    let to_move = match (&removal.bytes_to_move, used()) {
         (None, _) => return Vec::new(),
-        (Some(Known::Value(moves)), _) => *moves,
+        (Some(Known::Value(to_move)), _) => *to_move,
         (Some(Known::Unknown(_)), Some(used)) => used,
         (Some(Known::Unknown(why)), None) => {
             return vec![
@@ -218,14 +223,14 @@ pub(super) fn free_space(situation: &Situation<'_>, pod: &PodName, removal: &Rem
             (Known::Unknown(why), _) => {
                 let measured = format!("usage of pvc/{} is unknown ({why})", claim.name);
                 return Some(
-                    Objection::new("room", ObjectionKind::Unknown, measured, limit(&bytes(moves))).allow("room"),
+                    Objection::new("room", ObjectionKind::Unknown, measured, limit(&bytes(to_move))).allow("room"),
                 );
             }
             (Known::Value(_), None) => return None,
         };
-        (free < moves).then(|| {
+        (free < to_move).then(|| {
             let measured = format!("pvc/{} has {} free", claim.name, bytes(free));
-            Objection::new("room", ObjectionKind::Permanent, measured, limit(&bytes(moves))).allow("room")
+            Objection::new("room", ObjectionKind::Permanent, measured, limit(&bytes(to_move))).allow("room")
         })
     };
     situation.remaining(replicas).flat_map(|row| &row.claims).filter_map(judge).collect()

@@ -64,8 +64,8 @@ pub const ALLOWED: &[(&str, &str)] = &[
 /// The reasons why an operation is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The operation, as a fragment: "statefulset/db in shop, 3 -> 1 replicas".
-    pub wanted: String,
+    /// The operation, for the heading of the refusal: "statefulset/db in shop, 3 -> 1 replicas".
+    pub operation: String,
     /// The reasons, without duplicates.
     pub objections: Vec<Objection>,
 }

@@ -6,27 +6,27 @@ use crate::model::{ClaimPolicy, Code, Pdb, Resource};
 use crate::plan::{Confirmation, Objection, ObjectionKind};
 
 /// All reasons not to keep only the first `replicas` ordinals, except those of the engine.
-pub(super) fn of_set(situation: &Situation<'_>, replicas: u32, allowed: &[String]) -> Vec<Objection> {
+pub(super) fn scale_down_objections(situation: &Situation<'_>, replicas: u32, allowed: &[String]) -> Vec<Objection> {
     let mut found = Vec::new();
-    found.extend(deleting(situation));
-    found.extend(unread(situation));
-    found.extend(owner(situation));
-    found.extend(autoscalers(situation, "an autoscaler would change the replicas again"));
-    found.extend(rollout(situation));
-    found.extend(pods(situation, replicas));
+    found.extend(check_not_deleting(situation));
+    found.extend(check_required_reads(situation));
+    found.extend(check_owner(situation));
+    found.extend(check_autoscalers(situation, "an autoscaler would change the replicas again"));
+    found.extend(check_rollout(situation));
+    found.extend(check_pods(situation, replicas));
     found.extend(members::objections(situation, replicas));
-    found.extend(pdbs(situation, replicas));
-    overruled(found, allowed)
+    found.extend(check_pdbs(situation, replicas));
+    without_overridden(found, allowed)
 }
 
 /// Removes the objections that `--allow` overrides.
-pub(super) fn overruled(mut found: Vec<Objection>, allowed: &[String]) -> Vec<Objection> {
+pub(super) fn without_overridden(mut found: Vec<Objection>, allowed: &[String]) -> Vec<Objection> {
     found.retain(|objection| objection.allow.is_none_or(|word| !allowed.iter().any(|one| one == word)));
     found
 }
 
 /// Refuses if the StatefulSet controller would delete the PVCs.
-pub(super) fn policy(situation: &Situation<'_>) -> Option<Objection> {
+pub(super) fn check_retention_policy(situation: &Situation<'_>) -> Option<Objection> {
     let set = situation.workload;
     let deletes = set.when_scaled == ClaimPolicy::Delete && !set.claim_templates.is_empty();
     deletes.then(|| {
@@ -36,7 +36,7 @@ pub(super) fn policy(situation: &Situation<'_>) -> Option<Objection> {
             "persistentVolumeClaimRetentionPolicy.whenScaled is Delete",
             "PVCs are kept unless --delete-pvcs is set",
         )
-        .way_out(format!(
+        .hint(format!(
             "keep them: `kubectl patch statefulset {} -n {} --type merge -p \
              '{{\"spec\":{{\"persistentVolumeClaimRetentionPolicy\":{{\"whenScaled\":\"Retain\"}}}}}}'`, or delete \
              them with --delete-pvcs",
@@ -45,7 +45,7 @@ pub(super) fn policy(situation: &Situation<'_>) -> Option<Objection> {
     })
 }
 
-pub(super) fn deleting(situation: &Situation<'_>) -> Option<Objection> {
+pub(super) fn check_not_deleting(situation: &Situation<'_>) -> Option<Objection> {
     situation.workload.meta.deleting.map(|_| {
         Objection::new(
             "deleting",
@@ -57,13 +57,13 @@ pub(super) fn deleting(situation: &Situation<'_>) -> Option<Objection> {
 }
 
 /// Refuses if the resources that all other checks need could not be read.
-fn unread(situation: &Situation<'_>) -> Vec<Objection> {
+fn check_required_reads(situation: &Situation<'_>) -> Vec<Objection> {
     let gaps = [Resource::Pods, Resource::Claims].into_iter().filter_map(|needed| situation.snapshot.gap(needed));
     gaps.map(|gap| Objection::new("notRead", ObjectionKind::Unknown, gap.to_string(), "unknown counts as unsafe"))
         .collect()
 }
 
-fn owner(situation: &Situation<'_>) -> Option<Objection> {
+fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts)?;
     let objection = Objection::new(
         "owner",
@@ -73,16 +73,16 @@ fn owner(situation: &Situation<'_>) -> Option<Objection> {
     );
     let objection = match &owner.instead {
         _ if owner.only_grows => {
-            objection.way_out(format!("{} can only add members: create a new, smaller cluster instead", owner.title))
+            objection.hint(format!("{} can only add members: create a new, smaller cluster instead", owner.title))
         }
-        Some(instead) => objection.way_out(format!("change {instead}")),
+        Some(instead) => objection.hint(format!("change {instead}")),
         None => objection,
     };
     Some(if owner.delivers { objection.allow("gitops") } else { objection })
 }
 
 /// Refuses if an autoscaler scales the StatefulSet; `limit` is the rule that this breaks.
-pub(super) fn autoscalers(situation: &Situation<'_>, limit: &str) -> Vec<Objection> {
+pub(super) fn check_autoscalers(situation: &Situation<'_>, limit: &str) -> Vec<Objection> {
     if let Some(gap) = situation.snapshot.gap(Resource::Autoscalers) {
         let measured = format!("autoscalers are unknown ({})", gap.why);
         return vec![Objection::new("autoscaler", ObjectionKind::Unknown, measured, limit).allow("autoscaler")];
@@ -92,15 +92,15 @@ pub(super) fn autoscalers(situation: &Situation<'_>, limit: &str) -> Vec<Objecti
         .map(|finding| {
             let edit = || format!("kubectl edit {} -n {}", finding.subject, situation.workload.meta.namespace);
             Objection::new("autoscaler", ObjectionKind::Permanent, finding.message.clone(), limit)
-                .way_out(format!("pause it first: `{}`", finding.next.clone().unwrap_or_else(edit)))
+                .hint(format!("pause it first: `{}`", finding.next.clone().unwrap_or_else(edit)))
                 .allow("autoscaler")
         })
         .collect()
 }
 
-pub(super) fn rollout(situation: &Situation<'_>) -> Option<Objection> {
-    let (weight, measured) = match &situation.report.head.rollout {
-        Rollout::Complete => return partition(situation),
+pub(super) fn check_rollout(situation: &Situation<'_>) -> Option<Objection> {
+    let (kind, measured) = match &situation.report.head.rollout {
+        Rollout::Complete => return check_partition(situation),
         Rollout::InProgress { updated } => {
             (ObjectionKind::Transient, format!("a rollout is in progress ({updated} pods have the new revision)"))
         }
@@ -114,12 +114,12 @@ pub(super) fn rollout(situation: &Situation<'_>) -> Option<Objection> {
         ),
     };
     Some(
-        Objection::new("rollout", weight, measured, "all pods must have the same revision")
-            .way_out("finish the rollout first"),
+        Objection::new("rollout", kind, measured, "all pods must have the same revision")
+            .hint("finish the rollout first"),
     )
 }
 
-fn partition(situation: &Situation<'_>) -> Option<Objection> {
+fn check_partition(situation: &Situation<'_>) -> Option<Objection> {
     let partition = situation.report.head.partition.filter(|partition| *partition > 0)?;
     Some(
         Objection::new(
@@ -128,14 +128,14 @@ fn partition(situation: &Situation<'_>) -> Option<Objection> {
             format!("partition {partition} is set"),
             "the partition must be 0",
         )
-        .way_out("set it to 0 first"),
+        .hint("set it to 0 first"),
     )
 }
 
 /// The remaining members must be ready, and no other pod may be terminating.
-fn pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
+fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     let limit = "all remaining members must be ready";
-    let unwell = situation.remaining(replicas).filter_map(|row| {
+    let not_ready = situation.remaining(replicas).filter_map(|row| {
         let why = match &row.state {
             PodState::Ready => return None,
             PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => {
@@ -157,11 +157,11 @@ fn pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         };
         Some(Objection::new("leaving", ObjectionKind::Transient, measured, "members are removed one at a time"))
     });
-    unwell.chain(being_removed).collect()
+    not_ready.chain(being_removed).collect()
 }
 
 /// PDBs that require more healthy pods than would remain.
-fn pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
+fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     if let Some(gap) = situation.snapshot.gap(Resource::Budgets) {
         let unknown = Objection::new(
             "budget",
@@ -171,31 +171,31 @@ fn pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         );
         return vec![unknown.allow("budget")];
     }
-    let over = |budget: &&Pdb| {
-        budget.meta.namespace == situation.workload.meta.namespace
-            && budget.has_selector
-            && budget.selector.matches(&situation.workload.template.labels)
+    let covers_pods = |pdb: &&Pdb| {
+        pdb.meta.namespace == situation.workload.meta.namespace
+            && pdb.has_selector
+            && pdb.selector.matches(&situation.workload.template.labels)
     };
-    let broken = situation.snapshot.budgets.iter().filter(over).filter_map(|budget| {
-        let wanted = least(budget.min_available.as_deref()?, replicas)?;
-        (wanted > replicas).then(|| {
+    let violated = situation.snapshot.pdbs.iter().filter(covers_pods).filter_map(|pdb| {
+        let required = min_available_pods(pdb.min_available.as_deref()?, replicas)?;
+        (required > replicas).then(|| {
             Objection::new(
                 "budget",
                 ObjectionKind::Permanent,
                 format!("replicas would be {replicas}"),
-                format!("pdb/{} requires at least {wanted} healthy (minAvailable)", budget.meta.name),
+                format!("pdb/{} requires at least {required} healthy (minAvailable)", pdb.meta.name),
             )
-            .way_out(format!("lower minAvailable of pdb/{} first", budget.meta.name))
+            .hint(format!("lower minAvailable of pdb/{} first", pdb.meta.name))
             .allow("budget")
         })
     });
-    broken.collect()
+    violated.collect()
 }
 
 /// `minAvailable` as a number of pods. Percentages are rounded up, as the controller does.
-fn least(rule: &str, replicas: u32) -> Option<u32> {
-    match rule.strip_suffix('%') {
-        None => rule.parse().ok(),
+fn min_available_pods(min_available: &str, replicas: u32) -> Option<u32> {
+    match min_available.strip_suffix('%') {
+        None => min_available.parse().ok(),
         Some(percent) => {
             let share = u64::from(percent.parse::<u32>().ok()?) * u64::from(replicas);
             u32::try_from(share.div_ceil(100)).ok()
@@ -205,26 +205,26 @@ fn least(rule: &str, replicas: u32) -> Option<u32> {
 
 /// The word to type for a node that sends no heartbeats.
 pub(super) fn node_off_confirmation(node: &str) -> Confirmation {
-    Confirmation { what: format!("node/{node} is off, and nothing runs on it"), word: node.to_owned() }
+    Confirmation { statement: format!("node/{node} is off, and nothing runs on it"), word: node.to_owned() }
 }
 
-/// Refuses if this was not confirmed, and cannot be at a prompt.
+/// Refuses because the node was not confirmed to be off, and there is no prompt.
 pub(super) fn node_off_unconfirmed(node: &str, pod: &str, limit: &str) -> Objection {
     let measured = format!("node/{node} is NotReady: it is unknown whether {pod} still runs there");
     Objection::new("nodeOff", ObjectionKind::Unknown, measured, limit)
-        .way_out("power it off, and confirm this with --allow node-off")
+        .hint("power it off, and confirm this with --allow node-off")
         .allow("node-off")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::least;
+    use super::min_available_pods;
 
     #[test]
     fn percentages_count_of_the_new_size_and_round_up() {
         let cases = [("2", 3, Some(2)), ("50%", 3, Some(2)), ("100%", 2, Some(2)), ("x", 3, None)];
-        for (rule, replicas, wanted) in cases {
-            assert_eq!(least(rule, replicas), wanted, "{rule} of {replicas}");
+        for (min_available, replicas, required) in cases {
+            assert_eq!(min_available_pods(min_available, replicas), required, "{min_available} of {replicas}");
         }
     }
 }

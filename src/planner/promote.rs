@@ -4,11 +4,11 @@ mod candidate;
 
 use jiff::Timestamp;
 
-use self::candidate::against;
-use super::clients::{Clients, clients, clients_of_failed_primary, sessions};
+use self::candidate::candidate_objections;
+use super::clients::{ClientRouting, plan_failover_routing, plan_routing, sessions_note};
 use super::failover;
-use super::objections::overruled;
-use super::restart::{held_back, is_safe_restart_recorded, record_safe_restart};
+use super::objections::without_overridden;
+use super::restart::{is_safe_restart_recorded, next_restart_backoff, record_safe_restart};
 use super::{Refusal, Situation};
 use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
@@ -26,7 +26,7 @@ pub struct Promote {
     /// The method (`--path`).
     pub path: SwitchoverPath,
     /// The timeout of each step, if set.
-    pub step_limit: Option<Limit>,
+    pub step_timeout: Option<Limit>,
     /// Whether to test a write at the end (`--verify-write`).
     pub verify_write: bool,
     /// The accepted data loss of a failover (`--failover`); `None` for a switchover.
@@ -38,7 +38,7 @@ pub struct Promote {
 pub enum AcceptedLoss {
     /// Confirmed at the prompt, once it is measured.
     Confirm,
-    /// At most so many bytes. An unknown amount is refused.
+    /// At most this many bytes. An unknown amount is refused.
     Bytes(u64),
     /// Any amount.
     Any,
@@ -56,15 +56,15 @@ pub struct Candidate {
 impl Candidate {
     /// Whether it can be promoted.
     #[must_use]
-    pub fn is_fit(&self) -> bool {
+    pub fn is_eligible(&self) -> bool {
         self.objections.is_empty()
     }
 
     /// Sorts by eligibility, then synchronous replicas first, then by lag.
     fn rank(&self) -> (bool, bool, u64, u32) {
-        let confirms = matches!(self.row.sync, Some(SyncState::Sync | SyncState::Quorum));
+        let is_synchronous = matches!(self.row.sync, Some(SyncState::Sync | SyncState::Quorum));
         let lag = self.row.lag.as_ref().and_then(|lag| lag.bytes.value()).copied().unwrap_or(u64::MAX);
-        (!self.is_fit(), !confirms, lag, self.row.ordinal)
+        (!self.is_eligible(), !is_synchronous, lag, self.row.ordinal)
     }
 }
 
@@ -72,19 +72,19 @@ impl Candidate {
 ///
 /// # Errors
 /// If nothing in this StatefulSet can be promoted now.
-pub fn candidates(situation: &Situation<'_>, wanted: &Promote) -> Result<Vec<Candidate>, Refusal> {
-    let objections = overruled(of_set(situation, wanted), &wanted.allowed);
+pub fn candidates(situation: &Situation<'_>, request: &Promote) -> Result<Vec<Candidate>, Refusal> {
+    let objections = without_overridden(workload_objections(situation, request), &request.allowed);
     if !objections.is_empty() {
-        return Err(refusal(situation, None, wanted, objections));
+        return Err(refusal(situation, None, request, objections));
     }
     let rows = situation.report.rows.iter().filter(|row| row.role == Known::Value(Role::Replica));
     let mut found: Vec<Candidate> = rows
         .map(|row| {
-            let objections = match promotion(situation, &row.pod, wanted) {
-                Ok(parts) => against(situation, row, wanted, parts),
+            let objections = match plan_parts(situation, &row.pod, request) {
+                Ok(parts) => candidate_objections(situation, row, request, parts),
                 Err(objection) => vec![objection],
             };
-            Candidate { row: row.clone(), objections: overruled(objections, &wanted.allowed) }
+            Candidate { row: row.clone(), objections: without_overridden(objections, &request.allowed) }
         })
         .collect();
     found.sort_by_key(Candidate::rank);
@@ -98,70 +98,72 @@ pub fn candidates(situation: &Situation<'_>, wanted: &Promote) -> Result<Vec<Can
 pub fn promote(
     situation: &Situation<'_>,
     to: &PodName,
-    wanted: &Promote,
+    request: &Promote,
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
-    let judged = candidates(situation, wanted)?;
-    let refuse = |objections| refusal(situation, Some(to), wanted, objections);
-    let Some(candidate) = judged.iter().find(|candidate| candidate.row.pod == *to) else {
-        return Err(refuse(vec![no_replica(situation, to)]));
+    let ranked = candidates(situation, request)?;
+    let refuse = |objections| refusal(situation, Some(to), request, objections);
+    let Some(candidate) = ranked.iter().find(|candidate| candidate.row.pod == *to) else {
+        return Err(refuse(vec![not_a_replica(situation, to)]));
     };
-    if !candidate.is_fit() {
+    if !candidate.is_eligible() {
         return Err(refuse(candidate.objections.clone()));
     }
-    let parts = promotion(situation, to, wanted).map_err(|objection| refuse(vec![objection]))?;
+    let parts = plan_parts(situation, to, request).map_err(|objection| refuse(vec![objection]))?;
     if parts.promotion.promote.is_empty() {
         // `--allow` cannot override this: clients must not be sent to a member that is not promoted.
         return Err(refuse(parts.promotion.objections));
     }
-    let mut objections = failover::loss(&parts, wanted);
-    if wanted.verify_write && parts.promotion.verify_write.is_none() {
+    let mut objections = failover::check_data_loss(&parts, request);
+    if request.verify_write && parts.promotion.verify_write.is_none() {
         let measured = format!("testing a write to {} is not supported", situation.engine.title());
         objections.push(
             Objection::new("noVerify", ObjectionKind::Permanent, measured, "--verify-write needs this")
-                .way_out("omit --verify-write"),
+                .hint("omit --verify-write"),
         );
     }
-    let objections = overruled(objections, &wanted.allowed);
+    let objections = without_overridden(objections, &request.allowed);
     if !objections.is_empty() {
         return Err(refuse(objections));
     }
-    Ok(plan(situation, to, wanted, parts, id, now))
+    Ok(assemble_plan(situation, to, request, parts, id, now))
 }
 
 /// Returns the probe that measures the unreplicated data of a failed primary, and the pod to run it in.
 #[must_use]
-pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, wanted: &Promote) -> Option<(Pin, Probe)> {
-    let promoting = promoting(situation, to, wanted).ok()?;
-    let OldPrimary::Failed(FailedPrimary { server: Some(place), .. }) = &promoting.old_primary else { return None };
-    let probe = situation.with_answers(|answers| situation.engine.measure_data_loss(answers, &promoting))?;
-    Some((place.pod.clone(), probe))
+pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Option<(Pin, Probe)> {
+    let engine_request = promotion_request(situation, to, request).ok()?;
+    let OldPrimary::Failed(FailedPrimary { server: Some(server), .. }) = &engine_request.old_primary else {
+        return None;
+    };
+    let probe = situation.with_answers(|answers| situation.engine.measure_data_loss(answers, &engine_request))?;
+    Some((server.pod.clone(), probe))
 }
 
-/// What a plan is made from.
+/// The inputs of a promotion plan.
 pub(super) struct PlanParts {
     pub(super) old_primary: OldPrimary,
     pub(super) promotion: Promotion,
-    pub(super) clients: Clients,
+    pub(super) clients: ClientRouting,
 }
 
-fn plan(
+fn assemble_plan(
     situation: &Situation<'_>,
     to: &PodName,
-    wanted: &Promote,
+    request: &Promote,
     parts: PlanParts,
     id: RunId,
     now: Timestamp,
 ) -> Plan {
     let PlanParts { old_primary, promotion, mut clients } = parts;
     let (from, failed_primary) = match &old_primary {
-        OldPrimary::Healthy(place) => (place.name(), None),
+        OldPrimary::Healthy(server) => (server.name(), None),
         OldPrimary::Failed(failed_primary) => (failed_primary.pod.clone(), Some(failed_primary)),
     };
     let mut notes = promotion.notes;
     if !situation.is_sharded() {
-        notes.extend(sessions(situation, &from));
+        notes.extend(sessions_note(situation, &from));
     }
     let mut steps = promotion.before;
     let first = steps.len();
@@ -170,17 +172,17 @@ fn plan(
     }
     steps.extend(promotion.fence);
     let batch_from = promotion.in_one_batch.then_some(steps.len());
-    let awaited = if promotion.moves_clients { clients.managed_by_others() } else { Vec::new() };
+    let awaited = if promotion.moves_clients { clients.delegate_to_failover_manager() } else { Vec::new() };
     steps.extend(clients.steps);
     notes.extend(clients.notes);
-    let leads = steps.len();
+    let promote_index = steps.len();
     steps.extend(promotion.promote);
-    if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(leads)) {
-        step.requires.extend(failover::before_promotion(situation, failed_primary, to));
-        notes.extend(failover::note(situation, failed_primary));
+    if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
+        step.requires.extend(failover::promotion_preconditions(situation, failed_primary, to));
+        notes.extend(failover::already_cordoned_note(situation, failed_primary));
     }
-    if let (Some(failed_primary), Some(returns)) = (failed_primary, promotion.rejoins_when) {
-        steps.extend(failover::delete_after_failover(situation, failed_primary, returns));
+    if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
+        steps.extend(failover::delete_after_failover(situation, failed_primary, rejoined_when));
     }
     let last = steps.len().saturating_sub(1);
     steps.extend(promotion.after);
@@ -188,20 +190,20 @@ fn plan(
         step.ensures.extend(awaited);
     }
     steps.extend(promotion.verify_write);
-    let reached = steps.len();
+    let goal_reached_index = steps.len();
     if let (Some(failed_primary), Some(rejoin)) =
         (failed_primary, promotion.failover.and_then(|failover| failover.rejoin))
     {
         steps.extend(failover::rejoin(situation, failed_primary, rejoin));
     }
-    if let (Some(failed_primary), Some(turn)) = (failed_primary, promotion.demote_on_return) {
-        steps.extend(failover::demote_on_return(situation, failed_primary, turn));
+    if let (Some(failed_primary), Some(demote)) = (failed_primary, promotion.demote_on_return) {
+        steps.extend(failover::demote_on_return(situation, failed_primary, demote));
     }
     steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, now)));
     if let Some(step) = steps.first_mut() {
         step.requires.push(Check::SafeToPromote { pod: to.clone() });
     }
-    if let Some(limit) = wanted.step_limit {
+    if let Some(limit) = request.step_timeout {
         for step in &mut steps {
             step.limit = limit;
         }
@@ -212,56 +214,62 @@ fn plan(
         notes,
         confirmations: failed_primary.map(failover::confirmations).unwrap_or_default(),
         write_pause: failed_primary.is_none().then_some(WritePause { first, last, batch_from }),
-        can_wait_from: failed_primary.filter(|failed_primary| !failed_primary.node_ready).map(|_| reached),
+        can_wait_from: failed_primary.filter(|failed_primary| !failed_primary.node_ready).map(|_| goal_reached_index),
         steps,
-        ..situation.plan(id, now, goal, &wanted.allowed)
+        ..situation.plan(id, now, goal, &request.allowed)
     }
 }
 
 /// Runs all checks again, immediately before the promotion starts.
-pub(super) fn objections_now(situation: &Situation<'_>, to: &PodName, plan: &Plan) -> Vec<Objection> {
+pub(super) fn recheck(situation: &Situation<'_>, to: &PodName, plan: &Plan) -> Vec<Objection> {
     let (expected, failover) = match &plan.goal {
         Goal::Promote { from, failover, .. } => (from.clone(), failover.then_some(AcceptedLoss::Any)),
         Goal::ScaleDown { .. } | Goal::Migrate { .. } | Goal::Finish { .. } | Goal::Undo { .. } => (None, None),
     };
-    let wanted = Promote { expected, failover, allowed: plan.overrides.clone(), ..Promote::default() };
-    match candidates(situation, &wanted) {
+    let request = Promote { expected, failover, allowed: plan.overrides.clone(), ..Promote::default() };
+    match candidates(situation, &request) {
         Err(refusal) => refusal.objections,
-        Ok(judged) => match judged.into_iter().find(|candidate| candidate.row.pod == *to) {
+        Ok(ranked) => match ranked.into_iter().find(|candidate| candidate.row.pod == *to) {
             Some(candidate) => candidate.objections,
-            None => vec![no_replica(situation, to)],
+            None => vec![not_a_replica(situation, to)],
         },
     }
 }
 
 /// Gets the steps of the engine, and those that redirect clients.
-fn promotion(situation: &Situation<'_>, to: &PodName, wanted: &Promote) -> Result<PlanParts, Objection> {
-    let mut promoting = promoting(situation, to, wanted)?;
-    let clients = match &promoting.old_primary {
-        OldPrimary::Healthy(place) => clients(situation, situation.pod(&place.name()), &promoting.candidate),
-        OldPrimary::Failed(failed) => clients_of_failed_primary(situation, &failed.pod, &promoting.candidate),
+fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Result<PlanParts, Objection> {
+    let mut engine_request = promotion_request(situation, to, request)?;
+    let clients = match &engine_request.old_primary {
+        OldPrimary::Healthy(server) => {
+            plan_routing(situation, situation.pod(&server.name()), &engine_request.candidate)
+        }
+        OldPrimary::Failed(failed) => plan_failover_routing(situation, &failed.pod, &engine_request.candidate),
     };
-    let direct = promoting.candidate.host.clone().unwrap_or_else(|| to.to_string());
-    promoting.verify_host = wanted.verify_write.then(|| clients.service.clone().unwrap_or(direct));
-    let promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &promoting));
-    Ok(PlanParts { old_primary: promoting.old_primary, promotion, clients })
+    let direct = engine_request.candidate.host.clone().unwrap_or_else(|| to.to_string());
+    engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
+    let promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
+    Ok(PlanParts { old_primary: engine_request.old_primary, promotion, clients })
 }
 
 /// Describes the promotion for the engine: the old primary, the candidate and the other members.
-fn promoting<'a>(situation: &Situation<'a>, to: &PodName, wanted: &Promote) -> Result<PromotionRequest<'a>, Objection> {
-    let old_primary = match wanted.failover {
-        None => OldPrimary::Healthy(place(situation, &from(situation, to, wanted)?)?),
+fn promotion_request<'a>(
+    situation: &Situation<'a>,
+    to: &PodName,
+    request: &Promote,
+) -> Result<PromotionRequest<'a>, Objection> {
+    let old_primary = match request.failover {
+        None => OldPrimary::Healthy(member_server(situation, &primary_replaced_by(situation, to, request)?)?),
         Some(_) => OldPrimary::Failed(failover::find_failed_primary(situation)?),
     };
-    let candidate = place(situation, to)?;
+    let candidate = member_server(situation, to)?;
     let from = match &old_primary {
-        OldPrimary::Healthy(place) => place.name(),
+        OldPrimary::Healthy(server) => server.name(),
         OldPrimary::Failed(failed) => failed.pod.clone(),
     };
     let others = situation.report.rows.iter().filter(|row| row.pod != *to && row.pod != from && row.wanted);
-    let siblings = others.map(|row| place(situation, &row.pod)).collect::<Result<_, _>>()?;
+    let siblings = others.map(|row| member_server(situation, &row.pod)).collect::<Result<_, _>>()?;
     let restart_backoff = match (&old_primary, situation.pod(&from)) {
-        (OldPrimary::Healthy(old), Some(pod)) => held_back(pod, &old.container, situation.snapshot.taken_at),
+        (OldPrimary::Healthy(old), Some(pod)) => next_restart_backoff(pod, &old.container, situation.snapshot.taken_at),
         (OldPrimary::Healthy(_), None) => Known::Unknown("pod not found".to_owned()),
         (OldPrimary::Failed(_), _) => Known::Unknown("not needed for a failover".to_owned()),
     };
@@ -271,7 +279,7 @@ fn promoting<'a>(situation: &Situation<'a>, to: &PodName, wanted: &Promote) -> R
         old_primary,
         siblings,
         max_lag_bytes: situation.max_lag_bytes,
-        path: wanted.path,
+        path: request.path,
         restart_is_safe: is_safe_restart_recorded(situation),
         restart_backoff,
         verify_host: None,
@@ -279,15 +287,15 @@ fn promoting<'a>(situation: &Situation<'a>, to: &PodName, wanted: &Promote) -> R
 }
 
 /// The primary that a candidate replaces: the only one, or that of its shard.
-fn from(situation: &Situation<'_>, to: &PodName, wanted: &Promote) -> Result<PodName, Objection> {
-    let Some(own) = situation.shard_primary_of(to) else { return primary(situation) };
-    match wanted.expected.as_ref().filter(|expected| **expected != own) {
-        Some(expected) => Err(not_expected(&own, expected)),
-        None => Ok(own),
+fn primary_replaced_by(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Result<PodName, Objection> {
+    let Some(shard_primary) = situation.shard_primary_of(to) else { return single_primary(situation) };
+    match request.expected.as_ref().filter(|expected| **expected != shard_primary) {
+        Some(expected) => Err(unexpected_primary(&shard_primary, expected)),
+        None => Ok(shard_primary),
     }
 }
 
-fn not_expected(primary: &PodName, expected: &PodName) -> Objection {
+fn unexpected_primary(primary: &PodName, expected: &PodName) -> Objection {
     Objection::new(
         "expectedPrimary",
         ObjectionKind::Permanent,
@@ -297,11 +305,11 @@ fn not_expected(primary: &PodName, expected: &PodName) -> Objection {
 }
 
 /// The primary, if there is exactly one.
-fn primary(situation: &Situation<'_>) -> Result<PodName, Objection> {
+fn single_primary(situation: &Situation<'_>) -> Result<PodName, Objection> {
     let found: Vec<&PodName> = situation.topology.primaries().map(|member| &member.pod).collect();
     match found.as_slice() {
         [one] => Ok((*one).clone()),
-        [] if leads_standbys(situation) => Err(Objection::new(
+        [] if is_standby_cluster(situation) => Err(Objection::new(
             "standbyCluster",
             ObjectionKind::Permanent,
             "the StatefulSet replicates from another cluster: no member accepts writes",
@@ -313,7 +321,7 @@ fn primary(situation: &Situation<'_>) -> Result<PodName, Objection> {
             "no member is known to be the primary",
             "a switchover needs a primary that responds",
         )
-        .way_out(without_primary(situation))),
+        .hint(no_primary_hint(situation))),
         several => {
             let names: Vec<String> = several.iter().map(ToString::to_string).collect();
             Err(Objection::new(
@@ -326,12 +334,12 @@ fn primary(situation: &Situation<'_>) -> Result<PodName, Objection> {
     }
 }
 
-fn leads_standbys(situation: &Situation<'_>) -> bool {
+fn is_standby_cluster(situation: &Situation<'_>) -> bool {
     situation.topology.members.iter().any(|member| member.role == Known::Value(Role::StandbyLeader))
 }
 
-/// What to do if the primary does not respond.
-fn without_primary(situation: &Situation<'_>) -> String {
+/// The hint for an unresponsive primary.
+fn no_primary_hint(situation: &Situation<'_>) -> String {
     if !situation.engine.supports_failover() {
         return "bring the primary back; `kubectl stateful status` shows what is wrong".to_owned();
     }
@@ -343,7 +351,7 @@ fn without_primary(situation: &Situation<'_>) -> String {
 }
 
 /// Finds the container and host name of a member.
-pub(super) fn place(situation: &Situation<'_>, name: &PodName) -> Result<MemberServer, Objection> {
+pub(super) fn member_server(situation: &Situation<'_>, name: &PodName) -> Result<MemberServer, Objection> {
     let row = situation.report.rows.iter().find(|row| row.pod == *name);
     let pod: Option<&Pod> = situation.pod(name);
     let missing = || {
@@ -360,7 +368,7 @@ pub(super) fn place(situation: &Situation<'_>, name: &PodName) -> Result<MemberS
 }
 
 /// The checks that concern the whole StatefulSet.
-fn of_set(situation: &Situation<'_>, wanted: &Promote) -> Vec<Objection> {
+fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {
     let mut found = Vec::new();
     if situation.workload.meta.deleting.is_some() {
         found.push(Objection::new(
@@ -374,41 +382,41 @@ fn of_set(situation: &Situation<'_>, wanted: &Promote) -> Vec<Objection> {
         let measured = format!("pods are unknown ({})", gap.why);
         found.push(Objection::new("notRead", ObjectionKind::Unknown, measured, "unknown counts as unsafe"));
     }
-    found.extend(owner(situation));
-    found.extend(rollout(situation));
+    found.extend(check_owner(situation));
+    found.extend(check_rollout(situation));
     if situation.is_sharded() {
         let failed_primary =
-            wanted.failover.and_then(|_| failover::find_failed_primary(situation).ok()).map(|failed| failed.pod);
-        found.extend(unknown_roles(situation, failed_primary.as_ref()));
+            request.failover.and_then(|_| failover::find_failed_primary(situation).ok()).map(|failed| failed.pod);
+        found.extend(check_roles_known(situation, failed_primary.as_ref()));
         return found;
     }
     if situation.topology.is_peer_cluster() {
         let title = situation.topology.title.as_deref().unwrap_or(situation.engine.title());
         let measured = format!("{title} has no primary: all members are peers");
-        let equals = Objection::new("equals", ObjectionKind::Permanent, measured, "only a replica can be promoted");
-        let elsewhere = "to move clients to another member, change the Service or proxy in front of it";
-        found.push(equals.way_out(situation.engine.leader_transfer_hint().unwrap_or(elsewhere)));
+        let no_primary = Objection::new("equals", ObjectionKind::Permanent, measured, "only a replica can be promoted");
+        let default_hint = "to move clients to another member, change the Service or proxy in front of it";
+        found.push(no_primary.hint(situation.engine.leader_transfer_hint().unwrap_or(default_hint)));
         return found;
     }
-    let from = match wanted.failover {
-        None => primary(situation),
-        Some(_) => failover::find_failed_primary(situation).map(|lost| lost.pod),
+    let from = match request.failover {
+        None => single_primary(situation),
+        Some(_) => failover::find_failed_primary(situation).map(|failed| failed.pod),
     };
-    match (&from, &wanted.expected) {
+    match (&from, &request.expected) {
         (Err(objection), _) => found.push(objection.clone()),
-        (Ok(primary), Some(expected)) if primary != expected => found.push(not_expected(primary, expected)),
+        (Ok(primary), Some(expected)) if primary != expected => found.push(unexpected_primary(primary, expected)),
         (Ok(_), _) => {}
     }
     // The failed primary does not respond, so its role is unknown.
-    let failed_primary = from.ok().filter(|_| wanted.failover.is_some());
-    found.extend(unknown_roles(situation, failed_primary.as_ref()));
+    let failed_primary = from.ok().filter(|_| request.failover.is_some());
+    found.extend(check_roles_known(situation, failed_primary.as_ref()));
     found
 }
 
 /// A member with an unknown role may accept writes.
-fn unknown_roles(situation: &Situation<'_>, but: Option<&PodName>) -> Vec<Objection> {
+fn check_roles_known(situation: &Situation<'_>, except: Option<&PodName>) -> Vec<Objection> {
     let unknown = situation.report.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
-    let unknown = unknown.filter(|row| Some(&row.pod) != but);
+    let unknown = unknown.filter(|row| Some(&row.pod) != except);
     unknown
         .map(|row| {
             Objection::new(
@@ -421,7 +429,7 @@ fn unknown_roles(situation: &Situation<'_>, but: Option<&PodName>) -> Vec<Object
         .collect()
 }
 
-fn owner(situation: &Situation<'_>) -> Option<Objection> {
+fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation.report.head.owner.as_ref()?;
     // Patroni itself decides who is the primary, also if an operator created the StatefulSet.
     let switch = owner.switch.as_ref().filter(|_| situation.engine.name() != "patroni")?;
@@ -432,21 +440,21 @@ fn owner(situation: &Situation<'_>) -> Option<Objection> {
             format!("managed by {} ({})", owner.title, owner.by),
             "the operator would revert the roles, or create a second primary",
         )
-        .way_out(switch.clone()),
+        .hint(switch.clone()),
     )
 }
 
-fn rollout(situation: &Situation<'_>) -> Option<Objection> {
+fn check_rollout(situation: &Situation<'_>) -> Option<Objection> {
     let measured = match &situation.report.head.rollout {
         Rollout::Complete | Rollout::Partitioned { .. } | Rollout::WaitsForDeletion { .. } => return None,
         Rollout::InProgress { updated } => format!("a rollout is in progress ({updated} pods have the new revision)"),
         Rollout::Stuck { pod, .. } => format!("a rollout is stuck at {pod}"),
     };
     let limit = "pods must not be replaced during a promotion";
-    Some(Objection::new("rollout", ObjectionKind::Transient, measured, limit).way_out("finish the rollout first"))
+    Some(Objection::new("rollout", ObjectionKind::Transient, measured, limit).hint("finish the rollout first"))
 }
 
-fn no_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
+fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
     let role = situation.report.rows.iter().find(|row| row.pod == *name).map(|row| &row.role);
     let measured = match role {
         None => format!("the StatefulSet has no pod {name}"),
@@ -456,9 +464,9 @@ fn no_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
     Objection::new("noReplica", ObjectionKind::Permanent, measured, "only a replica can be promoted")
 }
 
-fn refusal(situation: &Situation<'_>, to: Option<&PodName>, wanted: &Promote, objections: Vec<Objection>) -> Refusal {
+fn refusal(situation: &Situation<'_>, to: Option<&PodName>, request: &Promote, objections: Vec<Objection>) -> Refusal {
     let set = situation.workload;
-    let word = if wanted.failover.is_some() { "failover" } else { "switchover" };
+    let operation_name = if request.failover.is_some() { "failover" } else { "switchover" };
     let to = to.map(|to| format!(" to {to}")).unwrap_or_default();
-    Refusal { wanted: format!("{} in {}, {word}{to}", set.display(), set.meta.namespace), objections }
+    Refusal { operation: format!("{} in {}, {operation_name}{to}", set.display(), set.meta.namespace), objections }
 }

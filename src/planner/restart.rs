@@ -7,14 +7,14 @@ use crate::model::{ContainerName, Known, Phase, Pod};
 use crate::plan::{AppliedWhen, Check, Effect, Limit, Step, Undo, When};
 
 /// The back-off before each restart, in seconds. The first restart is immediate.
-const HELD_BACK: [u64; 6] = [10, 20, 40, 80, 160, 300];
+const BACKOFF_SECONDS: [u64; 6] = [10, 20, 40, 80, 160, 300];
 
-/// After a container has run for so many seconds, the back-off starts again from zero.
-const FORGOTTEN: i64 = 600;
+/// After a container has run for this many seconds, the back-off starts again from zero.
+const BACKOFF_RESET_SECONDS: i64 = 600;
 
 /// Returns the back-off, in seconds, if the container stopped now. It follows the last measured one: kubelets can be configured with
 /// shorter ones.
-pub(super) fn held_back(pod: &Pod, container: &ContainerName, now: Timestamp) -> Known<u64> {
+pub(super) fn next_restart_backoff(pod: &Pod, container: &ContainerName, now: Timestamp) -> Known<u64> {
     let Some(state) = pod.container_states.iter().find(|state| state.name == *container && !state.init) else {
         return Known::Unknown("the kubelet reports no state of the container".to_owned());
     };
@@ -25,43 +25,47 @@ pub(super) fn held_back(pod: &Pod, container: &ContainerName, now: Timestamp) ->
     let Some(started) = started else {
         return Known::Unknown("the kubelet does not report when the container started".to_owned());
     };
-    if now.duration_since(started).as_secs() > FORGOTTEN {
+    if now.duration_since(started).as_secs() > BACKOFF_RESET_SECONDS {
         return Known::Value(0);
     }
     let Some(ended) = state.last_end.as_ref().and_then(|end| end.at) else {
         return Known::Unknown("the kubelet does not report when the container last stopped".to_owned());
     };
     let last = u64::try_from(started.duration_since(ended).as_secs()).unwrap_or_default();
-    let next = HELD_BACK.into_iter().find(|seconds| *seconds > last);
-    Known::Value(next.unwrap_or(HELD_BACK[HELD_BACK.len() - 1]))
+    let next = BACKOFF_SECONDS.into_iter().find(|seconds| *seconds > last);
+    Known::Value(next.unwrap_or(BACKOFF_SECONDS[BACKOFF_SECONDS.len() - 1]))
 }
 
 /// The annotation with the revision whose pods have restarted as replicas.
 const SAFE_RESTART_ANNOTATION: &str = "kubectl-stateful.io/restarts-as-replica";
 
 /// Timeout for setting the annotation, which is one request.
-const NOTE_LIMIT: Limit = Limit::seconds(30);
+const ANNOTATE_TIMEOUT: Limit = Limit::seconds(30);
 
 /// Whether pods of this revision have restarted as replicas before.
 pub(super) fn is_safe_restart_recorded(situation: &Situation<'_>) -> bool {
     let revision = &situation.report.head.update_revision;
-    let proof =
-        situation.workload.meta.annotations.get(SAFE_RESTART_ANNOTATION).and_then(|proof| proof.split(' ').next());
-    !revision.is_empty() && proof == Some(revision.as_str())
+    let recorded = situation
+        .workload
+        .meta
+        .annotations
+        .get(SAFE_RESTART_ANNOTATION)
+        .and_then(|recorded| recorded.split(' ').next());
+    !revision.is_empty() && recorded == Some(revision.as_str())
 }
 
-/// Records that with the date, so that the next switchover does not wait for the restart.
+/// Annotates the revision as safe to restart, so that the next switchover does not wait for the restart.
 pub(super) fn record_safe_restart(situation: &Situation<'_>, now: Timestamp) -> Step {
     let value = format!("{} seen {}", situation.report.head.update_revision, now.strftime("%Y-%m-%d"));
-    let noted = Check::Annotated { key: SAFE_RESTART_ANNOTATION.to_owned(), value: value.clone() };
+    let annotated = Check::Annotated { key: SAFE_RESTART_ANNOTATION.to_owned(), value: value.clone() };
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: Effect::Annotate { key: SAFE_RESTART_ANNOTATION.to_owned(), value },
-        applied_when: AppliedWhen::Observed(noted),
+        applied_when: AppliedWhen::Observed(annotated),
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: "the annotation remains valid".to_owned() },
-        limit: NOTE_LIMIT,
+        limit: ANNOTATE_TIMEOUT,
     }
 }
 
@@ -70,34 +74,34 @@ mod tests {
     use super::*;
     use crate::model::{ContainerState, End};
 
-    fn after(restarts: u32, held: i64, runs: i64) -> Known<u64> {
+    fn backoff_after(restarts: u32, last_backoff: i64, uptime: i64) -> Known<u64> {
         let at = |seconds: i64| Timestamp::from_second(1_000_000 + seconds).expect("a time");
         let state = ContainerState {
             name: "postgres".into(),
             restarts,
-            now: Phase::Running { since: Some(at(held)) },
+            now: Phase::Running { since: Some(at(last_backoff)) },
             last_end: (restarts > 0).then(|| End { at: Some(at(0)), ..End::default() }),
             ..ContainerState::default()
         };
         let pod = Pod { container_states: vec![state], ..Pod::default() };
-        held_back(&pod, &"postgres".into(), at(held + runs))
+        next_restart_backoff(&pod, &"postgres".into(), at(last_backoff + uptime))
     }
 
     #[test]
     fn the_back_off_grows_with_each_restart() {
-        assert_eq!(after(0, 0, 5), Known::Value(0), "first restart");
-        for (held, next) in [(1, 10), (11, 20), (24, 40), (45, 80), (90, 160), (170, 300), (301, 300)] {
-            assert_eq!(after(2, held, 30), Known::Value(next), "last back-off {held} s");
+        assert_eq!(backoff_after(0, 0, 5), Known::Value(0), "first restart");
+        for (last_backoff, next) in [(1, 10), (11, 20), (24, 40), (45, 80), (90, 160), (170, 300), (301, 300)] {
+            assert_eq!(backoff_after(2, last_backoff, 30), Known::Value(next), "last back-off {last_backoff} s");
         }
-        assert_eq!(after(5, 170, 601), Known::Value(0), "reset after 600 s");
+        assert_eq!(backoff_after(5, 170, 601), Known::Value(0), "reset after 600 s");
     }
 
     #[test]
     fn the_back_off_is_unknown_without_the_state_of_the_container() {
-        let silent = Pod::default();
-        assert!(held_back(&silent, &"postgres".into(), Timestamp::UNIX_EPOCH).value().is_none());
+        let without_status = Pod::default();
+        assert!(next_restart_backoff(&without_status, &"postgres".into(), Timestamp::UNIX_EPOCH).value().is_none());
         let state = ContainerState { name: "postgres".into(), restarts: 1, ..ContainerState::default() };
         let pod = Pod { container_states: vec![state], ..Pod::default() };
-        assert!(held_back(&pod, &"postgres".into(), Timestamp::UNIX_EPOCH).value().is_none());
+        assert!(next_restart_backoff(&pod, &"postgres".into(), Timestamp::UNIX_EPOCH).value().is_none());
     }
 }

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::objections::{of_set, overruled, policy};
+use super::objections::{check_retention_policy, scale_down_objections, without_overridden};
 use super::{Refusal, Situation, gitops, members};
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
@@ -19,7 +19,7 @@ const SLACK_SECONDS: u64 = 300;
 const DEFAULT_GRACE_SECONDS: u64 = 30;
 
 /// Timeout for deleting a PVC, which is protected until no pod uses it.
-const CLAIM_LIMIT: Limit = Limit::seconds(120);
+const DELETE_CLAIM_TIMEOUT: Limit = Limit::seconds(120);
 
 /// A request for a scale-down.
 #[derive(Clone, Debug)]
@@ -33,46 +33,46 @@ pub struct ScaleDown {
     /// The overrides (`--allow`).
     pub allowed: Vec<String>,
     /// The timeout of each step, if set.
-    pub step_limit: Option<Limit>,
+    pub step_timeout: Option<Limit>,
 }
 
 /// Plans a scale-down.
 ///
 /// # Errors
 /// If any check refuses it.
-pub fn scale_down(situation: &Situation<'_>, wanted: &ScaleDown, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
+pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
     let set = situation.workload;
-    let objections = objections(situation, wanted);
+    let objections = objections(situation, request);
     if !objections.is_empty() {
-        let words = format!("{} in {}, {} -> {} replicas", set.display(), set.meta.namespace, set.replicas, wanted.to);
-        return Err(Refusal { wanted: words, objections });
+        let operation =
+            format!("{} in {}, {} -> {} replicas", set.display(), set.meta.namespace, set.replicas, request.to);
+        return Err(Refusal { operation, objections });
     }
     let (mut steps, mut notes) = (Vec::new(), Vec::new());
-    for (row, to) in situation.removed(wanted.to).zip((wanted.to..set.replicas).rev()) {
+    for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
         let removal = removal(situation, &row.pod, to);
-        notes.extend(sessions(row));
-        notes.extend(claims(situation, row, &removal, wanted));
-        steps.extend(ordinal(situation, wanted, row, removal, to));
+        notes.extend(sessions_note(row));
+        notes.extend(claim_notes(situation, row, &removal, request));
+        steps.extend(removal_steps(situation, request, row, removal, to));
     }
-    notes.extend(gitops::replicas(situation, wanted.to));
-    let goal = Goal::ScaleDown { from: set.replicas, to: wanted.to };
-    Ok(Plan { notes, steps, ..situation.plan(id, now, goal, &wanted.allowed) })
+    notes.extend(gitops::scale_up_notes(situation, request.to));
+    let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
+    Ok(Plan { notes, steps, ..situation.plan(id, now, goal, &request.allowed) })
 }
 
-fn objections(situation: &Situation<'_>, wanted: &ScaleDown) -> Vec<Objection> {
-    let mut found = of_set(situation, wanted.to, &wanted.allowed);
-    if !wanted.delete_pvcs {
-        found.extend(policy(situation));
+fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> {
+    let mut found = scale_down_objections(situation, request.to, &request.allowed);
+    if !request.delete_pvcs {
+        found.extend(check_retention_policy(situation));
     }
-    if wanted.to == 0 && !wanted.to_zero {
+    if request.to == 0 && !request.to_zero {
         let limit = "scaling to zero must be requested explicitly";
         found.push(
-            Objection::new("toZero", ObjectionKind::Permanent, "no replica would remain", limit)
-                .way_out("pass --to-zero"),
+            Objection::new("toZero", ObjectionKind::Permanent, "no replica would remain", limit).hint("pass --to-zero"),
         );
     }
-    for row in situation.removed(wanted.to) {
-        for objection in overruled(removal(situation, &row.pod, wanted.to).objections, &wanted.allowed) {
+    for row in situation.removed(request.to) {
+        for objection in without_overridden(removal(situation, &row.pod, request.to).objections, &request.allowed) {
             if !found.contains(&objection) {
                 found.push(objection);
             }
@@ -83,36 +83,36 @@ fn objections(situation: &Situation<'_>, wanted: &ScaleDown) -> Vec<Objection> {
 
 /// Asks the engine how to remove a member so that the first `replicas` ordinals remain.
 pub(super) fn removal(situation: &Situation<'_>, pod: &PodName, replicas: u32) -> Removal {
-    let staying = situation.remaining(replicas).filter_map(|row| situation.pod(&row.pod));
-    let remaining = staying.map(|pod| (pod, situation.container(pod))).collect();
+    let remaining_pods = situation.remaining(replicas).filter_map(|row| situation.pod(&row.pod));
+    let remaining = remaining_pods.map(|pod| (pod, situation.container(pod))).collect();
     let container = situation.pod(pod).and_then(|pod| situation.container(pod));
     let request = RemovalRequest { workload: situation.workload, name: pod.clone(), container, remaining };
     let mut removal = situation.with_answers(|answers| situation.engine.removal(answers, &request));
-    removal.objections.extend(members::free_space(situation, pod, &removal, replicas));
+    removal.objections.extend(members::check_free_space(situation, pod, &removal, replicas));
     removal
 }
 
 /// The steps to remove one ordinal: the engine's preparation, the scale-down, the engine's cleanup, the PVCs.
-fn ordinal(situation: &Situation<'_>, wanted: &ScaleDown, row: &Row, removal: Removal, to: u32) -> Vec<Step> {
+fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, removal: Removal, to: u32) -> Vec<Step> {
     let Removal { before, still_empty, removed_when, rejoined_when, after, stale_volume_reason, .. } = removal;
     let pod = situation.pod(&row.pod).map(|pod| Pin::of(&pod.meta));
     let mut steps = before;
     let undo = match stale_volume_reason {
         Some(why) => Undo::Impossible { why },
-        None => grow(to, rejoined_when),
+        None => undo_by_scaling_up(to, rejoined_when),
     };
     // During an interruption of the run, the member may have come back with new data.
     let still_removed = removed_when.iter().chain(after.iter().flat_map(|step| &step.ensures)).cloned();
     let gone = pod.clone().map(|pod| Check::PodGone { pod });
     let safe: Vec<Check> = [Check::Replicas { are: to }].into_iter().chain(gone).chain(still_removed).collect();
-    let mut scale = replicas(situation, row, pod, removed_when, undo, to);
+    let mut scale = scale_step(situation, row, pod, removed_when, undo, to);
     scale.requires.extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
     steps.push(scale);
     steps.extend(after);
-    if wanted.delete_pvcs {
-        steps.extend(row.claims.iter().filter_map(|claim| delete(situation, claim, safe.clone())));
+    if request.delete_pvcs {
+        steps.extend(row.claims.iter().filter_map(|claim| delete_claim_step(situation, claim, safe.clone())));
     }
-    if let Some(limit) = wanted.step_limit {
+    if let Some(limit) = request.step_timeout {
         for step in &mut steps {
             step.limit = limit;
         }
@@ -120,23 +120,30 @@ fn ordinal(situation: &Situation<'_>, wanted: &ScaleDown, row: &Row, removal: Re
     steps
 }
 
-/// Scales up by one again, and waits for what the engine needs after that.
-fn grow(to: u32, back: Vec<Check>) -> Undo {
+/// Scales up by one again, and waits for the member to rejoin.
+fn undo_by_scaling_up(to: u32, rejoined_when: Vec<Check>) -> Undo {
     let from = to + 1;
     let ready = [Check::Replicas { are: from }, Check::Ready { ordinals: from }];
     Undo::by(
         Effect::SetReplicas { from: to, to: from },
         AppliedWhen::Observed(Check::Replicas { are: from }),
-        ready.into_iter().chain(back).collect(),
+        ready.into_iter().chain(rejoined_when).collect(),
     )
 }
 
-fn replicas(situation: &Situation<'_>, row: &Row, pod: Option<Pin>, settled: Vec<Check>, undo: Undo, to: u32) -> Step {
+fn scale_step(
+    situation: &Situation<'_>,
+    row: &Row,
+    pod: Option<Pin>,
+    removed_when: Vec<Check>,
+    undo: Undo,
+    to: u32,
+) -> Step {
     let (from, grace) = (to + 1, situation.workload.template.grace_seconds);
     let grace = grace.and_then(|seconds| u64::try_from(seconds).ok()).unwrap_or(DEFAULT_GRACE_SECONDS);
     let gone = pod.map(|pod| Check::PodGone { pod });
     let ready = (to > 0).then_some(Check::Ready { ordinals: to });
-    let ensures = std::iter::once(Check::Replicas { are: to }).chain(gone).chain(ready).chain(settled);
+    let ensures = std::iter::once(Check::Replicas { are: to }).chain(gone).chain(ready).chain(removed_when);
     Step {
         when: When::Always,
         requires: vec![Check::Replicas { are: from }, Check::SafeToRemove { pod: row.pod.clone() }],
@@ -148,7 +155,7 @@ fn replicas(situation: &Situation<'_>, row: &Row, pod: Option<Pin>, settled: Vec
     }
 }
 
-fn delete(situation: &Situation<'_>, claim: &RowClaim, requires: Vec<Check>) -> Option<Step> {
+fn delete_claim_step(situation: &Situation<'_>, claim: &RowClaim, requires: Vec<Check>) -> Option<Step> {
     let namespace = &situation.workload.meta.namespace;
     let found = situation
         .snapshot
@@ -164,12 +171,12 @@ fn delete(situation: &Situation<'_>, claim: &RowClaim, requires: Vec<Check>) -> 
         applied_when: AppliedWhen::Observed(gone.clone()),
         ensures: vec![gone],
         undo: Undo::Impossible { why: format!("the data of pvc/{} is deleted", claim.name) },
-        limit: CLAIM_LIMIT,
+        limit: DELETE_CLAIM_TIMEOUT,
     })
 }
 
 /// A note on the client sessions that end.
-fn sessions(row: &Row) -> Option<String> {
+fn sessions_note(row: &Row) -> Option<String> {
     let sessions = row.sessions.value().filter(|sessions| sessions.total() > 0)?;
     let ending = count(sessions.total(), "client session");
     let busy = sessions.active + sessions.idle_in_transaction;
@@ -178,9 +185,9 @@ fn sessions(row: &Row) -> Option<String> {
 }
 
 /// Notes on what happens to the PVCs of an ordinal.
-fn claims(situation: &Situation<'_>, row: &Row, removal: &Removal, wanted: &ScaleDown) -> Vec<String> {
-    let Some(why) = removal.stale_volume_reason.as_deref().filter(|_| !wanted.delete_pvcs) else {
-        return row.claims.iter().filter_map(|claim| claim_note(row, claim, removal, wanted)).collect();
+fn claim_notes(situation: &Situation<'_>, row: &Row, removal: &Removal, request: &ScaleDown) -> Vec<String> {
+    let Some(why) = removal.stale_volume_reason.as_deref().filter(|_| !request.delete_pvcs) else {
+        return row.claims.iter().filter_map(|claim| claim_note(row, claim, removal, request)).collect();
     };
     let names: Vec<&str> = row.claims.iter().map(|claim| claim.name.as_str()).collect();
     let names = names.join(" ");
@@ -189,14 +196,14 @@ fn claims(situation: &Situation<'_>, row: &Row, removal: &Removal, wanted: &Scal
 }
 
 /// A note on what happens to a PVC.
-fn claim_note(row: &Row, claim: &RowClaim, removal: &Removal, wanted: &ScaleDown) -> Option<String> {
+fn claim_note(row: &Row, claim: &RowClaim, removal: &Removal, request: &ScaleDown) -> Option<String> {
     if claim.phase == "Missing" {
         return None;
     }
     let size = claim.size_bytes.map(bytes).unwrap_or_default();
     let node = row.node.as_ref().map(|node| format!(", on {node}")).unwrap_or_default();
     let name = &claim.name;
-    Some(if wanted.delete_pvcs {
+    Some(if request.delete_pvcs {
         let volume = match claim.reclaim_policy.as_deref() {
             Some("Retain") => "; its PV is kept (Retain)",
             Some(_) => " with its PV and all data",

@@ -28,7 +28,7 @@ impl<'a> Situation<'a> {
     #[must_use]
     pub fn new(snapshot: &'a Snapshot, uid: &Uid, container: Option<&'a str>, criteria: &Criteria) -> Option<Self> {
         let workload = snapshot.workloads.iter().find(|workload| workload.meta.uid == *uid)?;
-        let AnalysedWorkload { report, topology } = Analysis::new(snapshot, criteria).study(workload);
+        let AnalysedWorkload { report, topology } = Analysis::new(snapshot, criteria).analyze_workload(workload);
         let (engine, _) = engine::recognise(workload, criteria.engine.as_deref());
         let max_lag_bytes = criteria.max_lag_bytes;
         Some(Self { snapshot, workload, report, topology, engine, container, max_lag_bytes })
@@ -37,8 +37,8 @@ impl<'a> Situation<'a> {
     /// Makes a plan without notes. The caller adds the steps.
     pub(super) fn plan(&self, id: RunId, now: Timestamp, goal: Goal, overrides: &[String]) -> Plan {
         let set = self.workload;
-        let own = |claim: &&Claim| {
-            let uses = |pod: &Pod| self.is_own(pod) && pod.claims.iter().any(|(_, name)| name.0 == claim.meta.name);
+        let is_mounted = |claim: &&Claim| {
+            let uses = |pod: &Pod| self.owns_pod(pod) && pod.claims.iter().any(|(_, name)| name.0 == claim.meta.name);
             claim.meta.namespace == set.meta.namespace && self.snapshot.pods.iter().any(uses)
         };
         Plan {
@@ -49,7 +49,7 @@ impl<'a> Situation<'a> {
             workload: WorkloadRef::of(set),
             engine: self.report.head.engine.engine.clone(),
             container: self.container.map(str::to_owned),
-            probe_limit: None,
+            probe_timeout: None,
             max_lag_bytes: self.max_lag_bytes,
             overrides: overrides.to_vec(),
             summary: String::new(),
@@ -57,7 +57,7 @@ impl<'a> Situation<'a> {
             confirmations: Vec::new(),
             write_pause: None,
             can_wait_from: None,
-            claims: self.snapshot.claims.iter().filter(own).map(|claim| Pin::of(&claim.meta)).collect(),
+            claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| Pin::of(&claim.meta)).collect(),
             steps: Vec::new(),
         }
     }
@@ -105,7 +105,7 @@ impl<'a> Situation<'a> {
 
     /// Finds a pod of the StatefulSet.
     pub(super) fn pod(&self, name: &PodName) -> Option<&'a Pod> {
-        self.snapshot.pods.iter().find(|pod| pod.meta.name == name.0 && self.is_own(pod))
+        self.snapshot.pods.iter().find(|pod| pod.meta.name == name.0 && self.owns_pod(pod))
     }
 
     /// Finds the pod of a planned member: the planned pod, or one that replaced it, if that has the volumes of the plan. Another pod with
@@ -131,17 +131,17 @@ impl<'a> Situation<'a> {
     }
 
     /// Whether a pod belongs to the StatefulSet.
-    fn is_own(&self, pod: &Pod) -> bool {
+    fn owns_pod(&self, pod: &Pod) -> bool {
         pod.meta.controller().is_some_and(|owner| owner.uid == self.workload.meta.uid)
     }
 
     /// Passes the probe output of the StatefulSet's pods to a function of the engine.
-    pub(super) fn with_answers<T>(&self, use_it: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
-        let mut pods: Vec<&Pod> = self.snapshot.pods.iter().filter(|pod| self.is_own(pod)).collect();
+    pub(super) fn with_answers<T>(&self, read: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
+        let mut pods: Vec<&Pod> = self.snapshot.pods.iter().filter(|pod| self.owns_pod(pod)).collect();
         pods.sort_by_key(|pod| self.workload.ordinal_of(&pod.meta.name));
         let answers = |output: &&ProbeOutput| pods.iter().any(|pod| pod.meta.uid == output.pod_uid);
         let outputs: Vec<&ProbeOutput> = self.snapshot.probes.iter().filter(answers).collect();
-        use_it(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &self.topology })
+        read(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &self.topology })
     }
 
     /// The container in which to run commands.

@@ -7,15 +7,15 @@ use crate::plan::{
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
-const LIMIT: Limit = Limit::seconds(10 * 60);
+const MIN_STEP_TIMEOUT: Limit = Limit::seconds(10 * 60);
 
 /// Plans the undo of a run. A step whose effect may have been sent counts as done: its undo checks whether there is anything to revert.
 #[must_use]
 pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     let mut steps = Vec::new();
     let mut notes = Vec::new();
-    for (at, step) in run.plan.steps.iter().enumerate().rev() {
-        let when = match run.progress(at) {
+    for (index, step) in run.plan.steps.iter().enumerate().rev() {
+        let when = match run.progress(index) {
             Progress::Waiting => continue,
             // It may or may not have been applied.
             Progress::Began => When::UnlessApplied,
@@ -30,7 +30,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         match &step.undo {
             Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } => steps.push(Step {
                 when,
-                requires: requires(step, when),
+                requires: undo_preconditions(step, when),
                 effect: reversal.effect.clone(),
                 applied_when: reversal.applied_when.clone(),
                 ensures: reversal.ensures.clone(),
@@ -39,7 +39,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
                     applied_when: step.applied_when.clone(),
                     ensures: step.ensures.clone(),
                 })),
-                limit: step.limit.max(LIMIT),
+                limit: step.limit.max(MIN_STEP_TIMEOUT),
             }),
             Undo::NotNeeded { .. } => {}
             Undo::Impossible { why } => notes.push(format!("{} cannot be undone: {why}", step.effect)),
@@ -62,18 +62,19 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
 
 /// The requirements of an undo step: nobody else has scaled the StatefulSet, and a migrated member is still down. For a rebuilt member
 /// also that its old volume exists, that another member is the primary, and that it still replicates: it has no data of its own then.
-fn requires(step: &Step, when: When) -> Vec<Check> {
+fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     let replicas = |check: &&Check| matches!(check, Check::Replicas { .. });
-    let seen = if let AppliedWhen::Observed(check) = &step.applied_when { Some(check).filter(replicas) } else { None };
-    let moves = matches!(step.effect, Effect::Relocate { .. });
-    let held = step.requires.iter().filter(|_| moves).filter_map(|check| {
-        let Check::NotScheduled { member, going, but_on: _ } = check else { return None };
-        Some(Check::NotScheduled { member: member.clone(), going: going.clone(), but_on: None })
+    let replicas_unchanged =
+        if let AppliedWhen::Observed(check) = &step.applied_when { Some(check).filter(replicas) } else { None };
+    let is_relocation = matches!(step.effect, Effect::Relocate { .. });
+    let still_fenced = step.requires.iter().filter(|_| is_relocation).filter_map(|check| {
+        let Check::NotScheduled { member, terminating: going, allowed_node: _ } = check else { return None };
+        Some(Check::NotScheduled { member: member.clone(), terminating: going.clone(), allowed_node: None })
     });
-    let lasting = |check: &&Check| matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. });
-    let kept = step.requires.iter().filter(lasting).cloned();
-    let empty = matches!(&step.effect, Effect::Relocate { relocation, .. } if relocation.empty);
-    let filled = |check: &&Check| empty && when == When::Always && matches!(check, Check::Engine(_));
-    let follows = step.ensures.iter().filter(filled).cloned();
-    seen.cloned().into_iter().chain(held).chain(kept).chain(follows).collect()
+    let also_guards_undo = |check: &&Check| matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. });
+    let kept = step.requires.iter().filter(also_guards_undo).cloned();
+    let is_rebuild = matches!(&step.effect, Effect::Relocate { relocation, .. } if relocation.empty);
+    let is_resync_check = |check: &&Check| is_rebuild && when == When::Always && matches!(check, Check::Engine(_));
+    let still_replicating = step.ensures.iter().filter(is_resync_check).cloned();
+    replicas_unchanged.cloned().into_iter().chain(still_fenced).chain(kept).chain(still_replicating).collect()
 }

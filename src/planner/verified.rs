@@ -11,8 +11,8 @@ use crate::plan::{Goal, Objection, ObjectionKind, Plan, UNVERIFIED};
 /// # Errors
 /// If the engine was never tested and `unverified` is not set.
 pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan, Refusal> {
-    let begins = matches!(plan.goal, Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. });
-    let Some(engine) = engine::by_name(&plan.engine).filter(|engine| begins && !engine.is_verified()) else {
+    let is_new_operation = matches!(plan.goal, Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. });
+    let Some(engine) = engine::by_name(&plan.engine).filter(|engine| is_new_operation && !engine.is_verified()) else {
         return Ok(plan);
     };
     if unverified {
@@ -23,10 +23,10 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
     let measured = format!("this operation was never tested on a real cluster of {title}");
     let limit = "untested operations need --unverified";
     let objection = Objection::new("unverified", ObjectionKind::Permanent, measured, limit)
-        .way_out("review the plan with `--unverified --dry-run`, try it on a test cluster, then pass --unverified");
+        .hint("review the plan with `--unverified --dry-run`, try it on a test cluster, then pass --unverified");
     let Plan { goal, workload, .. } = plan;
-    let wanted = format!("statefulset/{} in {}, {goal}", workload.name, workload.namespace);
-    Err(Refusal { wanted, objections: vec![objection] })
+    let operation = format!("statefulset/{} in {}, {goal}", workload.name, workload.namespace);
+    Err(Refusal { operation, objections: vec![objection] })
 }
 
 #[cfg(test)]
@@ -50,17 +50,17 @@ mod tests {
         let goal = json!({"scaleDown": {"from": 3, "to": 2}});
         for engine in ENGINES {
             let plan = plan(engine.name(), &goal);
-            let (asked, told) = (
+            let (without_flag, with_flag) = (
                 require_verified_engine(plan.clone(), false),
                 require_verified_engine(plan.clone(), true).expect("a plan"),
             );
-            assert_eq!(told.is_unverified(), !engine.is_verified(), "{}", engine.name());
-            match asked {
+            assert_eq!(with_flag.is_unverified(), !engine.is_verified(), "{}", engine.name());
+            match without_flag {
                 Ok(same) => assert!(engine.is_verified() && same == plan, "{}", engine.name()),
                 Err(refusal) => {
                     assert!(!engine.is_verified(), "{}", engine.name());
-                    assert_eq!(refusal.wanted, "statefulset/db in shop, scale-down 3 -> 2");
-                    assert!(refusal.objections[0].way_out.as_ref().is_some_and(|way| way.contains("--unverified")));
+                    assert_eq!(refusal.operation, "statefulset/db in shop, scale-down 3 -> 2");
+                    assert!(refusal.objections[0].hint.as_ref().is_some_and(|hint| hint.contains("--unverified")));
                 }
             }
         }
@@ -69,8 +69,8 @@ mod tests {
     #[test]
     fn undo_never_needs_an_override() {
         for engine in ENGINES {
-            let back = plan(engine.name(), &json!({"undo": {"of": "one"}}));
-            assert_eq!(require_verified_engine(back.clone(), false), Ok(back), "{}", engine.name());
+            let undo = plan(engine.name(), &json!({"undo": {"of": "one"}}));
+            assert_eq!(require_verified_engine(undo.clone(), false), Ok(undo), "{}", engine.name());
         }
     }
 }

@@ -7,18 +7,23 @@ use super::{Progress, Ui, Written};
 use crate::view::text;
 
 /// A screen that is replaced sooner would only flicker.
-const PATIENCE: Duration = Duration::from_millis(400);
+const SHOW_DELAY: Duration = Duration::from_millis(400);
 
 impl Ui {
     /// Waits for `work`. If that takes longer and the draft fits the terminal, shows the draft until then.
     ///
     /// # Errors
     /// When the terminal fails.
-    pub async fn meanwhile<T>(&self, progress: &Progress, draft: &str, work: impl Future<Output = T>) -> io::Result<T> {
+    pub async fn show_draft_during<T>(
+        &self,
+        progress: &Progress,
+        draft: &str,
+        work: impl Future<Output = T>,
+    ) -> io::Result<T> {
         let mut work = std::pin::pin!(work);
         tokio::select! {
             done = &mut work => return Ok(done),
-            () = tokio::time::sleep(PATIENCE) => {}
+            () = tokio::time::sleep(SHOW_DELAY) => {}
         }
         let shown = self.height(draft);
         if let Some(rows) = shown

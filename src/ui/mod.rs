@@ -81,7 +81,7 @@ impl Ui {
             out: Mutex::new(AutoStream::always(Box::new(out))),
             err: Mutex::new(AutoStream::new(Box::new(err), err_colour)),
             colour: out_colour != anstream::ColorChoice::Never,
-            unicode: size::speaks_unicode(|name| std::env::var(name).ok()),
+            unicode: size::supports_unicode(|name| std::env::var(name).ok()),
             verbosity: settings.verbosity,
         }
     }
@@ -98,7 +98,7 @@ impl Ui {
         Self {
             out: Mutex::new(AutoStream::always_ansi(Box::new(out))),
             err: Mutex::new(AutoStream::new(Box::new(err), choice)),
-            size: screen.width.map_or(Size::None, |columns| Size::Fixed { columns, rows: size::USUAL_ROWS }),
+            size: screen.width.map_or(Size::None, |columns| Size::Fixed { columns, rows: size::DEFAULT_ROWS }),
             err_is_terminal: false,
             colour: screen.colour,
             unicode: screen.unicode,
@@ -114,7 +114,7 @@ impl Ui {
 
     /// Standard error. Its stream removes colours where they are not supported.
     #[must_use]
-    pub fn aside_screen(&self) -> Screen {
+    pub fn stderr_screen(&self) -> Screen {
         let size = if self.err_is_terminal { Size::of_terminal() } else { Size::None };
         let width = self.size.now().or(size.now()).map(|(columns, _)| columns);
         Screen { width, colour: true, unicode: self.unicode }
@@ -129,50 +129,50 @@ impl Ui {
     /// Writes a result to standard output, unchanged.
     pub fn print(&self, result: &str) -> io::Result<Written> {
         let mut out = lock(&self.out);
-        written(out.write_all(result.as_bytes()).and_then(|()| out.flush()))
+        tolerate_broken_pipe(out.write_all(result.as_bytes()).and_then(|()| out.flush()))
     }
 
     /// Shows a status message.
     pub fn status(&self, message: &str) {
         if self.verbosity != Verbosity::Quiet {
-            self.say("", Style::new(), message);
+            self.write_message("", Style::new(), message);
         }
     }
 
     /// Shows a message for troubleshooting (`-v`).
     pub fn detail(&self, message: &str) {
         if self.verbosity == Verbosity::Verbose {
-            self.say("", Style::new().dimmed(), message);
+            self.write_message("", Style::new().dimmed(), message);
         }
     }
 
     /// Shows a warning.
     pub fn warn(&self, message: &str) {
-        self.say("warning: ", AnsiColor::Yellow.on_default().bold(), message);
+        self.write_message("warning: ", AnsiColor::Yellow.on_default().bold(), message);
     }
 
     /// Shows an error.
     pub fn error(&self, message: &str) {
-        self.say("error: ", AnsiColor::Red.on_default().bold(), message);
+        self.write_message("error: ", AnsiColor::Red.on_default().bold(), message);
     }
 
     /// Shows what to do next.
     pub fn hint(&self, message: &str) {
         if self.verbosity != Verbosity::Quiet {
-            self.say("hint: ", AnsiColor::Cyan.on_default().bold(), message);
+            self.write_message("hint: ", AnsiColor::Cyan.on_default().bold(), message);
         }
     }
 
     /// Writes a formatted text to standard error.
-    pub fn aside(&self, laid_out: &str) {
+    pub fn print_stderr(&self, preformatted: &str) {
         let mut err = lock(&self.err);
         // An error of standard error cannot be reported anywhere.
-        let _ = err.write_all(laid_out.as_bytes()).and_then(|()| err.flush());
+        let _ = err.write_all(preformatted.as_bytes()).and_then(|()| err.flush());
     }
 
     /// Whether progress on standard error is visible to a person.
     #[must_use]
-    pub fn is_watched(&self) -> bool {
+    pub fn shows_progress(&self) -> bool {
         self.err_is_terminal && self.verbosity == Verbosity::Normal
     }
 
@@ -194,20 +194,24 @@ impl Ui {
         Redraw::new(self)
     }
 
-    fn say(&self, lead: &str, style: Style, message: &str) {
-        let width = self.aside_screen().width.unwrap_or(usize::MAX);
+    fn write_message(&self, prefix: &str, style: Style, message: &str) {
+        let width = self.stderr_screen().width.unwrap_or(usize::MAX);
         let mut err = lock(&self.err);
         // Cleaned line by line, to keep our own line breaks.
         let lines = message.lines().enumerate().flat_map(|(at, line)| {
             let line = text::clean(line);
-            let laid_out = line.starts_with(' ') || lead.starts_with("hint");
-            if laid_out { vec![line.into_owned()] } else { text::wrap(&line, room(width, at, lead), width) }
+            let preformatted = line.starts_with(' ') || prefix.starts_with("hint");
+            if preformatted {
+                vec![line.into_owned()]
+            } else {
+                text::wrap(&line, available_width(width, at, prefix), width)
+            }
         });
         for (at, line) in lines.enumerate() {
             // An error of standard error cannot be reported anywhere.
             let _ = match at {
-                0 if lead.is_empty() => writeln!(err, "{style}{line}{style:#}"),
-                0 => writeln!(err, "{style}{lead}{style:#}{line}"),
+                0 if prefix.is_empty() => writeln!(err, "{style}{line}{style:#}"),
+                0 => writeln!(err, "{style}{prefix}{style:#}{line}"),
                 _ => writeln!(err, "{line}"),
             };
         }
@@ -216,8 +220,8 @@ impl Ui {
 }
 
 /// The columns for a line of a message, without the label on the first one.
-fn room(width: usize, line: usize, lead: &str) -> usize {
-    if line == 0 { width.saturating_sub(lead.len()) } else { width }
+fn available_width(width: usize, line: usize, prefix: &str) -> usize {
+    if line == 0 { width.saturating_sub(prefix.len()) } else { width }
 }
 
 fn lock(sink: &Mutex<Sink>) -> MutexGuard<'_, Sink> {
@@ -225,7 +229,7 @@ fn lock(sink: &Mutex<Sink>) -> MutexGuard<'_, Sink> {
     sink.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn written(result: io::Result<()>) -> io::Result<Written> {
+fn tolerate_broken_pipe(result: io::Result<()>) -> io::Result<Written> {
     match result {
         Ok(()) => Ok(Written::All),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Written::ReaderGone),

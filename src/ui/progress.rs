@@ -16,7 +16,7 @@ const LINE: &str = "{spinner} {wide_msg}";
 const LINE_WITH_BAR: &str = "{spinner} {wide_msg} [{bar:16}] {percent:>3}%";
 
 /// Shorter waits show nothing.
-const PATIENCE: Duration = Duration::from_millis(250);
+const SHOW_DELAY: Duration = Duration::from_millis(250);
 /// Interval of the spinner.
 const TICK: Duration = Duration::from_millis(120);
 
@@ -74,8 +74,8 @@ pub struct Progress {
 struct Shown {
     bar: ProgressBar,
     /// Dropping it stops the thread that would show the line.
-    wanted: Option<Sender<()>>,
-    late: Option<JoinHandle<()>>,
+    cancel: Option<Sender<()>>,
+    timer: Option<JoinHandle<()>>,
 }
 
 impl Progress {
@@ -85,20 +85,20 @@ impl Progress {
         Self::default()
     }
 
-    /// Shows `message` after `PATIENCE`.
+    /// Shows `message` after `SHOW_DELAY`.
     pub(super) fn begin(message: &str) -> Self {
         let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden());
-        dress(&bar, LINE);
+        set_template(&bar, LINE);
         bar.set_message(message.to_owned());
-        let (wanted, called_off) = mpsc::channel::<()>();
+        let (cancel, cancelled) = mpsc::channel::<()>();
         let line = bar.clone();
-        let late = thread::Builder::new().name("progress".to_owned()).spawn(move || {
-            if called_off.recv_timeout(PATIENCE) == Err(RecvTimeoutError::Timeout) {
+        let timer = thread::Builder::new().name("progress".to_owned()).spawn(move || {
+            if cancelled.recv_timeout(SHOW_DELAY) == Err(RecvTimeoutError::Timeout) {
                 line.set_draw_target(ProgressDrawTarget::term_like(Box::new(Narrow(Term::buffered_stderr()))));
                 line.enable_steady_tick(TICK);
             }
         });
-        Self { shown: Some(Shown { bar, wanted: Some(wanted), late: late.ok() }) }
+        Self { shown: Some(Shown { bar, cancel: Some(cancel), timer: timer.ok() }) }
     }
 
     /// Hides the line while `write` runs.
@@ -117,7 +117,7 @@ impl Progress {
     /// Changes the message, with a bar if the progress is known.
     pub fn set_with(&self, message: &str, progress: Option<Amount>) {
         let Some(Shown { bar, .. }) = &self.shown else { return };
-        dress(bar, if progress.is_some() { LINE_WITH_BAR } else { LINE });
+        set_template(bar, if progress.is_some() { LINE_WITH_BAR } else { LINE });
         if let Some(Amount { done, total }) = progress {
             bar.set_length(total);
             bar.set_position(done);
@@ -126,7 +126,7 @@ impl Progress {
     }
 }
 
-fn dress(bar: &ProgressBar, template: &str) {
+fn set_template(bar: &ProgressBar, template: &str) {
     if let Ok(style) = ProgressStyle::with_template(template) {
         bar.set_style(style.tick_chars("|/-\\ ").progress_chars("=> "));
     }
@@ -135,10 +135,10 @@ fn dress(bar: &ProgressBar, template: &str) {
 impl Drop for Progress {
     fn drop(&mut self) {
         let Some(mut shown) = self.shown.take() else { return };
-        drop(shown.wanted.take());
-        if let Some(late) = shown.late.take() {
+        drop(shown.cancel.take());
+        if let Some(timer) = shown.timer.take() {
             // The thread ends at once. Without waiting, it could draw after the line was cleared.
-            let _ = late.join();
+            let _ = timer.join();
         }
         shown.bar.finish_and_clear();
     }

@@ -40,7 +40,7 @@ impl Ui {
     ///
     /// # Errors
     /// When the terminal fails.
-    pub fn typed(&self, question: &str) -> io::Result<Option<String>> {
+    pub fn prompt_text(&self, question: &str) -> io::Result<Option<String>> {
         if !self.err_is_terminal || !io::stdin().is_terminal() {
             return Ok(None);
         }

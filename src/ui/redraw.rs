@@ -41,7 +41,7 @@ impl<'a> Redraw<'a> {
         self.began = true;
         frame.push_str(BEGIN_FRAME);
         frame.push_str(HOME);
-        let (shown, hidden) = fitting(screen, columns, rows);
+        let (shown, hidden) = visible_lines(screen, columns, rows);
         for line in &shown {
             _ = writeln!(frame, "{line}{CLEAR_TO_END_OF_LINE}");
         }
@@ -71,14 +71,14 @@ impl Drop for Redraw<'_> {
 }
 
 /// The lines that fit above the cursor's row, and the number of hidden lines.
-fn fitting(screen: &str, columns: usize, rows: usize) -> (Vec<&str>, usize) {
+fn visible_lines(screen: &str, columns: usize, rows: usize) -> (Vec<&str>, usize) {
     let lines: Vec<&str> = screen.lines().collect();
-    let room = rows.saturating_sub(1).max(1);
+    let max_width = rows.saturating_sub(1).max(1);
     let mut used = 0;
     for (at, line) in lines.iter().enumerate() {
         let width = text::width(&anstream::adapter::strip_str(line).to_string());
         used += width.div_ceil(columns.max(1)).max(1);
-        if used > room {
+        if used > max_width {
             return (lines[..at].to_vec(), lines.len() - at);
         }
     }

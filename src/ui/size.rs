@@ -3,9 +3,9 @@
 use console::Term;
 
 /// Columns if the terminal does not report its size.
-const USUAL_COLUMNS: usize = 80;
+const DEFAULT_COLUMNS: usize = 80;
 /// Rows if the terminal does not report its size.
-pub(super) const USUAL_ROWS: usize = 24;
+pub(super) const DEFAULT_ROWS: usize = 24;
 
 /// Source of the size.
 pub(super) enum Size {
@@ -35,7 +35,7 @@ impl Size {
                     .map(|(rows, found)| (usize::from(rows), usize::from(found)))
                     // Pseudo-terminals without a size report 0 x 0.
                     .filter(|(rows, found)| *rows > 0 && *found > 0)
-                    .unwrap_or((USUAL_ROWS, USUAL_COLUMNS));
+                    .unwrap_or((DEFAULT_ROWS, DEFAULT_COLUMNS));
                 Some((columns.unwrap_or(found), rows))
             }
         }
@@ -43,7 +43,7 @@ impl Size {
 }
 
 /// Whether the locale supports Unicode, by the variables that the C library uses.
-pub(super) fn speaks_unicode(variable: impl Fn(&str) -> Option<String>) -> bool {
+pub(super) fn supports_unicode(variable: impl Fn(&str) -> Option<String>) -> bool {
     if cfg!(windows) {
         return true;
     }

@@ -107,7 +107,7 @@ fn a_screen_that_does_not_fit_is_cut_and_shown_completely_at_the_end() {
 #[test]
 fn unicode_support_follows_the_locale() {
     let with = |name: &'static str, value: &'static str| {
-        size::speaks_unicode(move |asked| (asked == name).then(|| value.to_owned()))
+        size::supports_unicode(move |variable| (variable == name).then(|| value.to_owned()))
     };
     assert!(with("LANG", "de_DE.UTF-8"));
     assert!(with("LC_ALL", "C.utf8"));

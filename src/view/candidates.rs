@@ -1,7 +1,7 @@
 //! The replicas that could be promoted, the best one first.
 
-use super::style::{BAD, GOOD, HEADLINE, PLAIN, QUIET};
-use super::table::{self, Cell, Column, NICE_TO_HAVE};
+use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN};
+use super::table::{self, Cell, Column, OPTIONAL_RANK};
 use super::{Layout, Screen};
 use crate::model::{Known, SyncState};
 use crate::phrase;
@@ -26,18 +26,18 @@ pub fn candidates(found: &[Candidate], chosen: Option<&str>, screen: &Screen) ->
         column("TIMELINE", 3, &|candidate| {
             candidate.row.timeline.map_or_else(Cell::none, |line| Cell::new(line.to_string()))
         }),
-        column("SYNC", NICE_TO_HAVE, &|candidate| candidate.row.sync.map_or_else(Cell::none, sync)),
+        column("SYNC", OPTIONAL_RANK, &|candidate| candidate.row.sync.map_or_else(Cell::none, sync)),
         column("NODE", 2, &|candidate| {
             candidate.row.node.as_ref().map_or_else(Cell::none, |node| Cell::new(node.as_str()))
         }),
-        column("ZONE", NICE_TO_HAVE, &|candidate| candidate.row.zone.as_ref().map_or_else(Cell::none, Cell::new)),
-        column("ELIGIBLE", 0, &fit),
+        column("ZONE", OPTIONAL_RANK, &|candidate| candidate.row.zone.as_ref().map_or_else(Cell::none, Cell::new)),
+        column("ELIGIBLE", 0, &eligibility),
     ];
     columns.retain(|column| column.rank == 0 || column.is_filled());
-    let room = Layout::default().room(screen);
-    table::fit(&mut columns, room);
+    let max_width = Layout::default().available_width(screen);
+    table::fit(&mut columns, max_width);
     let mut out = String::new();
-    table::write(&mut out, &columns, true, room, screen);
+    table::write(&mut out, &columns, true, max_width, screen);
     out
 }
 
@@ -50,14 +50,14 @@ fn lag(candidate: &Candidate) -> Cell {
 
 fn sync(state: SyncState) -> Cell {
     match state {
-        SyncState::Async => Cell::styled("async", QUIET),
+        SyncState::Async => Cell::styled("async", DIM),
         SyncState::Potential => Cell::new("potential"),
         SyncState::Sync => Cell::new("sync"),
         SyncState::Quorum => Cell::new("quorum"),
     }
 }
 
-fn fit(candidate: &Candidate) -> Cell {
+fn eligibility(candidate: &Candidate) -> Cell {
     match candidate.objections.as_slice() {
         [] => Cell::styled("yes", GOOD),
         [first, rest @ ..] => {

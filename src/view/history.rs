@@ -1,6 +1,6 @@
 //! The runs for one StatefulSet, a line each (`history`).
 
-use super::style::{BAD, CARE, GOOD, PLAIN};
+use super::style::{BAD, GOOD, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen};
 use crate::phrase::count;
@@ -24,30 +24,30 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
         rank,
         cells: lines.iter().rev().map(|line| cell(&line.id, &line.run)).collect(),
     };
-    let of = |run: &Result<Run, Unreadable>, words: &dyn Fn(&Run) -> String| match run {
-        Ok(run) => Cell::new(words(run)),
+    let run_cell = |run: &Result<Run, Unreadable>, describe: &dyn Fn(&Run) -> String| match run {
+        Ok(run) => Cell::new(describe(run)),
         Err(_) => Cell::unknown(),
     };
     let mut columns = vec![
         column("RUN", 0, &|id, _| Cell::new(id)),
-        column("OPERATION", 0, &|_, run| of(run, &|run| what(&run.plan.goal))),
-        column("STEPS", 2, &|_, run| of(run, &|run| format!("{}/{}", run.steps_done(), run.plan.steps.len()))),
-        column("BY", 3, &|_, run| of(run, &|run| by(run))),
+        column("OPERATION", 0, &|_, run| run_cell(run, &|run| operation(&run.plan.goal))),
+        column("STEPS", 2, &|_, run| run_cell(run, &|run| format!("{}/{}", run.steps_done(), run.plan.steps.len()))),
+        column("BY", 3, &|_, run| run_cell(run, &|run| started_by(run))),
         column("OUTCOME", 0, &|_, run| outcome(run)),
     ];
     if lines.iter().any(|line| line.local) {
         let word = |line: &Line| Cell::new(if line.local { "local" } else { "cluster" });
         columns.insert(1, Column { title: "JOURNAL", rank: 0, cells: lines.iter().rev().map(word).collect() });
     }
-    let room = layout.room(screen);
-    table::fit(&mut columns, room);
+    let max_width = layout.available_width(screen);
+    table::fit(&mut columns, max_width);
     let mut out = String::new();
-    table::write(&mut out, &columns, !layout.no_headers, room, screen);
+    table::write(&mut out, &columns, !layout.no_headers, max_width, screen);
     out
 }
 
 /// The run that was undone shows that in its own outcome.
-fn what(goal: &Goal) -> String {
+fn operation(goal: &Goal) -> String {
     match goal {
         Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } | Goal::Finish { .. } => goal.to_string(),
         Goal::Undo { .. } => "undo".to_owned(),
@@ -55,9 +55,9 @@ fn what(goal: &Goal) -> String {
 }
 
 /// The user who started a run, without the process ID, which matters only while it runs.
-fn by(run: &Run) -> String {
-    let who = run.opened().map(|entry| entry.who.as_str()).unwrap_or_default();
-    who.split(" pid ").next().unwrap_or_default().to_owned()
+fn started_by(run: &Run) -> String {
+    let author = run.opened().map(|entry| entry.author.as_str()).unwrap_or_default();
+    author.split(" pid ").next().unwrap_or_default().to_owned()
 }
 
 fn outcome(run: &Result<Run, Unreadable>) -> Cell {
@@ -68,11 +68,11 @@ fn outcome(run: &Result<Run, Unreadable>) -> Cell {
     match run.status() {
         RunStatus::Finished => Cell::styled("done", GOOD),
         RunStatus::Undone { .. } => Cell::styled("undone", PLAIN),
-        RunStatus::Abandoned => Cell::styled("abandoned", CARE),
-        RunStatus::Open => Cell::styled("running or interrupted", CARE),
+        RunStatus::Abandoned => Cell::styled("abandoned", WARNING),
+        RunStatus::Open => Cell::styled("running or interrupted", WARNING),
         RunStatus::Pending { step, why } => {
             let pending = count(run.plan.steps.len() - step, "step");
-            Cell::styled(format!("done, {pending} pending: {why}"), CARE)
+            Cell::styled(format!("done, {pending} pending: {why}"), WARNING)
         }
         RunStatus::Stopped { step, why } => Cell::styled(format!("stopped at step {}: {why}", step + 1), BAD),
     }

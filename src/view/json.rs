@@ -53,7 +53,7 @@ pub fn document(value: &impl Serialize) -> Result<String, Error> {
 pub fn escaped(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for letter in json.chars() {
-        if is_to_escape(letter) {
+        if needs_escape(letter) {
             for unit in letter.encode_utf16(&mut [0; 2]) {
                 // Writing to a String cannot fail.
                 let _ = write!(out, "\\u{unit:04x}");
@@ -65,8 +65,8 @@ pub fn escaped(json: &str) -> String {
     out
 }
 
-fn is_to_escape(letter: char) -> bool {
-    letter != '\n' && text::is_treacherous(letter)
+fn needs_escape(letter: char) -> bool {
+    letter != '\n' && text::is_unsafe_char(letter)
 }
 
 /// Writes the reports as one YAML document with the same fields.
@@ -79,7 +79,7 @@ pub fn yaml_document(value: &impl Serialize) -> Result<String, Error> {
     // Converted to JSON values first, because YAML would write enums as tags.
     let yaml = serde_saphyr::to_string(&serde_json::to_value(value)?)?;
     // Unquoted YAML strings have no escapes. JSON is valid YAML and can escape everything.
-    if yaml.contains(is_to_escape) { document(value) } else { Ok(yaml) }
+    if yaml.contains(needs_escape) { document(value) } else { Ok(yaml) }
 }
 
 /// Writes the names as `kubectl get -o name` does, without namespaces.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::style::{BAD, CARE, CRITICAL, GOOD, PLAIN, QUIET, paint};
+use super::style::{BAD, CRITICAL, DIM, GOOD, PLAIN, WARNING, paint};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen, text};
 use crate::analyze::report::{Report, Row, Safe, is_peer_cluster};
@@ -35,16 +35,16 @@ pub enum Namespaces {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Primary {
-    NotKnown,
+    Unknown,
     /// All members are peers.
-    NotWanted,
+    NotApplicable,
     Missing,
     Named(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WorstLag {
-    NothingBehind,
+    NotApplicable,
     Bytes { bytes: u64, some_unknown: bool },
     Unknown,
 }
@@ -97,15 +97,15 @@ impl Line {
 
 fn primary(report: &Report) -> Primary {
     if is_peer_cluster(&report.rows) {
-        return Primary::NotWanted;
+        return Primary::NotApplicable;
     }
-    let Some(primaries) = report.head.primaries.value() else { return Primary::NotKnown };
+    let Some(primaries) = report.head.primaries.value() else { return Primary::Unknown };
     let names: Vec<&str> = primaries.iter().map(PodName::as_str).collect();
     let leader = report.rows.iter().find(|row| row.role == Known::Value(Role::StandbyLeader));
     match (names.is_empty(), leader) {
         (false, _) => Primary::Named(names.join(",")),
         (true, Some(leader)) => Primary::Named(leader.pod.to_string()),
-        (true, None) if report.head.replicas == 0 => Primary::NotKnown,
+        (true, None) if report.head.replicas == 0 => Primary::Unknown,
         (true, None) => Primary::Missing,
     }
 }
@@ -116,20 +116,20 @@ fn worst_lag(rows: &[Row]) -> WorstLag {
     match lags.iter().filter_map(|lag| lag.bytes.value()).max() {
         Some(bytes) => WorstLag::Bytes { bytes: *bytes, some_unknown },
         None if some_unknown => WorstLag::Unknown,
-        None => WorstLag::NothingBehind,
+        None => WorstLag::NotApplicable,
     }
 }
 
 fn safe_count(rows: &[Row]) -> Option<SafeCount> {
-    let wanted = || rows.iter().filter(|row| row.wanted);
-    let safe = wanted().filter(|row| row.safe == Safe::Yes).count();
-    let unknown = wanted().filter(|row| matches!(row.safe, Safe::Unknown(_))).count();
-    (!rows.is_empty()).then(|| SafeCount { safe, unknown, rows: wanted().count() })
+    let in_range = || rows.iter().filter(|row| row.wanted);
+    let safe = in_range().filter(|row| row.safe == Safe::Yes).count();
+    let unknown = in_range().filter(|row| matches!(row.safe, Safe::Unknown(_))).count();
+    (!rows.is_empty()).then(|| SafeCount { safe, unknown, rows: in_range().count() })
 }
 
 fn findings(report: &Report) -> Findings {
     // The StatefulSet is named in the same line.
-    let subject = format!("statefulset/{} ", report.head.name);
+    let prefix = format!("statefulset/{} ", report.head.name);
     let count = |severity| report.findings.iter().filter(|finding| finding.severity == severity).count();
     Findings {
         critical: count(Severity::Critical),
@@ -139,7 +139,7 @@ fn findings(report: &Report) -> Findings {
             .findings
             .iter()
             .find(|finding| finding.severity == Severity::Critical)
-            .map(|finding| finding.message.strip_prefix(&subject).unwrap_or(&finding.message))
+            .map(|finding| finding.message.strip_prefix(&prefix).unwrap_or(&finding.message))
             .map(|message| text::clean(message).into_owned()),
     }
 }
@@ -151,30 +151,34 @@ pub fn render(lines: &[Line], namespaces: Namespaces, layout: Layout, screen: &S
     if !layout.no_headers {
         columns.retain(|column| column.rank == 0 || column.is_filled());
     }
-    // Findings get the remaining width, but at least `FINDINGS_ROOM`.
-    let room = layout.room(screen);
-    columns.push(findings_column(lines, room.map(|_| FINDINGS_ROOM), screen));
-    table::fit(&mut columns, room);
-    let left = room.map(|room| table::room_for_last(&columns, room));
+    // Findings get the remaining width, but at least `MIN_FINDINGS_WIDTH`.
+    let max_width = layout.available_width(screen);
+    columns.push(findings_column(lines, max_width.map(|_| MIN_FINDINGS_WIDTH), screen));
+    table::fit(&mut columns, max_width);
+    let left = max_width.map(|max_width| table::last_column_width(&columns, max_width));
     columns.pop();
     columns.push(findings_column(lines, left, screen));
     let mut out = String::new();
-    table::write(&mut out, &columns, !layout.no_headers, room, screen);
+    table::write(&mut out, &columns, !layout.no_headers, max_width, screen);
     if !layout.no_headers && screen.width.is_some() && lines.len() > 1 {
         out.push('\n');
-        out.push_str(&paint(QUIET, &total(lines), screen.colour));
+        out.push_str(&paint(DIM, &total(lines), screen.colour));
         out.push('\n');
     }
     out
 }
 
 /// Columns that are reserved for findings before less important columns are shown.
-const FINDINGS_ROOM: usize = 28;
+const MIN_FINDINGS_WIDTH: usize = 28;
 /// Messages are not cut to fewer columns than this.
-const MESSAGE_ROOM: usize = 10;
+const MIN_MESSAGE_WIDTH: usize = 10;
 
-fn findings_column(lines: &[Line], room: Option<usize>, screen: &Screen) -> Column {
-    Column { title: "FINDINGS", rank: 0, cells: lines.iter().map(|line| line.findings.cell(room, screen)).collect() }
+fn findings_column(lines: &[Line], max_width: Option<usize>, screen: &Screen) -> Column {
+    Column {
+        title: "FINDINGS",
+        rank: 0,
+        cells: lines.iter().map(|line| line.findings.cell(max_width, screen)).collect(),
+    }
 }
 
 fn columns(lines: &[Line], namespaces: Namespaces) -> Vec<Column> {
@@ -190,12 +194,12 @@ fn columns(lines: &[Line], namespaces: Namespaces) -> Vec<Column> {
             Cell::styled(format!("{}/{}", line.ready, line.replicas), style)
         }),
         column("PRIMARY", 2, |line| match &line.primary {
-            Primary::NotKnown | Primary::NotWanted => Cell::none(),
+            Primary::Unknown | Primary::NotApplicable => Cell::none(),
             Primary::Missing => Cell::styled("NONE", BAD),
             Primary::Named(name) => Cell::new(name),
         }),
         column("LAG", 3, |line| match line.lag {
-            WorstLag::NothingBehind => Cell::none(),
+            WorstLag::NotApplicable => Cell::none(),
             WorstLag::Bytes { bytes, some_unknown: false } => Cell::new(phrase::bytes(bytes)),
             WorstLag::Bytes { bytes, some_unknown: true } => Cell::new(format!("{} ?", phrase::bytes(bytes))),
             WorstLag::Unknown => Cell::unknown(),
@@ -206,7 +210,7 @@ fn columns(lines: &[Line], namespaces: Namespaces) -> Vec<Column> {
         }),
         column("ORPHANED", 5, |line| match line.orphaned {
             0 => Cell::none(),
-            some => Cell::styled(some.to_string(), CARE),
+            some => Cell::styled(some.to_string(), WARNING),
         }),
         column("SAFE", 1, safe_cell),
     ]);
@@ -217,14 +221,14 @@ fn safe_cell(line: &Line) -> Cell {
     match line.safe {
         None => Cell::none(),
         Some(SafeCount { safe: 0, unknown, .. }) if unknown > 0 => Cell::unknown(),
-        Some(SafeCount { safe: 0, .. }) => Cell::styled("none", CARE),
+        Some(SafeCount { safe: 0, .. }) => Cell::styled("none", WARNING),
         Some(SafeCount { safe, rows, .. }) if safe == rows => Cell::styled("any", GOOD),
         Some(SafeCount { safe, rows, .. }) => Cell::new(format!("{safe}/{rows}")),
     }
 }
 
 impl Findings {
-    fn counted(&self) -> String {
+    fn count_summary(&self) -> String {
         let kinds = [(self.critical, "critical"), (self.warnings, "warning"), (self.notes, "note")];
         let (count, noun) = kinds.into_iter().find(|(count, _)| *count > 0).unwrap_or((0, ""));
         match noun {
@@ -233,17 +237,17 @@ impl Findings {
         }
     }
 
-    fn cell(&self, room: Option<usize>, screen: &Screen) -> Cell {
+    fn cell(&self, max_width: Option<usize>, screen: &Screen) -> Cell {
         let style = match (self.critical, self.warnings, self.notes) {
             (0, 0, 0) => return Cell::none(),
-            (0, 0, _) => QUIET,
-            (0, ..) => CARE,
+            (0, 0, _) => DIM,
+            (0, ..) => WARNING,
             _ => CRITICAL,
         };
-        let mut text = self.counted();
+        let mut text = self.count_summary();
         if let Some(worst) = &self.worst {
-            let left = room.map_or(usize::MAX, |room| room.saturating_sub(text.len() + 2));
-            if left >= MESSAGE_ROOM {
+            let left = max_width.map_or(usize::MAX, |max_width| max_width.saturating_sub(text.len() + 2));
+            if left >= MIN_MESSAGE_WIDTH {
                 text = format!("{text}: {}", text::cut(worst, left, screen.unicode));
             }
         }

@@ -59,7 +59,7 @@ pub struct Layout {
 
 impl Layout {
     /// The maximum width of a table, if there is one.
-    fn room(self, screen: &Screen) -> Option<usize> {
+    fn available_width(self, screen: &Screen) -> Option<usize> {
         screen.width.filter(|_| self.width == Width::Default)
     }
 }

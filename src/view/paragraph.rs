@@ -8,8 +8,8 @@ use super::{Screen, text};
 /// A text with a label.
 pub(super) struct Paragraph<'a> {
     /// The label on the first line, with its trailing blanks. Never a string from a cluster.
-    pub(super) lead: &'a str,
-    pub(super) lead_style: Style,
+    pub(super) prefix: &'a str,
+    pub(super) prefix_style: Style,
     /// The text; may contain strings from a cluster.
     pub(super) body: &'a str,
     pub(super) body_style: Style,
@@ -21,11 +21,12 @@ impl Paragraph<'_> {
     /// Appends the paragraph with a line break.
     pub(super) fn write(&self, out: &mut String, screen: &Screen) {
         let body = text::clean(self.body);
-        let room = |before: usize| screen.width.map_or(usize::MAX, |width| width.saturating_sub(before).max(1));
-        let lines = text::wrap(&body, room(text::width(self.lead)), room(self.indent));
+        let available_width =
+            |before: usize| screen.width.map_or(usize::MAX, |width| width.saturating_sub(before).max(1));
+        let lines = text::wrap(&body, available_width(text::width(self.prefix)), available_width(self.indent));
         for (index, line) in lines.iter().enumerate() {
             if index == 0 {
-                out.push_str(&paint(self.lead_style, self.lead, screen.colour));
+                out.push_str(&paint(self.prefix_style, self.prefix, screen.colour));
             } else {
                 out.extend(std::iter::repeat_n(' ', self.indent));
             }

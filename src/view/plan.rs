@@ -2,7 +2,7 @@
 
 use super::Screen;
 use super::paragraph::Paragraph;
-use super::style::{BAD, CARE, GOOD, HEADLINE, PLAIN, QUIET};
+use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use crate::phrase;
 use crate::plan::{ChangeKind, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When, differences};
 
@@ -13,27 +13,27 @@ const INDENT: usize = 6;
 #[must_use]
 pub fn plan(plan: &Plan, screen: &Screen) -> String {
     let mut out = String::new();
-    Paragraph { lead: "", lead_style: PLAIN, body: &headline(plan), body_style: HEADLINE, indent: 2 }
+    Paragraph { prefix: "", prefix_style: PLAIN, body: &headline(plan), body_style: HEADLINE, indent: 2 }
         .write(&mut out, screen);
     if !plan.summary.is_empty() {
-        Paragraph { lead: "  ", lead_style: PLAIN, body: &plan.summary, body_style: PLAIN, indent: 2 }
+        Paragraph { prefix: "  ", prefix_style: PLAIN, body: &plan.summary, body_style: PLAIN, indent: 2 }
             .write(&mut out, screen);
     }
-    for (at, step) in plan.steps.iter().enumerate() {
-        if plan.write_pause.is_some_and(|pause| pause.first == at) {
-            line(&mut out, &format!("--- {} ---", spans(plan).0), screen);
+    for (index, step) in plan.steps.iter().enumerate() {
+        if plan.write_pause.is_some_and(|pause| pause.first == index) {
+            line(&mut out, &format!("--- {} ---", downtime_markers(plan).0), screen);
         }
-        point_of_no_return(&mut out, plan, at, screen);
-        draw_step(&mut out, at, step, screen);
-        if plan.write_pause.is_some_and(|pause| pause.last == at) {
-            line(&mut out, &format!("--- {} ---", spans(plan).1), screen);
+        point_of_no_return(&mut out, plan, index, screen);
+        draw_step(&mut out, index, step, screen);
+        if plan.write_pause.is_some_and(|pause| pause.last == index) {
+            line(&mut out, &format!("--- {} ---", downtime_markers(plan).1), screen);
         }
     }
     out + &notes(plan, screen)
 }
 
 /// The markers before and after the steps with downtime.
-fn spans(plan: &Plan) -> (String, String) {
+fn downtime_markers(plan: &Plan) -> (String, String) {
     match &plan.goal {
         Goal::Migrate { pod, .. } => (format!("{pod} goes down"), format!("{pod} is up again")),
         Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Finish { .. } | Goal::Undo { .. } => {
@@ -47,13 +47,19 @@ fn spans(plan: &Plan) -> (String, String) {
 pub fn changes(before: &Plan, now: &Plan, screen: &Screen) -> String {
     let mut out = String::new();
     for difference in differences(before, now) {
-        let (lead, style) = match difference.kind {
-            ChangeKind::Changed => ("  changed  ", CARE),
+        let (prefix, style) = match difference.kind {
+            ChangeKind::Changed => ("  changed  ", WARNING),
             ChangeKind::New => ("  new      ", GOOD),
             ChangeKind::Gone => ("  removed  ", BAD),
         };
-        Paragraph { lead, lead_style: style, body: &difference.words, body_style: PLAIN, indent: lead.len() }
-            .write(&mut out, screen);
+        Paragraph {
+            prefix,
+            prefix_style: style,
+            body: &difference.description,
+            body_style: PLAIN,
+            indent: prefix.len(),
+        }
+        .write(&mut out, screen);
     }
     out
 }
@@ -66,17 +72,17 @@ pub fn run(run: &Run, screen: &Screen) -> String {
         RunStatus::Stopped { step, .. } | RunStatus::Pending { step, .. } => Some(step),
         RunStatus::Open | RunStatus::Finished | RunStatus::Abandoned | RunStatus::Undone { .. } => None,
     };
-    for (at, step) in run.plan.steps.iter().enumerate() {
-        let (word, style) = match run.progress(at) {
+    for (index, step) in run.plan.steps.iter().enumerate() {
+        let (word, style) = match run.progress(index) {
             Progress::Done => ("done", GOOD),
-            Progress::Began if stopped == Some(at) => ("stopped here", BAD),
-            Progress::Began => ("started", CARE),
-            Progress::Waiting if stopped == Some(at) => ("stopped before", BAD),
-            Progress::Waiting => ("not started", QUIET),
+            Progress::Began if stopped == Some(index) => ("stopped here", BAD),
+            Progress::Began => ("started", WARNING),
+            Progress::Waiting if stopped == Some(index) => ("stopped before", BAD),
+            Progress::Waiting => ("not started", DIM),
         };
-        let lead = format!("  {:>2}  {word:<18}", at + 1);
+        let prefix = format!("  {:>2}  {word:<18}", index + 1);
         let body = step.effect.to_string();
-        Paragraph { lead: &lead, lead_style: style, body: &body, body_style: PLAIN, indent: lead.len() }
+        Paragraph { prefix: &prefix, prefix_style: style, body: &body, body_style: PLAIN, indent: prefix.len() }
             .write(&mut out, screen);
     }
     out
@@ -108,38 +114,40 @@ fn headline(plan: &Plan) -> String {
     format!("UNVERIFIED {headline}; never tested on a real cluster of {}", plan.engine)
 }
 
-fn point_of_no_return(out: &mut String, plan: &Plan, at: usize, screen: &Screen) {
+fn point_of_no_return(out: &mut String, plan: &Plan, index: usize, screen: &Screen) {
     let first = plan.steps.iter().position(|step| step.undo.is_final());
-    if first == Some(at) {
+    if first == Some(index) {
         line(out, "=== point of no return ===", screen);
     }
 }
 
-fn line(out: &mut String, words: &str, screen: &Screen) {
-    Paragraph { lead: "  ", lead_style: PLAIN, body: words, body_style: CARE, indent: 2 }.write(out, screen);
+fn line(out: &mut String, text: &str, screen: &Screen) {
+    Paragraph { prefix: "  ", prefix_style: PLAIN, body: text, body_style: WARNING, indent: 2 }.write(out, screen);
 }
 
-fn draw_step(out: &mut String, at: usize, step: &Step, screen: &Screen) {
-    let lead = format!("  {:>2}  ", at + 1);
+fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
+    let prefix = format!("  {:>2}  ", index + 1);
     let body = match step.when {
         When::Always => step.effect.to_string(),
         When::UnlessApplied => format!("{}, unless already done", step.effect),
     };
-    Paragraph { lead: &lead, lead_style: QUIET, body: &body, body_style: HEADLINE, indent: INDENT }.write(out, screen);
-    let words = |checks: &[crate::plan::Check]| {
-        let words: Vec<String> = checks.iter().map(ToString::to_string).collect();
-        phrase::list(&words)
+    Paragraph { prefix: &prefix, prefix_style: DIM, body: &body, body_style: HEADLINE, indent: INDENT }
+        .write(out, screen);
+    let describe = |checks: &[crate::plan::Check]| {
+        let descriptions: Vec<String> = checks.iter().map(ToString::to_string).collect();
+        phrase::list(&descriptions)
     };
     let limit = phrase::duration(step.limit.duration().as_secs());
-    let until = if step.ensures.is_empty() { "the command succeeds".to_owned() } else { words(&step.ensures) };
+    let until = if step.ensures.is_empty() { "the command succeeds".to_owned() } else { describe(&step.ensures) };
     let lines = [
-        ("requires   ", words(&step.requires)),
+        ("requires   ", describe(&step.requires)),
         ("done when  ", format!("{until} (timeout {limit})")),
         ("undo       ", undo(&step.undo)),
     ];
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
-        let lead = format!("{:INDENT$}{word}", "");
-        Paragraph { lead: &lead, lead_style: QUIET, body, body_style: PLAIN, indent: lead.len() }.write(out, screen);
+        let prefix = format!("{:INDENT$}{word}", "");
+        Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
+            .write(out, screen);
     }
 }
 
@@ -157,7 +165,8 @@ fn undo(undo: &Undo) -> String {
 pub fn notes(plan: &Plan, screen: &Screen) -> String {
     let mut out = String::new();
     for note in &plan.notes {
-        Paragraph { lead: "  ", lead_style: PLAIN, body: note, body_style: PLAIN, indent: 4 }.write(&mut out, screen);
+        Paragraph { prefix: "  ", prefix_style: PLAIN, body: note, body_style: PLAIN, indent: 4 }
+            .write(&mut out, screen);
     }
     out
 }

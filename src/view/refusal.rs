@@ -2,7 +2,7 @@
 
 use super::Screen;
 use super::paragraph::Paragraph;
-use super::style::{PLAIN, QUIET};
+use super::style::{DIM, PLAIN};
 use crate::planner::Refusal;
 
 /// Writes the reasons of a refusal, without the headline.
@@ -14,14 +14,15 @@ pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
         let lines = [
             ("  reason    ", Some(&objection.measured)),
             ("  rule      ", Some(&objection.limit)),
-            ("  fix       ", objection.way_out.as_ref()),
+            ("  fix       ", objection.hint.as_ref()),
             ("  or        ", allow.as_ref()),
         ];
         if !out.is_empty() {
             out.push('\n');
         }
-        for (lead, body) in lines.into_iter().filter_map(|(lead, body)| Some((lead, body?))) {
-            Paragraph { lead, lead_style: QUIET, body, body_style: PLAIN, indent: lead.len() }.write(&mut out, screen);
+        for (prefix, body) in lines.into_iter().filter_map(|(prefix, body)| Some((prefix, body?))) {
+            Paragraph { prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
+                .write(&mut out, screen);
         }
     }
     out

@@ -7,13 +7,13 @@ pub(super) const PLAIN: Style = Style::new();
 /// The headline.
 pub(super) const HEADLINE: Style = Style::new().bold();
 /// Labels, and what is as expected.
-pub(super) const QUIET: Style = Style::new().dimmed();
+pub(super) const DIM: Style = Style::new().dimmed();
 /// Errors.
 pub(super) const BAD: Style = AnsiColor::Red.on_default();
 /// Critical findings.
 pub(super) const CRITICAL: Style = AnsiColor::Red.on_default().bold();
 /// Warnings.
-pub(super) const CARE: Style = AnsiColor::Yellow.on_default();
+pub(super) const WARNING: Style = AnsiColor::Yellow.on_default();
 /// Success.
 pub(super) const GOOD: Style = AnsiColor::Green.on_default();
 

@@ -3,7 +3,7 @@
 use anstyle::Style;
 use comfy_table::{ContentArrangement, Table as Layouter, presets};
 
-use super::style::{PLAIN, QUIET, paint};
+use super::style::{DIM, PLAIN, paint};
 use super::{Screen, text};
 
 /// Blanks between columns, as in kubectl.
@@ -12,13 +12,13 @@ const GAP: usize = 3;
 const NARROW_GAP: usize = 2;
 
 /// Columns from this rank on are optional.
-pub(super) const NICE_TO_HAVE: u8 = 9;
+pub(super) const OPTIONAL_RANK: u8 = 9;
 
 /// A cell with cleaned text.
 pub(super) struct Cell {
     text: String,
     style: Style,
-    says_something: bool,
+    has_value: bool,
 }
 
 impl Cell {
@@ -28,26 +28,26 @@ impl Cell {
     }
 
     pub(super) fn styled(content: impl AsRef<str>, style: Style) -> Self {
-        Self { text: text::clean(content.as_ref()).into_owned(), style, says_something: true }
+        Self { text: text::clean(content.as_ref()).into_owned(), style, has_value: true }
     }
 
     /// A value that does not apply.
     pub(super) fn none() -> Self {
-        Self::silent("-")
+        Self::placeholder("-")
     }
 
     /// An unknown value. A column of only these is left out: the head lines have the reason.
     pub(super) fn unknown() -> Self {
-        Self::silent("unknown")
+        Self::placeholder("unknown")
     }
 
     /// An empty cell on a continuation line.
     pub(super) fn blank() -> Self {
-        Self::silent("")
+        Self::placeholder("")
     }
 
-    fn silent(text: &str) -> Self {
-        Self { text: text.to_owned(), style: QUIET, says_something: false }
+    fn placeholder(text: &str) -> Self {
+        Self { text: text.to_owned(), style: DIM, has_value: false }
     }
 }
 
@@ -63,7 +63,7 @@ pub(super) struct Column {
 impl Column {
     /// Whether any cell has a known value.
     pub(super) fn is_filled(&self) -> bool {
-        self.cells.iter().any(|cell| cell.says_something)
+        self.cells.iter().any(|cell| cell.has_value)
     }
 
     fn width(&self) -> usize {
@@ -77,9 +77,9 @@ impl Column {
 /// Optional columns are left out first. The gaps become narrower before other columns are left out.
 pub(super) fn fit(columns: &mut Vec<Column>, width: Option<usize>) {
     let Some(width) = width else { return };
-    for (gap, dispensable) in [(GAP, NICE_TO_HAVE), (NARROW_GAP, 1)] {
-        while needed(columns, gap) > width {
-            let ranks = (0..columns.len()).filter(|at| columns[*at].rank >= dispensable);
+    for (gap, min_rank) in [(GAP, OPTIONAL_RANK), (NARROW_GAP, 1)] {
+        while required_width(columns, gap) > width {
+            let ranks = (0..columns.len()).filter(|at| columns[*at].rank >= min_rank);
             let Some(least) = ranks.max_by_key(|at| columns[*at].rank) else { break };
             columns.remove(least);
         }
@@ -87,9 +87,9 @@ pub(super) fn fit(columns: &mut Vec<Column>, width: Option<usize>) {
 }
 
 /// The maximum width of the last column in a table that fits into `width`.
-pub(super) fn room_for_last(columns: &[Column], width: usize) -> usize {
+pub(super) fn last_column_width(columns: &[Column], width: usize) -> usize {
     let last = columns.last().map_or(0, Column::width);
-    width.saturating_sub(needed(columns, gap(columns, Some(width))).saturating_sub(last))
+    width.saturating_sub(required_width(columns, gap(columns, Some(width))).saturating_sub(last))
 }
 
 /// Writes the table. `width` is that of the screen, if the table has to fit.
@@ -97,7 +97,7 @@ pub(super) fn write(out: &mut String, columns: &[Column], headers: bool, width: 
     let mut table = Layouter::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled).force_no_tty();
     if headers {
-        table.set_header(columns.iter().map(|column| paint(QUIET, column.title, screen.colour)));
+        table.set_header(columns.iter().map(|column| paint(DIM, column.title, screen.colour)));
     }
     for at in 0..columns.iter().map(|column| column.cells.len()).max().unwrap_or(0) {
         table.add_row(columns.iter().map(|column| {
@@ -115,9 +115,9 @@ pub(super) fn write(out: &mut String, columns: &[Column], headers: bool, width: 
 }
 
 fn gap(columns: &[Column], width: Option<usize>) -> usize {
-    if width.is_some_and(|width| needed(columns, GAP) > width) { NARROW_GAP } else { GAP }
+    if width.is_some_and(|width| required_width(columns, GAP) > width) { NARROW_GAP } else { GAP }
 }
 
-fn needed(columns: &[Column], gap: usize) -> usize {
+fn required_width(columns: &[Column], gap: usize) -> usize {
     columns.iter().map(|column| column.width() + gap).sum::<usize>().saturating_sub(gap)
 }

@@ -11,23 +11,23 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 /// escaped: `\u{1b}`.
 #[must_use]
 pub fn clean(text: &str) -> Cow<'_, str> {
-    if !text.chars().any(|c| is_break(c) || is_treacherous(c)) {
+    if !text.chars().any(|c| is_break(c) || is_unsafe_char(c)) {
         return Cow::Borrowed(text);
     }
-    let mut harmless = String::with_capacity(text.len() + 16);
+    let mut cleaned = String::with_capacity(text.len() + 16);
     for c in text.trim_end_matches(is_break).chars() {
         if is_break(c) {
-            if !harmless.ends_with(' ') {
-                harmless.push(' ');
+            if !cleaned.ends_with(' ') {
+                cleaned.push(' ');
             }
-        } else if is_treacherous(c) {
+        } else if is_unsafe_char(c) {
             // Writing to a String cannot fail.
-            let _ = write!(harmless, "{}", c.escape_unicode());
+            let _ = write!(cleaned, "{}", c.escape_unicode());
         } else {
-            harmless.push(c);
+            cleaned.push(c);
         }
     }
-    Cow::Owned(harmless)
+    Cow::Owned(cleaned)
 }
 
 fn is_break(c: char) -> bool {
@@ -35,7 +35,7 @@ fn is_break(c: char) -> bool {
 }
 
 /// Whether a character could control a terminal, reorder text or hide in it.
-pub(super) fn is_treacherous(c: char) -> bool {
+pub(super) fn is_unsafe_char(c: char) -> bool {
     c.is_control()
         || matches!(c,
             '\u{00ad}' | '\u{034f}' | '\u{061c}' | '\u{115f}' | '\u{1160}' | '\u{180e}'
@@ -69,9 +69,9 @@ pub fn wrap(text: &str, first: usize, rest: usize) -> Vec<String> {
     let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0);
     for word in text.split(' ').filter(|word| !word.is_empty()) {
         for (index, piece) in pieces(word, rest).into_iter().enumerate() {
-            let room = if lines.is_empty() { first } else { rest };
+            let max_width = if lines.is_empty() { first } else { rest };
             let gap = usize::from(used > 0 && index == 0);
-            if used > 0 && used + gap + width(piece) > room {
+            if used > 0 && used + gap + width(piece) > max_width {
                 lines.push(std::mem::take(&mut line));
                 used = 0;
             } else if gap == 1 {
@@ -87,8 +87,8 @@ pub fn wrap(text: &str, first: usize, rest: usize) -> Vec<String> {
 }
 
 /// The pieces into which a word may be broken: one if it fits into a line.
-fn pieces(word: &str, room: usize) -> Vec<&str> {
-    if width(word) <= room {
+fn pieces(word: &str, max_width: usize) -> Vec<&str> {
+    if width(word) <= max_width {
         return vec![word];
     }
     word.split_inclusive(|c: char| c.width() == Some(2)).collect()

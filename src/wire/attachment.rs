@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::meta::ObjectMeta;
-use super::{Object, exactly, given};
+use super::{Object, convert_all, non_empty};
 use crate::model::{self, Resource, Snapshot};
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
@@ -64,7 +64,7 @@ impl Object for VolumeAttachment {
             meta: self.metadata.unwrap_or_default().into(),
             driver: spec.attacher,
             node: spec.node_name.into(),
-            volume: given(spec.source.unwrap_or_default().persistent_volume_name).map(Into::into),
+            volume: non_empty(spec.source.unwrap_or_default().persistent_volume_name).map(Into::into),
             attached: status.attached,
             // A detach error is newer than an attach error: the volume was attached before.
             problem: status.detach_error.or(status.attach_error).map(|problem| problem.message),
@@ -111,14 +111,14 @@ impl Object for CsiNode {
     fn store(self, snapshot: &mut Snapshot) {
         snapshot.csi_nodes.push(model::CsiNode {
             meta: self.metadata.unwrap_or_default().into(),
-            drivers: exactly(self.spec.unwrap_or_default().drivers),
+            drivers: convert_all(self.spec.unwrap_or_default().drivers),
         });
     }
 }
 
 impl From<CsiDriver> for model::CsiDriver {
-    fn from(sent: CsiDriver) -> Self {
-        let count = sent.allocatable.and_then(|allocatable| allocatable.count);
-        Self { name: sent.name, limit: count.and_then(|count| u32::try_from(count).ok()) }
+    fn from(raw: CsiDriver) -> Self {
+        let count = raw.allocatable.and_then(|allocatable| allocatable.count);
+        Self { name: raw.name, limit: count.and_then(|count| u32::try_from(count).ok()) }
     }
 }

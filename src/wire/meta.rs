@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::exactly;
+use super::convert_all;
 use super::scalar::Time;
 use crate::model;
 
@@ -55,7 +55,7 @@ pub(super) struct OwnerReference {
 
 impl ObjectMeta {
     /// Keeps the annotations as well, for the few kinds that need them.
-    pub(super) fn annotated(mut self) -> model::Meta {
+    pub(super) fn into_annotated(mut self) -> model::Meta {
         let mut annotations = std::mem::take(&mut self.annotations);
         annotations.remove(LAST_APPLIED);
         model::Meta { annotations, ..self.into() }
@@ -63,29 +63,29 @@ impl ObjectMeta {
 }
 
 impl From<ObjectMeta> for model::Meta {
-    fn from(sent: ObjectMeta) -> Self {
+    fn from(raw: ObjectMeta) -> Self {
         Self {
-            namespace: sent.namespace.into(),
-            name: sent.name,
-            uid: sent.uid.into(),
-            created: sent.creation_timestamp.and_then(Time::timestamp),
-            deleting: sent.deletion_timestamp.and_then(Time::timestamp),
-            labels: sent.labels,
+            namespace: raw.namespace.into(),
+            name: raw.name,
+            uid: raw.uid.into(),
+            created: raw.creation_timestamp.and_then(Time::timestamp),
+            deleting: raw.deletion_timestamp.and_then(Time::timestamp),
+            labels: raw.labels,
             annotations: BTreeMap::new(),
-            owners: exactly(sent.owner_references),
-            finalizers: sent.finalizers,
+            owners: convert_all(raw.owner_references),
+            finalizers: raw.finalizers,
         }
     }
 }
 
 impl From<OwnerReference> for model::OwnerReference {
-    fn from(sent: OwnerReference) -> Self {
+    fn from(raw: OwnerReference) -> Self {
         Self {
-            api_version: sent.api_version,
-            kind: sent.kind,
-            name: sent.name,
-            uid: sent.uid.into(),
-            controller: sent.controller,
+            api_version: raw.api_version,
+            kind: raw.kind,
+            name: raw.name,
+            uid: raw.uid.into(),
+            controller: raw.controller,
         }
     }
 }
@@ -112,14 +112,14 @@ pub(super) struct Requirement {
 }
 
 impl From<LabelSelector> for model::Selector {
-    fn from(sent: LabelSelector) -> Self {
-        Self { labels: sent.match_labels, expressions: exactly(sent.match_expressions) }
+    fn from(raw: LabelSelector) -> Self {
+        Self { labels: raw.match_labels, expressions: convert_all(raw.match_expressions) }
     }
 }
 
 impl From<Requirement> for model::Requirement {
-    fn from(sent: Requirement) -> Self {
-        Self { key: sent.key, operator: sent.operator, values: sent.values }
+    fn from(raw: Requirement) -> Self {
+        Self { key: raw.key, operator: raw.operator, values: raw.values }
     }
 }
 
@@ -142,19 +142,19 @@ pub(super) struct Condition {
 
 impl Condition {
     /// Whether the condition has information beyond `True`.
-    pub(super) fn is_telling(&self) -> bool {
+    pub(super) fn is_informative(&self) -> bool {
         self.kind == "Ready" || self.status != "True" || !self.reason.is_empty() || !self.message.is_empty()
     }
 }
 
 impl From<Condition> for model::Condition {
-    fn from(sent: Condition) -> Self {
+    fn from(raw: Condition) -> Self {
         Self {
-            kind: sent.kind,
-            status: sent.status,
-            reason: sent.reason,
-            message: sent.message,
-            since: sent.last_transition_time.and_then(Time::timestamp),
+            kind: raw.kind,
+            status: raw.status,
+            reason: raw.reason,
+            message: raw.message,
+            since: raw.last_transition_time.and_then(Time::timestamp),
         }
     }
 }

@@ -25,11 +25,11 @@ use crate::model::{Gap, Resource, Snapshot};
 pub(crate) use attachment::{CsiNode, VolumeAttachment};
 pub(crate) use meta::{LAST_APPLIED, LabelSelector};
 pub(crate) use pod::Pod;
-pub(crate) use related_objects::{Autoscaler, Budget, EndpointSlice, Event, Node, Service};
+pub(crate) use related_objects::{Autoscaler, EndpointSlice, Event, Node, Pdb, Service};
 pub(crate) use scalar::parse_bytes;
 pub(crate) use scrub::scrub;
 pub(crate) use storage::{Claim, StorageClass, Volume};
-pub(crate) use unreachable::{Neighbour, NodeLease};
+pub(crate) use unreachable::{NodeLease, StrandedPod};
 pub(crate) use workload::StatefulSet;
 
 /// An object that can be decoded and added to a snapshot.
@@ -48,15 +48,15 @@ pub(crate) trait Object: Message + Default + for<'de> Deserialize<'de> {
 struct Ignored {}
 
 /// Converts the empty string to `None`: protobuf does not distinguish them.
-fn given(text: String) -> Option<String> {
+fn non_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
 /// Converts decoded elements without spare capacity, which in ten thousand objects would take a third of all memory.
-fn exactly<Sent, Kept: From<Sent>>(sent: Vec<Sent>) -> Vec<Kept> {
-    let mut kept: Vec<Kept> = sent.into_iter().map(Into::into).collect();
-    kept.shrink_to_fit();
-    kept
+fn convert_all<Raw, Converted: From<Raw>>(raw: Vec<Raw>) -> Vec<Converted> {
+    let mut converted: Vec<Converted> = raw.into_iter().map(Into::into).collect();
+    converted.shrink_to_fit();
+    converted
 }
 
 /// Why a list or an object could not be decoded.
@@ -97,7 +97,7 @@ struct List {
 struct ListMeta {
     #[prost(string, tag = "3")]
     #[serde(rename = "continue")]
-    rest: String,
+    continue_token: String,
 }
 
 /// An error as the API server reports it.
@@ -125,7 +125,7 @@ fn unwrap_envelope(mut body: Bytes) -> Result<Bytes, Malformed> {
 /// If the page cannot be decoded.
 pub(crate) fn open_protobuf_page(body: Bytes) -> Result<(Vec<Bytes>, Option<String>), Malformed> {
     let list = List::decode(unwrap_envelope(body)?)?;
-    Ok((list.items, list.metadata.and_then(|metadata| given(metadata.rest))))
+    Ok((list.items, list.metadata.and_then(|metadata| non_empty(metadata.continue_token))))
 }
 
 /// Decodes one item of a page into the snapshot.
@@ -139,7 +139,7 @@ pub(crate) fn read_protobuf<T: Object>(item: Bytes, snapshot: &mut Snapshot) -> 
 fn store<T: Object>(object: Result<T, Malformed>, snapshot: &mut Snapshot) -> Result<(), Malformed> {
     let missing = |error: &Malformed| {
         let why = format!("the list has an invalid object: {error}");
-        snapshot.miss(Gap { resource: T::RESOURCE, why, asked: true });
+        snapshot.record_gap(Gap { resource: T::RESOURCE, why, attempted: true });
     };
     object.inspect_err(missing).map(|object| object.store(snapshot))
 }
@@ -190,7 +190,7 @@ pub(crate) fn read_any(object: Value, snapshot: &mut Snapshot) -> Option<Result<
         ("", "Node") => read_json::<Node>(object, snapshot),
         ("storage.k8s.io", "VolumeAttachment") => read_json::<VolumeAttachment>(object, snapshot),
         ("storage.k8s.io", "CSINode") => read_json::<CsiNode>(object, snapshot),
-        ("policy", "PodDisruptionBudget") => read_json::<Budget>(object, snapshot),
+        ("policy", "PodDisruptionBudget") => read_json::<Pdb>(object, snapshot),
         ("autoscaling", "HorizontalPodAutoscaler") => read_json::<Autoscaler>(object, snapshot),
         ("", "Service") => read_json::<Service>(object, snapshot),
         ("discovery.k8s.io", "EndpointSlice") => read_json::<EndpointSlice>(object, snapshot),

@@ -6,8 +6,8 @@ use serde::Deserialize;
 
 use super::meta::{Condition, ObjectMeta};
 use super::scalar::Time;
-use super::scheduling::{Affinity, Toleration, placing};
-use super::{Ignored, Object, exactly};
+use super::scheduling::{Affinity, Toleration, scheduling_rules};
+use super::{Ignored, Object, convert_all};
 use crate::model::{self, EphemeralKind, EphemeralVolume, Phase, Resource, Snapshot};
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
@@ -196,24 +196,24 @@ impl Object for Pod {
 }
 
 impl From<Pod> for model::Pod {
-    fn from(sent: Pod) -> Self {
-        let metadata = sent.metadata.unwrap_or_default();
-        let spec = sent.spec.unwrap_or_default();
-        let status = sent.status.unwrap_or_default();
+    fn from(raw: Pod) -> Self {
+        let metadata = raw.metadata.unwrap_or_default();
+        let spec = raw.spec.unwrap_or_default();
+        let status = raw.status.unwrap_or_default();
         let read = |list: Vec<ContainerStatus>, init| list.into_iter().map(move |status| container_state(status, init));
         Self {
-            node: super::given(spec.node_name).map(Into::into),
+            node: super::non_empty(spec.node_name).map(Into::into),
             phase: status.phase,
             reason: status.reason,
             message: status.message,
-            conditions: exactly(status.conditions.into_iter().filter(Condition::is_telling).collect()),
-            containers: exactly(spec.containers),
+            conditions: convert_all(status.conditions.into_iter().filter(Condition::is_informative).collect()),
+            containers: convert_all(spec.containers),
             container_states: read(status.init_container_statuses, true)
                 .chain(read(status.container_statuses, false))
                 .collect(),
             claims: spec.volumes.into_iter().filter_map(claim_of).collect(),
             deletion_grace_seconds: metadata.deletion_grace_period_seconds,
-            ip: super::given(status.pod_ip),
+            ip: super::non_empty(status.pod_ip),
             meta: metadata.into(),
         }
     }
@@ -223,70 +223,70 @@ fn claim_of(volume: Volume) -> Option<(String, model::ClaimName)> {
     Some((volume.name, volume.source?.persistent_volume_claim?.claim_name.into()))
 }
 
-fn container_state(sent: ContainerStatus, init: bool) -> model::ContainerState {
+fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
     let ended = |terminated: Terminated| model::End {
         exit_code: terminated.exit_code,
         reason: terminated.reason,
         message: terminated.message,
         at: terminated.finished_at.and_then(Time::timestamp),
     };
-    let now = match sent.state.unwrap_or_default() {
+    let now = match raw.state.unwrap_or_default() {
         State { terminated: Some(end), .. } => Phase::Ended(ended(end)),
         State { running: Some(running), .. } => Phase::Running { since: running.started_at.and_then(Time::timestamp) },
         State { waiting: Some(waiting), .. } => Phase::Waiting { reason: waiting.reason, message: waiting.message },
         State { .. } => Phase::Unknown,
     };
     model::ContainerState {
-        name: sent.name.into(),
+        name: raw.name.into(),
         init,
-        ready: sent.ready,
-        restarts: u32::try_from(sent.restart_count).unwrap_or_default(),
+        ready: raw.ready,
+        restarts: u32::try_from(raw.restart_count).unwrap_or_default(),
         now,
-        last_end: sent.last_state.and_then(|state| state.terminated).map(ended),
+        last_end: raw.last_state.and_then(|state| state.terminated).map(ended),
     }
 }
 
 impl From<Container> for model::ContainerSpec {
-    fn from(sent: Container) -> Self {
+    fn from(raw: Container) -> Self {
         Self {
-            name: sent.name.into(),
-            image: sent.image,
-            ports: sent.ports.iter().filter_map(|port| u16::try_from(port.container_port).ok()).collect(),
-            env_names: exactly(sent.env),
-            mounts: exactly(sent.volume_mounts),
-            readiness_probe: sent.readiness_probe.is_some(),
-            own_entrypoint: sent.command.is_empty(),
+            name: raw.name.into(),
+            image: raw.image,
+            ports: raw.ports.iter().filter_map(|port| u16::try_from(port.container_port).ok()).collect(),
+            env_names: convert_all(raw.env),
+            mounts: convert_all(raw.volume_mounts),
+            readiness_probe: raw.readiness_probe.is_some(),
+            uses_image_entrypoint: raw.command.is_empty(),
         }
     }
 }
 
 impl From<EnvName> for String {
-    fn from(sent: EnvName) -> Self {
-        sent.name
+    fn from(raw: EnvName) -> Self {
+        raw.name
     }
 }
 
 impl From<Mount> for (String, String) {
-    fn from(sent: Mount) -> Self {
-        (sent.name, sent.mount_path)
+    fn from(raw: Mount) -> Self {
+        (raw.name, raw.mount_path)
     }
 }
 
 /// Combines the metadata and the spec of a pod template.
 pub(super) fn template(metadata: Option<ObjectMeta>, spec: Option<PodSpec>) -> model::PodTemplate {
-    let meta = metadata.unwrap_or_default().annotated();
+    let meta = metadata.unwrap_or_default().into_annotated();
     let spec = spec.unwrap_or_default();
     model::PodTemplate {
         labels: meta.labels,
         annotations: meta.annotations,
-        containers: exactly(spec.containers),
-        scheduling: placing(spec.tolerations, spec.node_selector, spec.affinity),
-        ephemeral_volumes: spec.volumes.into_iter().filter_map(fleeting).collect(),
+        containers: convert_all(spec.containers),
+        scheduling: scheduling_rules(spec.tolerations, spec.node_selector, spec.affinity),
+        ephemeral_volumes: spec.volumes.into_iter().filter_map(ephemeral_volume).collect(),
         grace_seconds: spec.termination_grace_period_seconds,
     }
 }
 
-fn fleeting(volume: Volume) -> Option<EphemeralVolume> {
+fn ephemeral_volume(volume: Volume) -> Option<EphemeralVolume> {
     let kind = match volume.source? {
         VolumeSource { empty_dir: Some(_), .. } => EphemeralKind::EmptyDir,
         VolumeSource { host_path: Some(_), .. } => EphemeralKind::HostPath,

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::meta::{Condition, LabelSelector, ObjectMeta, ObjectReference};
 use super::scalar::{IntOrString, Time};
-use super::{Object, given};
+use super::{Object, non_empty};
 use crate::model::{self, AddressList, AddressListKind, Resource, Snapshot};
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
@@ -68,18 +68,18 @@ impl Object for Node {
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct Budget {
+pub(crate) struct Pdb {
     #[prost(message, optional, tag = "1")]
     metadata: Option<ObjectMeta>,
     #[prost(message, optional, tag = "2")]
-    spec: Option<BudgetSpec>,
+    spec: Option<PdbSpec>,
     #[prost(message, optional, tag = "3")]
-    status: Option<BudgetStatus>,
+    status: Option<PdbStatus>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct BudgetSpec {
+struct PdbSpec {
     #[prost(message, optional, tag = "1")]
     min_available: Option<IntOrString>,
     #[prost(message, optional, tag = "2")]
@@ -90,7 +90,7 @@ struct BudgetSpec {
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct BudgetStatus {
+struct PdbStatus {
     #[prost(int64, tag = "1")]
     observed_generation: i64,
     #[prost(int32, tag = "3")]
@@ -101,7 +101,7 @@ struct BudgetStatus {
     desired_healthy: i32,
 }
 
-impl Object for Budget {
+impl Object for Pdb {
     type Api = k8s_openapi::api::policy::v1::PodDisruptionBudget;
     const RESOURCE: Resource = Resource::Budgets;
 
@@ -109,13 +109,13 @@ impl Object for Budget {
         let metadata = self.metadata.unwrap_or_default();
         let spec = self.spec.unwrap_or_default();
         let status = self.status.unwrap_or_default();
-        snapshot.budgets.push(model::Pdb {
+        snapshot.pdbs.push(model::Pdb {
             observed: status.observed_generation >= metadata.generation,
             meta: metadata.into(),
             has_selector: spec.selector.is_some(),
             selector: spec.selector.map(Into::into).unwrap_or_default(),
-            min_available: spec.min_available.map(|least| least.written()),
-            max_unavailable: spec.max_unavailable.map(|most| most.written()),
+            min_available: spec.min_available.map(|value| value.to_text()),
+            max_unavailable: spec.max_unavailable.map(|value| value.to_text()),
             disruptions_allowed: status.disruptions_allowed,
             current_healthy: status.current_healthy,
             desired_healthy: status.desired_healthy,
@@ -201,7 +201,7 @@ impl Object for Service {
         let spec = self.spec.unwrap_or_default();
         snapshot.services.push(model::Service {
             // Some GitOps tools mark their objects only with an annotation.
-            meta: self.metadata.unwrap_or_default().annotated(),
+            meta: self.metadata.unwrap_or_default().into_annotated(),
             kind: spec.kind,
             cluster_ip: spec.cluster_ip,
             selector: spec.selector,
@@ -254,10 +254,10 @@ impl Object for EndpointSlice {
         let Some(service) = metadata.labels.get(SERVICE_LABEL) else {
             return;
         };
-        let written = written(&metadata);
+        let written = manual_address_list(&metadata);
         // Only endpoints with a host name give a pod its DNS name; behind Deployments there are many without one.
-        let wanted = |endpoint: &Endpoint| endpoint.hostname.is_some() || written.is_some();
-        snapshot.endpoints.extend(self.endpoints.into_iter().filter(wanted).map(|endpoint| model::Endpoint {
+        let is_relevant = |endpoint: &Endpoint| endpoint.hostname.is_some() || written.is_some();
+        snapshot.endpoints.extend(self.endpoints.into_iter().filter(is_relevant).map(|endpoint| model::Endpoint {
             namespace: metadata.namespace.as_str().into(),
             service: service.clone(),
             hostname: endpoint.hostname,
@@ -270,8 +270,8 @@ impl Object for EndpointSlice {
     }
 }
 
-/// The object in which somebody maintains the addresses of a slice; `None` if they come from a selector.
-fn written(slice: &ObjectMeta) -> Option<AddressList> {
+/// The manually maintained object with the addresses of a slice; `None` if they come from a selector.
+fn manual_address_list(slice: &ObjectMeta) -> Option<AddressList> {
     match slice.labels.get(MANAGER_LABEL).map(String::as_str) {
         Some("endpointslice-controller.k8s.io") => None,
         Some("endpointslicemirroring-controller.k8s.io") => {
@@ -331,7 +331,7 @@ impl Object for Event {
                 .flatten()
                 .find_map(Time::timestamp);
         snapshot.events.push(model::Event {
-            namespace: given(object.namespace)
+            namespace: non_empty(object.namespace)
                 .unwrap_or_else(|| self.metadata.map(|metadata| metadata.namespace).unwrap_or_default())
                 .into(),
             kind: object.kind,

@@ -94,7 +94,7 @@ pub(super) struct IntOrString {
 
 impl IntOrString {
     /// Formats it as in the object.
-    pub(super) fn written(&self) -> String {
+    pub(super) fn to_text(&self) -> String {
         if self.is_text == 0 { self.number.to_string() } else { self.text.clone() }
     }
 }
@@ -157,9 +157,9 @@ mod tests {
 
     #[test]
     fn a_number_or_text_is_formatted_as_in_the_object() {
-        let read = |json: &str| serde_json::from_str::<IntOrString>(json).unwrap().written();
+        let read = |json: &str| serde_json::from_str::<IntOrString>(json).unwrap().to_text();
         assert_eq!(read("1"), "1");
         assert_eq!(read("\"25%\""), "25%");
-        assert_eq!(IntOrString { is_text: 0, number: 2, text: String::new() }.written(), "2");
+        assert_eq!(IntOrString { is_text: 0, number: 2, text: String::new() }.to_text(), "2");
     }
 }

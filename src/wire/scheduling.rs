@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::meta::LabelSelector;
 use super::storage::NodeSelector;
-use super::{Ignored, exactly};
+use super::{Ignored, convert_all};
 use crate::model;
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
@@ -66,33 +66,33 @@ struct AffinityTerm {
 
 impl AffinityTerm {
     /// Converts a term about the pod's own namespace; `None` if it is about other namespaces, or uses more than a label selector.
-    fn own_namespace(self) -> Option<model::AntiAffinityTerm> {
+    fn into_same_namespace_term(self) -> Option<model::AntiAffinityTerm> {
         let elsewhere = !self.namespaces.is_empty() || self.namespace_selector.is_some();
-        let by_more = !self.match_label_keys.is_empty() || !self.mismatch_label_keys.is_empty();
-        let selector = self.label_selector.filter(|_| !elsewhere && !by_more)?;
+        let uses_label_keys = !self.match_label_keys.is_empty() || !self.mismatch_label_keys.is_empty();
+        let selector = self.label_selector.filter(|_| !elsewhere && !uses_label_keys)?;
         Some(model::AntiAffinityTerm { from: selector.into(), topology: self.topology_key })
     }
 }
 
 /// Collects what a pod template requires of nodes.
-pub(super) fn placing(
+pub(super) fn scheduling_rules(
     tolerations: Vec<Toleration>,
     labels: BTreeMap<String, String>,
     affinity: Option<Affinity>,
 ) -> model::SchedulingRules {
     let Affinity { node_affinity, pod_anti_affinity } = affinity.unwrap_or_default();
     let required = node_affinity.and_then(|affinity| affinity.required).unwrap_or_default();
-    let apart = pod_anti_affinity.unwrap_or_default().required;
+    let anti_affinity_terms = pod_anti_affinity.unwrap_or_default().required;
     model::SchedulingRules {
-        tolerations: exactly(tolerations),
+        tolerations: convert_all(tolerations),
         labels,
         terms: required.terms(),
-        anti_affinity: apart.into_iter().filter_map(AffinityTerm::own_namespace).collect(),
+        anti_affinity: anti_affinity_terms.into_iter().filter_map(AffinityTerm::into_same_namespace_term).collect(),
     }
 }
 
 impl From<Toleration> for model::Toleration {
-    fn from(sent: Toleration) -> Self {
-        Self { key: sent.key, operator: sent.operator, value: sent.value, effect: sent.effect }
+    fn from(raw: Toleration) -> Self {
+        Self { key: raw.key, operator: raw.operator, value: raw.value, effect: raw.effect }
     }
 }

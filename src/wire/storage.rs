@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::meta::{Condition, ObjectMeta, ObjectReference, Requirement};
 use super::scalar::Quantity;
-use super::{Ignored, Object, exactly, given};
+use super::{Ignored, Object, convert_all, non_empty};
 use crate::model::{self, Resource, Snapshot};
 
 const STORAGE: &str = "storage";
@@ -73,28 +73,28 @@ fn storage_bytes(quantities: &BTreeMap<String, Quantity>) -> Option<u64> {
 }
 
 impl From<Claim> for model::Claim {
-    fn from(sent: Claim) -> Self {
-        let spec = sent.spec.unwrap_or_default();
-        let status = sent.status.unwrap_or_default();
+    fn from(raw: Claim) -> Self {
+        let spec = raw.spec.unwrap_or_default();
+        let status = raw.status.unwrap_or_default();
         Self {
-            meta: sent.metadata.unwrap_or_default().into(),
+            meta: raw.metadata.unwrap_or_default().into(),
             phase: status.phase,
             class: spec.storage_class_name,
             access_modes: spec.access_modes,
             volume_mode: spec.volume_mode,
-            volume: given(spec.volume_name).map(Into::into),
+            volume: non_empty(spec.volume_name).map(Into::into),
             requested_bytes: spec.resources.and_then(|resources| storage_bytes(&resources.requests)),
             capacity_bytes: storage_bytes(&status.capacity),
-            conditions: exactly(status.conditions),
+            conditions: convert_all(status.conditions),
         }
     }
 }
 
 impl From<Claim> for model::ClaimTemplate {
-    fn from(sent: Claim) -> Self {
-        let spec = sent.spec.unwrap_or_default();
+    fn from(raw: Claim) -> Self {
+        let spec = raw.spec.unwrap_or_default();
         Self {
-            name: sent.metadata.unwrap_or_default().name,
+            name: raw.metadata.unwrap_or_default().name,
             class: spec.storage_class_name,
             size_bytes: spec.resources.and_then(|resources| storage_bytes(&resources.requests)),
             access_modes: spec.access_modes,
@@ -157,7 +157,7 @@ struct Csi {
 }
 
 impl Source {
-    fn word(self) -> String {
+    fn into_name(self) -> String {
         match self {
             Self { csi: Some(csi), .. } => csi.driver,
             Self { local: Some(_), .. } => "local".to_owned(),
@@ -210,12 +210,12 @@ impl Object for Volume {
 }
 
 impl From<Volume> for model::Volume {
-    fn from(sent: Volume) -> Self {
-        let spec = sent.spec.unwrap_or_default();
-        let status = sent.status.unwrap_or_default();
+    fn from(raw: Volume) -> Self {
+        let spec = raw.spec.unwrap_or_default();
+        let status = raw.status.unwrap_or_default();
         let required = spec.node_affinity.and_then(|affinity| affinity.required).unwrap_or_default();
         Self {
-            meta: sent.metadata.unwrap_or_default().into(),
+            meta: raw.metadata.unwrap_or_default().into(),
             phase: status.phase,
             message: status.message,
             claim: spec.claim_ref.map(|claim| model::ClaimReference {
@@ -227,7 +227,7 @@ impl From<Volume> for model::Volume {
             access_modes: spec.access_modes,
             capacity_bytes: storage_bytes(&spec.capacity),
             reclaim_policy: spec.persistent_volume_reclaim_policy,
-            source: spec.source.unwrap_or_default().word(),
+            source: spec.source.unwrap_or_default().into_name(),
             node_terms: required.terms(),
         }
     }
@@ -236,13 +236,13 @@ impl From<Volume> for model::Volume {
 impl NodeSelector {
     /// The terms, of which one must match.
     pub(super) fn terms(self) -> Vec<model::NodeTerm> {
-        exactly(self.node_selector_terms)
+        convert_all(self.node_selector_terms)
     }
 }
 
 impl From<NodeTerm> for model::NodeTerm {
-    fn from(sent: NodeTerm) -> Self {
-        Self { labels: exactly(sent.match_expressions), fields: exactly(sent.match_fields) }
+    fn from(raw: NodeTerm) -> Self {
+        Self { labels: convert_all(raw.match_expressions), fields: convert_all(raw.match_fields) }
     }
 }
 
@@ -267,7 +267,7 @@ impl Object for StorageClass {
 
     fn store(self, snapshot: &mut Snapshot) {
         snapshot.classes.push(model::StorageClass {
-            meta: self.metadata.unwrap_or_default().annotated(),
+            meta: self.metadata.unwrap_or_default().into_annotated(),
             provisioner: self.provisioner,
             waits_for_consumer: self.volume_binding_mode == "WaitForFirstConsumer",
             reclaim_policy: self.reclaim_policy,

@@ -75,9 +75,9 @@ fn a_field_of_a_wrong_type_is_an_error_and_not_a_default() {
 }
 
 /// Adds the envelope of an API server to a message.
-fn page(items: &[Vec<u8>], rest: &str) -> Bytes {
+fn page(items: &[Vec<u8>], continue_token: &str) -> Bytes {
     let list = List {
-        metadata: Some(ListMeta { rest: rest.to_owned() }),
+        metadata: Some(ListMeta { continue_token: continue_token.to_owned() }),
         items: items.iter().cloned().map(Bytes::from).collect(),
     };
     let envelope = Envelope { raw: list.encode_to_vec().into() };
@@ -91,9 +91,9 @@ fn an_invalid_item_of_a_page_does_not_affect_the_others_but_makes_the_list_incom
     let mut pod = Vec::new();
     prost::encoding::bytes::encode(1, &good, &mut pod);
     let mut snapshot = Snapshot::default();
-    let (items, rest) = open_protobuf_page(page(&[vec![0x0a, 0xff], pod], "more")).unwrap();
+    let (items, continue_token) = open_protobuf_page(page(&[vec![0x0a, 0xff], pod], "more")).unwrap();
     let bad: Vec<_> = items.into_iter().filter_map(|item| read_protobuf::<Pod>(item, &mut snapshot).err()).collect();
-    assert_eq!((rest.as_deref(), bad.len()), (Some("more"), 1));
+    assert_eq!((continue_token.as_deref(), bad.len()), (Some("more"), 1));
     assert_eq!(snapshot.pods[0].meta.name, "db-0");
     assert_eq!(snapshot.pod(&"another".into()).value(), None, "it may be the invalid one");
 }
@@ -116,11 +116,11 @@ fn a_truncated_page_is_an_error_or_has_fewer_objects_and_never_panics() {
 
 /// A protobuf message with these fields, all of them bytes.
 fn message(fields: &[(u32, &[u8])]) -> Vec<u8> {
-    let mut sent = Vec::new();
+    let mut raw = Vec::new();
     for (tag, content) in fields {
-        prost::encoding::bytes::encode(*tag, &content.to_vec(), &mut sent);
+        prost::encoding::bytes::encode(*tag, &content.to_vec(), &mut raw);
     }
-    sent
+    raw
 }
 
 #[test]
@@ -135,9 +135,9 @@ fn volume_attachments_are_the_same_in_protobuf_and_json() {
     let problems = message(&[(3, &message(&[(2, b"of yesterday")])), (4, &message(&[(2, b"busy")]))]);
     let source = message(&[(1, b"pv-2")]);
     let spec = message(&[(1, b"disk.example.com"), (2, &source), (3, b"node-3")]);
-    let sent = message(&[(1, &message(&[(1, b"csi-1")])), (2, &spec), (3, &[attached, problems].concat())]);
+    let raw = message(&[(1, &message(&[(1, b"csi-1")])), (2, &spec), (3, &[attached, problems].concat())]);
     let mut snapshot = Snapshot::default();
-    read_protobuf::<VolumeAttachment>(sent.into(), &mut snapshot).expect("well-formed");
+    read_protobuf::<VolumeAttachment>(raw.into(), &mut snapshot).expect("well-formed");
     let expected = model::Attachment {
         meta: model::Meta { name: "csi-1".to_owned(), ..model::Meta::default() },
         driver: "disk.example.com".to_owned(),
@@ -168,9 +168,9 @@ fn csi_nodes_are_the_same_in_protobuf_and_json() {
     prost::encoding::int32::encode(1, &25, &mut count);
     let disk = message(&[(1, b"disk.example.com"), (2, b"i-1"), (3, b"zone"), (4, &count)]);
     let files = message(&[(1, b"files.example.com"), (2, b"i-1")]);
-    let sent = message(&[(1, &message(&[(1, b"node-3")])), (2, &message(&[(1, &disk), (1, &files)]))]);
+    let raw = message(&[(1, &message(&[(1, b"node-3")])), (2, &message(&[(1, &disk), (1, &files)]))]);
     let mut snapshot = Snapshot::default();
-    read_protobuf::<CsiNode>(sent.into(), &mut snapshot).expect("well-formed");
+    read_protobuf::<CsiNode>(raw.into(), &mut snapshot).expect("well-formed");
     let [node] = &snapshot.csi_nodes[..] else { panic!("one node") };
     let limits: Vec<_> = node.drivers.iter().map(|driver| (driver.name.as_str(), driver.limit)).collect();
     assert_eq!(limits, [("disk.example.com", Some(25)), ("files.example.com", None)]);
@@ -195,29 +195,32 @@ fn tolerations_and_affinities_are_the_same_in_protobuf_and_json() {
     let expression = message(&[(1, b"zone"), (2, b"In"), (3, b"a")]);
     let node_affinity = message(&[(1, &message(&[(1, &message(&[(1, &expression)]))]))]);
     let labels = message(&[(1, &message(&[(1, b"app"), (2, b"db")]))]);
-    let apart = message(&[
+    let anti_affinity_terms = message(&[
         (1, &message(&[(1, &labels), (3, b"zone")])),
         (1, &message(&[(1, b""), (2, b"other"), (3, b"zone")])),
         (1, &message(&[(1, b""), (3, b"zone"), (5, b"pod-template-hash")])),
     ]);
     let spec = message(&[
         (7, &message(&[(1, b"disk"), (2, b"ssd")])),
-        (18, &message(&[(1, &node_affinity), (3, &apart)])),
+        (18, &message(&[(1, &node_affinity), (3, &anti_affinity_terms)])),
         (22, &message(&[(1, b"dedicated"), (2, b"Equal"), (3, b"db"), (4, b"NoSchedule")])),
     ]);
     let mut snapshot = Snapshot::default();
-    let sent = message(&[(2, &message(&[(3, &message(&[(2, &spec)]))]))]);
-    read_protobuf::<StatefulSet>(sent.into(), &mut snapshot).expect("well-formed");
-    let placing = &snapshot.workloads[0].template.scheduling;
-    assert_eq!(placing, &from_json.workloads[0].template.scheduling);
+    let raw = message(&[(2, &message(&[(3, &message(&[(2, &spec)]))]))]);
+    read_protobuf::<StatefulSet>(raw.into(), &mut snapshot).expect("well-formed");
+    let scheduling_rules = &snapshot.workloads[0].template.scheduling;
+    assert_eq!(scheduling_rules, &from_json.workloads[0].template.scheduling);
     let dedicated = model::Taint { key: "dedicated".into(), value: "db".into(), effect: "NoSchedule".into() };
-    assert!(placing.tolerates(&dedicated) && !placing.tolerates_cordon());
+    assert!(scheduling_rules.tolerates(&dedicated) && !scheduling_rules.tolerates_cordon());
     let mut node = model::Node::default();
-    assert!(!placing.selects(&node));
+    assert!(!scheduling_rules.selects(&node));
     node.meta.labels = [("disk", "ssd"), ("zone", "a")].map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    assert!(placing.selects(&node));
-    let [apart] = &placing.anti_affinity[..] else {
-        panic!("what is said of other namespaces is left out: {placing:?}")
+    assert!(scheduling_rules.selects(&node));
+    let [anti_affinity_terms] = &scheduling_rules.anti_affinity[..] else {
+        panic!("what is said of other namespaces is left out: {scheduling_rules:?}")
     };
-    assert_eq!((apart.topology.as_str(), apart.from.labels["app"].as_str()), ("zone", "db"));
+    assert_eq!(
+        (anti_affinity_terms.topology.as_str(), anti_affinity_terms.from.labels["app"].as_str()),
+        ("zone", "db")
+    );
 }

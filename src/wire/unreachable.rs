@@ -1,11 +1,11 @@
-//! What is read about a node that is not ready: its lease and its pods.
+//! The lease and the pods of a node that is not ready.
 
 use serde::Deserialize;
 
 use super::meta::ObjectMeta;
 use super::scalar::Time;
 use super::scheduling::Toleration;
-use super::{Object, exactly};
+use super::{Object, convert_all};
 use crate::model::{self, Resource, Snapshot};
 
 /// The lease that a kubelet renews for its node, with the name of the node.
@@ -40,32 +40,32 @@ impl Object for NodeLease {
 /// A pod on the same node as a member, with the fields that tell how a taint would affect it.
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(crate) struct Neighbour {
+pub(crate) struct StrandedPod {
     #[prost(message, optional, tag = "1")]
     metadata: Option<ObjectMeta>,
     #[prost(message, optional, tag = "2")]
-    spec: Option<NeighbourSpec>,
+    spec: Option<StrandedPodSpec>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct NeighbourSpec {
+struct StrandedPodSpec {
     #[prost(string, tag = "10")]
     node_name: String,
     #[prost(message, repeated, tag = "22")]
     tolerations: Vec<Toleration>,
 }
 
-impl Object for Neighbour {
+impl Object for StrandedPod {
     type Api = k8s_openapi::api::core::v1::Pod;
     const RESOURCE: Resource = Resource::Neighbours;
 
     fn store(self, snapshot: &mut Snapshot) {
         let spec = self.spec.unwrap_or_default();
-        snapshot.neighbours.push(model::StrandedPod {
+        snapshot.stranded_pods.push(model::StrandedPod {
             meta: self.metadata.unwrap_or_default().into(),
             node: spec.node_name.into(),
-            tolerations: exactly(spec.tolerations),
+            tolerations: convert_all(spec.tolerations),
         });
     }
 }

@@ -6,7 +6,7 @@ use super::meta::{LabelSelector, ObjectMeta};
 use super::pod::{PodSpec, template};
 use super::scalar::IntOrString;
 use super::storage::Claim;
-use super::{Object, given};
+use super::{Object, non_empty};
 use crate::model::{self, ClaimPolicy, PodManagement, Resource, Snapshot, UpdateStrategy};
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize)]
@@ -119,14 +119,14 @@ impl Object for StatefulSet {
 const DEFAULT_REPLICAS: i32 = 1;
 
 impl From<StatefulSet> for model::Workload {
-    fn from(sent: StatefulSet) -> Self {
-        let metadata = sent.metadata.unwrap_or_default();
-        let spec = sent.spec.unwrap_or_default();
+    fn from(raw: StatefulSet) -> Self {
+        let metadata = raw.metadata.unwrap_or_default();
+        let spec = raw.spec.unwrap_or_default();
         let retention = spec.persistent_volume_claim_retention_policy.unwrap_or_default();
         let pods = spec.template.unwrap_or_default();
         Self {
             generation: metadata.generation,
-            meta: metadata.annotated(),
+            meta: metadata.into_annotated(),
             replicas: count(spec.replicas.unwrap_or(DEFAULT_REPLICAS)),
             first_ordinal: count(spec.ordinals.unwrap_or_default().start),
             selector: spec.selector.map(Into::into).unwrap_or_default(),
@@ -140,36 +140,36 @@ impl From<StatefulSet> for model::Workload {
             when_scaled: policy(&retention.when_scaled),
             template: template(pods.metadata, pods.spec),
             claim_templates: spec.volume_claim_templates.into_iter().map(Into::into).collect(),
-            status: sent.status.unwrap_or_default().into(),
+            status: raw.status.unwrap_or_default().into(),
         }
     }
 }
 
 impl From<Status> for model::WorkloadStatus {
-    fn from(sent: Status) -> Self {
+    fn from(raw: Status) -> Self {
         Self {
-            observed_generation: sent.observed_generation,
-            replicas: count(sent.replicas),
-            ready: count(sent.ready_replicas),
-            current: count(sent.current_replicas),
-            updated: count(sent.updated_replicas),
-            current_revision: sent.current_revision,
-            update_revision: sent.update_revision,
+            observed_generation: raw.observed_generation,
+            replicas: count(raw.replicas),
+            ready: count(raw.ready_replicas),
+            current: count(raw.current_replicas),
+            updated: count(raw.updated_replicas),
+            current_revision: raw.current_revision,
+            update_revision: raw.update_revision,
         }
     }
 }
 
-fn update(sent: Strategy) -> UpdateStrategy {
-    match sent.kind.as_str() {
+fn update(raw: Strategy) -> UpdateStrategy {
+    match raw.kind.as_str() {
         "" | "RollingUpdate" => {
-            let rolling = sent.rolling_update.unwrap_or_default();
+            let rolling = raw.rolling_update.unwrap_or_default();
             UpdateStrategy::RollingUpdate {
                 partition: count(rolling.partition),
-                max_unavailable: rolling.max_unavailable.and_then(|most| given(most.written())),
+                max_unavailable: rolling.max_unavailable.and_then(|value| non_empty(value.to_text())),
             }
         }
         "OnDelete" => UpdateStrategy::OnDelete,
-        _ => UpdateStrategy::Other(sent.kind),
+        _ => UpdateStrategy::Other(raw.kind),
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 /// The maximum length of a file, in lines.
-const LONGEST: usize = 500;
+const MAX_FILE_LINES: usize = 500;
 
 /// A source file.
 struct File {
@@ -59,7 +59,7 @@ fn files(directory: &str) -> Vec<File> {
 }
 
 /// Lists the modules that the code refers to with `crate::`.
-fn named(code: &str) -> BTreeSet<String> {
+fn referenced_modules(code: &str) -> BTreeSet<String> {
     let word = |text: &str| text.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect::<String>();
     let mut found = BTreeSet::new();
     for (_, rest) in code.match_indices("crate::").map(|(at, what)| (at, &code[at + what.len()..])) {
@@ -111,10 +111,10 @@ fn report(offenders: &[String], rule: &str) {
     assert!(offenders.is_empty(), "{rule}:{list}");
 }
 
-/// Lists the lines outside of the module `place` that contain one of these texts.
-fn outside(place: &str, texts: &[&str]) -> Vec<String> {
+/// Lists the lines outside of `module` that contain one of these texts.
+fn uses_outside(module: &str, texts: &[&str]) -> Vec<String> {
     let mut offenders = Vec::new();
-    for file in files("src").iter().filter(|file| file.module() != place) {
+    for file in files("src").iter().filter(|file| file.module() != module) {
         for (line, code) in &file.code {
             if texts.iter().any(|text| code.contains(text)) {
                 offenders.push(format!("{}:{line}: {}", file.path, code.trim()));
@@ -135,7 +135,7 @@ fn modules_use_only_lower_levels() {
             continue;
         };
         let code: Vec<&str> = file.code.iter().map(|(_, line)| line.as_str()).collect();
-        let used = named(&code.join("\n"));
+        let used = referenced_modules(&code.join("\n"));
         for other in used.iter().filter(|other| *other != module && !allowed.contains(*other)) {
             offenders.push(format!("{}: `{module}` uses `{other}`", file.path));
         }
@@ -145,15 +145,15 @@ fn modules_use_only_lower_levels() {
 
 #[test]
 fn the_architecture_table_lists_exactly_the_existing_modules() {
-    let there: BTreeSet<String> = files("src").iter().map(|file| file.module().to_owned()).collect();
+    let existing: BTreeSet<String> = files("src").iter().map(|file| file.module().to_owned()).collect();
     let named: BTreeSet<String> = table().into_keys().collect();
-    assert_eq!(there, named);
+    assert_eq!(existing, named);
 }
 
 #[test]
 fn all_forms_of_use_declarations_are_found() {
     let code = "use crate::model::{A, B};\nuse crate::{\n    wire::{self, X},\n    cli,\n};\nlet x = crate::view::y();\npub(crate) fn z()";
-    assert_eq!(named(code), ["cli", "model", "view", "wire"].map(str::to_owned).into());
+    assert_eq!(referenced_modules(code), ["cli", "model", "view", "wire"].map(str::to_owned).into());
 }
 
 #[test]
@@ -169,21 +169,23 @@ fn each_dependency_is_used_in_one_module() {
         "console::",
         "anstream",
     ];
-    report(&outside("ui", &terminal), "only `ui` accesses the terminal");
-    report(&outside("cluster", &["kube::", "hyper_util", "tower"]), "only `cluster` uses the Kubernetes client");
-    report(&outside("view", &["comfy_table"]), "only `view` renders tables");
-    report(&outside("wire", &["prost::"]), "only `wire` uses protobuf");
+    report(&uses_outside("ui", &terminal), "only `ui` accesses the terminal");
+    report(&uses_outside("cluster", &["kube::", "hyper_util", "tower"]), "only `cluster` uses the Kubernetes client");
+    report(&uses_outside("view", &["comfy_table"]), "only `view` renders tables");
+    report(&uses_outside("wire", &["prost::"]), "only `wire` uses protobuf");
     // Durations are measured with tokio's clock, which tests can pause.
     let clocks = ["Timestamp::now()", "SystemTime::now", "std::time::Instant", "std::time::{Duration, Instant}"];
-    report(&outside("main", &clocks), "the current time is passed as a parameter");
+    report(&uses_outside("main", &clocks), "the current time is passed as a parameter");
 }
 
 #[test]
 fn files_are_short() {
     let all = files("src").into_iter().chain(files("tests")).chain(files("mover"));
-    let long: Vec<String> =
-        all.filter(|file| file.lines > LONGEST).map(|file| format!("{}: {} lines", file.path, file.lines)).collect();
-    report(&long, &format!("a file has at most {LONGEST} lines"));
+    let long: Vec<String> = all
+        .filter(|file| file.lines > MAX_FILE_LINES)
+        .map(|file| format!("{}: {} lines", file.path, file.lines))
+        .collect();
+    report(&long, &format!("a file has at most {MAX_FILE_LINES} lines"));
 }
 
 #[test]
@@ -217,5 +219,5 @@ fn every_override_in_an_objection_is_accepted_by_a_command() {
             }
         }
     }
-    report(&offenders, "the override of an objection must be in ALLOWED_HERE of a command");
+    report(&offenders, "the override of an objection must be in OVERRIDES of a command");
 }

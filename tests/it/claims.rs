@@ -41,20 +41,20 @@ fn rows(text: &str) -> Vec<(&str, Vec<&str>)> {
 }
 
 /// Returns the error in a cell, if there is one.
-fn wrong(text: &str, engine: &str, cell: &str) -> Option<String> {
+fn cell_error(text: &str, engine: &str, cell: &str) -> Option<String> {
     if let Some(rest) = cell.strip_prefix("[live") {
         let module = rest.trim_end_matches(']').rsplit_once("][").map(|(_, module)| module)?;
         let file = format!("tests/live/{module}.rs");
-        let is_there = root().join(&file).exists();
+        let exists = root().join(&file).exists();
         let runs = read("tests/live/main.rs").contains(&format!("\nmod {module};\n"));
-        let leads = text.contains(&format!("\n[{module}]: ../{file}\n"));
-        return (!is_there || !runs || !leads).then(|| format!("live test {module} or the link to it is missing"));
+        let is_linked = text.contains(&format!("\n[{module}]: ../{file}\n"));
+        return (!exists || !runs || !is_linked).then(|| format!("live test {module} or the link to it is missing"));
     }
     if let Some(version) = cell.strip_prefix("recorded ") {
         // Recordings of a fork have its name as a prefix: `opensearch-2.19.1`.
-        let is_it = |folder: &str| folder == version || folder.ends_with(&format!("-{version}"));
-        let there = folders(&format!("tests/data/{engine}")).iter().any(|folder| is_it(folder));
-        return (!there).then(|| "the recording is missing in tests/data".to_owned());
+        let is_version = |folder: &str| folder == version || folder.ends_with(&format!("-{version}"));
+        let is_recorded = folders(&format!("tests/data/{engine}")).iter().any(|folder| is_version(folder));
+        return (!is_recorded).then(|| "the recording is missing in tests/data".to_owned());
     }
     let known = ["documented", "by hand", "refused", "not tried", "-"].contains(&cell);
     (!known).then(|| "it has a value that docs/support.md does not explain".to_owned())
@@ -68,7 +68,7 @@ fn the_table_lists_every_engine_and_every_cell_has_evidence() {
     assert_eq!(listed, ENGINES.iter().map(|engine| engine.name()).collect());
     for (engine, cells) in &rows {
         for cell in cells {
-            assert_eq!(wrong(&text, engine, cell), None, "{engine}: {cell}");
+            assert_eq!(cell_error(&text, engine, cell), None, "{engine}: {cell}");
         }
     }
 }
@@ -77,26 +77,26 @@ fn the_table_lists_every_engine_and_every_cell_has_evidence() {
 fn only_engines_with_a_live_scale_down_test_count_as_verified() {
     let text = read("docs/support.md");
     for (engine, cells) in rows(&text) {
-        let seen = cells[SCALE_DOWN].starts_with("[live");
-        assert_eq!(by_name(engine).unwrap().is_verified(), seen, "{engine}");
+        let has_live_test = cells[SCALE_DOWN].starts_with("[live");
+        assert_eq!(by_name(engine).unwrap().is_verified(), has_live_test, "{engine}");
     }
 }
 
 /// Replaces links by their text: `[live 17.11][healthy]` becomes `live 17.11`.
 fn without_links(line: &str) -> String {
-    let (mut words, mut rest) = (String::new(), line);
+    let (mut plain, mut rest) = (String::new(), line);
     while let Some((before, link)) = rest.split_once("][") {
-        words += &before.replace('[', "");
+        plain += &before.replace('[', "");
         rest = link.split_once(']').map_or("", |(_, rest)| rest);
     }
-    words + rest
+    plain + rest
 }
 
 #[test]
 fn the_readme_has_the_same_table() {
     let (support, readme) = (read("docs/support.md"), read("README.md"));
-    let wanted = table(&support).into_iter().map(without_links).collect::<Vec<_>>().join("\n");
-    assert!(readme.contains(&wanted), "README.md must have this table:\n{wanted}");
+    let expected = table(&support).into_iter().map(without_links).collect::<Vec<_>>().join("\n");
+    assert!(readme.contains(&expected), "README.md must have this table:\n{expected}");
 }
 
 #[test]

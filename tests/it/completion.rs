@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use kubectl_stateful::commands::completion::{Shell, script};
 
-use crate::support::program::{Home, Outcome, PROGRAM, kubeconfig, needed};
+use crate::support::program::{Home, Outcome, PROGRAM, kubeconfig, require_program};
 use crate::support::server::{Reply, Request, Server, closed_port, sets};
 
 /// The maximum duration of a completion: 1 s, plus the time to start a process on a busy machine.
-const PATIENCE: Duration = Duration::from_millis(2500);
+const MAX_DURATION: Duration = Duration::from_millis(2500);
 
 /// An API server with StatefulSets in two namespaces.
 fn cluster() -> Server {
@@ -18,12 +18,12 @@ fn cluster() -> Server {
             "/apis/apps/v1/namespaces/shop/statefulsets" => Reply::json(sets(&["cache", "db"])),
             "/apis/apps/v1/namespaces/bank/statefulsets" => Reply::json(sets(&["ledger"])),
             "/api/v1/namespaces" => Reply::json(sets(&["bank", "shop"])),
-            _ => Reply::Answer(404, "text/plain", "404 page not found".to_owned()),
+            _ => Reply::Response(404, "text/plain", "404 page not found".to_owned()),
         }
     })
 }
 
-fn ask(home: &Home, words: &[&str]) -> Outcome {
+fn complete(home: &Home, words: &[&str]) -> Outcome {
     home.finish(home.command(PROGRAM).arg("__complete").args(words))
 }
 
@@ -34,8 +34,8 @@ fn candidates(outcome: &Outcome) -> Vec<String> {
 }
 
 #[track_caller]
-fn offers(home: &Home, words: &[&str], expected: &[&str]) {
-    assert_eq!(candidates(&ask(home, words)), expected, "{words:?}");
+fn assert_completes(home: &Home, words: &[&str], expected: &[&str]) {
+    assert_eq!(candidates(&complete(home, words)), expected, "{words:?}");
 }
 
 #[test]
@@ -49,8 +49,8 @@ fn scripts_in_the_repository_are_up_to_date() {
     ];
     for (shell, file) in files {
         let path = format!("{}/completions/{file}", env!("CARGO_MANIFEST_DIR"));
-        let there = std::fs::read_to_string(&path).unwrap_or_default();
-        assert!(there == script(shell).unwrap(), "completions/{file} is out of date: run scripts/completions");
+        let committed = std::fs::read_to_string(&path).unwrap_or_default();
+        assert!(committed == script(shell).unwrap(), "completions/{file} is out of date: run scripts/completions");
     }
 }
 
@@ -64,7 +64,7 @@ fn scripts_are_valid_in_their_shells() {
             format!("kubectl-stateful.{extension}")
         };
         let path = format!("{}/completions/{file}", env!("CARGO_MANIFEST_DIR"));
-        let outcome = home.finish(home.command(needed(shell)).args(["-n", &path]));
+        let outcome = home.finish(home.command(require_program(shell)).args(["-n", &path]));
         assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""), "{shell} -n {file}");
     }
 }
@@ -75,48 +75,48 @@ const ALL: [&str; 10] =
 #[test]
 fn commands_flags_and_values_are_completed() {
     let home = Home::new();
-    offers(&home, &[], &ALL);
-    offers(&home, &[""], &ALL);
-    offers(&home, &["st"], &["status", ":4"]);
-    offers(&home, &["completion", "f"], &["fish", ":4"]);
-    offers(&home, &["status", "-o", ""], &["wide", "json", "yaml", "name", ":4"]);
-    offers(&home, &["status", "--output=j"], &["--output=json", ":4"]);
-    offers(&home, &["status", "--engine", "p"], &["patroni", "postgres", ":4"]);
-    offers(&home, &["status", "--no-h"], &["--no-headers", ":4"]);
-    offers(&home, &["nonsense", ""], &ALL);
+    assert_completes(&home, &[], &ALL);
+    assert_completes(&home, &[""], &ALL);
+    assert_completes(&home, &["st"], &["status", ":4"]);
+    assert_completes(&home, &["completion", "f"], &["fish", ":4"]);
+    assert_completes(&home, &["status", "-o", ""], &["wide", "json", "yaml", "name", ":4"]);
+    assert_completes(&home, &["status", "--output=j"], &["--output=json", ":4"]);
+    assert_completes(&home, &["status", "--engine", "p"], &["patroni", "postgres", ":4"]);
+    assert_completes(&home, &["status", "--no-h"], &["--no-headers", ":4"]);
+    assert_completes(&home, &["nonsense", ""], &ALL);
 }
 
 #[test]
 fn names_come_from_the_cluster() {
     let server = cluster();
     let home = Home::at(&server.url());
-    offers(&home, &["status", ""], &["cache", "db", ":4"]);
-    offers(&home, &["status", "d"], &["db", ":4"]);
-    offers(&home, &["status", "x"], &[":4"]);
-    offers(&home, &["status", "db", ""], &["cache", ":4"]);
-    offers(&home, &["status", "sts", "d"], &["db", ":4"]);
-    offers(&home, &["status", "sts/"], &["sts/cache", "sts/db", ":4"]);
-    offers(&home, &["status", "statefulset/d"], &["statefulset/db", ":4"]);
-    offers(&home, &["status", "deploy/"], &[":4"]);
-    offers(&home, &["snapshot", ""], &["cache", "db", ":4"]);
-    offers(&home, &["status", "-n", ""], &["bank", "shop", ":4"]);
-    offers(&home, &["status", "--namespace=b"], &["--namespace=bank", ":4"]);
-    offers(&home, &["-n", "b"], &["bank", ":4"]);
-    offers(&home, &["status", "--context", ""], &["here", ":4"]);
-    offers(&home, &["--cluster", ""], &["main", ":4"]);
-    offers(&home, &["status", "--user="], &["--user=me", ":4"]);
+    assert_completes(&home, &["status", ""], &["cache", "db", ":4"]);
+    assert_completes(&home, &["status", "d"], &["db", ":4"]);
+    assert_completes(&home, &["status", "x"], &[":4"]);
+    assert_completes(&home, &["status", "db", ""], &["cache", ":4"]);
+    assert_completes(&home, &["status", "sts", "d"], &["db", ":4"]);
+    assert_completes(&home, &["status", "sts/"], &["sts/cache", "sts/db", ":4"]);
+    assert_completes(&home, &["status", "statefulset/d"], &["statefulset/db", ":4"]);
+    assert_completes(&home, &["status", "deploy/"], &[":4"]);
+    assert_completes(&home, &["snapshot", ""], &["cache", "db", ":4"]);
+    assert_completes(&home, &["status", "-n", ""], &["bank", "shop", ":4"]);
+    assert_completes(&home, &["status", "--namespace=b"], &["--namespace=bank", ":4"]);
+    assert_completes(&home, &["-n", "b"], &["bank", ":4"]);
+    assert_completes(&home, &["status", "--context", ""], &["here", ":4"]);
+    assert_completes(&home, &["--cluster", ""], &["main", ":4"]);
+    assert_completes(&home, &["status", "--user="], &["--user=me", ":4"]);
 }
 
 #[test]
-fn only_names_are_asked_for() {
+fn only_metadata_is_requested() {
     let server = cluster();
     let home = Home::at(&server.url());
-    offers(&home, &["status", ""], &["cache", "db", ":4"]);
-    let asked = server.asked();
-    assert_eq!(asked.len(), 1);
-    assert!(asked[0].headers.iter().any(|line| line.contains("as=PartialObjectMetadataList")), "{asked:?}");
-    offers(&home, &["status", "--no-probe", "--fr"], &["--from", ":4"]);
-    assert_eq!(server.asked().len(), 1, "completing a flag needs no names");
+    assert_completes(&home, &["status", ""], &["cache", "db", ":4"]);
+    let requests = server.requests();
+    assert_eq!(requests.len(), 1);
+    assert!(requests[0].headers.iter().any(|line| line.contains("as=PartialObjectMetadataList")), "{requests:?}");
+    assert_completes(&home, &["status", "--no-probe", "--fr"], &["--from", ":4"]);
+    assert_eq!(server.requests().len(), 1, "completing a flag needs no names");
 }
 
 #[test]
@@ -135,18 +135,18 @@ fn names_are_completed_with_the_connection_flags_on_the_line() {
         &["status", "--no-probe", "--max-lag", "1Mi", "-n", "bank", "-l", "a=b", ""],
         &["status", "--watch", "--quiet", "--output=wide", "--namespace=bank", ""],
     ] {
-        offers(&home, words, &["ledger", ":4"]);
+        assert_completes(&home, words, &["ledger", ":4"]);
     }
-    offers(&home, &["status", "-A", ""], &[":4"]);
+    assert_completes(&home, &["status", "-A", ""], &[":4"]);
     let other = home.file("other", kubeconfig(&server.url(), "{}"));
     let other = other.to_str().unwrap().to_owned();
     home.kubeconfig(&kubeconfig(&format!("http://127.0.0.1:{}", closed_port()), "{}"));
-    offers(&home, &["status", "--kubeconfig", &other, "d"], &["db", ":4"]);
-    offers(&home, &["status", "--server", &server.url(), "d"], &["db", ":4"]);
-    offers(&home, &["status", "d"], &[":4"]);
+    assert_completes(&home, &["status", "--kubeconfig", &other, "d"], &["db", ":4"]);
+    assert_completes(&home, &["status", "--server", &server.url(), "d"], &["db", ":4"]);
+    assert_completes(&home, &["status", "d"], &[":4"]);
     home.set("KUBECONFIG", other);
-    offers(&home, &["status", "d"], &["db", ":4"]);
-    offers(&home, &["status", "--context", "nowhere", "d"], &[":4"]);
+    assert_completes(&home, &["status", "d"], &["db", ":4"]);
+    assert_completes(&home, &["status", "--context", "nowhere", "d"], &[":4"]);
 }
 
 #[test]
@@ -159,12 +159,12 @@ fn names_come_from_the_file_of_the_from_flag() {
             {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"es","namespace":"logs"}},
             {"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"mq","namespace":"shop"}}]}"#,
     );
-    offers(&home, &["status", "--from", "dump.json", ""], &["es", "mq", ":4"]);
-    offers(&home, &["status", "--from=dump.json", "-n", "logs", ""], &["es", ":4"]);
-    offers(&home, &["status", "--from=dump.json", "-n", ""], &["logs", "shop", ":4"]);
-    offers(&home, &["status", "--from", "-", ""], &[":4"]);
-    offers(&home, &["status", "--from", "nothing", ""], &[":4"]);
-    assert_eq!(server.asked().len(), 0);
+    assert_completes(&home, &["status", "--from", "dump.json", ""], &["es", "mq", ":4"]);
+    assert_completes(&home, &["status", "--from=dump.json", "-n", "logs", ""], &["es", ":4"]);
+    assert_completes(&home, &["status", "--from=dump.json", "-n", ""], &["logs", "shop", ":4"]);
+    assert_completes(&home, &["status", "--from", "-", ""], &[":4"]);
+    assert_completes(&home, &["status", "--from", "nothing", ""], &[":4"]);
+    assert_eq!(server.requests().len(), 0);
 }
 
 #[test]
@@ -181,16 +181,16 @@ fn the_shell_completes_files_only_for_flags_that_take_a_path() {
         &["status", "--certificate-authority", ""],
         &["status", "--client-key", ""],
     ] {
-        offers(&home, words, &[":0"]);
+        assert_completes(&home, words, &[":0"]);
     }
     for words in [&["status", ""][..], &["status", "du"], &["status", "--container", ""], &["status", "-l", ""]] {
-        offers(&home, words, &[":4"]);
+        assert_completes(&home, words, &[":4"]);
     }
 }
 
 #[test]
 fn failures_are_silent_and_fast() {
-    let hanging = Server::always(Reply::Silence);
+    let hanging = Server::always(Reply::Hang);
     let plugin = |script: &str| {
         let mut home = Home::new();
         home.executable("plugin", &format!("#!/bin/sh\necho complaint >&2\n{script}\n"));
@@ -208,14 +208,14 @@ fn failures_are_silent_and_fast() {
         (Home::at(&server.url()), server)
     };
     let servers = [
-        at(Reply::Silence),
+        at(Reply::Hang),
         at(Reply::json("{}")),
         at(Reply::json("[1, 2")),
         at(Reply::json(r#"{"items":[{"metadata":{"name":["db"]}}, 7, null]}"#)),
         at(Reply::Bytes(b"\x16\x03garbage")),
         at(Reply::Bytes(b"HTTP/1.1 200 OK\r\ncontent-length: 900\r\n\r\n{\"items\": [")),
-        at(Reply::Answer(403, "text/html", "<html>".to_owned())),
-        at(Reply::Answer(503, "text/plain", "busy".to_owned())),
+        at(Reply::Response(403, "text/html", "<html>".to_owned())),
+        at(Reply::Response(503, "text/plain", "busy".to_owned())),
     ];
     let homes = [
         Home::new(),
@@ -232,9 +232,9 @@ fn failures_are_silent_and_fast() {
     ];
     for (number, home) in servers.iter().map(|(home, _)| home).chain(&homes).enumerate() {
         for words in [&["status", ""][..], &["status", "-n", ""], &["status", "--user", "x"]] {
-            let outcome = ask(home, words);
+            let outcome = complete(home, words);
             assert_eq!((candidates(&outcome), number), (vec![":4".to_owned()], number), "{words:?}");
-            assert!(outcome.took < PATIENCE, "{number} took {:?}", outcome.took);
+            assert!(outcome.took < MAX_DURATION, "{number} took {:?}", outcome.took);
         }
     }
 }
@@ -255,7 +255,7 @@ fn invalid_input_prints_no_errors() {
         &["status", "\u{1b}[31m", "\n", "d\n"],
         &["status", "-"],
     ] {
-        let outcome = ask(&home, words);
+        let outcome = complete(&home, words);
         assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""), "{words:?}");
         assert!(outcome.stdout().ends_with(":4\n"), "{words:?}: {}", outcome.stdout());
     }
@@ -277,9 +277,9 @@ fn the_program_completes_when_started_as_kubectl_complete_stateful() {
 }
 
 /// A home directory with the program and the shim on PATH, as installed by krew and the README.
-fn installed(server: &Server) -> Home {
+fn home_with_plugin(server: &Server) -> Home {
     let mut home = Home::at(&server.url());
-    let kubectl = needed("kubectl");
+    let kubectl = require_program("kubectl");
     let directories = [home.path("bin"), kubectl.parent().unwrap().into(), "/usr/bin".into(), "/bin".into()];
     home.set("PATH", std::env::join_paths(directories).unwrap().into_string().unwrap());
     home.executable("kubectl_complete-stateful", include_str!("../../completions/kubectl_complete-stateful"));
@@ -290,18 +290,19 @@ fn installed(server: &Server) -> Home {
 #[test]
 fn completion_works_through_kubectl() {
     let server = cluster();
-    let home = installed(&server);
-    let ask = |words: &[&str]| {
-        let outcome = home.finish(home.command(needed("kubectl")).arg("__complete").arg("stateful").args(words));
+    let home = home_with_plugin(&server);
+    let complete = |words: &[&str]| {
+        let outcome =
+            home.finish(home.command(require_program("kubectl")).arg("__complete").arg("stateful").args(words));
         assert_eq!(outcome.code(), Some(0), "{}", outcome.stderr());
         outcome.stdout()
     };
-    assert_eq!(ask(&["status", ""]), "cache\ndb\n:4\n");
-    assert_eq!(ask(&["status", "sts/d"]), "sts/db\n:4\n");
-    assert_eq!(ask(&["status", "--namespace=bank", ""]), "ledger\n:4\n");
-    assert_eq!(ask(&["status", "-n", "b"]), "bank\n:4\n");
-    assert_eq!(ask(&["status", "--from", ""]), ":0\n");
-    assert!(ask(&[""]).starts_with("status\tShow the pods, PVCs"), "{}", ask(&[""]));
+    assert_eq!(complete(&["status", ""]), "cache\ndb\n:4\n");
+    assert_eq!(complete(&["status", "sts/d"]), "sts/db\n:4\n");
+    assert_eq!(complete(&["status", "--namespace=bank", ""]), "ledger\n:4\n");
+    assert_eq!(complete(&["status", "-n", "b"]), "bank\n:4\n");
+    assert_eq!(complete(&["status", "--from", ""]), ":0\n");
+    assert!(complete(&[""]).starts_with("status\tShow the pods, PVCs"), "{}", complete(&[""]));
 }
 
 /// Completes a line in bash with kubectl's completion loaded, and prints the candidates.
@@ -322,9 +323,9 @@ printf '%s\n' "${COMPREPLY[@]}"
 #[test]
 fn the_tab_key_works_in_bash() {
     let server = cluster();
-    let home = installed(&server);
+    let home = home_with_plugin(&server);
     let tab = |words: &[&str]| {
-        let mut bash = home.command(needed("bash"));
+        let mut bash = home.command(require_program("bash"));
         bash.args(["--norc", "--noprofile", "-c", TAB, "bash", "kubectl", "stateful"]).args(words);
         let outcome = home.finish(&mut bash);
         assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""));
@@ -342,14 +343,14 @@ fn the_tab_key_works_in_bash() {
 #[test]
 fn the_bash_script_completes_kubectl_stateful() {
     let server = cluster();
-    let home = installed(&server);
+    let home = home_with_plugin(&server);
     let script = format!("{}/completions/kubectl-stateful.bash", env!("CARGO_MANIFEST_DIR"));
     let tab = r#"source "$1"; shift
 COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)) COMP_TYPE=9
 _clap_complete_kubectl_stateful kubectl-stateful "${COMP_WORDS[COMP_CWORD]}" 2>/dev/null
 IFS=$'\013'; printf '%s\n' "${COMPREPLY[@]}""#;
     let run = |words: &[&str]| {
-        let mut bash = home.command(needed("bash"));
+        let mut bash = home.command(require_program("bash"));
         bash.args(["--norc", "--noprofile", "-c", tab, "bash", &script, "kubectl-stateful"]).args(words);
         let outcome = home.finish(&mut bash);
         assert_eq!((outcome.code(), outcome.stderr().as_str()), (Some(0), ""));

@@ -10,39 +10,39 @@ use crate::support::server::{Reply, Server, closed_port};
 /// The duration of three attempts with their pauses, plus a margin for a busy machine.
 const RETRY_BUDGET: Duration = Duration::from_secs(6);
 
-fn say(words: &[&str]) -> String {
-    Home::new().run(words).screen()
+fn output_of(args: &[&str]) -> String {
+    Home::new().run(args).screen()
 }
 
 /// Runs `status` on a cluster that returns the same reply to every request.
-fn at(reply: Reply) -> Outcome {
+fn status_with_reply(reply: Reply) -> Outcome {
     let server = Server::always(reply);
     Home::at(&server.url()).run(&["status"])
 }
 
 #[test]
 fn invalid_kubeconfigs() {
-    assert_snapshot!(say(&["status"]), @"
+    assert_snapshot!(output_of(&["status"]), @"
     exit code 2
     --- stderr
     error: no cluster is configured: there is no kubeconfig file; set --kubeconfig or $KUBECONFIG
     ");
-    assert_snapshot!(say(&["status", "--kubeconfig", "nothing"]), @"
+    assert_snapshot!(output_of(&["status", "--kubeconfig", "nothing"]), @"
     exit code 7
     --- stderr
     error: the kubeconfig nothing cannot be read: No such file or directory (os error 2)
     hint: check the file with `kubectl config view`, or pass another one with --kubeconfig
     ");
-    assert_snapshot!(say(&["status", "--kubeconfig", "."]), @"
+    assert_snapshot!(output_of(&["status", "--kubeconfig", "."]), @"
     exit code 7
     --- stderr
     error: the kubeconfig . cannot be read: Is a directory (os error 21)
     hint: check the file with `kubectl config view`, or pass another one with --kubeconfig
     ");
-    let with = |content: &str, words: &[&str]| {
+    let with = |content: &str, args: &[&str]| {
         let mut home = Home::new();
         home.kubeconfig(content);
-        home.run(&[&["status"], words].concat()).screen()
+        home.run(&[&["status"], args].concat()).screen()
     };
     assert_snapshot!(with("{", &[]), @"
     exit code 7
@@ -119,12 +119,12 @@ fn invalid_kubeconfigs() {
 
 #[test]
 fn a_kubeconfig_with_several_files_is_merged_as_by_kubectl() {
-    let server = Server::always(Reply::Answer(401, "text/plain", String::new()));
+    let server = Server::always(Reply::Response(401, "text/plain", String::new()));
     let mut home = Home::at(&server.url());
-    let there = home.path(".kube/config").display().to_string();
-    home.set("KUBECONFIG", format!("/nothing:{there}:"));
+    let config_path = home.path(".kube/config").display().to_string();
+    home.set("KUBECONFIG", format!("/nothing:{config_path}:"));
     assert_eq!(home.run(&["status"]).code(), Some(7));
-    assert!(!server.asked().is_empty());
+    assert!(!server.requests().is_empty());
     let mut home = Home::new();
     home.set("KUBECONFIG", "/nothing:/nowhere");
     assert_snapshot!(home.run(&["status"]).screen(), @"
@@ -156,7 +156,7 @@ fn an_unreachable_server_is_reported_within_the_retry_limit() {
 
 #[test]
 fn a_server_that_does_not_respond_is_reported_after_the_request_timeout() {
-    let server = Server::always(Reply::Silence);
+    let server = Server::always(Reply::Hang);
     let outcome = Home::at(&server.url()).run(&["status", "--request-timeout", "1s"]);
     assert_snapshot!(outcome.screen(), @"
     exit code 7
@@ -175,39 +175,39 @@ fn http_errors() {
     let status = |code: u16, message: &str| {
         let body =
             format!(r#"{{"kind":"Status","apiVersion":"v1","status":"Failure","message":"{message}","code":{code}}}"#);
-        Reply::Answer(code, "application/json", body)
+        Reply::Response(code, "application/json", body)
     };
-    assert_snapshot!(at(status(401, "Unauthorized")).screen(), @"
+    assert_snapshot!(status_with_reply(status(401, "Unauthorized")).screen(), @"
     exit code 7
     --- stderr
     error: the server at SERVER does not accept these credentials (401 Unauthorized)
     hint: the credentials may have expired: log in again, then check with `kubectl auth whoami`
     ");
-    assert_snapshot!(at(status(403, "statefulsets.apps is forbidden: User \\\"me\\\" cannot list")).screen(), @"
+    assert_snapshot!(status_with_reply(status(403, "statefulsets.apps is forbidden: User \\\"me\\\" cannot list")).screen(), @"
     exit code 7
     --- stderr
     error: forbidden: list statefulsets
     hint: docs/rbac.md lists the permissions for this command; yours: `kubectl auth can-i --list`
     ");
-    assert_snapshot!(at(status(500, "etcdserver: request timed out")).screen(), @r#"
+    assert_snapshot!(status_with_reply(status(500, "etcdserver: request timed out")).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned 500 for "list statefulsets": etcdserver: request timed out
     hint: the API server or its backend may be unhealthy: check `kubectl get --raw '/readyz?verbose'`
     "#);
-    assert_snapshot!(at(status(429, "too many requests")).screen(), @r#"
+    assert_snapshot!(status_with_reply(status(429, "too many requests")).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned 429 for "list statefulsets": too many requests
     hint: the API server or its backend may be unhealthy: check `kubectl get --raw '/readyz?verbose'`
     "#);
-    assert_snapshot!(at(Reply::Answer(404, "text/plain", "404 page not found".to_owned())).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::Response(404, "text/plain", "404 page not found".to_owned())).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER does not support "list statefulsets" (404)
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(at(Reply::Answer(503, "text/html", "<html>busy</html>".to_owned())).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::Response(503, "text/html", "<html>busy</html>".to_owned())).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned 503 for "list statefulsets": Service Unavailable
@@ -218,62 +218,62 @@ fn http_errors() {
 #[test]
 fn responses_that_are_not_from_an_api_server() {
     let page = "<!doctype html><title>Sign in</title>".to_owned();
-    assert_snapshot!(at(Reply::Answer(200, "text/html", page)).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::Response(200, "text/html", page)).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned no valid response for "list statefulsets": a web page
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(at(Reply::Answer(302, "text/html", String::new())).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::Response(302, "text/html", String::new())).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned a redirect for "list statefulsets" (302 Found)
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(at(Reply::json("{}")).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::json("{}")).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned no valid response for "list statefulsets": not a list
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(at(Reply::json("{\"items\": [")).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::json("{\"items\": [")).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned no valid response for "list statefulsets": not JSON: EOF while parsing a list at line 1 column 11
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(at(Reply::json("{\"items\": 7}")).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::json("{\"items\": 7}")).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned no valid response for "list statefulsets": not a list
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(at(Reply::json("k8s\0\u{1}\u{2}rubbish")).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::json("k8s\0\u{1}\u{2}rubbish")).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned no valid response for "list statefulsets": the response is incomplete or damaged: failed to decode Protobuf message: invalid tag value: 0
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(at(Reply::json("")).screen(), @r#"
+    assert_snapshot!(status_with_reply(Reply::json("")).screen(), @r#"
     exit code 7
     --- stderr
     error: the server at SERVER returned no valid response for "list statefulsets": the response is not from a Kubernetes API server (no protobuf envelope)
     hint: a proxy or a login page may respond instead of the API server: check with `kubectl version`
     "#);
-    assert_snapshot!(at(Reply::Bytes(b"\x16\x03\x01\x02garbage\x1b[31m\r\n\r\n")).screen(), @"
+    assert_snapshot!(status_with_reply(Reply::Bytes(b"\x16\x03\x01\x02garbage\x1b[31m\r\n\r\n")).screen(), @"
     exit code 7
     --- stderr
     error: the server at SERVER cannot be reached: invalid HTTP version parsed
     hint: check that the cluster is right: `kubectl config current-context`, `kubectl cluster-info`
     ");
-    assert_snapshot!(at(Reply::Bytes(b"")).screen(), @"
+    assert_snapshot!(status_with_reply(Reply::Bytes(b"")).screen(), @"
     exit code 7
     --- stderr
     error: the server at SERVER cannot be reached: connection closed before message completed
     hint: check that the cluster is right: `kubectl config current-context`, `kubectl cluster-info`
     ");
     let half = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 900\r\n\r\n{\"items\": [";
-    assert_snapshot!(at(Reply::Bytes(half)).screen(), @"
+    assert_snapshot!(status_with_reply(Reply::Bytes(half)).screen(), @"
     exit code 7
     --- stderr
     error: the server at SERVER cannot be reached: incomplete response: end of file before message length reached
@@ -297,18 +297,18 @@ fn with_plugin(script: Option<&str>, more: &str) -> Home {
 
 #[test]
 fn failing_credential_plugins() {
-    let say = |script: Option<&str>, more: &str| {
+    let output_of = |script: Option<&str>, more: &str| {
         let outcome = with_plugin(script, more).run(&["status"]);
         assert!(!outcome.stderr().contains("hunter2"), "{}", outcome.stderr());
         outcome.screen()
     };
-    assert_snapshot!(say(None, ""), @"
+    assert_snapshot!(output_of(None, ""), @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` is not installed, or not on PATH
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(say(None, ", installHint: \"get it from example.com/login\\nthen log in\\n\""), @"
+    assert_snapshot!(output_of(None, ", installHint: \"get it from example.com/login\\nthen log in\\n\""), @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` is not installed, or not on PATH
@@ -316,38 +316,38 @@ fn failing_credential_plugins() {
     then log in
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(say(Some("echo hunter2; exit 3"), ""), @"
+    assert_snapshot!(output_of(Some("echo hunter2; exit 3"), ""), @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` failed (exit status: 3)
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(say(Some("echo hunter2; echo session expired >&2; exit 3"), ", interactiveMode: Never"), @"
+    assert_snapshot!(output_of(Some("echo hunter2; echo session expired >&2; exit 3"), ", interactiveMode: Never"), @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` failed (exit status: 3): session expired
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(say(Some("echo session expired >&2; exit 3"), ""), @"
+    assert_snapshot!(output_of(Some("echo session expired >&2; exit 3"), ""), @"
     exit code 7
     --- stderr
     session expired
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` failed (exit status: 3)
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(say(Some("echo hunter2"), ""), @"
+    assert_snapshot!(output_of(Some("echo hunter2"), ""), @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` did not return valid credentials
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(say(Some("echo '{\"kind\":\"ExecCredential\",\"token\":\"hunter2\"}'"), ""), @"
+    assert_snapshot!(output_of(Some("echo '{\"kind\":\"ExecCredential\",\"token\":\"hunter2\"}'"), ""), @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` did not return valid credentials
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
-    assert_snapshot!(say(Some("kill -9 $$"), ""), @"
+    assert_snapshot!(output_of(Some("kill -9 $$"), ""), @"
     exit code 7
     --- stderr
     error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` failed (signal: 9 (SIGKILL))
@@ -357,33 +357,33 @@ fn failing_credential_plugins() {
 
 #[test]
 fn proxies_are_selected_as_by_kubectl() {
-    let server = Server::always(Reply::Answer(401, "text/plain", String::new()));
+    let server = Server::always(Reply::Response(401, "text/plain", String::new()));
     let port = closed_port();
     let elsewhere = format!("http://u:hunter2@127.0.0.1:{port}");
     // No proxy is used for plain HTTP on a loopback address, so `--server` is set to another address.
-    let far = "https://api.example.invalid:6443";
+    let remote = "https://api.example.invalid:6443";
     let mut home = Home::at(&server.url());
     home.set("HTTPS_PROXY", &elsewhere);
     home.set("NO_PROXY", "localhost,");
     let outcome = home.run(&["status"]);
     assert_eq!(outcome.code(), Some(7));
     assert!(outcome.stderr().contains("401"), "a trailing comma is no error: {}", outcome.stderr());
-    let through = home.run(&["status", "--server", far]);
+    let through = home.run(&["status", "--server", remote]);
     let named = format!("(through the proxy 127.0.0.1:{port})");
     assert!(through.stderr().contains("refused") && through.stderr().contains(&named), "{}", through.stderr());
     assert!(!through.stderr().contains("hunter2"), "{}", through.stderr());
     home.set("NO_PROXY", "10.0.0.0/8, example.invalid,");
-    let around = home.run(&["status", "--server", far]);
+    let around = home.run(&["status", "--server", remote]);
     assert!(!around.stderr().contains("refused"), "NO_PROXY covers the server: {}", around.stderr());
     home.set("NO_PROXY", "");
     home.set("HTTPS_PROXY", "http://u:hunter2@[bad");
-    assert_snapshot!(home.run(&["status", "--server", far]).screen(), @"
+    assert_snapshot!(home.run(&["status", "--server", remote]).screen(), @"
     exit code 2
     --- stderr
     error: HTTPS_PROXY is not the address of a proxy: invalid authority
     ");
     home.set("HTTPS_PROXY", "gopher://u:hunter2@127.0.0.1:1");
-    assert_snapshot!(home.run(&["status", "--server", far]).screen(), @"
+    assert_snapshot!(home.run(&["status", "--server", remote]).screen(), @"
     exit code 2
     --- stderr
     error: HTTPS_PROXY names a proxy of the kind `gopher`: only http, https and socks5 are supported
@@ -406,7 +406,7 @@ fn hanging(pods: usize) -> Server {
         {"name":"pg","image":"postgres:17"}]}}}}"#,
     );
     Server::start(move |request| match request.path.split('?').next().unwrap_or_default() {
-        path if path.ends_with("/exec") => Reply::Silence,
+        path if path.ends_with("/exec") => Reply::Hang,
         path if path.ends_with("/statefulsets") => Reply::json(set.clone()),
         path if path.ends_with("/pods") => Reply::json(pods.clone()),
         _ => Reply::json(list("")),

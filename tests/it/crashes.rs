@@ -5,114 +5,119 @@
 use std::time::Duration;
 
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
-use kubectl_stateful::execute::{ExecutionOptions, Interrupt, Stop, execute};
+use kubectl_stateful::execute::{ExecutionOptions, Interrupt, StopReason, execute};
 use kubectl_stateful::plan::{
     AppliedWhen, Check, Consent, Effect, Event, JournalEntry, JournalEvent, Limit, Plan, Progress, Run, RunId,
     RunStatus, Step, Undo, When, WritePause,
 };
 use kubectl_stateful::planner::{ScaleDown, Situation, scale_down, undo};
 
-use crate::support::double::{Double, FakeJournal, Fault};
+use crate::support::double::{FakeCluster, FakeJournal, Fault};
 
 pub(crate) const FROM: u32 = 4;
 const TO: u32 = 2;
 
-pub(crate) fn plan(world: &Double) -> Plan {
-    let seen = world.snapshot();
+pub(crate) fn plan(cluster: &FakeCluster) -> Plan {
+    let snapshot = cluster.snapshot();
     let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
-    let situation = Situation::new(&seen, &seen.workloads[0].meta.uid, None, &criteria).unwrap();
-    let wanted = ScaleDown {
+    let situation = Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, None, &criteria).unwrap();
+    let request = ScaleDown {
         to: TO,
         to_zero: false,
         delete_pvcs: false,
         allowed: vec!["no-drain".to_owned()],
-        step_limit: None,
+        step_timeout: None,
     };
-    scale_down(&situation, &wanted, RunId("one".to_owned()), seen.taken_at).unwrap()
+    scale_down(&situation, &request, RunId("one".to_owned()), snapshot.taken_at).unwrap()
 }
 
 /// How a process that executed a plan ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Done,
-    Stopped(Stop),
+    Stopped(StopReason),
     Died,
 }
 
-pub(crate) async fn process(world: &Double, plan: &Plan, interrupt: &Interrupt, tell: &dyn Fn(Event)) -> End {
-    let run = Run { plan: plan.clone(), entries: world.lines.borrow().clone() };
-    let terms = ExecutionOptions { deadline: None, interrupt, report: tell };
+pub(crate) async fn run_process(
+    cluster: &FakeCluster,
+    plan: &Plan,
+    interrupt: &Interrupt,
+    on_event: &dyn Fn(Event),
+) -> End {
+    let run = Run { plan: plan.clone(), entries: cluster.entries.borrow().clone() };
+    let options = ExecutionOptions { deadline: None, interrupt, report: on_event };
     let approved = plan.clone().approve(Consent::Flag);
-    let mut journal = FakeJournal(world);
+    let mut journal = FakeJournal(cluster);
     tokio::select! {
         biased;
-        () = world.died() => End::Died,
-        ended = execute(&approved, &run, world, &mut journal, &terms) => ended.map_or_else(End::Stopped, |()| End::Done),
+        () = cluster.died() => End::Died,
+        ended = execute(&approved, &run, cluster, &mut journal, &options) => ended.map_or_else(End::Stopped, |()| End::Done),
     }
 }
 
-async fn whole(world: &Double, plan: &Plan) -> End {
-    process(world, plan, &Interrupt::default(), &|_| ()).await
+async fn run_plan(cluster: &FakeCluster, plan: &Plan) -> End {
+    run_process(cluster, plan, &Interrupt::default(), &|_| ()).await
 }
 
-pub(crate) fn written(world: &Double, plan: &Plan) -> Run {
-    Run { plan: plan.clone(), entries: world.lines.borrow().clone() }
+pub(crate) fn stored_run(cluster: &FakeCluster, plan: &Plan) -> Run {
+    Run { plan: plan.clone(), entries: cluster.entries.borrow().clone() }
 }
 
 /// Undoes a run with its own journal.
-async fn undo_run(world: &Double, run: &Run) -> End {
+async fn undo_run(cluster: &FakeCluster, run: &Run) -> End {
     let back = undo(run, RunId("two".to_owned()), run.plan.made_at);
-    world.lines.borrow_mut().clear();
-    whole(world, &back).await
+    cluster.entries.borrow_mut().clear();
+    run_plan(cluster, &back).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_run_without_faults() {
-    let world = Double::new(FROM);
-    let plan = plan(&world);
-    assert_eq!(whole(&world, &plan).await, End::Done);
-    assert_eq!((world.replicas(), world.changes.get()), (TO, FROM - TO));
-    assert!(!written(&world, &plan).is_unfinished());
-    let run = written(&world, &plan);
-    assert_eq!(undo_run(&world, &run).await, End::Done);
-    assert_eq!(world.replicas(), FROM);
+    let cluster = FakeCluster::new(FROM);
+    let plan = plan(&cluster);
+    assert_eq!(run_plan(&cluster, &plan).await, End::Done);
+    assert_eq!((cluster.replicas(), cluster.changes.get()), (TO, FROM - TO));
+    assert!(!stored_run(&cluster, &plan).is_unfinished());
+    let run = stored_run(&cluster, &plan);
+    assert_eq!(undo_run(&cluster, &run).await, End::Done);
+    assert_eq!(cluster.replicas(), FROM);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_run_can_be_resumed_or_undone_after_every_fault_at_every_point() {
-    let world = Double::new(FROM);
-    let the_plan = plan(&world);
-    assert_eq!(whole(&world, &the_plan).await, End::Done);
-    let operations = world.operations();
+    let cluster = FakeCluster::new(FROM);
+    let the_plan = plan(&cluster);
+    assert_eq!(run_plan(&cluster, &the_plan).await, End::Done);
+    let operations = cluster.operations();
     let mut cases = 0;
     for at in 0..operations {
         for fault in Fault::ALL {
             let broken = || async {
-                let world = Double::new(FROM);
-                world.breaks(at, fault);
-                let end = whole(&world, &the_plan).await;
-                world.heals();
-                (world, end)
+                let cluster = FakeCluster::new(FROM);
+                cluster.inject_fault(at, fault);
+                let end = run_plan(&cluster, &the_plan).await;
+                cluster.clear_fault();
+                (cluster, end)
             };
-            let (world, end) = broken().await;
-            assert!(end != End::Done || !written(&world, &the_plan).is_unfinished(), "{fault:?} at {at}");
-            if written(&world, &the_plan).is_unfinished() {
-                assert_eq!(whole(&world, &the_plan).await, End::Done, "{fault:?} at {at} is resumed");
+            let (cluster, end) = broken().await;
+            assert!(end != End::Done || !stored_run(&cluster, &the_plan).is_unfinished(), "{fault:?} at {at}");
+            if stored_run(&cluster, &the_plan).is_unfinished() {
+                assert_eq!(run_plan(&cluster, &the_plan).await, End::Done, "{fault:?} at {at} is resumed");
             }
-            assert_eq!((world.replicas(), world.changes.get()), (TO, FROM - TO), "{fault:?} at {at}");
+            assert_eq!((cluster.replicas(), cluster.changes.get()), (TO, FROM - TO), "{fault:?} at {at}");
 
-            let (world, _) = broken().await;
-            let run = written(&world, &the_plan);
-            assert_eq!(undo_run(&world, &run).await, End::Done, "{fault:?} at {at} is undone");
-            assert_eq!(world.replicas(), FROM, "{fault:?} at {at}");
+            let (cluster, _) = broken().await;
+            let run = stored_run(&cluster, &the_plan);
+            assert_eq!(undo_run(&cluster, &run).await, End::Done, "{fault:?} at {at} is undone");
+            assert_eq!(cluster.replicas(), FROM, "{fault:?} at {at}");
             cases += 2;
         }
     }
-    println!("{cases} cases: {} faults at {operations} points, each continued and taken back", Fault::ALL.len());
+    println!("{cases} cases: {} faults at {operations} points, each resumed and undone", Fault::ALL.len());
 }
 
 /// A step that annotates the StatefulSet.
-pub(crate) fn note(key: &str) -> Step {
+pub(crate) fn annotate_step(key: &str) -> Step {
     let (key, value) = (key.to_owned(), "so".to_owned());
     Step {
         when: When::Always,
@@ -127,32 +132,31 @@ pub(crate) fn note(key: &str) -> Step {
 
 #[tokio::test(start_paused = true)]
 async fn steps_started_together_share_a_journal_write_and_resume_one_by_one() {
-    const NOTES: [&str; 4] = ["a", "b", "c", "d"];
-    let mut the_plan = plan(&Double::new(FROM));
-    the_plan.steps = NOTES.map(note).to_vec();
+    const KEYS: [&str; 4] = ["a", "b", "c", "d"];
+    let mut the_plan = plan(&FakeCluster::new(FROM));
+    the_plan.steps = KEYS.map(annotate_step).to_vec();
     the_plan.write_pause = Some(WritePause { first: 0, last: 2, batch_from: Some(1) });
-    let world = Double::new(FROM);
-    assert_eq!(whole(&world, &the_plan).await, End::Done);
-    assert_eq!(world.noted(), NOTES);
-    let operations = world.operations();
-    assert_eq!(
-        operations,
-        3 * NOTES.len() + 1 - 2,
-        "b and c share one write when they start, and one when they finish"
-    );
+    let cluster = FakeCluster::new(FROM);
+    assert_eq!(run_plan(&cluster, &the_plan).await, End::Done);
+    assert_eq!(cluster.annotation_keys(), KEYS);
+    let operations = cluster.operations();
+    assert_eq!(operations, 3 * KEYS.len() + 1 - 2, "b and c share one write when they start, and one when they finish");
     for at in 0..operations {
         for fault in Fault::ALL {
-            let world = Double::new(FROM);
-            world.breaks(at, fault);
-            whole(&world, &the_plan).await;
-            world.heals();
-            let run = written(&world, &the_plan);
-            let noted = world.noted();
-            assert!(noted.iter().eq(NOTES.iter().take(noted.len())), "{fault:?} at {at}: in their order: {noted:?}");
-            assert!(!run.is_unfinished() || whole(&world, &the_plan).await == End::Done, "{fault:?} at {at}");
+            let cluster = FakeCluster::new(FROM);
+            cluster.inject_fault(at, fault);
+            run_plan(&cluster, &the_plan).await;
+            cluster.clear_fault();
+            let run = stored_run(&cluster, &the_plan);
+            let annotation_keys = cluster.annotation_keys();
+            assert!(
+                annotation_keys.iter().eq(KEYS.iter().take(annotation_keys.len())),
+                "{fault:?} at {at}: in their order: {annotation_keys:?}"
+            );
+            assert!(!run.is_unfinished() || run_plan(&cluster, &the_plan).await == End::Done, "{fault:?} at {at}");
             assert_eq!(
-                (world.noted(), world.changes.get()),
-                (NOTES.map(str::to_owned).to_vec(), 4),
+                (cluster.annotation_keys(), cluster.changes.get()),
+                (KEYS.map(str::to_owned).to_vec(), 4),
                 "{fault:?} at {at}"
             );
         }
@@ -162,31 +166,31 @@ async fn steps_started_together_share_a_journal_write_and_resume_one_by_one() {
 #[tokio::test(start_paused = true)]
 async fn a_run_interrupted_at_any_moment_can_be_resumed_or_undone() {
     let count = std::cell::Cell::new(0);
-    let world = Double::new(FROM);
-    let the_plan = plan(&world);
-    process(&world, &the_plan, &Interrupt::default(), &|_| count.set(count.get() + 1)).await;
+    let cluster = FakeCluster::new(FROM);
+    let the_plan = plan(&cluster);
+    run_process(&cluster, &the_plan, &Interrupt::default(), &|_| count.set(count.get() + 1)).await;
     for moment in 1..=count.get() {
         for back in [false, true] {
-            let world = Double::new(FROM);
+            let cluster = FakeCluster::new(FROM);
             let interrupt = Interrupt::default();
-            let heard = std::cell::Cell::new(0);
-            let tell = |_| {
-                heard.set(heard.get() + 1);
-                if heard.get() == moment {
+            let event_count = std::cell::Cell::new(0);
+            let on_event = |_| {
+                event_count.set(event_count.get() + 1);
+                if event_count.get() == moment {
                     interrupt.request();
                 }
             };
-            let end = process(&world, &the_plan, &interrupt, &tell).await;
-            let run = written(&world, &the_plan);
+            let end = run_process(&cluster, &the_plan, &interrupt, &on_event).await;
+            let run = stored_run(&cluster, &the_plan);
             if moment < count.get() {
-                assert!(matches!(end, End::Stopped(Stop::Interrupted { .. })), "{moment}: {end:?}");
+                assert!(matches!(end, End::Stopped(StopReason::Interrupted { .. })), "{moment}: {end:?}");
             }
             if back {
-                assert_eq!(undo_run(&world, &run).await, End::Done, "{moment}");
-                assert_eq!(world.replicas(), FROM, "{moment}");
+                assert_eq!(undo_run(&cluster, &run).await, End::Done, "{moment}");
+                assert_eq!(cluster.replicas(), FROM, "{moment}");
             } else {
-                assert_eq!(whole(&world, &the_plan).await, End::Done, "{moment}");
-                assert_eq!((world.replicas(), world.changes.get()), (TO, FROM - TO), "{moment}");
+                assert_eq!(run_plan(&cluster, &the_plan).await, End::Done, "{moment}");
+                assert_eq!((cluster.replicas(), cluster.changes.get()), (TO, FROM - TO), "{moment}");
             }
         }
     }
@@ -195,41 +199,43 @@ async fn a_run_interrupted_at_any_moment_can_be_resumed_or_undone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_count_changed_by_another_user_is_not_overwritten() {
-    let world = Double::new(FROM);
-    let plan = plan(&world);
-    let tell = |event: Event| {
+    let cluster = FakeCluster::new(FROM);
+    let plan = plan(&cluster);
+    let on_event = |event: Event| {
         if matches!(event, Event::Done { step: 0, .. }) {
-            world.is_scaled_by_another_user(5);
+            cluster.scale_as_another_user(5);
         }
     };
-    let End::Stopped(Stop::Failed { step, why }) = process(&world, &plan, &Interrupt::default(), &tell).await else {
-        panic!("it went on");
+    let End::Stopped(StopReason::Failed { step, why }) =
+        run_process(&cluster, &plan, &Interrupt::default(), &on_event).await
+    else {
+        panic!("the run did not fail");
     };
     assert_eq!((step, why.as_str()), (1, "replicas is 5, not 3: another user or controller changed it"));
-    assert_eq!(world.replicas(), 5);
-    assert_eq!(written(&world, &plan).progress(1), Progress::Waiting);
+    assert_eq!(cluster.replicas(), 5);
+    assert_eq!(stored_run(&cluster, &plan).progress(1), Progress::Waiting);
 }
 
 #[tokio::test(start_paused = true)]
 async fn waits_report_their_duration_while_the_cluster_does_not_respond() {
-    let world = Double::new(FROM);
-    let plan = plan(&world);
-    world.slowness.set(Duration::from_secs(7));
-    let told = std::cell::RefCell::new(Vec::new());
-    let tell = |event: Event| {
+    let cluster = FakeCluster::new(FROM);
+    let plan = plan(&cluster);
+    cluster.read_latency.set(Duration::from_secs(7));
+    let reported = std::cell::RefCell::new(Vec::new());
+    let on_event = |event: Event| {
         if let Event::Waits { step: 0, why, since, .. } = event {
-            told.borrow_mut().push((since.as_secs(), why));
+            reported.borrow_mut().push((since.as_secs(), why));
         }
     };
-    assert_eq!(process(&world, &plan, &Interrupt::default(), &tell).await, End::Done);
-    let silent = |(since, why): &(u64, String)| why.ends_with("; the cluster does not respond").then_some(*since);
-    let counted: Vec<u64> = told.borrow().iter().map_while(silent).collect();
+    assert_eq!(run_process(&cluster, &plan, &Interrupt::default(), &on_event).await, End::Done);
+    let unresponsive = |(since, why): &(u64, String)| why.ends_with("; the cluster does not respond").then_some(*since);
+    let counted: Vec<u64> = reported.borrow().iter().map_while(unresponsive).collect();
     assert_eq!(counted, [2, 4, 6, 2, 4, 6], "once for the requirement, once for the completion");
 }
 
 #[test]
 fn damaged_and_newer_journals_are_refused() {
-    let plan = plan(&Double::new(FROM));
+    let plan = plan(&FakeCluster::new(FROM));
     let text = serde_json::to_string(&plan).unwrap();
     let run = Run::read(&text, "").unwrap();
     assert_eq!(run.plan, plan);
@@ -244,10 +250,10 @@ fn damaged_and_newer_journals_are_refused() {
 
 #[test]
 fn an_abandoned_run_does_not_block_other_runs() {
-    let world = Double::new(FROM);
-    let entry = |what| JournalEntry { at: jiff::Timestamp::UNIX_EPOCH, who: "somebody".to_owned(), what };
+    let cluster = FakeCluster::new(FROM);
+    let entry = |event| JournalEntry { at: jiff::Timestamp::UNIX_EPOCH, author: "somebody".to_owned(), event };
     let stopped = vec![entry(JournalEvent::Opened), entry(JournalEvent::Failed { step: 0, why: "no node".to_owned() })];
-    let mut run = Run { plan: plan(&world), entries: stopped };
+    let mut run = Run { plan: plan(&cluster), entries: stopped };
     assert!(run.is_unfinished());
     run.entries.push(entry(JournalEvent::Abandoned));
     assert_eq!((run.status(), run.is_unfinished()), (RunStatus::Abandoned, false));

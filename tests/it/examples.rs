@@ -11,9 +11,9 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// Runs a command of `examples/README.md` in the root of the repository. Returns the ready pods and the findings.
 fn report(command: &str) -> String {
-    let words = command.strip_prefix("kubectl stateful ").unwrap().split(' ');
+    let args = command.strip_prefix("kubectl stateful ").unwrap().split(' ');
     let home = Home::new();
-    let ran = home.finish(home.command(PROGRAM).current_dir(ROOT).args(words).args(["-o", "json"]));
+    let ran = home.finish(home.command(PROGRAM).current_dir(ROOT).args(args).args(["-o", "json"]));
     assert_eq!(ran.code(), Some(0), "{command}: {}", ran.stderr());
     let list: Value = serde_json::from_str(&ran.stdout()).unwrap();
     let report = &list["items"][0];

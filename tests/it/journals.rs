@@ -12,7 +12,7 @@ fn map(set: &str, id: &str) -> String {
     ) + &format!(
         r#""workload":{{"namespace":"shop","name":"{set}","uid":"u-{set}"}},"engine":"generic","container":null,"#
     ) + r#""maxLagBytes":0,"overrides":[],"notes":[],"steps":[]}"#;
-    let entry = r#"{"at":"2026-01-01T00:00:00Z","who":"me@here pid 1","what":"finished"}"#;
+    let entry = r#"{"at":"2026-01-01T00:00:00Z","author":"me@here pid 1","event":"finished"}"#;
     let data = serde_json::json!({"plan": plan, "entries": format!("{entry}\n")});
     let labels = serde_json::json!({"kubectl-stateful.io/set-uid": format!("u-{set}")});
     let name = format!("kubectl-stateful.{set}.{id}");
@@ -25,7 +25,7 @@ fn list(request: &Request) -> Reply {
             [map("cache", "20260101-000001-000"), map("db", "20260101-000002-000"), map("db", "20260101-000003-000")];
         return Reply::json(format!(r#"{{"kind":"ConfigMapList","items":[{}]}}"#, maps.join(",")));
     }
-    Reply::Answer(403, "application/json", r#"{"kind":"Status","message":"no"}"#.to_owned())
+    Reply::Response(403, "application/json", r#"{"kind":"Status","message":"no"}"#.to_owned())
 }
 
 #[test]
@@ -44,14 +44,14 @@ fn all_runs_of_a_namespace_are_listed_with_one_request() {
     20260101-000003-000   scale-down 3 -> 2   0/0     me@here   done
     20260101-000002-000   scale-down 3 -> 2   0/0     me@here   done
     ");
-    let asked: Vec<String> = server.asked().iter().map(|request| request.path.clone()).collect();
-    assert_eq!(asked.len(), 1, "{asked:?}");
+    let requests: Vec<String> = server.requests().iter().map(|request| request.path.clone()).collect();
+    assert_eq!(requests.len(), 1, "{requests:?}");
 }
 
 #[test]
 fn unreadable_journals_in_the_cluster_are_a_warning_with_local_journals_and_otherwise_an_error() {
     let server =
-        Server::always(Reply::Answer(403, "application/json", r#"{"kind":"Status","message":"no"}"#.to_owned()));
+        Server::always(Reply::Response(403, "application/json", r#"{"kind":"Status","message":"no"}"#.to_owned()));
     insta::assert_snapshot!(Home::at(&server.url()).run(&["history", "--journal", "local"]).screen(), @"
     exit code 0
     --- stderr

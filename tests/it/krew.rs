@@ -27,7 +27,7 @@ fn parse(text: &str) -> Value {
 }
 
 /// The manifest that `make dist` creates from the template when all archives exist.
-fn filled() -> String {
+fn filled_template() -> String {
     template().replace("{{version}}", env!("CARGO_PKG_VERSION")).replace("{{sha256}}", &"0123456789abcdef".repeat(4))
 }
 
@@ -49,11 +49,11 @@ fn is_semver(version: &str) -> bool {
 }
 
 /// Lists the rules of krew that a manifest violates; `file` is its name without extension.
-fn broken(manifest: &Value, file: &str) -> Vec<String> {
-    let mut broken = Vec::new();
+fn violations(manifest: &Value, file: &str) -> Vec<String> {
+    let mut violations = Vec::new();
     let mut rule = |holds: bool, what: &str| {
         if !holds {
-            broken.push(what.to_owned());
+            violations.push(what.to_owned());
         }
     };
     rule(text(manifest, "/apiVersion") == "krew.googlecontainertools.github.com/v1alpha2", "apiVersion");
@@ -96,13 +96,13 @@ fn broken(manifest: &Value, file: &str) -> Vec<String> {
         rule(from.contains(&"completions/kubectl_complete-stateful"), "the completion shim is installed");
         rule(MOVERS.iter().any(|(mover, _)| from.contains(mover)), "a mover is installed");
     }
-    broken
+    violations
 }
 
 #[test]
 fn the_filled_template_is_a_valid_manifest() {
-    let manifest = parse(&filled());
-    assert_eq!(broken(&manifest, NAME), [""; 0]);
+    let manifest = parse(&filled_template());
+    assert_eq!(violations(&manifest, NAME), [""; 0]);
     let platforms: Vec<String> = list(&manifest, "/spec/platforms")
         .iter()
         .map(|one| format!("{}/{}", text(one, "/selector/matchLabels/os"), text(one, "/selector/matchLabels/arch")))
@@ -120,7 +120,7 @@ fn the_filled_template_is_a_valid_manifest() {
 
 #[test]
 fn the_template_itself_is_not_a_valid_manifest() {
-    let found = broken(&parse(&template()), NAME);
+    let found = violations(&parse(&template()), NAME);
     assert!(found.iter().any(|rule| rule.starts_with("sha256")), "{found:?}");
     assert!(found.iter().any(|rule| rule.starts_with("the version")), "{found:?}");
 }
@@ -149,9 +149,9 @@ fn every_rule_detects_a_violation() {
         ("amd64\n          to: .\n        - from: kubectl-stateful-mover-linux-arm64", "x86", "a mover"),
     ];
     for (before, after, rule) in breaks {
-        let manifest = filled();
+        let manifest = filled_template();
         assert!(manifest.contains(before), "{before}");
-        let found = broken(&parse(&manifest.replacen(before, after, 1)), NAME);
+        let found = violations(&parse(&manifest.replacen(before, after, 1)), NAME);
         assert!(found.iter().any(|one| one.starts_with(rule)), "{before} -> {after}: {found:?}");
     }
 }
@@ -170,7 +170,7 @@ fn the_manifest_and_the_archives_in_dist_belong_together() {
     let manifest = std::fs::read_to_string(&path).expect("dist/stateful.yaml is not there: run `make dist` first");
     assert!(!manifest.contains("{{"), "{manifest}");
     let manifest = parse(&manifest);
-    assert_eq!(broken(&manifest, path.file_stem().unwrap().to_str().unwrap()), [""; 0]);
+    assert_eq!(violations(&manifest, path.file_stem().unwrap().to_str().unwrap()), [""; 0]);
     assert_eq!(text(&manifest, "/spec/version"), format!("v{}", env!("CARGO_PKG_VERSION")));
     let mut ran = false;
     for platform in list(&manifest, "/spec/platforms") {
@@ -178,10 +178,10 @@ fn the_manifest_and_the_archives_in_dist_belong_together() {
         let archive = archive.to_str().unwrap();
         let sum = run("sha256sum", &[archive]);
         assert_eq!(sum.split(' ').next(), Some(text(platform, "/sha256")), "{archive}");
-        let there: BTreeSet<String> = run("tar", &["-tzf", archive]).lines().map(str::to_owned).collect();
+        let actual: BTreeSet<String> = run("tar", &["-tzf", archive]).lines().map(str::to_owned).collect();
         let named: BTreeSet<String> =
             list(platform, "/files").iter().map(|file| text(file, "/from").to_owned()).collect();
-        assert_eq!(there, named, "{archive}");
+        assert_eq!(actual, named, "{archive}");
         ran |= runs_as_installed(platform, archive);
     }
     assert!(ran, "no archive is for this machine: run `make dist` here");
@@ -189,11 +189,11 @@ fn the_manifest_and_the_archives_in_dist_belong_together() {
 
 /// Runs a mover in an empty root directory, without libraries, loader or resolver configuration.
 #[expect(clippy::print_stderr, reason = "a test says what it skips")]
-fn stands_alone(place: &Path, mover: &str) {
+fn assert_runs_standalone(directory: &Path, mover: &str) {
     let version = format!("kubectl-stateful-mover {}\n", env!("CARGO_PKG_VERSION"));
-    assert_eq!(run(place.join(mover).to_str().unwrap(), &["--version"]), version);
+    assert_eq!(run(directory.join(mover).to_str().unwrap(), &["--version"]), version);
     let alone = tempfile::TempDir::new().unwrap();
-    std::fs::copy(place.join(mover), alone.path().join("mover")).unwrap();
+    std::fs::copy(directory.join(mover), alone.path().join("mover")).unwrap();
     let output = Command::new("chroot").arg(alone.path()).args(["/mover", "--version"]).output().unwrap();
     if String::from_utf8_lossy(&output.stderr).contains("Operation not permitted") {
         eprintln!("skipped: a directory that is the whole world of a program needs root");
@@ -210,21 +210,21 @@ fn runs_as_installed(platform: &Value, archive: &str) -> bool {
     if !here {
         return false;
     }
-    let place = tempfile::TempDir::new().unwrap();
-    run("tar", &["-xzf", archive, "-C", place.path().to_str().unwrap()]);
-    let file = |name: &str| place.path().join(name);
+    let directory = tempfile::TempDir::new().unwrap();
+    run("tar", &["-xzf", archive, "-C", directory.path().to_str().unwrap()]);
+    let file = |name: &str| directory.path().join(name);
     let version = run(file(text(platform, "/bin")).to_str().unwrap(), &["--version"]);
     assert_eq!(version, format!("kubectl-stateful {}\n", env!("CARGO_PKG_VERSION")));
     for (mover, architecture) in MOVERS.iter().filter(|(mover, _)| file(mover).exists()) {
-        assert_eq!(program::beside(&file(text(platform, "/bin")), architecture).unwrap(), file(mover));
+        assert_eq!(program::find_mover(&file(text(platform, "/bin")), architecture).unwrap(), file(mover));
     }
-    stands_alone(place.path(), &format!("kubectl-stateful-mover-linux-{arch}"));
-    let same = |name: &str, there: &Path| {
-        assert_eq!(std::fs::read(file(name)).unwrap(), std::fs::read(there).unwrap(), "{name}");
+    assert_runs_standalone(directory.path(), &format!("kubectl-stateful-mover-linux-{arch}"));
+    let same = |name: &str, actual: &Path| {
+        assert_eq!(std::fs::read(file(name)).unwrap(), std::fs::read(actual).unwrap(), "{name}");
     };
     same("LICENSE", &root().join("LICENSE"));
     same("completions/kubectl_complete-stateful", &root().join("completions/kubectl_complete-stateful"));
-    let path = format!("{}:/usr/bin:/bin", place.path().display());
+    let path = format!("{}:/usr/bin:/bin", directory.path().display());
     let shim =
         Command::new(file("completions/kubectl_complete-stateful")).arg("stat").env("PATH", path).output().unwrap();
     assert!(String::from_utf8_lossy(&shim.stdout).starts_with("status\t"), "{shim:?}");

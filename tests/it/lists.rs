@@ -54,7 +54,7 @@ fn several_statefulsets_through_a_pipe() {
 
 #[test]
 fn without_roles_the_list_omits_their_columns() {
-    let lines: Vec<Line> = [reports::generic(), reports::silent()].iter().map(Line::of).collect();
+    let lines: Vec<Line> = [reports::generic(), reports::unresponsive()].iter().map(Line::of).collect();
     insta::assert_snapshot!(list::render(&lines, Namespaces::Hidden, Layout::default(), &AT_80), @"
     NAME    READY   PVCS   FINDINGS
     queue   2/3     8/9    -

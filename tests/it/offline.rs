@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use insta::assert_snapshot;
 
-use crate::support::program::{Home, PROGRAM, needed};
+use crate::support::program::{Home, PROGRAM, require_program};
 
 const SET: &str = r#"{"apiVersion":"apps/v1","kind":"StatefulSet","metadata":{"name":"db","namespace":"shop","uid":"u1"},
  "spec":{"replicas":1,"serviceName":"db","selector":{"matchLabels":{"app":"db"}},
@@ -33,31 +33,31 @@ fn files_that_cannot_be_read() {
     let home = Home::new();
     std::fs::create_dir(home.path("empty")).unwrap();
     home.file("notes/readme.txt", "nothing for us");
-    let say = |path: &str| home.run(&["status", "--from", path]).screen();
-    assert_snapshot!(say("nothing.json"), @"
+    let output_of = |path: &str| home.run(&["status", "--from", path]).screen();
+    assert_snapshot!(output_of("nothing.json"), @"
     exit code 7
     --- stderr
     error: nothing.json cannot be read: No such file or directory (os error 2)
     ");
-    assert_snapshot!(say("empty"), @"
+    assert_snapshot!(output_of("empty"), @"
     exit code 7
     --- stderr
     error: empty contains no StatefulSet: it has no .json, .yaml or .yml files
     hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
-    assert_snapshot!(say("notes"), @"
+    assert_snapshot!(output_of("notes"), @"
     exit code 7
     --- stderr
     error: notes contains no StatefulSet: it has no .json, .yaml or .yml files
     hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
-    assert_snapshot!(say("/dev/null"), @"
+    assert_snapshot!(output_of("/dev/null"), @"
     exit code 7
     --- stderr
     error: /dev/null contains no StatefulSet: it is empty
     hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
-    assert_snapshot!(say(""), @"
+    assert_snapshot!(output_of(""), @"
     exit code 2
     --- stderr
     error: a value is required for '--from <FILE|DIR|->' but none was supplied
@@ -65,7 +65,7 @@ fn files_that_cannot_be_read() {
     For more information, try '--help'.
     ");
     std::os::unix::fs::symlink("loop", home.path("loop")).unwrap();
-    assert_snapshot!(say("loop"), @"
+    assert_snapshot!(output_of("loop"), @"
     exit code 7
     --- stderr
     error: loop cannot be read: Too many levels of symbolic links (os error 40)
@@ -335,33 +335,34 @@ fn all_files_of_a_directory_are_read() {
 fn names_that_are_not_in_the_file() {
     let home = Home::new();
     home.file("dump.json", list(&[SET, &set("es")]));
-    let say = |words: &[&str]| home.run(&[&["status", "--from", "dump.json", "-o", "name"], words].concat()).screen();
-    assert_snapshot!(say(&["mq"]), @"
+    let output_of =
+        |args: &[&str]| home.run(&[&["status", "--from", "dump.json", "-o", "name"], args].concat()).screen();
+    assert_snapshot!(output_of(&["mq"]), @"
     exit code 2
     --- stderr
     error: statefulset/mq not found in any namespace; existing: db, es
     ");
-    assert_snapshot!(say(&["db", "-n", "logs"]), @"
+    assert_snapshot!(output_of(&["db", "-n", "logs"]), @"
     exit code 2
     --- stderr
     error: statefulset/db not found in namespace logs; there are no StatefulSets
     ");
-    assert_snapshot!(say(&["-n", "logs"]), @"
+    assert_snapshot!(output_of(&["-n", "logs"]), @"
     exit code 0
     --- stderr
     No StatefulSet in namespace logs.
     ");
-    assert_snapshot!(say(&["sts/es"]), @"
+    assert_snapshot!(output_of(&["sts/es"]), @"
     exit code 0
     --- stdout
     statefulset.apps/es
     ");
-    assert_snapshot!(say(&["es", "-A"]), @"
+    assert_snapshot!(output_of(&["es", "-A"]), @"
     exit code 0
     --- stdout
     statefulset.apps/es
     ");
-    assert_snapshot!(say(&["--watch"]), @"
+    assert_snapshot!(output_of(&["--watch"]), @"
     exit code 2
     --- stderr
     error: the argument '--from <FILE|DIR|->' cannot be used with '--watch'
@@ -370,7 +371,7 @@ fn names_that_are_not_in_the_file() {
 
     For more information, try '--help'.
     ");
-    assert_snapshot!(say(&["-l", "a=b"]), @"
+    assert_snapshot!(output_of(&["-l", "a=b"]), @"
     exit code 2
     --- stderr
     error: the argument '--from <FILE|DIR|->' cannot be used with '--selector <SELECTOR>'
@@ -399,7 +400,7 @@ fn standard_input_is_read_and_may_be_closed() {
     error: standard input contains no StatefulSet: it is empty
     hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
-    let mut bash = home.command(needed("bash"));
+    let mut bash = home.command(require_program("bash"));
     bash.args(["-c", "exec \"$0\" status --from - <&-", PROGRAM]);
     assert_snapshot!(home.finish(&mut bash).screen(), @"
     exit code 7
@@ -435,12 +436,12 @@ fn too_large_files_are_refused_before_they_fill_the_memory() {
 }
 
 #[test]
-fn closed_output_is_no_error() {
+fn closed_output_is_not_an_error() {
     let home = Home::new();
     let sets: Vec<String> = (0..3000).map(|at| set(&format!("db-{at}"))).collect();
     home.file("dump.json", list(&sets.iter().map(String::as_str).collect::<Vec<_>>()));
     for output in ["name", "json", "yaml", "wide"] {
-        let mut bash = home.command(needed("bash"));
+        let mut bash = home.command(require_program("bash"));
         bash.args([
             "-c",
             "set -o pipefail; \"$0\" status --from dump.json -o \"$1\" | head -n 1 > /dev/null",

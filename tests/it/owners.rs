@@ -3,15 +3,15 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, without_sets};
+use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, pods_only_operator_hints};
 use kubectl_stateful::archive;
 use kubectl_stateful::cluster::Scope;
-use kubectl_stateful::collect::no_such_set;
+use kubectl_stateful::collect::not_found_message;
 use kubectl_stateful::model::{Autoscaler, Snapshot, Workload};
 use kubectl_stateful::plan::{Plan, RunId};
 use kubectl_stateful::planner::{Refusal, ScaleDown, Situation, scale_down};
 
-use crate::support::double::Double;
+use crate::support::double::FakeCluster;
 
 /// All StatefulSets of the file.
 fn sets() -> Vec<Workload> {
@@ -21,14 +21,14 @@ fn sets() -> Vec<Workload> {
     read.snapshot.workloads
 }
 
-/// A healthy StatefulSet with the labels, annotations and owners of `made`.
-fn made_like(made: &Workload) -> Snapshot {
-    let mut snapshot = Double::new(3).snapshot();
+/// A healthy StatefulSet with the labels, annotations and owners of `workload`.
+fn snapshot_like(workload: &Workload) -> Snapshot {
+    let mut snapshot = FakeCluster::new(3).snapshot();
     let set = &mut snapshot.workloads[0];
-    set.meta.labels.clone_from(&made.meta.labels);
-    set.meta.annotations.clone_from(&made.meta.annotations);
-    set.meta.owners.clone_from(&made.meta.owners);
-    set.template.labels.extend(made.template.labels.clone());
+    set.meta.labels.clone_from(&workload.meta.labels);
+    set.meta.annotations.clone_from(&workload.meta.annotations);
+    set.meta.owners.clone_from(&workload.meta.owners);
+    set.template.labels.extend(workload.template.labels.clone());
     snapshot
 }
 
@@ -38,22 +38,22 @@ fn situation(snapshot: &Snapshot) -> Situation<'_> {
 }
 
 /// Plans a scale-down by one member with these overrides.
-fn smaller(snapshot: &Snapshot, allowed: &[&str]) -> Result<Plan, Refusal> {
+fn plan_scale_down(snapshot: &Snapshot, allowed: &[&str]) -> Result<Plan, Refusal> {
     let allowed = ["no-drain"].iter().chain(allowed).map(|word| (*word).to_owned()).collect();
-    let wanted = ScaleDown { to: 2, to_zero: false, delete_pvcs: false, allowed, step_limit: None };
-    scale_down(&situation(snapshot), &wanted, RunId("one".to_owned()), snapshot.taken_at)
+    let request = ScaleDown { to: 2, to_zero: false, delete_pvcs: false, allowed, step_timeout: None };
+    scale_down(&situation(snapshot), &request, RunId("one".to_owned()), snapshot.taken_at)
 }
 
-/// The result of [`smaller`] in words: the notes of the plan, or the alternatives to a refused one.
-fn said(snapshot: &Snapshot, allowed: &[&str]) -> String {
-    match smaller(snapshot, allowed) {
+/// The result of [`plan_scale_down`] in words: the notes of the plan, or the alternatives to a refused one.
+fn describe_scale_down(snapshot: &Snapshot, allowed: &[&str]) -> String {
+    match plan_scale_down(snapshot, allowed) {
         Ok(plan) => ["planned".to_owned()].into_iter().chain(plan.notes).collect::<Vec<_>>().join("; "),
         Err(refusal) => {
-            let ways = refusal.objections.iter().map(|one| {
+            let hints = refusal.objections.iter().map(|one| {
                 let allow = one.allow.map(|word| format!(" (--allow {word})")).unwrap_or_default();
-                format!("{}{allow}", one.way_out.clone().unwrap_or_default())
+                format!("{}{allow}", one.hint.clone().unwrap_or_default())
             });
-            format!("refused; {}", ways.collect::<Vec<_>>().join("; "))
+            format!("refused; {}", hints.collect::<Vec<_>>().join("; "))
         }
     }
 }
@@ -61,13 +61,13 @@ fn said(snapshot: &Snapshot, allowed: &[&str]) -> String {
 #[test]
 fn managers_are_detected_and_reported_with_an_alternative() {
     let mut all = String::new();
-    for made in sets() {
-        let snapshot = made_like(&made);
+    for workload in sets() {
+        let snapshot = snapshot_like(&workload);
         let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
         let report = &kubectl_stateful::analyze::analyze(&snapshot, &criteria)[0];
         let owner = report.head.owner.clone();
         let by = owner.as_ref().map_or("no manager".to_owned(), |owner| format!("{} ({})", owner.title, owner.by));
-        let _ = writeln!(all, "{}: {by}\n  smaller  {}", made.meta.name, said(&snapshot, &[]));
+        let _ = writeln!(all, "{}: {by}\n  smaller  {}", workload.meta.name, describe_scale_down(&snapshot, &[]));
         if let Some(switch) = owner.and_then(|owner| owner.switch) {
             let _ = writeln!(all, "  primary  {switch}");
         }
@@ -134,13 +134,13 @@ fn managers_are_detected_and_reported_with_an_alternative() {
 fn the_plan_warns_that_gitops_reverts_it() {
     let argo = sets().into_iter().find(|set| set.meta.name == "by-argo").unwrap();
     let note = "planned; Argo CD scales it up to 3 again, unless the source of application shop is changed to 2";
-    assert_eq!(said(&made_like(&argo), &["gitops"]), note);
+    assert_eq!(describe_scale_down(&snapshot_like(&argo), &["gitops"]), note);
 }
 
 #[test]
 fn autoscalers_are_reported_with_the_command_that_pauses_them() {
     let scaled = |labels: &[(&str, &str)]| {
-        let mut snapshot = Double::new(3).snapshot();
+        let mut snapshot = FakeCluster::new(3).snapshot();
         let set = &snapshot.workloads[0];
         let mut scaler = Autoscaler { min_replicas: Some(2), max_replicas: 9, ..Autoscaler::default() };
         scaler.meta.namespace = set.meta.namespace.clone();
@@ -151,26 +151,26 @@ fn autoscalers_are_reported_with_the_command_that_pauses_them() {
         snapshot
     };
     let edit = "refused; pause it first: `kubectl edit horizontalpodautoscaler/web -n shop` (--allow autoscaler)";
-    assert_eq!(said(&scaled(&[]), &[]), edit);
+    assert_eq!(describe_scale_down(&scaled(&[]), &[]), edit);
     let keda = scaled(&[("scaledobject.keda.sh/name", "load")]);
     let pause = "kubectl annotate scaledobject load autoscaling.keda.sh/paused=true -n shop";
-    assert_eq!(said(&keda, &[]), format!("refused; pause it first: `{pause}` (--allow autoscaler)"));
+    assert_eq!(describe_scale_down(&keda, &[]), format!("refused; pause it first: `{pause}` (--allow autoscaler)"));
     let note = "planned; hpa/web (KEDA ScaledObject load) scales web between 2 and 9 replicas";
-    assert_eq!(said(&keda, &["autoscaler"]), note);
+    assert_eq!(describe_scale_down(&keda, &["autoscaler"]), note);
 }
 
 #[test]
 fn operators_without_statefulsets_are_reported_with_their_command() {
     let pod = |label: &str, cluster: &str| {
-        let mut pod = Double::new(1).snapshot().pods.remove(0);
+        let mut pod = FakeCluster::new(1).snapshot().pods.remove(0);
         pod.meta.labels.insert(label.to_owned(), cluster.to_owned());
         pod
     };
     let pods = [pod("cnpg.io/cluster", "pg"), pod("cnpg.io/cluster", "pg"), pod("strimzi.io/cluster", "events")];
     let pg = "CloudNativePG runs pg without a StatefulSet: `kubectl cnpg status pg -n shop`";
     let events = "Strimzi runs events without a StatefulSet: `kubectl get kafka events -n shop`";
-    assert_eq!(without_sets(&pods, None), [pg, events]);
-    let there = no_such_set(&"pg".into(), &Scope::One("shop".into()), &[], &pods);
-    assert_eq!(there, format!("statefulset/pg not found in namespace shop; there are no StatefulSets; {pg}"));
-    assert_eq!(without_sets(&pods, Some("db")), [] as [&str; 0]);
+    assert_eq!(pods_only_operator_hints(&pods, None), [pg, events]);
+    let message = not_found_message(&"pg".into(), &Scope::One("shop".into()), &[], &pods);
+    assert_eq!(message, format!("statefulset/pg not found in namespace shop; there are no StatefulSets; {pg}"));
+    assert_eq!(pods_only_operator_hints(&pods, Some("db")), [] as [&str; 0]);
 }

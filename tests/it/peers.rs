@@ -49,12 +49,12 @@ fn set(name: &str, image: &str) -> Snapshot {
         pod
     });
     let mut snapshot = Snapshot { pods: pods.collect(), workloads: vec![workload], ..Snapshot::default() };
-    surround(&mut snapshot, name);
+    add_related_objects(&mut snapshot, name);
     snapshot
 }
 
 /// Adds the Service, endpoints and PDB that prevent unrelated findings.
-fn surround(snapshot: &mut Snapshot, name: &str) {
+fn add_related_objects(snapshot: &mut Snapshot, name: &str) {
     let named = |name: &str| Meta { namespace: "shop".into(), name: name.to_owned(), ..Meta::default() };
     let all = || Selector { labels: BTreeMap::from([("app".to_owned(), name.to_owned())]), expressions: Vec::new() };
     for pod in &mut snapshot.pods {
@@ -77,7 +77,7 @@ fn surround(snapshot: &mut Snapshot, name: &str) {
         selector: all().labels,
         ..Service::default()
     }];
-    snapshot.budgets = vec![Pdb {
+    snapshot.pdbs = vec![Pdb {
         meta: named(name),
         selector: all(),
         has_selector: true,
@@ -93,36 +93,36 @@ fn output(pod: &str, id: &str, answer: Answer) -> ProbeOutput {
     ProbeOutput { namespace: "shop".into(), pod: pod.into(), pod_uid: uid.as_str().into(), id: id.to_owned(), answer }
 }
 
-fn printed(text: &str) -> Answer {
+fn successful_answer(text: &str) -> Answer {
     Answer::Ended { exit_code: 0, stdout: text.to_owned(), stderr: String::new() }
 }
 
 /// A Cassandra ring in which only these pods responded.
-fn cassandra(scene: &str, answering: &[&str]) -> Snapshot {
+fn cassandra(scene: &str, responding: &[&str]) -> Snapshot {
     let mut snapshot = set("ca", "cassandra:5.0.6");
-    for pod in answering {
+    for pod in responding {
         let text = recorded(&format!("cassandra/5.0.6/{scene}-{pod}.txt"));
         for part in text.split("== ").skip(1) {
             let (id, text) = part.split_once('\n').unwrap();
-            snapshot.probes.push(output(pod, id, printed(text)));
+            snapshot.probes.push(output(pod, id, successful_answer(text)));
         }
     }
-    without_answer(snapshot, answering, &["cassandra-status", "cassandra-info"])
+    add_probe_timeouts(snapshot, responding, &["cassandra-status", "cassandra-info"])
 }
 
 /// An OpenSearch cluster in which only these pods responded.
-fn opensearch(scene: &str, answering: &[&str]) -> Snapshot {
+fn opensearch(scene: &str, responding: &[&str]) -> Snapshot {
     let mut snapshot = set("os", "opensearchproject/opensearch:2.19.1");
-    for pod in answering {
+    for pod in responding {
         let text = recorded(&format!("elasticsearch/opensearch-2.19.1/{scene}-{pod}.txt"));
-        snapshot.probes.push(output(pod, "elasticsearch", printed(&text)));
+        snapshot.probes.push(output(pod, "elasticsearch", successful_answer(&text)));
     }
-    without_answer(snapshot, answering, &["elasticsearch"])
+    add_probe_timeouts(snapshot, responding, &["elasticsearch"])
 }
 
-fn without_answer(mut snapshot: Snapshot, answering: &[&str], ids: &[&str]) -> Snapshot {
+fn add_probe_timeouts(mut snapshot: Snapshot, responding: &[&str], ids: &[&str]) -> Snapshot {
     let pods: Vec<String> = snapshot.pods.iter().map(|pod| pod.meta.name.clone()).collect();
-    for pod in pods.iter().filter(|pod| !answering.contains(&pod.as_str())) {
+    for pod in pods.iter().filter(|pod| !responding.contains(&pod.as_str())) {
         let failed = || Answer::Failed("no response within 5s".to_owned());
         snapshot.probes.extend(ids.iter().map(|id| output(pod, id, failed())));
     }

@@ -325,7 +325,7 @@ fn a_statefulset_scaled_to_0() {
 
 #[test]
 fn a_database_that_does_not_respond() {
-    insta::assert_snapshot!(screen(&reports::silent(), AT_80), @"
+    insta::assert_snapshot!(screen(&reports::unresponsive(), AT_80), @"
     statefulset/db in shop: 3/3 ready; unknown which pods are safe to stop: cluster
       role unknown (no response within 5s)
       engine    PostgreSQL (image postgres:15), roles unknown: no response within 5s

@@ -18,7 +18,7 @@ const SETS: &str = "/apis/apps/v1/namespaces/shop/statefulsets";
 
 /// A request: path, query and accepted content types.
 #[derive(Clone, Debug)]
-struct Asked {
+struct RecordedRequest {
     path: String,
     query: String,
     accept: String,
@@ -29,43 +29,43 @@ type Answer = (u16, Vec<u8>);
 
 /// Reads the objects of `status` in namespace shop from a service with these responses. Also returns its requests.
 async fn read(
-    reply: impl Fn(&Asked) -> Answer + Send + 'static,
-) -> (Result<Collected, ClusterError>, Vec<Asked>, Traffic) {
-    read_as(wanted(), reply).await
+    reply: impl Fn(&RecordedRequest) -> Answer + Send + 'static,
+) -> (Result<Collected, ClusterError>, Vec<RecordedRequest>, Traffic) {
+    read_as(status_request(), reply).await
 }
 
 /// The objects that `status` reads in a namespace if it queries no engine.
-fn wanted() -> ReadRequest {
+fn status_request() -> ReadRequest {
     ReadRequest::objects_of(Scope::One("shop".into()))
 }
 
 /// Reads the wanted objects from a service with these responses. Also returns its requests.
 #[expect(clippy::disallowed_types, reason = "the client under test")]
 async fn read_as(
-    wanted: ReadRequest,
-    reply: impl Fn(&Asked) -> Answer + Send + 'static,
-) -> (Result<Collected, ClusterError>, Vec<Asked>, Traffic) {
+    read_request: ReadRequest,
+    reply: impl Fn(&RecordedRequest) -> Answer + Send + 'static,
+) -> (Result<Collected, ClusterError>, Vec<RecordedRequest>, Traffic) {
     let (service, mut handle) = mock::pair::<Request<Body>, Response<Body>>();
     let log = Arc::new(Mutex::new(Vec::new()));
-    let asked = Arc::clone(&log);
+    let requests = Arc::clone(&log);
     let server = tokio::spawn(async move {
         while let Some((request, answer)) = handle.next_request().await {
-            let one = Asked {
+            let one = RecordedRequest {
                 path: request.uri().path().to_owned(),
                 query: request.uri().query().unwrap_or_default().to_owned(),
                 accept: request.headers()["accept"].to_str().unwrap().to_owned(),
             };
             let (code, body) = reply(&one);
-            asked.lock().unwrap().push(one);
+            requests.lock().unwrap().push(one);
             answer.send_response(Response::builder().status(code).body(Body::from(body)).unwrap());
         }
     });
-    let cluster = Cluster::over(kube::Client::new(service, "shop"), "shop", Duration::from_secs(10));
-    let collected = read_cluster(&cluster, &wanted, Keep::Nothing, jiff::Timestamp::UNIX_EPOCH, &|_| ()).await;
+    let cluster = Cluster::from_client(kube::Client::new(service, "shop"), "shop", Duration::from_secs(10));
+    let collected = read_cluster(&cluster, &read_request, Keep::Nothing, jiff::Timestamp::UNIX_EPOCH, &|_| ()).await;
     let traffic = cluster.traffic();
     server.abort();
-    let asked = log.lock().unwrap().clone();
-    (collected, asked, traffic)
+    let requests = log.lock().unwrap().clone();
+    (collected, requests, traffic)
 }
 
 /// A protobuf field of type bytes.
@@ -90,13 +90,13 @@ fn names(collected: &Result<Collected, ClusterError>) -> Vec<&str> {
     collected.as_ref().unwrap().snapshot.workloads.iter().map(|set| set.meta.name.as_str()).collect()
 }
 
-fn of_sets(asked: &[Asked]) -> Vec<&Asked> {
-    asked.iter().filter(|one| one.path == SETS).collect()
+fn statefulset_requests(requests: &[RecordedRequest]) -> Vec<&RecordedRequest> {
+    requests.iter().filter(|one| one.path == SETS).collect()
 }
 
 #[tokio::test]
 async fn lists_are_requested_in_protobuf_and_in_pages() {
-    let (collected, asked, traffic) = read(|asked| match (asked.path.as_str(), asked.query.as_str()) {
+    let (collected, requests, traffic) = read(|request| match (request.path.as_str(), request.query.as_str()) {
         (SETS, "limit=500") => (200, page(&["a", "b"], "next/+=")),
         (SETS, "limit=500&continue=next%2F%2B%3D") => (200, page(&["c"], "")),
         (SETS, query) => panic!("{query}"),
@@ -104,20 +104,21 @@ async fn lists_are_requested_in_protobuf_and_in_pages() {
     })
     .await;
     assert_eq!(names(&collected), ["a", "b", "c"]);
-    assert!(asked.iter().all(|one| one.accept.starts_with("application/vnd.kubernetes.protobuf,")), "{asked:?}");
-    assert!(asked.iter().all(|one| one.query.starts_with("limit=")), "{asked:?}");
-    let pods = asked.iter().find(|one| one.path.ends_with("/pods")).unwrap();
+    assert!(requests.iter().all(|one| one.accept.starts_with("application/vnd.kubernetes.protobuf,")), "{requests:?}");
+    assert!(requests.iter().all(|one| one.query.starts_with("limit=")), "{requests:?}");
+    let pods = requests.iter().find(|one| one.path.ends_with("/pods")).unwrap();
     assert!(pods.query.contains("labelSelector=statefulset.kubernetes.io%2Fpod-name"), "{}", pods.query);
-    assert_eq!(traffic.requests as usize, asked.len());
-    let bodies = page(&["a", "b"], "next/+=").len() + page(&["c"], "").len() + (asked.len() - 2) * page(&[], "").len();
+    assert_eq!(traffic.requests as usize, requests.len());
+    let bodies =
+        page(&["a", "b"], "next/+=").len() + page(&["c"], "").len() + (requests.len() - 2) * page(&[], "").len();
     assert_eq!(traffic.bytes, bodies as u64);
 }
 
 #[tokio::test]
 async fn the_number_of_requests_is_constant_and_secrets_are_not_read() {
-    let (collected, asked, _) = read(|_| (200, page(&[], ""))).await;
+    let (collected, requests, _) = read(|_| (200, page(&[], ""))).await;
     assert_eq!(names(&collected), [""; 0]);
-    let mut paths: Vec<&str> = asked.iter().map(|one| one.path.as_str()).collect();
+    let mut paths: Vec<&str> = requests.iter().map(|one| one.path.as_str()).collect();
     paths.sort_unstable();
     assert_eq!(
         paths,
@@ -142,27 +143,27 @@ async fn the_number_of_requests_is_constant_and_secrets_are_not_read() {
 
 #[tokio::test]
 async fn volume_attachments_are_read_only_for_a_migration_and_may_be_forbidden() {
-    let of_status = read(|_| (200, page(&[], ""))).await;
-    let of_move = read_as(ReadRequest { attachments: true, ..wanted() }, |asked| {
-        if asked.path.ends_with("/csinodes") { status(403, "forbidden") } else { (200, page(&[], "")) }
+    let for_status = read(|_| (200, page(&[], ""))).await;
+    let for_migration = read_as(ReadRequest { attachments: true, ..status_request() }, |request| {
+        if request.path.ends_with("/csinodes") { status(403, "forbidden") } else { (200, page(&[], "")) }
     })
     .await;
-    let paths = |asked: &[Asked]| asked.iter().map(|one| one.path.clone()).collect::<BTreeSet<_>>();
-    let more: Vec<String> = paths(&of_move.1).difference(&paths(&of_status.1)).cloned().collect();
+    let paths = |requests: &[RecordedRequest]| requests.iter().map(|one| one.path.clone()).collect::<BTreeSet<_>>();
+    let more: Vec<String> = paths(&for_migration.1).difference(&paths(&for_status.1)).cloned().collect();
     assert_eq!(more, ["/apis/storage.k8s.io/v1/csinodes", "/apis/storage.k8s.io/v1/volumeattachments"]);
     let gaps = |collected: Result<Collected, ClusterError>| {
         let snapshot = collected.unwrap().snapshot;
-        let gap = |resource| snapshot.gap(resource).map(|gap| (gap.why.clone(), gap.asked));
+        let gap = |resource| snapshot.gap(resource).map(|gap| (gap.why.clone(), gap.attempted));
         [Resource::Attachments, Resource::CsiNodes].map(gap)
     };
-    let not_asked = Some(("not read: only needed for a migration".to_owned(), false));
-    assert_eq!(gaps(of_status.0), [not_asked.clone(), not_asked]);
-    assert_eq!(gaps(of_move.0), [None, Some(("forbidden: list csinodes".to_owned(), true))]);
+    let not_attempted = Some(("not read: only needed for a migration".to_owned(), false));
+    assert_eq!(gaps(for_status.0), [not_attempted.clone(), not_attempted]);
+    assert_eq!(gaps(for_migration.0), [None, Some(("forbidden: list csinodes".to_owned(), true))]);
 }
 
 /// Responds in JSON, as a cluster in which only node-3 is down, which runs db-2.
-fn with_a_node_down(asked: &Asked) -> Answer {
-    if asked.accept.contains("protobuf") {
+fn with_a_node_down(request: &RecordedRequest) -> Answer {
+    if request.accept.contains("protobuf") {
         return status(406, "only the following media types are accepted: application/json");
     }
     let owner = r#"{"apiVersion":"apps/v1","kind":"StatefulSet","name":"db","uid":"s","controller":true}"#;
@@ -179,7 +180,7 @@ fn with_a_node_down(asked: &Asked) -> Answer {
     let lease = r#"{"metadata":{"name":"node-3","namespace":"kube-node-lease"},"spec":{"renewTime":"2026-11-21T09:30:15.123456Z"}}"#;
     let agent = r#"{"metadata":{"name":"agent","namespace":"web"},"spec":{"nodeName":"node-3",
         "tolerations":[{"key":"gpu","operator":"Exists","effect":"NoExecute"}]}}"#;
-    let items = match asked.path.as_str() {
+    let items = match request.path.as_str() {
         SETS => r#"{"metadata":{"name":"db","namespace":"shop","uid":"s"},"spec":{"replicas":3}}"#.to_owned(),
         "/api/v1/namespaces/shop/pods" => [pod("db-0", "node-1"), pod("db-2", "node-3")].join(","),
         "/api/v1/nodes" => [node("node-1", "True"), node("node-3", "Unknown"), node("node-4", "Unknown")].join(","),
@@ -192,18 +193,18 @@ fn with_a_node_down(asked: &Asked) -> Answer {
 
 #[tokio::test]
 async fn leases_and_pods_are_read_only_for_failed_nodes() {
-    let of_move = || ReadRequest { attachments: true, ..wanted() };
-    let (collected, asked, _) = read_as(of_move(), with_a_node_down).await;
+    let for_migration = || ReadRequest { attachments: true, ..status_request() };
+    let (collected, requests, _) = read_as(for_migration(), with_a_node_down).await;
     let snapshot = collected.unwrap().snapshot;
-    let heard: Vec<_> = snapshot.heartbeats.iter().map(|one| (one.node.as_str(), one.renewed)).collect();
-    assert_eq!(heard, [("node-3", Some("2026-11-21T09:30:15.123456Z".parse().unwrap()))]);
-    let [agent] = snapshot.neighbours.as_slice() else { panic!("{:?}", snapshot.neighbours) };
+    let heartbeats: Vec<_> = snapshot.heartbeats.iter().map(|one| (one.node.as_str(), one.renewed)).collect();
+    assert_eq!(heartbeats, [("node-3", Some("2026-11-21T09:30:15.123456Z".parse().unwrap()))]);
+    let [agent] = snapshot.stranded_pods.as_slice() else { panic!("{:?}", snapshot.stranded_pods) };
     assert_eq!((agent.meta.name.as_str(), agent.node.as_str(), agent.tolerations.len()), ("agent", "node-3", 1));
     let query = |end: &str| {
-        let of = asked.iter().filter(|one| one.path.ends_with(end));
+        let of = requests.iter().filter(|one| one.path.ends_with(end));
         of.map(|one| one.query.clone()).collect::<BTreeSet<_>>()
     };
-    let only = |words: &str| BTreeSet::from([format!("limit=500&fieldSelector={words}")]);
+    let only = |selector: &str| BTreeSet::from([format!("limit=500&fieldSelector={selector}")]);
     assert_eq!(
         query("/kube-node-lease/leases"),
         only("metadata.name%3Dnode-3"),
@@ -211,102 +212,112 @@ async fn leases_and_pods_are_read_only_for_failed_nodes() {
     );
     assert_eq!(query("/v1/pods"), only("spec.nodeName%3Dnode-3"));
 
-    let (collected, asked, _) = read(with_a_node_down).await;
-    assert!(!asked.iter().any(|one| one.path.ends_with("/leases")), "`status` does not read leases");
-    let gap =
-        |gaps: &kubectl_stateful::model::Snapshot, resource| gaps.gap(resource).map(|gap| (gap.why.clone(), gap.asked));
-    let not_asked = Some(("not read: only needed for a migration".to_owned(), false));
-    assert_eq!(gap(&collected.unwrap().snapshot, Resource::Heartbeats), not_asked);
-
-    let blind = |asked: &Asked| {
-        let hidden = asked.path.ends_with("/leases") || asked.path == "/api/v1/pods";
-        if hidden && !asked.accept.contains("protobuf") { status(403, "forbidden") } else { with_a_node_down(asked) }
+    let (collected, requests, _) = read(with_a_node_down).await;
+    assert!(!requests.iter().any(|one| one.path.ends_with("/leases")), "`status` does not read leases");
+    let gap = |gaps: &kubectl_stateful::model::Snapshot, resource| {
+        gaps.gap(resource).map(|gap| (gap.why.clone(), gap.attempted))
     };
-    let snapshot = read_as(of_move(), blind).await.0.unwrap().snapshot;
+    let not_attempted = Some(("not read: only needed for a migration".to_owned(), false));
+    assert_eq!(gap(&collected.unwrap().snapshot, Resource::Heartbeats), not_attempted);
+
+    let forbid_node_reads = |request: &RecordedRequest| {
+        let hidden = request.path.ends_with("/leases") || request.path == "/api/v1/pods";
+        if hidden && !request.accept.contains("protobuf") {
+            status(403, "forbidden")
+        } else {
+            with_a_node_down(request)
+        }
+    };
+    let snapshot = read_as(for_migration(), forbid_node_reads).await.0.unwrap().snapshot;
     assert_eq!(gap(&snapshot, Resource::Heartbeats), Some(("forbidden: list leases".to_owned(), true)));
     assert_eq!(gap(&snapshot, Resource::Neighbours), Some(("forbidden: list pods".to_owned(), true)));
 }
 
 #[tokio::test]
 async fn json_is_requested_if_the_server_does_not_support_protobuf() {
-    let (collected, asked, _) = read(|asked| {
-        if asked.accept.contains("protobuf") {
+    let (collected, requests, _) = read(|request| {
+        if request.accept.contains("protobuf") {
             return status(406, "only the following media types are accepted: application/json");
         }
-        let item = if asked.path == SETS { r#"{"metadata":{"name":"db","namespace":"shop"}}"# } else { "" };
+        let item = if request.path == SETS { r#"{"metadata":{"name":"db","namespace":"shop"}}"# } else { "" };
         (200, format!(r#"{{"metadata":{{}},"items":[{item}]}}"#).into_bytes())
     })
     .await;
     assert_eq!(names(&collected), ["db"]);
-    let accepted: Vec<&str> = of_sets(&asked).iter().map(|one| one.accept.as_str()).collect();
+    let accepted: Vec<&str> = statefulset_requests(&requests).iter().map(|one| one.accept.as_str()).collect();
     assert_eq!((accepted.len(), accepted[1]), (2, "application/json"));
 }
 
 #[tokio::test]
 async fn a_list_with_an_expired_token_is_restarted_without_duplicates() {
     let lost = Mutex::new(false);
-    let (collected, asked, _) = read(move |asked| match (asked.path.as_str(), asked.query.contains("continue")) {
-        (SETS, false) => (200, page(&["a"], "next")),
-        (SETS, true) if !std::mem::replace(&mut lost.lock().unwrap(), true) => status(410, "Expired"),
-        (SETS, true) => (200, page(&["b"], "")),
-        _ => (200, page(&[], "")),
-    })
-    .await;
+    let (collected, requests, _) =
+        read(move |request| match (request.path.as_str(), request.query.contains("continue")) {
+            (SETS, false) => (200, page(&["a"], "next")),
+            (SETS, true) if !std::mem::replace(&mut lost.lock().unwrap(), true) => status(410, "Expired"),
+            (SETS, true) => (200, page(&["b"], "")),
+            _ => (200, page(&[], "")),
+        })
+        .await;
     assert_eq!(names(&collected), ["a", "b"]);
-    assert_eq!(of_sets(&asked).len(), 4);
+    assert_eq!(statefulset_requests(&requests).len(), 4);
 
-    let (collected, asked, _) = read(|asked| match (asked.path.as_str(), asked.query.contains("continue")) {
+    let (collected, requests, _) = read(|request| match (request.path.as_str(), request.query.contains("continue")) {
         (SETS, false) => (200, page(&["a"], "next")),
         (SETS, true) => status(410, "Expired"),
         _ => (200, page(&[], "")),
     })
     .await;
     assert_eq!(collected.unwrap_err(), ClusterError::Expired);
-    assert_eq!(of_sets(&asked).len(), 6, "three attempts, then the error is returned");
+    assert_eq!(statefulset_requests(&requests).len(), 6, "three attempts, then the error is returned");
 }
 
 #[tokio::test]
 async fn requests_to_a_busy_server_are_repeated_and_then_fail() {
     for code in [429, 503] {
         let times = Mutex::new(0);
-        let (collected, asked, _) = read(move |asked| {
+        let (collected, requests, _) = read(move |request| {
             let mut times = times.lock().unwrap();
-            *times += i32::from(asked.path == SETS);
-            if asked.path == SETS && *times < 3 { status(code, "busy") } else { (200, page(&["db"], "")) }
+            *times += i32::from(request.path == SETS);
+            if request.path == SETS && *times < 3 { status(code, "busy") } else { (200, page(&["db"], "")) }
         })
         .await;
-        assert_eq!((names(&collected), of_sets(&asked).len()), (vec!["db"], 3));
+        assert_eq!((names(&collected), statefulset_requests(&requests).len()), (vec!["db"], 3));
 
-        let (collected, asked, _) =
-            read(move |asked| if asked.path == SETS { status(code, "busy") } else { (200, page(&[], "")) }).await;
+        let (collected, requests, _) =
+            read(move |request| if request.path == SETS { status(code, "busy") } else { (200, page(&[], "")) }).await;
         let error = collected.unwrap_err();
         assert_eq!(error.to_string(), format!("the server at test returned {code} for \"list statefulsets\": busy"));
-        assert_eq!(of_sets(&asked).len(), 3);
+        assert_eq!(statefulset_requests(&requests).len(), 3);
     }
 }
 
 #[tokio::test]
 async fn forbidden_requests_are_reported_and_not_repeated() {
-    let (collected, asked, _) =
+    let (collected, requests, _) =
         read(
-            |asked| {
-                if asked.path.ends_with("nodes") { status(403, "nodes is forbidden") } else { (200, page(&[], "")) }
+            |request| {
+                if request.path.ends_with("nodes") { status(403, "nodes is forbidden") } else { (200, page(&[], "")) }
             },
         )
         .await;
     let snapshot = collected.unwrap().snapshot;
     assert_eq!(snapshot.gap(Resource::Nodes).map(|gap| gap.why.as_str()), Some("forbidden: list nodes"));
-    assert_eq!(asked.iter().filter(|one| one.path.ends_with("nodes")).count(), 1);
+    assert_eq!(requests.iter().filter(|one| one.path.ends_with("nodes")).count(), 1);
 
-    let (collected, asked, _) = read(|_| status(403, "forbidden")).await;
+    let (collected, requests, _) = read(|_| status(403, "forbidden")).await;
     assert_eq!(collected.unwrap_err(), ClusterError::Forbidden { action: "list statefulsets".to_owned() });
-    assert_eq!(of_sets(&asked).len(), 1);
+    assert_eq!(statefulset_requests(&requests).len(), 1);
 }
 
 #[tokio::test]
 async fn an_unsupported_resource_is_reported_as_a_gap() {
-    let (collected, _, _) = read(|asked| {
-        if asked.path.contains("autoscaling") { (404, b"404 page not found\n".to_vec()) } else { (200, page(&[], "")) }
+    let (collected, _, _) = read(|request| {
+        if request.path.contains("autoscaling") {
+            (404, b"404 page not found\n".to_vec())
+        } else {
+            (200, page(&[], ""))
+        }
     })
     .await;
     assert!(!collected.unwrap().snapshot.has_read(Resource::Autoscalers));
@@ -315,16 +326,17 @@ async fn an_unsupported_resource_is_reported_as_a_gap() {
 /// The client's own retries would send 16 requests with pauses of up to minutes, so they must be off.
 #[tokio::test]
 async fn the_clients_own_retries_are_off() {
-    let server = Server::always(Reply::Answer(429, "text/plain", "busy".to_owned()));
+    let server = Server::always(Reply::Response(429, "text/plain", "busy".to_owned()));
     let home = Home::new();
     let file = home.file("config", kubeconfig(&server.url(), "{}"));
     let args =
         ConnectArgs { kubeconfig: Some(file), request_timeout: Duration::from_secs(30), ..ConnectArgs::default() };
     let cluster = Cluster::connect(&args).await.unwrap();
     let start = Instant::now();
-    let collected = read_cluster(&cluster, &wanted(), Keep::Nothing, jiff::Timestamp::UNIX_EPOCH, &|_| ()).await;
+    let collected =
+        read_cluster(&cluster, &status_request(), Keep::Nothing, jiff::Timestamp::UNIX_EPOCH, &|_| ()).await;
     assert!(matches!(collected.unwrap_err(), ClusterError::Server { code: 429, .. }));
-    let asked = server.asked().iter().filter(|one| one.path.starts_with(SETS)).count();
-    assert_eq!(asked, 3, "our three attempts, each a single request");
+    let requests = server.requests().iter().filter(|one| one.path.starts_with(SETS)).count();
+    assert_eq!(requests, 3, "our three attempts, each a single request");
     assert!(start.elapsed() < Duration::from_secs(8), "{:?}", start.elapsed());
 }

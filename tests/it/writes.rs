@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tower_test::mock;
 
 /// A request: method and path with query, content type, and body.
-type Asked = (String, String, Value);
+type RecordedRequest = (String, String, Value);
 
 fn plan() -> Plan {
     Plan {
@@ -26,7 +26,7 @@ fn plan() -> Plan {
         engine: "generic".to_owned(),
         container: None,
         max_lag_bytes: 0,
-        probe_limit: None,
+        probe_timeout: None,
         overrides: Vec::new(),
         summary: String::new(),
         notes: Vec::new(),
@@ -42,12 +42,12 @@ fn plan() -> Plan {
 #[expect(clippy::disallowed_types, reason = "the client under test")]
 async fn send(
     effect: Effect,
-    trial: RequestMode,
+    mode: RequestMode,
     reply: impl Fn(&str) -> (u16, Value) + Send + 'static,
-) -> (Result<(), SendError>, Vec<Asked>) {
+) -> (Result<(), SendError>, Vec<RecordedRequest>) {
     let (service, mut handle) = mock::pair::<Request<Body>, Response<Body>>();
     let log = Arc::new(Mutex::new(Vec::new()));
-    let asked = Arc::clone(&log);
+    let requests = Arc::clone(&log);
     let server = tokio::spawn(async move {
         while let Some((request, answer)) = handle.next_request().await {
             let (head, body) = request.into_parts();
@@ -55,7 +55,7 @@ async fn send(
             let content = head.headers.get("content-type").map(|kind| kind.to_str().unwrap().to_owned());
             let body = body.collect().await.unwrap().to_bytes();
             let (code, document) = reply(&line);
-            asked.lock().unwrap().push((
+            requests.lock().unwrap().push((
                 line,
                 content.unwrap_or_default(),
                 serde_json::from_slice(&body).unwrap_or(Value::Null),
@@ -64,12 +64,12 @@ async fn send(
             answer.send_response(Response::builder().status(code).body(document).unwrap());
         }
     });
-    let cluster = Cluster::over(kube::Client::new(service, "shop"), "shop", Duration::from_secs(10));
+    let cluster = Cluster::from_client(kube::Client::new(service, "shop"), "shop", Duration::from_secs(10));
     let plan = plan();
-    let sent = LiveCluster::new(&cluster, &plan, || Timestamp::UNIX_EPOCH).send_as(&effect, trial).await;
+    let sent = LiveCluster::new(&cluster, &plan, || Timestamp::UNIX_EPOCH).send_with_mode(&effect, mode).await;
     server.abort();
-    let asked = log.lock().unwrap().clone();
-    (sent, asked)
+    let requests = log.lock().unwrap().clone();
+    (sent, requests)
 }
 
 const SCALE: &str = "/apis/apps/v1/namespaces/shop/statefulsets/db/scale";
@@ -86,37 +86,37 @@ fn failure(code: u16) -> (u16, Value) {
 
 #[tokio::test]
 async fn replicas_are_set_with_the_resource_version_that_was_read() {
-    let (sent, asked) = send(DOWN, RequestMode::Apply, |_| scale("u-1", 3)).await;
+    let (sent, requests) = send(DOWN, RequestMode::Apply, |_| scale("u-1", 3)).await;
     assert_eq!(sent, Ok(()));
     let patch = json!({"metadata": {"resourceVersion": "41"}, "spec": {"replicas": 2}});
-    assert_eq!(asked[0].0, format!("GET {SCALE}"));
+    assert_eq!(requests[0].0, format!("GET {SCALE}"));
     let line = format!("PATCH {SCALE}?fieldManager=kubectl-stateful");
-    assert_eq!(asked[1..], [(line.clone(), "application/merge-patch+json".to_owned(), patch)]);
-    let (_, asked) = send(DOWN, RequestMode::DryRun, |_| scale("u-1", 3)).await;
-    assert_eq!(asked[1].0, format!("{line}&dryRun=All"));
+    assert_eq!(requests[1..], [(line.clone(), "application/merge-patch+json".to_owned(), patch)]);
+    let (_, requests) = send(DOWN, RequestMode::DryRun, |_| scale("u-1", 3)).await;
+    assert_eq!(requests[1].0, format!("{line}&dryRun=All"));
 }
 
 #[tokio::test]
 async fn a_recreated_or_rescaled_statefulset_is_not_changed() {
     for (uid, replicas) in [("u-2", 3), ("u-1", 4), ("u-1", 2)] {
-        let (sent, asked) = send(DOWN, RequestMode::Apply, move |_| scale(uid, replicas)).await;
+        let (sent, requests) = send(DOWN, RequestMode::Apply, move |_| scale(uid, replicas)).await;
         assert!(matches!(sent, Err(SendError::Refused(_))), "{uid} {replicas}: {sent:?}");
-        assert_eq!(asked.len(), 1, "{uid} {replicas}: no write");
+        assert_eq!(requests.len(), 1, "{uid} {replicas}: no write");
     }
 }
 
 #[tokio::test]
 async fn a_change_is_sent_once_for_every_response() {
-    for (code, settled) in [(403, true), (409, true), (422, true), (429, false), (500, false), (503, false)] {
+    for (code, is_permanent) in [(403, true), (409, true), (422, true), (429, false), (500, false), (503, false)] {
         let reply = move |line: &str| if line.starts_with("GET") { scale("u-1", 3) } else { failure(code) };
-        let (sent, asked) = send(DOWN, RequestMode::Apply, reply).await;
+        let (sent, requests) = send(DOWN, RequestMode::Apply, reply).await;
         let as_expected = match &sent {
-            Err(SendError::Refused(_)) => settled,
-            Err(SendError::OutcomeUnknown(_)) => !settled,
+            Err(SendError::Refused(_)) => is_permanent,
+            Err(SendError::OutcomeUnknown(_)) => !is_permanent,
             Err(SendError::RetryLater(_)) | Ok(()) => false,
         };
         assert!(as_expected, "{code}: {sent:?}");
-        assert_eq!(asked.iter().filter(|(line, ..)| line.starts_with("PATCH")).count(), 1, "{code}: {asked:?}");
+        assert_eq!(requests.iter().filter(|(line, ..)| line.starts_with("PATCH")).count(), 1, "{code}: {requests:?}");
     }
 }
 
@@ -133,20 +133,20 @@ async fn a_conflict_with_a_concurrent_change_can_be_retried() {
 async fn a_pvc_is_deleted_by_uid_and_may_not_exist() {
     let claim = Pin { name: "data-db-2".to_owned(), uid: "c-1".into() };
     let delete = || Effect::DeleteClaim { claim: claim.clone() };
-    let (sent, asked) =
+    let (sent, requests) =
         send(delete(), RequestMode::Apply, |_| (200, json!({"kind": "Status", "status": "Success"}))).await;
     assert_eq!(sent, Ok(()));
     let path = "DELETE /api/v1/namespaces/shop/persistentvolumeclaims/data-db-2";
-    assert_eq!(asked.len(), 1);
-    assert_eq!(asked[0].0, path);
-    assert_eq!(asked[0].2["preconditions"], json!({"uid": "c-1"}));
-    assert_eq!(asked[0].2["dryRun"], json!([]));
+    assert_eq!(requests.len(), 1);
+    assert_eq!(requests[0].0, path);
+    assert_eq!(requests[0].2["preconditions"], json!({"uid": "c-1"}));
+    assert_eq!(requests[0].2["dryRun"], json!([]));
     let (sent, _) = send(delete(), RequestMode::Apply, |_| failure(404)).await;
     assert_eq!(sent, Ok(()), "already deleted");
     let (sent, _) = send(delete(), RequestMode::Apply, |_| failure(409)).await;
     assert!(matches!(sent, Err(SendError::Refused(_))), "another PVC with that name: {sent:?}");
-    let (_, asked) = send(delete(), RequestMode::DryRun, |_| failure(404)).await;
-    assert_eq!(asked[0].2["dryRun"], json!(["All"]));
+    let (_, requests) = send(delete(), RequestMode::DryRun, |_| failure(404)).await;
+    assert_eq!(requests[0].2["dryRun"], json!(["All"]));
 }
 
 const NODE: &str = "/api/v1/nodes/node-3";
@@ -157,8 +157,8 @@ fn node(ready: &str, taints: &Value) -> (u16, Value) {
     (200, json!({"metadata": {"uid": "n-1", "resourceVersion": "41"}, "spec": {"taints": taints}, "status": status}))
 }
 
-fn service(out: bool) -> Effect {
-    Effect::OutOfService { node: Pin { name: "node-3".to_owned(), uid: "n-1".into() }, out, member: "db-2".into() }
+fn out_of_service(tainted: bool) -> Effect {
+    Effect::OutOfService { node: Pin { name: "node-3".to_owned(), uid: "n-1".into() }, tainted, member: "db-2".into() }
 }
 
 #[tokio::test]
@@ -171,15 +171,15 @@ async fn the_out_of_service_taint_is_added_and_removed_without_changing_other_ta
     let kind = "application/merge-patch+json".to_owned();
 
     let before = json!([down]);
-    let (sent, asked) = send(service(true), RequestMode::Apply, move |_| node("Unknown", &before)).await;
+    let (sent, requests) = send(out_of_service(true), RequestMode::Apply, move |_| node("Unknown", &before)).await;
     assert_eq!(sent, Ok(()));
-    let wanted = patch(json!([down, off]), labels("shop".into(), "db-2".into()));
-    assert_eq!(asked[1..], [(line.clone(), kind.clone(), wanted)]);
+    let expected = patch(json!([down, off]), labels("shop".into(), "db-2".into()));
+    assert_eq!(requests[1..], [(line.clone(), kind.clone(), expected)]);
 
     let before = json!([down, off]);
-    let (sent, asked) = send(service(false), RequestMode::Apply, move |_| node("True", &before)).await;
+    let (sent, requests) = send(out_of_service(false), RequestMode::Apply, move |_| node("True", &before)).await;
     assert_eq!(sent, Ok(()));
-    assert_eq!(asked[1..], [(line, kind, patch(json!([down]), labels(Value::Null, Value::Null)))]);
+    assert_eq!(requests[1..], [(line, kind, patch(json!([down]), labels(Value::Null, Value::Null)))]);
 }
 
 #[tokio::test]
@@ -189,11 +189,11 @@ async fn a_node_that_is_ready_or_tainted_by_another_user_is_not_changed() {
         ("True", json!([]), "node/node-3 is Ready, not shut down"),
         ("Unknown", off(), "has tainted node/node-3 as out-of-service"),
     ];
-    for (ready, taints, words) in cases {
-        let (sent, asked) = send(service(true), RequestMode::Apply, move |_| node(ready, &taints)).await;
-        assert!(matches!(&sent, Err(SendError::Refused(why)) if why.contains(words)), "{words}: {sent:?}");
-        assert_eq!(asked.len(), 1, "{words}: no write");
+    for (ready, taints, message) in cases {
+        let (sent, requests) = send(out_of_service(true), RequestMode::Apply, move |_| node(ready, &taints)).await;
+        assert!(matches!(&sent, Err(SendError::Refused(why)) if why.contains(message)), "{message}: {sent:?}");
+        assert_eq!(requests.len(), 1, "{message}: no write");
     }
-    let (sent, asked) = send(service(false), RequestMode::Apply, |_| node("True", &json!([]))).await;
-    assert_eq!((sent, asked.len()), (Ok(()), 1), "a taint that is already removed is no error");
+    let (sent, requests) = send(out_of_service(false), RequestMode::Apply, |_| node("True", &json!([]))).await;
+    assert_eq!((sent, requests.len()), (Ok(()), 1), "a taint that is already removed is no error");
 }

@@ -257,7 +257,7 @@ fn the_first_switchover_of_an_unknown_start_up_script_waits_for_the_restart() {
     until_led_by(&namespace, "db-0");
     let writer = Writer::begin(&namespace, "db-2");
     let done = namespace.changes(&["promote", "db", "--to", "1", "--yes"]);
-    assert!(done.stderr.contains("db-0 must do so first"), "{done:?}");
+    assert!(done.stderr.contains("not yet verified"), "{done:?}");
     until_led_by(&namespace, "db-1");
     writer.until_more();
     nothing_lost(&namespace, "db-1", &writer.end());
@@ -278,7 +278,7 @@ fn no_member_is_promoted_if_the_old_primary_does_not_restart_as_a_standby() {
         if ran.code == 5 { Ok(ran) } else { Err(ran.everything()) }
     });
     look_at(&stopped.everything());
-    assert!(stopped.stderr.contains("its startup removes standby.signal; it accepts writes again"), "{stopped:?}");
+    assert!(stopped.stderr.contains("accepts writes again: the container removes standby.signal"), "{stopped:?}");
     assert_eq!(led_through_service(&namespace), "db-0");
     until_led_by(&namespace, "db-0");
     writer.until_more();
@@ -416,7 +416,11 @@ fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that
     proves("without permission to patch the Service, the switchover is refused before it starts");
 
     set("db-0", "synchronous_standby_names = '2 (\"db-1\", elsewhere)'");
-    namespace.refuses("db", &["promote", "db", "--to", "1"], &["elsewhere", "commits wait for 2, and would hang"]);
+    namespace.refuses(
+        "db",
+        &["promote", "db", "--to", "1"],
+        &["elsewhere", "commits would hang (synchronous standbys required: 2)"],
+    );
     set("db-0", "synchronous_standby_names = ''");
     proves("a promotion after which commits would hang is refused");
 
@@ -433,7 +437,7 @@ fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that
     namespace.refuses(
         "db",
         &["promote", "db", "--to", "1"],
-        &["WAL files wait for the archiver of db-0", "--allow archive"],
+        &["WAL files are waiting to be archived on db-0", "--allow archive"],
     );
     proves("a switchover while WAL files wait for a failing archiver is refused, with their number");
     eventually("a transaction that is old", || {
@@ -445,7 +449,7 @@ fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that
     for words in [
         "s old and will be rolled back",
         "1 idle in transaction, which is rolled back",
-        "db-0 will be back as a standby after about 10 s",
+        "db-0 will rejoin as a standby in about 10 s",
     ] {
         assert!(said.contains(words), "{words}: {said}");
     }

@@ -14,8 +14,8 @@ fn section(recording: &str, name: &str) -> Option<String> {
 
 #[test]
 fn drained_node_is_decommissioned_before_removal() {
-    let scene = Scene::within("shop");
-    scene.set("ca", "cassandra:5.0.6", 2);
+    let scene = Scene::in_namespace("shop");
+    scene.add_stateful_set("ca", "cassandra:5.0.6", 2);
     scene.cluster(|cluster| cluster.change("statefulsets/ca", json!({"spec": {"ordinals": {"start": 1}}})));
     for pod in ["ca-1", "ca-2"] {
         scene.patch(&format!("pods/{pod}"), json!({"status": {"podIP": pod.replace("ca-", "127.0.0.2")}}));
@@ -23,12 +23,13 @@ fn drained_node_is_decommissioned_before_removal() {
     // `nodetool drain` was run on ca-2.
     scene.exec(|_, call| {
         let recording = recorded(&format!("cassandra/5.0.6/drained-{}.txt", call.pod));
-        let [.., word] = call.words()[..] else { return None };
+        let [.., word] = call.args()[..] else { return None };
         section(&recording, &format!("cassandra-{word}")).map_or_else(|| fails("not recorded"), prints)
     });
-    let ran = scene.run(&["scale-down", "ca", "--replicas", "1", "--dry-run", "-o", "json"]);
-    let steps = serde_json::from_str::<Value>(&ran.stdout).ok().and_then(|plan| plan["steps"].as_array().map(Vec::len));
+    let output = scene.run(&["scale-down", "ca", "--replicas", "1", "--dry-run", "-o", "json"]);
+    let steps =
+        serde_json::from_str::<Value>(&output.stdout).ok().and_then(|plan| plan["steps"].as_array().map(Vec::len));
     // With a single step, the StatefulSet is scaled without a decommission.
-    let is_fixed = ran.code == Some(4) || steps.is_some_and(|steps| steps > 1);
-    assert_fixed("a drained node counts as decommissioned", is_fixed, ran);
+    let is_fixed = output.code == Some(4) || steps.is_some_and(|steps| steps > 1);
+    assert_fixed("a drained node counts as decommissioned", is_fixed, output);
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cluster::merge;
-use crate::exec::{parts, prints};
+use crate::exec::{prints, sections};
 use crate::report::row;
 use crate::scene::Scene;
 use crate::{assert_fixed, recorded};
@@ -11,7 +11,7 @@ use crate::{assert_fixed, recorded};
 const IMAGE: &str = "clickhouse/clickhouse-server:25.3";
 
 fn server(replicas: &str) -> String {
-    parts([("version", "25.3.2.39"), ("replicas", replicas), ("local", "0"), ("connections", "1")])
+    sections([("version", "25.3.2.39"), ("replicas", replicas), ("local", "0"), ("connections", "1")])
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn only_complete_replica_is_not_safe_to_stop() {
                 json!({"log_pointer": 4, "queue_size": 5100, "inserts_in_queue": 5100, "absolute_delay": 86000});
             merge(&mut table, &behind);
         }
-        call.words().is_empty().then(|| prints(server(&table.to_string())))?
+        call.args().is_empty().then(|| prints(server(&table.to_string())))?
     });
     let report = scene.status("chi");
     let safe = &row(&report, "chi-0")["safe"];
@@ -45,20 +45,20 @@ fn server_with_unreplicated_tables_is_not_removed_with_its_pvc() {
     scene.exec(|_, call| {
         let counts_all = call.argv.iter().any(|word| word.contains("data_paths"));
         let local = format!("# local\n{}", if counts_all { 3 } else { 0 });
-        call.words().is_empty().then(|| prints(server("").replace("# local\n0", &local)))?
+        call.args().is_empty().then(|| prints(server("").replace("# local\n0", &local)))?
     });
-    let ran = scene.run(&["scale-down", "chi", "--replicas", "1", "--delete-pvcs", "--unverified", "--dry-run"]);
-    assert_fixed("tables of engines other than MergeTree are deleted with their PVC", ran.code == Some(4), ran);
+    let output = scene.run(&["scale-down", "chi", "--replicas", "1", "--delete-pvcs", "--unverified", "--dry-run"]);
+    assert_fixed("tables of engines other than MergeTree are deleted with their PVC", output.code == Some(4), output);
 }
 
 #[test]
 fn keeper_required_for_quorum_is_not_safe_to_stop() {
-    let scene = Scene::within("shop");
+    let scene = Scene::in_namespace("shop");
     // The Altinity operator creates a StatefulSet and a Service for each keeper. Its address is that of the Service, `chk-k-c-0-0`.
     for at in 0..3 {
-        scene.set(&format!("chk-k-c-0-{at}"), "clickhouse/clickhouse-keeper:24.8", 1);
+        scene.add_stateful_set(&format!("chk-k-c-0-{at}"), "clickhouse/clickhouse-keeper:24.8", 1);
     }
-    scene.cluster(|cluster| cluster.lose("chk-k-c-0-2", 0));
+    scene.cluster(|cluster| cluster.delete_pod_permanently("chk-k-c-0-2", 0));
     scene.exec(|_, call| {
         let role = if call.pod == "chk-k-c-0-0-0" { "leader" } else { "follower" };
         let host =

@@ -72,13 +72,13 @@ impl Kind {
 
 /// The `Status` with which an API server refuses a request.
 #[derive(Clone, Debug)]
-pub(crate) struct Refused {
+pub(crate) struct ApiError {
     pub(crate) code: u16,
     pub(crate) reason: &'static str,
     pub(crate) message: String,
 }
 
-impl Refused {
+impl ApiError {
     pub(crate) fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Self {
         Self { code, reason, message: message.into() }
     }
@@ -157,8 +157,8 @@ impl Cluster {
 
     /// Returns the objects of a resource, sorted by name.
     pub(crate) fn all(&self, resource: &str) -> Vec<&Value> {
-        let of_it = |name: &str| name.split_once('/').is_some_and(|(kind, _)| kind == resource);
-        self.objects.iter().filter(|(name, _)| of_it(name)).map(|(_, object)| object).collect()
+        let is_of_resource = |name: &str| name.split_once('/').is_some_and(|(kind, _)| kind == resource);
+        self.objects.iter().filter(|(name, _)| is_of_resource(name)).map(|(_, object)| object).collect()
     }
 
     /// Returns the selected objects of a resource.
@@ -167,7 +167,7 @@ impl Cluster {
     }
 
     /// Creates an object.
-    pub(crate) fn create(&mut self, kind: &Kind, mut object: Value) -> Result<Value, Refused> {
+    pub(crate) fn create(&mut self, kind: &Kind, mut object: Value) -> Result<Value, ApiError> {
         let change = self.changes + 1;
         let metadata = &mut object["metadata"];
         if let Some(prefix) = metadata["generateName"].as_str() {
@@ -175,7 +175,7 @@ impl Cluster {
         }
         let name = metadata["name"].as_str().unwrap_or_default().to_owned();
         if name.is_empty() {
-            return Err(Refused::new(422, "Invalid", "metadata.name: Required value"));
+            return Err(ApiError::new(422, "Invalid", "metadata.name: Required value"));
         }
         metadata["uid"] = json!(format!("uid-{change}"));
         metadata["generation"] = json!(1);
@@ -188,31 +188,31 @@ impl Cluster {
         }
         object["apiVersion"] = json!(kind.api);
         object["kind"] = json!(kind.name);
-        let own = format!("{}/{name}", kind.resource);
-        if self.objects.contains_key(&own) {
-            return Err(Refused::new(409, "AlreadyExists", format!("{} \"{name}\" already exists", kind.resource)));
+        let path = format!("{}/{name}", kind.resource);
+        if self.objects.contains_key(&path) {
+            return Err(ApiError::new(409, "AlreadyExists", format!("{} \"{name}\" already exists", kind.resource)));
         }
         let (used, limit) = (self.all("pods").len(), self.max_pods);
         if kind.resource == "pods" && used >= limit {
             let quota =
                 format!("exceeded quota: few-pods, requested: pods=1, used: pods={used}, limited: pods={limit}");
-            return Err(Refused::new(403, "Forbidden", format!("pods \"{name}\" is forbidden: {quota}")));
+            return Err(ApiError::new(403, "Forbidden", format!("pods \"{name}\" is forbidden: {quota}")));
         }
         self.changes = change;
-        self.objects.insert(own, object.clone());
+        self.objects.insert(path, object.clone());
         Ok(object)
     }
 
     /// Changes an object, if the uid and version in the patch match.
-    pub(crate) fn patch(&mut self, name: &str, patch: &Patch) -> Result<Value, Refused> {
-        let before = self.find(name).ok_or_else(|| Refused::not_found(name))?.clone();
+    pub(crate) fn patch(&mut self, name: &str, patch: &Patch) -> Result<Value, ApiError> {
+        let before = self.find(name).ok_or_else(|| ApiError::not_found(name))?.clone();
         let mut object = before.clone();
         match patch {
             Patch::Merge(changes) => merge(&mut object, changes),
-            Patch::Operations(operations) => operations.iter().try_for_each(|one| operate(&mut object, one))?,
+            Patch::Operations(operations) => operations.iter().try_for_each(|one| apply_operation(&mut object, one))?,
         }
-        must_be("uid", &object["metadata"], &before["metadata"])?;
-        must_be("resourceVersion", &object["metadata"], &before["metadata"])?;
+        check_precondition("uid", &object["metadata"], &before["metadata"])?;
+        check_precondition("resourceVersion", &object["metadata"], &before["metadata"])?;
         if object == before {
             return Ok(object);
         }
@@ -236,17 +236,17 @@ impl Cluster {
     }
 
     /// Deletes an object, if the preconditions match. If it remains, it is terminating.
-    pub(crate) fn delete(&mut self, name: &str, preconditions: &Value, grace_seconds: i64) -> Result<Value, Refused> {
-        let mut object = self.find(name).ok_or_else(|| Refused::not_found(name))?.clone();
-        must_be("uid", preconditions, &object["metadata"])?;
-        must_be("resourceVersion", preconditions, &object["metadata"])?;
+    pub(crate) fn delete(&mut self, name: &str, preconditions: &Value, grace_seconds: i64) -> Result<Value, ApiError> {
+        let mut object = self.find(name).ok_or_else(|| ApiError::not_found(name))?.clone();
+        check_precondition("uid", preconditions, &object["metadata"])?;
+        check_precondition("resourceVersion", preconditions, &object["metadata"])?;
         if !self.remains(&object) {
             self.changes += 1;
             self.objects.remove(name);
         } else if !is_terminating(&object) {
             self.changes += 1;
             object["metadata"]["resourceVersion"] = json!(self.changes.to_string());
-            object["metadata"]["deletionTimestamp"] = json!(ends(grace_seconds));
+            object["metadata"]["deletionTimestamp"] = json!(deletion_timestamp(grace_seconds));
             object["metadata"]["deletionGracePeriodSeconds"] = json!(grace_seconds);
             self.objects.insert(name.to_owned(), object.clone());
         }
@@ -273,9 +273,9 @@ pub(crate) fn merge(value: &mut Value, change: &Value) {
 }
 
 /// Applies one operation of a JSON patch (RFC 6902).
-fn operate(object: &mut Value, operation: &Value) -> Result<(), Refused> {
-    let place = operation["path"].as_str().and_then(|path| object.pointer_mut(path));
-    let done = match (operation["op"].as_str(), place) {
+fn apply_operation(object: &mut Value, operation: &Value) -> Result<(), ApiError> {
+    let target = operation["path"].as_str().and_then(|path| object.pointer_mut(path));
+    let done = match (operation["op"].as_str(), target) {
         (Some("test"), Some(found)) => *found == operation["value"],
         (Some("replace"), Some(found)) => {
             *found = operation["value"].clone();
@@ -284,11 +284,11 @@ fn operate(object: &mut Value, operation: &Value) -> Result<(), Refused> {
         _ => false,
     };
     let message = || format!("the server rejected our request due to an error in our request: {operation}");
-    if done { Ok(()) } else { Err(Refused::new(422, "Invalid", message())) }
+    if done { Ok(()) } else { Err(ApiError::new(422, "Invalid", message())) }
 }
 
 #[expect(clippy::disallowed_methods, reason = "the program compares it with the clock of this machine")]
-fn ends(grace_seconds: i64) -> String {
+fn deletion_timestamp(grace_seconds: i64) -> String {
     let end = Timestamp::now() + jiff::SignedDuration::from_secs(grace_seconds);
     end.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
@@ -302,15 +302,15 @@ fn has_finalizers(object: &Value) -> bool {
 }
 
 /// Refuses a request with another uid or version than the object's. The program distinguishes the two by these messages.
-fn must_be(field: &str, wanted: &Value, found: &Value) -> Result<(), Refused> {
-    let (wanted, found) = (&wanted[field], &found[field]);
-    if wanted.is_null() || wanted == found {
+fn check_precondition(field: &str, expected: &Value, found: &Value) -> Result<(), ApiError> {
+    let (expected, found) = (&expected[field], &found[field]);
+    if expected.is_null() || expected == found {
         return Ok(());
     }
     let message = if field == "uid" {
-        format!("Precondition failed: UID in precondition: {wanted}, UID in object meta: {found}")
+        format!("Precondition failed: UID in precondition: {expected}, UID in object meta: {found}")
     } else {
         "the object has been modified; please apply your changes to the latest version and try again".to_owned()
     };
-    Err(Refused::new(409, "Conflict", message))
+    Err(ApiError::new(409, "Conflict", message))
 }

@@ -14,7 +14,7 @@ use super::cluster::{Cluster, Kind, is_terminating};
 
 const REVISION: &str = "controller-revision-hash";
 
-/// The time at which everything began.
+/// The start time of all pods and conditions.
 pub(crate) const START: &str = "2026-01-01T00:00:00Z";
 
 impl Cluster {
@@ -29,7 +29,7 @@ impl Cluster {
         if self.all("nodes").is_empty() {
             self.make_node("node-1");
         }
-        // Only those remain that a finalizer or a node that is off keeps.
+        // Terminating pods remain only with a finalizer, or on a node that is off.
         for pod in self.names("pods", is_terminating) {
             self.remove(&format!("pods/{pod}"));
         }
@@ -55,7 +55,7 @@ impl Cluster {
     }
 
     /// Deletes a pod of a StatefulSet, which cannot be created again because of a quota.
-    pub(crate) fn lose(&mut self, set: &str, ordinal: u32) {
+    pub(crate) fn delete_pod_permanently(&mut self, set: &str, ordinal: u32) {
         self.max_pods = self.all("pods").len() - 1;
         self.remove(&format!("pods/{set}-{ordinal}"));
     }
@@ -63,14 +63,14 @@ impl Cluster {
     fn reconcile_pods(&mut self, set: &Value) {
         let name = name_of(set);
         let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or_default();
-        let wanted = first..first + set["spec"]["replicas"].as_u64().unwrap_or(1);
+        let desired = first..first + set["spec"]["replicas"].as_u64().unwrap_or(1);
         for pod in self.pods_of(set) {
             let ordinal = pod.rsplit('-').next().and_then(|ordinal| ordinal.parse().ok());
-            if ordinal.is_none_or(|ordinal| !wanted.contains(&ordinal)) {
+            if ordinal.is_none_or(|ordinal| !desired.contains(&ordinal)) {
                 self.remove(&format!("pods/{pod}"));
             }
         }
-        for ordinal in wanted {
+        for ordinal in desired {
             let pod = format!("{name}-{ordinal}");
             let path = format!("pods/{pod}");
             match self.find(&path).map(|pod| &pod["metadata"]) {
@@ -90,10 +90,10 @@ impl Cluster {
     }
 
     /// Returns the sorted names of some objects of a resource.
-    pub(crate) fn names(&self, resource: &str, is_wanted: impl Fn(&Value) -> bool) -> Vec<String> {
+    pub(crate) fn names(&self, resource: &str, predicate: impl Fn(&Value) -> bool) -> Vec<String> {
         self.all(resource)
             .into_iter()
-            .filter(|object| is_wanted(object))
+            .filter(|object| predicate(object))
             .map(|object| name_of(object).to_owned())
             .collect()
     }
@@ -110,10 +110,10 @@ impl Cluster {
         let node = self.node_of(ordinal);
         let mut spec = template["spec"].clone();
         let mut volumes = spec["volumes"].as_array().cloned().unwrap_or_default();
-        for wanted in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
-            let pvc = format!("{}-{name}", name_of(wanted));
-            self.make_pvc(set, wanted, &pvc, &node);
-            volumes.push(json!({"name": name_of(wanted), "persistentVolumeClaim": {"claimName": pvc}}));
+        for desired in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
+            let pvc = format!("{}-{name}", name_of(desired));
+            self.make_pvc(set, desired, &pvc, &node);
+            volumes.push(json!({"name": name_of(desired), "persistentVolumeClaim": {"claimName": pvc}}));
         }
         let mut labels = template["metadata"]["labels"].clone();
         labels[REVISION] = set["status"]["updateRevision"].clone();
@@ -125,10 +125,10 @@ impl Cluster {
             })
         };
         let containers: Vec<Value> = spec["containers"].as_array().into_iter().flatten().map(running).collect();
-        let place = json!({
+        let placement = json!({
             "nodeName": node, "hostname": name, "subdomain": set["spec"]["serviceName"], "volumes": volumes,
         });
-        super::cluster::merge(&mut spec, &place);
+        super::cluster::merge(&mut spec, &placement);
         let pod = json!({
             "metadata": {"name": name, "labels": labels, "ownerReferences": [controller(set)]},
             "spec": spec,
@@ -162,9 +162,10 @@ impl Cluster {
         let expected: u64 = expected.map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1)).sum();
         let selected = self.all("pods").into_iter().filter(|pod| selects(&pod["metadata"]));
         let healthy = selected.filter(|pod| is_ready(pod)).count() as u64;
-        let least = pdb["spec"]["minAvailable"].as_u64();
-        let most = pdb["spec"]["maxUnavailable"].as_u64();
-        let desired = least.or_else(|| most.map(|most| expected.saturating_sub(most)));
+        let min_available = pdb["spec"]["minAvailable"].as_u64();
+        let max_unavailable = pdb["spec"]["maxUnavailable"].as_u64();
+        let desired =
+            min_available.or_else(|| max_unavailable.map(|max_unavailable| expected.saturating_sub(max_unavailable)));
         let desired = desired.expect("a PDB with a number in minAvailable or maxUnavailable");
         let status = json!({
             "observedGeneration": pdb["metadata"]["generation"], "expectedPods": expected, "currentHealthy": healthy,
@@ -234,9 +235,9 @@ pub(crate) fn pvcs_of(pod: &Value) -> impl Iterator<Item = &str> {
     volumes.filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())
 }
 
-fn has_labels(metadata: &Value, wanted: &Value) -> bool {
-    let wanted = wanted.as_object();
-    wanted.is_some_and(|wanted| wanted.iter().all(|(key, value)| metadata["labels"][key] == *value))
+fn has_labels(metadata: &Value, desired: &Value) -> bool {
+    let desired = desired.as_object();
+    desired.is_some_and(|desired| desired.iter().all(|(key, value)| metadata["labels"][key] == *value))
 }
 
 /// The reference to a StatefulSet in its pods.

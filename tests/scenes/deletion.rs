@@ -23,7 +23,7 @@ fn terminating_statefulset_with_orphaned_pods() {
     let gone = scene.run(&["status", "q"]);
     assert!(gone.code != Some(0) && gone.contains("statefulset/q not found"), "{gone:?}");
     // A StatefulSet with the same name adopts the orphaned pods.
-    scene.set("q", "busybox:1.37", 2);
+    scene.add_stateful_set("q", "busybox:1.37", 2);
     let report = scene.status("q");
     assert!(!codes(&report).contains(&"pod-not-owned"), "{}", short(&report));
     assert_eq!((&report["head"]["ready"], &row(&report, "q-0")["restarts"]), (&json!(2), &json!(0)));
@@ -40,6 +40,6 @@ fn statefulset_scaled_to_0_has_no_warnings_and_lists_its_pvcs() {
     let orphaned = finding(&report, "pvc-orphaned");
     assert_eq!(orphaned["severity"], "note");
     assert!(orphaned["next"].is_null(), "that would delete all data");
-    scene.run(&["status", "q", "--check"]).ended(0);
-    assert!(scene.run(&["status"]).ended(0).contains("0/0"));
+    scene.run(&["status", "q", "--check"]).expect_exit(0);
+    assert!(scene.run(&["status"]).expect_exit(0).contains("0/0"));
 }

@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     fn serve(self, scene: &Scene) {
-        scene.exec(move |_, call| call.words().is_empty().then(|| prints(self.answer(call)))?);
+        scene.exec(move |_, call| call.args().is_empty().then(|| prints(self.answer(call)))?);
     }
 }
 
@@ -84,12 +84,12 @@ fn last_node_of_a_tier_is_drained_before_removal() {
     ]);
     Cluster { version: json!({"number": "8.19.0"}), nodes: nodes.collect(), shards }.serve(&scene);
     let down = ["scale-down", "es-warm", "--replicas", "0", "--to-zero", "--delete-pvcs"];
-    let ran = scene.run(&[&down[..], &["--dry-run", "-o", "json"]].concat());
+    let output = scene.run(&[&down[..], &["--dry-run", "-o", "json"]].concat());
     // The body of a request is a string in the plan.
-    let excludes = |node: &str| ran.stdout.contains(&format!(r#"exclude._name\":\"{node}\""#));
-    assert!(ran.code == Some(4) || excludes("es-warm-1"), "{ran:?}");
-    let is_fixed = ran.code == Some(4) || excludes("es-warm-0");
-    assert_fixed("the last node of a StatefulSet is removed without a drain", is_fixed, &ran);
+    let excludes = |node: &str| output.stdout.contains(&format!(r#"exclude._name\":\"{node}\""#));
+    assert!(output.code == Some(4) || excludes("es-warm-1"), "{output:?}");
+    let is_fixed = output.code == Some(4) || excludes("es-warm-0");
+    assert_fixed("the last node of a StatefulSet is removed without a drain", is_fixed, &output);
 }
 
 #[test]
@@ -101,10 +101,10 @@ fn index_with_a_copy_on_every_node_does_not_block_a_removal() {
         (0..4).map(|at| shard(".opendistro_security", 0, if at == 0 { "p" } else { "r" }, &format!("os-{at}")));
     let logs = [shard("logs", 0, "p", "os-0"), shard("logs", 0, "r", "os-3")];
     opensearch(4, &security.chain(logs).collect::<Vec<_>>()).serve(&scene);
-    let ran = scene.run(&["scale-down", "os", "--replicas", "3", "--dry-run"]);
+    let output = scene.run(&["scale-down", "os", "--replicas", "3", "--dry-run"]);
     let name = "the index of the security plugin blocks every removal";
-    assert!(ran.code == Some(0) || ran.contains("index .opendistro_security needs 4 data nodes"), "{ran:?}");
-    assert_fixed(name, ran.code == Some(0), ran);
+    assert!(output.code == Some(0) || output.contains("index .opendistro_security needs 4 data nodes"), "{output:?}");
+    assert_fixed(name, output.code == Some(0), output);
 }
 
 #[test]
@@ -112,6 +112,6 @@ fn removal_to_two_master_eligible_nodes_is_refused() {
     let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 3);
     let shards = [("logs2", "p", "os-0"), ("logs2", "r", "os-1"), ("logs", "p", "os-0"), ("logs", "r", "os-2")];
     opensearch(3, &shards.map(|(index, kind, node)| shard(index, 0, kind, node))).serve(&scene);
-    let ran = scene.run(&["scale-down", "os", "--replicas", "2", "--dry-run"]);
-    assert_fixed("a removal to two master-eligible nodes is accepted", ran.code == Some(4), ran);
+    let output = scene.run(&["scale-down", "os", "--replicas", "2", "--dry-run"]);
+    assert_fixed("a removal to two master-eligible nodes is accepted", output.code == Some(4), output);
 }

@@ -20,16 +20,16 @@ fn member_that_rejoins_during_its_removal_is_removed_again() {
     let members = std::sync::Arc::new(std::sync::Mutex::new(
         (0..4).zip(100..).map(|(at, id)| member(at, id)).collect::<Vec<_>>(),
     ));
-    let answering = std::sync::Arc::clone(&members);
+    let shared = std::sync::Arc::clone(&members);
     let mut has_rejoined = false;
     scene.exec(move |cluster, call| {
-        let mut members = answering.lock().unwrap();
+        let mut members = shared.lock().unwrap();
         let own = members.iter().find(|member| member["name"] == call.pod).map(|member| member["ID"].clone());
         let header = json!({"cluster_id": 7, "member_id": own, "revision": 1, "raft_term": 2});
-        let words = call.words();
-        let has = |word: &str| words.iter().any(|one| one.contains(word));
+        let args = call.args();
+        let has = |word: &str| args.iter().any(|one| one.contains(word));
         if has("remove") {
-            let id = words.last().and_then(|id| u64::from_str_radix(id, 16).ok());
+            let id = args.last().and_then(|id| u64::from_str_radix(id, 16).ok());
             members.retain(|member| member["ID"].as_u64() != id);
             return prints("{}");
         }
@@ -50,12 +50,12 @@ fn member_that_rejoins_during_its_removal_is_removed_again() {
         }
         has("list").then(|| prints(json!({"header": header, "members": *members}).to_string()))?
     });
-    let ran = scene.run(&["scale-down", "etcd", "--replicas", "3", "--yes", "--timeout", "5s"]);
-    assert_eq!(scene.names("pods").len(), 3, "{ran:?}");
+    let output = scene.run(&["scale-down", "etcd", "--replicas", "3", "--yes", "--timeout", "5s"]);
+    assert_eq!(scene.names("pods").len(), 3, "{output:?}");
     let members = members.lock().unwrap();
     assert_fixed(
         "a member that rejoined during its removal stays in the member list",
         members.len() == 3,
-        (&members, ran),
+        (&members, output),
     );
 }

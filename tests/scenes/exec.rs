@@ -27,9 +27,9 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Returns the arguments of a script of the program, or all words of another command.
-    pub(crate) fn words(&self) -> Vec<&str> {
-        let script = self.argv.iter().rposition(|word| word == "kubectl-stateful");
+    /// Returns the arguments of a script of the program, or the whole argv of another command.
+    pub(crate) fn args(&self) -> Vec<&str> {
+        let script = self.argv.iter().rposition(|arg| arg == "kubectl-stateful");
         self.argv.iter().skip(script.map_or(0, |at| at + 1)).map(String::as_str).collect()
     }
 
@@ -73,13 +73,13 @@ pub(crate) fn unreachable(why: &str) -> Answer {
 }
 
 /// Builds the output of an engine's script from its sections.
-pub(crate) fn parts<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+pub(crate) fn sections<'a>(parts: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let part = |(name, content): (&str, &str)| format!("# {name}\n{}\n", content.trim_end_matches('\n'));
     parts.into_iter().map(part).collect::<String>() + "# end\n"
 }
 
 /// Restores a command whose script came on the standard input (`src/model/script.rs`). Returns it with the rest of the input.
-pub(crate) fn restore(argv: Vec<String>, stdin: String) -> (Vec<String>, String) {
+pub(crate) fn restore_command(argv: Vec<String>, stdin: String) -> (Vec<String>, String) {
     let Some((script, rest)) = stdin.split_once("\nkubectl-stateful\n") else { return (argv, stdin) };
     let mut script = script.strip_prefix("set --").expect("the arguments of a script");
     let mut restored = ["sh", "-c", "", "kubectl-stateful"].map(str::to_owned).to_vec();
@@ -101,7 +101,7 @@ fn is_complete(stdin: &[u8]) -> bool {
 }
 
 /// Adds the result that a script reports if its programs succeed (`src/engine/result.sh`).
-fn report(script: &str, answer: Answer) -> Answer {
+fn append_result(script: &str, answer: Answer) -> Answer {
     if answer.status["status"] != "Success" || !script.contains("\nresult() {\n") {
         return answer;
     }
@@ -136,7 +136,7 @@ pub(crate) async fn respond(upgrade: OnUpgrade, has_stdin: bool, answer: impl Fn
     let Some(stdin) = stdin else { return };
     let stdin = String::from_utf8_lossy(&stdin);
     let Some(answer) = answer(stdin.clone().into_owned()) else { return };
-    let answer = report(&stdin, answer);
+    let answer = append_result(&stdin, answer);
     for (channel, text) in [(STDOUT, answer.stdout), (STDERR, answer.stderr), (STATUS, answer.status.to_string())] {
         let message = [&[channel], text.as_bytes()].concat();
         if socket.send(Message::binary(message)).await.is_err() {

@@ -4,7 +4,7 @@ use std::sync::mpsc::Sender;
 
 use serde_json::json;
 
-use super::cluster::Refused;
+use super::cluster::ApiError;
 use super::request::{ApiRequest, Target};
 use super::server::{Reply, ServerState};
 
@@ -56,17 +56,17 @@ pub(crate) struct PlannedFault {
     pub(crate) kill: Sender<()>,
 }
 
-/// What the program gets instead of the normal response.
-pub(crate) enum Instead {
+/// Replaces the normal response.
+pub(crate) enum FaultResponse {
     Response(Reply),
     /// The connection is closed.
     Disconnect,
-    Nothing,
+    Hang,
 }
 
 impl ServerState {
-    /// Has the planned fault happen, if this is its change.
-    pub(crate) fn disturb(&mut self, request: &ApiRequest) -> Option<Instead> {
+    /// Injects the planned fault if it is due at this request.
+    pub(crate) fn inject_fault(&mut self, request: &ApiRequest) -> Option<FaultResponse> {
         let planned = self.fault.as_mut().filter(|_| request.is_change())?;
         if planned.after > 0 {
             planned.after -= 1;
@@ -81,18 +81,18 @@ impl ServerState {
             Fault::Killed(_) => {
                 // The program may have exited.
                 let _ = kill.send(());
-                Instead::Nothing
+                FaultResponse::Hang
             }
-            Fault::Disconnected(_) => Instead::Disconnect,
-            Fault::TimedOut => Instead::Response(Refused::new(500, "", "etcdserver: request timed out").into()),
-            Fault::Busy => Instead::Response(Reply(429, json!("Too many requests, please try again later."))),
+            Fault::Disconnected(_) => FaultResponse::Disconnect,
+            Fault::TimedOut => FaultResponse::Response(ApiError::new(500, "", "etcdserver: request timed out").into()),
+            Fault::Busy => FaultResponse::Response(Reply(429, json!("Too many requests, please try again later."))),
             Fault::Forbidden => {
                 let target = Target::of(&request.path, &self.cluster.namespace)?;
                 let lost = target.permissions(&request.method).iter().map(ToString::to_string).collect();
                 let before = std::mem::replace(&mut self.forbidden, lost);
                 let refused = self.answer(request);
                 self.forbidden = before;
-                Instead::Response(refused?.into())
+                FaultResponse::Response(refused?.into())
             }
             Fault::Modified => {
                 let Target { kind, name, .. } = Target::of(&request.path, &self.cluster.namespace)?;

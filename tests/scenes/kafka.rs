@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::assert_fixed;
-use crate::exec::{parts, prints};
+use crate::exec::{prints, sections};
 use crate::report::row;
 use crate::scene::Scene;
 
@@ -36,13 +36,13 @@ fn partitions_are_not_moved_to_full_brokers() {
     scene.cluster(|cluster| cluster.used_bytes = (10 << 30) / 100 * 96);
     let now = 1_795_201_835_918;
     let all = [0, 1, 2, 3, 4].map(|id| (id, 100, 0, now, if id == 0 { "Leader" } else { "Follower" }));
-    scene.exec(move |_, call| match call.words()[..] {
-        ["kafka"] => prints(parts([("topics", topics().as_str()), ("id", &call.ordinal().to_string())])),
-        ["kafka-voters"] => prints(parts([("voters", voters(&all).as_str())])),
+    scene.exec(move |_, call| match call.args()[..] {
+        ["kafka"] => prints(sections([("topics", topics().as_str()), ("id", &call.ordinal().to_string())])),
+        ["kafka-voters"] => prints(sections([("voters", voters(&all).as_str())])),
         _ => None,
     });
-    let ran = scene.run(&["scale-down", "kafka", "--replicas", "4", "--dry-run"]);
-    assert_fixed("partitions are moved to brokers without enough disk space", ran.code == Some(4), ran);
+    let output = scene.run(&["scale-down", "kafka", "--replicas", "4", "--dry-run"]);
+    assert_fixed("partitions are moved to brokers without enough disk space", output.code == Some(4), output);
 }
 
 /// A client creates a topic after the drain, and Kafka places it on the empty broker.
@@ -50,7 +50,7 @@ fn partitions_are_not_moved_to_full_brokers() {
 fn partitions_created_after_the_drain_are_not_deleted() {
     let scene = Scene::new("kafka", IMAGE, 4);
     let (mut is_drained, mut is_no_controller) = (false, false);
-    scene.exec(move |_, call| match call.words()[..] {
+    scene.exec(move |_, call| match call.args()[..] {
         ["kafka"] => {
             let copies = if is_drained { "0,1,2" } else { "0,1,3" };
             let fresh =
@@ -59,12 +59,12 @@ fn partitions_created_after_the_drain_are_not_deleted() {
                 "Topic: big\tTopicId: x\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: \n\
                  \tTopic: big\tPartition: 0\tLeader: 0\tReplicas: {copies}\tIsr: {copies}{fresh}"
             );
-            prints(parts([("topics", topics.as_str()), ("id", &call.ordinal().to_string())]))
+            prints(sections([("topics", topics.as_str()), ("id", &call.ordinal().to_string())]))
         }
         ["kafka-voters"] => {
             let now = 1_795_201_835_918;
             let all = [0, 1, 2, 3].map(|id| (id, 100, 0, now, if id == 0 { "Leader" } else { "Follower" }));
-            prints(parts([("voters", voters(&all[..if is_no_controller { 3 } else { 4 }]).as_str())]))
+            prints(sections([("voters", voters(&all[..if is_no_controller { 3 } else { 4 }]).as_str())]))
         }
         ["reassign", ..] => {
             is_drained = true;
@@ -76,9 +76,10 @@ fn partitions_created_after_the_drain_are_not_deleted() {
         }
         _ => None,
     });
-    let ran =
-        scene.run(&["scale-down", "kafka", "--replicas", "3", "--delete-pvcs", "--yes", "--timeout", "5s"]).ended(5);
-    assert!(ran.contains("1 partition still on kafka-3: this arrived after the drain"), "{ran:?}");
+    let output = scene
+        .run(&["scale-down", "kafka", "--replicas", "3", "--delete-pvcs", "--yes", "--timeout", "5s"])
+        .expect_exit(5);
+    assert!(output.contains("1 partition still on kafka-3: this arrived after the drain"), "{output:?}");
     assert_eq!((scene.names("pods").len(), scene.names("persistentvolumeclaims").len()), (4, 4));
 }
 
@@ -91,9 +92,9 @@ fn failed_controller_of_another_zone_does_not_count_for_the_quorum() {
         [(3, 9000, 0, now, "Leader"), (1, 9000, 0, now - 38, "Follower"), (2, 1200, 7800, an_hour_ago, "Follower")];
     let topics = "Topic: t\tTopicId: x\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: \n\
                   \tTopic: t\tPartition: 0\tLeader: 3\tReplicas: 1,2,3\tIsr: 1,3\tElr: \tLastKnownElr: ";
-    scene.exec(move |_, call| match call.words()[..] {
-        ["kafka"] => prints(parts([("topics", topics), ("id", "1")])),
-        ["kafka-voters"] => prints(parts([("voters", voters(&all).as_str())])),
+    scene.exec(move |_, call| match call.args()[..] {
+        ["kafka"] => prints(sections([("topics", topics), ("id", "1")])),
+        ["kafka-voters"] => prints(sections([("voters", voters(&all).as_str())])),
         _ => None,
     });
     let report = scene.status("kafka-a");

@@ -6,20 +6,20 @@
 //!
 //! ```ignore
 //! let scene = Scene::new("mq", "rabbitmq:4.1.3", 4);                  // a StatefulSet with 4 ready pods
-//! scene.exec(|_cluster, call| match call.words()[..] {                // commands in its containers
-//!     ["rabbitmq"] => prints(parts([("status", STATUS), ("node", "rabbit@mq-0.mq")])),
+//! scene.exec(|_cluster, call| match call.args()[..] {                // commands in its containers
+//!     ["rabbitmq"] => prints(sections([("status", STATUS), ("node", "rabbit@mq-0.mq")])),
 //!     _ => None,                                                      // unexpected: fails the test
 //! });
 //! scene.patch("statefulsets/mq", json!({"spec": {"replicas": 5}}));   // as `kubectl patch`
-//! let ran = scene.run(&["scale-down", "mq", "--by", "1", "--yes"]).ended(0);
-//! assert!(ran.contains("done") && scene.names("pods").len() == 4);
+//! let output = scene.run(&["scale-down", "mq", "--by", "1", "--yes"]).expect_exit(0);
+//! assert!(output.contains("done") && scene.names("pods").len() == 4);
 //! ```
 //!
 //! - Use the recorded output of real servers where it exists: `recorded("rabbitmq/4.0.5/queues-healthy.txt")`.
-//! - `scene.shell("kubectl ...")` runs the real kubectl; `scene.follow(finding)` runs the command that a finding suggests.
+//! - `scene.shell("kubectl ...")` runs the real kubectl; `scene.run_suggestion(finding)` runs the command that a finding suggests.
 //! - The closure of `exec` can keep state between commands, and can change the cluster.
 //! - `scene.start(...)` returns while the program runs. It can then be interrupted, the cluster be changed, or the API server stop.
-//! - `scene.disturb(...)` has a fault happen at a change; `scene.run(&["resume", ...])` continues the run.
+//! - `scene.run_with_fault(...)` injects a fault at a change; `scene.run(&["resume", ...])` continues the run.
 //! - A known defect is a test of the correct behaviour with `#[should_panic(expected = "the defect")]`, whose last line is
 //!   `assert_fixed("the defect", ...)`. Once the defect is fixed, the test fails until the attribute is removed.
 #![expect(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
@@ -79,6 +79,6 @@ fn recorded(path: &str) -> String {
 
 /// Asserts the correct behaviour; `defect` describes the wrong one.
 #[track_caller]
-fn assert_fixed(defect: &str, is_fixed: bool, seen: impl std::fmt::Debug) {
-    assert!(is_fixed, "{defect}: {seen:#?}");
+fn assert_fixed(defect: &str, is_fixed: bool, actual: impl std::fmt::Debug) {
+    assert!(is_fixed, "{defect}: {actual:#?}");
 }

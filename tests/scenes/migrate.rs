@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::fault::{Fault, When};
 use crate::postgres::postgres;
-use crate::running::Ran;
+use crate::running::Output;
 use crate::scene::Scene;
 
 const MIGRATE: [&str; 5] = ["migrate", "db-2", "--to", "node-1", "--yes"];
@@ -18,7 +18,7 @@ const PVC: &str = "persistentvolumeclaims/data-db-2";
 const COPY: &str = "kubectl-stateful-data-db-2";
 
 /// Members with local volumes, and a program that can copy these.
-fn local() -> Scene {
+fn local_volume_scene() -> Scene {
     let mut scene = postgres();
     scene.install_mover();
     scene
@@ -39,25 +39,26 @@ fn objects(scene: &Scene) -> Vec<Value> {
 /// Row 6.
 #[test]
 fn provisioner_that_does_not_respond_is_named() {
-    let scene = local();
+    let scene = local_volume_scene();
     let before = objects(&scene);
     let running = scene.start(&MIGRATE);
-    running.until_shown("rancher.io/local-path is provisioning the volume of pvc/kubectl-stateful-data-db-2 on node-1");
-    running.interrupt().ended(130);
-    scene.run(&UNDO).ended(0);
+    running
+        .wait_for_text("rancher.io/local-path is provisioning the volume of pvc/kubectl-stateful-data-db-2 on node-1");
+    running.interrupt().expect_exit(130);
+    scene.run(&UNDO).expect_exit(0);
     assert_eq!(objects(&scene), before);
 }
 
 /// Row 8.
 #[test]
 fn refused_copy_pod_is_reported_with_the_reason() {
-    let scene = local();
+    let scene = local_volume_scene();
     let before = objects(&scene);
     scene.cluster(|cluster| cluster.max_pods = 3);
-    let ran = scene.run(&MIGRATE).ended(5);
+    let output = scene.run(&MIGRATE).expect_exit(5);
     let quota = "is forbidden: exceeded quota: few-pods, requested: pods=1, used: pods=3, limited: pods=3";
-    assert!(ran.contains(quota), "{ran:?}");
-    scene.run(&UNDO).ended(0);
+    assert!(output.contains(quota), "{output:?}");
+    scene.run(&UNDO).expect_exit(0);
     assert_eq!(objects(&scene), before);
 }
 
@@ -72,10 +73,10 @@ fn policy(scene: &Scene, volume: &str) -> Value {
 
 /// Kills a migration as soon as the cluster is in a state.
 #[track_caller]
-fn killed_when(is_reached: impl Fn(&Scene) -> bool) -> Scene {
+fn kill_when(is_reached: impl Fn(&Scene) -> bool) -> Scene {
     let killed = |change| {
-        let scene = local();
-        scene.disturb(&MIGRATE, change, Fault::Killed(When::BeforeResponse));
+        let scene = local_volume_scene();
+        scene.run_with_fault(&MIGRATE, change, Fault::Killed(When::BeforeResponse));
         scene
     };
     (0..20).map(killed).find(is_reached).expect("this state")
@@ -83,25 +84,25 @@ fn killed_when(is_reached: impl Fn(&Scene) -> bool) -> Scene {
 
 /// Asserts that a volume is kept until `migrate --finish`.
 #[track_caller]
-fn assert_retained(scene: &Scene, volume: &str, ran: &Ran) {
-    assert_eq!(policy(scene, volume), "Retain", "{ran:?}");
+fn assert_retained(scene: &Scene, volume: &str, output: &Output) {
+    assert_eq!(policy(scene, volume), "Retain", "{output:?}");
     let labels = &scene.object(volume)["metadata"]["labels"];
-    assert_eq!(labels["kubectl-stateful.io/retained-for"], "shop.db-2", "{ran:?}");
+    assert_eq!(labels["kubectl-stateful.io/retained-for"], "shop.db-2", "{output:?}");
 }
 
 #[test]
 fn undo_retains_the_old_volume_if_the_member_no_longer_uses_it() {
-    let scene = killed_when(|scene| policy(scene, &old_volume(scene)) == "Retain");
+    let scene = kill_when(|scene| policy(scene, &old_volume(scene)) == "Retain");
     let old = old_volume(&scene);
     // With the policy Delete, the provisioner would delete the volume now.
     scene.cluster(|cluster| cluster.remove(PVC));
-    let ran = scene.run(&UNDO).ended(0);
-    assert_retained(&scene, &old, &ran);
+    let output = scene.run(&UNDO).expect_exit(0);
+    assert_retained(&scene, &old, &output);
 }
 
 #[test]
 fn undo_retains_a_new_volume_that_the_member_has_used() {
-    let scene = killed_when(|scene| scene.names("persistentvolumeclaims").contains(&COPY.to_owned()));
+    let scene = kill_when(|scene| scene.names("persistentvolumeclaims").contains(&COPY.to_owned()));
     let run = &scene.object(&format!("persistentvolumeclaims/{COPY}"))["metadata"]["labels"]["kubectl-stateful.io/run"];
     let claim = json!({"metadata": {"name": "data-db-2"}}).to_string();
     let volume = json!({
@@ -115,8 +116,8 @@ fn undo_retains_a_new_volume_that_the_member_has_used() {
         "status": {"phase": "Released"},
     });
     scene.add("persistentvolumes", volume);
-    let ran = scene.run(&UNDO).ended(0);
-    assert_retained(&scene, "persistentvolumes/new", &ran);
-    assert!(!scene.names("persistentvolumeclaims").contains(&COPY.to_owned()), "{ran:?}");
+    let output = scene.run(&UNDO).expect_exit(0);
+    assert_retained(&scene, "persistentvolumes/new", &output);
+    assert!(!scene.names("persistentvolumeclaims").contains(&COPY.to_owned()), "{output:?}");
     assert_eq!(policy(&scene, &old_volume(&scene)), "Delete", "the member uses it");
 }

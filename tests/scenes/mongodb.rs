@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cluster::merge;
-use crate::exec::{parts, prints};
+use crate::exec::{prints, sections};
 use crate::report::row;
 use crate::scene::Scene;
 use crate::{assert_fixed, recorded};
@@ -24,14 +24,14 @@ fn secondary_with_a_lag_of_some_operations_is_safe_to_stop() {
             merge(member, &json!({"optime": {"ts": {"$timestamp": position}}, "syncSourceHost": source, "self": own}));
         }
         let hello = if call.ordinal() == 0 { "primary" } else { "secondary" };
-        let answer = parts([
+        let answer = sections([
             ("hello", recorded(&format!("mongodb/documented/hello-{hello}.txt")).as_str()),
             ("status", &status.to_string()),
             ("configuration", &recorded("mongodb/documented/rs-conf-healthy.txt")),
             ("version", "\"7.0.14\""),
             ("connections", "12"),
         ]);
-        call.words().is_empty().then(|| prints(answer))?
+        call.args().is_empty().then(|| prints(answer))?
     });
     let report = scene.status("orders-mongo");
     let safe = &row(&report, "orders-mongo-2")["safe"];

@@ -13,7 +13,7 @@ use crate::{assert_fixed, recorded};
 fn servers(change: impl Fn(&str, &mut Vec<Value>) + Send + 'static) -> Scene {
     let scene = Scene::new("nats", "nats:2.10.27-alpine", 4);
     scene.exec(move |_, call| {
-        let ["nats"] = call.words()[..] else { return None };
+        let ["nats"] = call.args()[..] else { return None };
         let recording = recorded(&format!("nats/2.10.27/four-{}.txt", call.pod));
         let (server, rest) = recording.split_once("# streams\n")?;
         let (streams, system) = rest.split_once("# system\n")?;

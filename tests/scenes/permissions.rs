@@ -19,21 +19,21 @@ fn role(name: &str) -> BTreeSet<Permission> {
     let mut roles = blocks.flat_map(|block| serde_saphyr::from_multiple::<Value>(block).unwrap());
     let name = format!("kubectl-stateful-{name}");
     let role = roles.find(|role| role["metadata"]["name"] == name).unwrap_or_else(|| panic!("no role {name}"));
-    let words = |rule: &Value, field: &str| {
+    let strings = |rule: &Value, field: &str| {
         rule[field].as_array().unwrap().iter().map(|word| word.as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
     let mut permissions = BTreeSet::new();
     for rule in role["rules"].as_array().unwrap() {
-        for resource in words(rule, "resources") {
+        for resource in strings(rule, "resources") {
             let is_cluster_wide = Kind::find(|kind| resource.split('/').next() == Some(kind.resource))
                 .is_some_and(|kind| !kind.is_namespaced);
             assert!(
                 !is_cluster_wide || role["kind"] == "ClusterRole",
                 "{name} is a Role, which cannot allow {resource}"
             );
-            for (group, verb) in words(rule, "apiGroups")
+            for (group, verb) in strings(rule, "apiGroups")
                 .iter()
-                .flat_map(|group| words(rule, "verbs").into_iter().map(move |verb| (group, verb)))
+                .flat_map(|group| strings(rule, "verbs").into_iter().map(move |verb| (group, verb)))
             {
                 permissions.insert(Permission::new(&verb, group, &resource, ""));
             }
@@ -59,27 +59,27 @@ fn assert_exact(roles: &[&str], others: &[&str], required: &BTreeSet<Permission>
 fn status_and_snapshot_need_exactly_the_documented_roles() {
     let scene = postgres();
     // Events are only read if something is missing.
-    scene.cluster(|cluster| cluster.lose("db", 2));
-    scene.run(&["status", "db"]).ended(0);
-    scene.run(&["snapshot", "db"]).ended(0);
+    scene.cluster(|cluster| cluster.delete_pod_permanently("db", 2));
+    scene.run(&["status", "db"]).expect_exit(0);
+    scene.run(&["snapshot", "db"]).expect_exit(0);
     assert_exact(&STATUS, &[], &scene.permissions());
 }
 
-const DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "2", "--allow", "no-drain", "--yes"];
+const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "2", "--allow", "no-drain", "--yes"];
 
 /// Runs a change that is refused because one permission is missing, after all permissions were checked. Returns these.
 #[track_caller]
-fn checked(scene: &Scene, command: &str) -> BTreeSet<Permission> {
+fn checked_permissions(scene: &Scene, command: &str) -> BTreeSet<Permission> {
     scene.forbid("create leases");
-    let ran = scene.shell(&format!("{command} -n shop --yes")).ended(7);
-    assert!(ran.contains("missing permission to create leases") && scene.changes().is_empty(), "{ran:?}");
+    let output = scene.shell(&format!("{command} -n shop --yes")).expect_exit(7);
+    assert!(output.contains("missing permission to create leases") && scene.changes().is_empty(), "{output:?}");
     scene.permissions()
 }
 
 #[test]
 fn changes_need_exactly_the_documented_role() {
     let scene = Scene::new("q", "busybox:1.37", 3);
-    scene.run(&DOWN).ended(0);
+    scene.run(&SCALE_DOWN).expect_exit(0);
     // Old journals are deleted.
     let [journal] = &scene.names("configmaps")[..] else { panic!("one journal") };
     let journal = scene.object(&format!("configmaps/{journal}"));
@@ -87,8 +87,8 @@ fn changes_need_exactly_the_documented_role() {
         let metadata = json!({"name": format!("kubectl-stateful.q.20250101-000000-{number:03}"), "labels": journal["metadata"]["labels"]});
         scene.add("configmaps", json!({"metadata": metadata, "data": journal["data"]}));
     }
-    scene.run(&["undo", "q", "--yes"]).ended(0);
-    scene.run(&["history", "q"]).ended(0);
+    scene.run(&["undo", "q", "--yes"]).expect_exit(0);
+    scene.run(&["history", "q"]).expect_exit(0);
     let mut required = scene.permissions();
 
     // Clients are routed to the primary by its name, and by a label.
@@ -98,7 +98,7 @@ fn changes_need_exactly_the_documented_role() {
     for (pod, role) in [("db-0", "primary"), ("db-1", "replica"), ("db-2", "replica")] {
         scene.patch(&format!("pods/{pod}"), json!({"metadata": {"labels": {"role": role}}}));
     }
-    required.extend(checked(&scene, "kubectl stateful promote db --to db-1"));
+    required.extend(checked_permissions(&scene, "kubectl stateful promote db --to db-1"));
     assert_exact(&["change"], &STATUS, &required);
 }
 
@@ -109,7 +109,7 @@ const CHANGE: [&str; 3] = ["status", "status-cluster", "change"];
 fn migration_of_local_volumes_needs_exactly_the_documented_roles() {
     let mut scene = postgres();
     scene.install_mover();
-    let mut required = checked(&scene, "own/kubectl-stateful migrate db-2");
+    let mut required = checked_permissions(&scene, "own/kubectl-stateful migrate db-2");
     // It is listed after the run has started.
     required.insert(Permission::new("list", "networking.k8s.io", "networkpolicies", ""));
     assert_exact(&["copy", "copy-cluster"], &[&CHANGE[..], &["migrate-cluster"]].concat(), &required);
@@ -117,15 +117,15 @@ fn migration_of_local_volumes_needs_exactly_the_documented_roles() {
 
 /// Three members of an unknown engine on two nodes, with network volumes.
 fn network_volumes() -> Scene {
-    let scene = Scene::within("shop");
+    let scene = Scene::in_namespace("shop");
     scene.cluster(|cluster| cluster.make_node("node-2"));
-    scene.set("q", "busybox:1.37", 3);
+    scene.add_stateful_set("q", "busybox:1.37", 3);
     scene
 }
 
 #[test]
 fn migration_of_network_volumes_needs_exactly_the_documented_role() {
-    let mut required = checked(&network_volumes(), "kubectl stateful migrate q-2 --allow unknown-role");
+    let mut required = checked_permissions(&network_volumes(), "kubectl stateful migrate q-2 --allow unknown-role");
     assert!(required.remove(&Permission::new("create", "", "pods/eviction", "")), "{required:?}");
     assert_exact(&["migrate-cluster"], &CHANGE, &required);
 }
@@ -139,19 +139,19 @@ fn migration_off_a_node_that_is_down_needs_exactly_the_documented_role() {
         cluster.set_power("node-1", false);
         cluster.update_conditions("node-1");
     });
-    let required = checked(&scene, "kubectl stateful migrate q-2 --allow unknown-role,node-off");
+    let required = checked_permissions(&scene, "kubectl stateful migrate q-2 --allow unknown-role,node-off");
     assert_exact(&["migrate-off"], &[&CHANGE[..], &["migrate-cluster"]].concat(), &required);
 }
 
 #[test]
 fn failover_needs_exactly_the_documented_roles() {
     let scene = postgres();
-    scene.exec(|_, call| match (call.pod.as_str(), &call.words()[..]) {
+    scene.exec(|_, call| match (call.pod.as_str(), &call.args()[..]) {
         ("db-0", _) => fails("psql: error: connection to server on socket failed: Connection refused"),
         (pod, [_]) => prints(recorded(&format!("postgres/17/promote-{pod}.json"))),
         _ => None,
     });
-    let failover = checked(&scene, "kubectl stateful promote db --to db-1 --failover --accept-loss any");
+    let failover = checked_permissions(&scene, "kubectl stateful promote db --to db-1 --failover --accept-loss any");
     assert_exact(&["failover", "failover-cluster"], &CHANGE, &failover);
 }
 
@@ -160,7 +160,7 @@ fn status_without_the_cluster_role_reports_what_is_unknown() {
     let scene = postgres();
     let report = scene.status("db");
     assert!(rows(&report).iter().all(|row| row["zone"].is_string()), "{}", short(&report));
-    let wide = scene.run(&["status", "db", "-o", "wide"]).ended(0);
+    let wide = scene.run(&["status", "db", "-o", "wide"]).expect_exit(0);
     assert!(wide.contains("local-path") && wide.contains("Delete"), "{wide:?}");
 
     for permission in role("status-cluster") {
@@ -181,7 +181,7 @@ fn status_without_the_cluster_role_reports_what_is_unknown() {
 fn status_without_permission_to_list_statefulsets() {
     let scene = postgres();
     scene.forbid("list statefulsets");
-    assert!(scene.run(&["status", "db"]).ended(7).contains("forbidden: list statefulsets"));
+    assert!(scene.run(&["status", "db"]).expect_exit(7).contains("forbidden: list statefulsets"));
 }
 
 #[test]
@@ -206,15 +206,15 @@ fn runs_without_configmaps_need_a_local_journal() {
         for verb in ["get", "list", "create", "patch", "delete"].iter().filter(|verb| !allowed.contains(verb)) {
             scene.forbid(&format!("{verb} configmaps"));
         }
-        let refused = scene.run(&DOWN).ended(7);
+        let refused = scene.run(&SCALE_DOWN).expect_exit(7);
         assert!(refused.contains(missing) && refused.contains("--journal local"), "{refused:?}");
         assert_eq!(scene.changes(), [] as [String; 0]);
 
         let local = ["--journal", "local"];
-        scene.run(&[&DOWN[..], &local].concat()).ended(0);
+        scene.run(&[&SCALE_DOWN[..], &local].concat()).expect_exit(0);
         assert_eq!(scene.names("pods").len(), 2);
-        assert!(scene.run(&[&["history", "q"][..], &local].concat()).ended(0).contains("scale-down 3 -> 2"));
-        scene.run(&[&["undo", "q", "--yes"][..], &local].concat()).ended(0);
+        assert!(scene.run(&[&["history", "q"][..], &local].concat()).expect_exit(0).contains("scale-down 3 -> 2"));
+        scene.run(&[&["undo", "q", "--yes"][..], &local].concat()).expect_exit(0);
         assert_eq!((scene.names("pods").len(), scene.names("configmaps").len()), (3, 0));
     }
 }
@@ -223,7 +223,7 @@ fn runs_without_configmaps_need_a_local_journal() {
 fn delete_pvcs_needs_another_permission() {
     let scene = Scene::new("q", "busybox:1.37", 3);
     scene.forbid("delete persistentvolumeclaims");
-    let refused = scene.run(&[&DOWN[..], &["--delete-pvcs"]].concat()).ended(7);
+    let refused = scene.run(&[&SCALE_DOWN[..], &["--delete-pvcs"]].concat()).expect_exit(7);
     assert!(refused.contains("missing permission to delete persistentvolumeclaims"), "{refused:?}");
     assert_eq!(scene.changes(), [] as [String; 0]);
 }

@@ -8,11 +8,12 @@ use crate::scene::Scene;
 #[test]
 fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_shows_its_log() {
     let scene = Scene::new("q", "busybox:1.37", 1);
-    let ended = json!({"exitCode": 3, "reason": "Error", "message": "no disk\n", "finishedAt": "2026-01-01T00:09:50Z"});
-    let waits = json!({"reason": "CrashLoopBackOff", "message": "back-off 2m40s restarting failed container=main pod=q-0_shop(uid-4)"});
+    let terminated =
+        json!({"exitCode": 3, "reason": "Error", "message": "no disk\n", "finishedAt": "2026-01-01T00:09:50Z"});
+    let waiting = json!({"reason": "CrashLoopBackOff", "message": "back-off 2m40s restarting failed container=main pod=q-0_shop(uid-4)"});
     let container = json!({
         "name": "main", "image": "busybox:1.37", "ready": false, "restartCount": 6,
-        "state": {"waiting": waits}, "lastState": {"terminated": ended},
+        "state": {"waiting": waiting}, "lastState": {"terminated": terminated},
     });
     let unready = json!({
         "type": "Ready", "status": "False", "reason": "ContainersNotReady",
@@ -26,10 +27,10 @@ fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_show
     assert!(message.contains("container main") && message.contains("exit code 3"), "{message}");
     assert_eq!(row(&report, "q-0")["safe"]["answer"], "no", "{}", short(&report));
 
-    let log = scene.shell(restarting["next"].as_str().unwrap()).ended(0);
+    let log = scene.shell(restarting["next"].as_str().unwrap()).expect_exit(0);
     assert_eq!(log.stdout, "no disk\n");
-    let asked = scene.requests().into_iter().find(|request| request.path.ends_with("/pods/q-0/log")).unwrap();
-    assert_eq!((asked.parameter("container"), asked.parameter("previous")), (Some("main"), Some("true")));
+    let log_request = scene.requests().into_iter().find(|request| request.path.ends_with("/pods/q-0/log")).unwrap();
+    assert_eq!((log_request.parameter("container"), log_request.parameter("previous")), (Some("main"), Some("true")));
 }
 
 #[test]
@@ -50,13 +51,13 @@ fn unschedulable_pod_is_pending_with_the_message_of_the_scheduler() {
 
 #[test]
 fn unrelated_pod_with_the_name_of_an_ordinal_blocks_it_until_it_is_deleted() {
-    let scene = Scene::within("shop");
+    let scene = Scene::in_namespace("shop");
     // As `kubectl run q-1` creates it.
     let spec = json!({"containers": [{"name": "q-1", "image": "busybox:1.37"}], "nodeName": "node-1"});
     let pod =
         json!({"metadata": {"name": "q-1", "labels": {"run": "q-1"}}, "spec": spec, "status": {"phase": "Running"}});
     scene.add("pods", pod);
-    scene.set("q", "busybox:1.37", 2);
+    scene.add_stateful_set("q", "busybox:1.37", 2);
     let message = "create Pod q-1 in StatefulSet q failed error: pods \"q-1\" already exists";
     scene.warn("statefulsets/q", "FailedCreate", message);
     let report = scene.status("q");

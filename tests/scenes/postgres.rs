@@ -10,7 +10,7 @@ use crate::scene::Scene;
 
 /// Three healthy members.
 pub(crate) fn postgres() -> Scene {
-    let scene = Scene::within("shop");
+    let scene = Scene::in_namespace("shop");
     scene.cluster(|cluster| ["node-2", "node-3"].into_iter().for_each(|node| cluster.make_node(node)));
     scene.add(
         "storageclasses",
@@ -28,7 +28,7 @@ pub(crate) fn postgres() -> Scene {
         }
         scene.add(kind.resource, object);
     }
-    scene.exec(|_, call| match call.words()[..] {
+    scene.exec(|_, call| match call.args()[..] {
         [_] => prints(recorded(&format!("postgres/17/promote-{}.json", call.pod))),
         _ => None,
     });

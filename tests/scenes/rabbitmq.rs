@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::json;
 
-use crate::exec::{Call, fails, parts, prints};
+use crate::exec::{Call, fails, prints, sections};
 use crate::report::row;
 use crate::scene::Scene;
 use crate::{assert_fixed, recorded};
@@ -24,7 +24,7 @@ fn status(own: &str, nodes: &[String], in_maintenance: &[String]) -> String {
         "maintenance_status": nodes.iter().map(maintenance).collect::<serde_json::Map<_, _>>(),
         "versions": {own: {"rabbitmq_version": "4.1.3"}},
     });
-    parts([("status", status.to_string().as_str()), ("node", own)])
+    sections([("status", status.to_string().as_str()), ("node", own)])
 }
 
 /// The queue list with one classic queue.
@@ -33,7 +33,7 @@ fn one_queue(name: &str, home: &str) -> String {
         "name": ["resource", "/", "queue", name], "type": "classic", "durable": true, "home": home, "members": [home],
         "online": "", "pid": "x",
     });
-    parts([("queues", json!({"value": [queue]}).to_string().as_str())])
+    sections([("queues", json!({"value": [queue]}).to_string().as_str())])
 }
 
 /// A cluster of four nodes, and a client that declares a queue on mq-3 during its drain.
@@ -51,11 +51,11 @@ impl Busy {
         let own = node(&call.pod);
         let nodes: Vec<String> =
             (0..4).map(|at| node(&format!("mq-{at}"))).filter(|node| !self.removed.contains(node)).collect();
-        match call.words()[..] {
+        match call.args()[..] {
             ["rabbitmq" | "rabbitmq-queues"] if self.removed.contains(&own) => fails("Error: this node is stopped"),
             ["rabbitmq"] => prints(status(&own, &nodes, &self.in_maintenance)),
             ["rabbitmq-queues"] if self.is_declared => prints(one_queue("late", &node("mq-3"))),
-            ["rabbitmq-queues"] => prints(parts([("queues", r#"{"value": []}"#)])),
+            ["rabbitmq-queues"] => prints(sections([("queues", r#"{"value": []}"#)])),
             ["shrink", ..] => {
                 self.is_declared = true;
                 prints("")
@@ -78,12 +78,12 @@ impl Busy {
 fn queue_declared_during_the_drain_is_kept() {
     let scene = Scene::new("mq", "rabbitmq:4.1.3", 4);
     let cluster = Arc::<Mutex<Busy>>::default();
-    let answering = Arc::clone(&cluster);
-    scene.exec(move |_, call| answering.lock().unwrap().answer(call));
-    let ran = scene.run(&["scale-down", "mq", "--replicas", "3", "--yes", "--timeout", "5s"]);
+    let shared = Arc::clone(&cluster);
+    scene.exec(move |_, call| shared.lock().unwrap().answer(call));
+    let output = scene.run(&["scale-down", "mq", "--replicas", "3", "--yes", "--timeout", "5s"]);
     let cluster = cluster.lock().unwrap();
-    assert!(cluster.is_declared, "mq-3 is drained: {ran:?}");
-    assert_fixed("a queue that was declared during the drain is deleted", !cluster.has_deleted, ran);
+    assert!(cluster.is_declared, "mq-3 is drained: {output:?}");
+    assert_fixed("a queue that was declared during the drain is deleted", !cluster.has_deleted, output);
 }
 
 #[test]
@@ -91,14 +91,14 @@ fn standalone_node_is_not_removed_with_its_queues() {
     let scene = Scene::new("mq", "rabbitmq:4.1.3", 3);
     scene.exec(|_, call| {
         let own = node(&call.pod);
-        match call.words()[..] {
+        match call.args()[..] {
             ["rabbitmq"] => prints(status(&own, std::slice::from_ref(&own), &[])),
             ["rabbitmq-queues"] => prints(one_queue("orders", &own)),
             _ => None,
         }
     });
-    let ran = scene.run(&["scale-down", "mq", "--replicas", "2", "--delete-pvcs", "--dry-run"]);
-    assert_fixed("a standalone node is removed with its queues", ran.code == Some(4), ran);
+    let output = scene.run(&["scale-down", "mq", "--replicas", "2", "--delete-pvcs", "--dry-run"]);
+    assert_fixed("a standalone node is removed with its queues", output.code == Some(4), output);
 }
 
 #[test]
@@ -112,9 +112,9 @@ fn only_node_of_a_classic_queue_is_not_safe_to_stop() {
     let (status, queues) =
         (named("rabbitmq/3.10.8/cluster_status-healthy.txt"), named("rabbitmq/3.10.8/queues-healthy.txt"));
     assert!(queues.contains("far"), "a classic queue that exists only on mq-2");
-    scene.exec(move |_, call| match call.words()[..] {
-        ["rabbitmq"] => prints(parts([("status", status.as_str()), ("node", &node(&call.pod))])),
-        ["rabbitmq-queues"] => prints(parts([("queues", queues.as_str())])),
+    scene.exec(move |_, call| match call.args()[..] {
+        ["rabbitmq"] => prints(sections([("status", status.as_str()), ("node", &node(&call.pod))])),
+        ["rabbitmq-queues"] => prints(sections([("queues", queues.as_str())])),
         _ => None,
     });
     let report = scene.status("mq");

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::exec::{Answer, Call, fails, parts, prints};
+use crate::exec::{Answer, Call, fails, prints, sections};
 use crate::recorded;
 use crate::scene::Scene;
 
@@ -10,64 +10,64 @@ const TO_TWO: [&str; 4] = ["scale-down", "db", "--replicas", "2"];
 
 /// Asserts that a change is refused with these texts, also with `--yes`.
 #[track_caller]
-fn refused(scene: &Scene, words: &[&str], texts: &[&str]) {
+fn assert_refused(scene: &Scene, args: &[&str], texts: &[&str]) {
     for more in [["--dry-run"], ["--yes"]] {
-        let ran = scene.run(&[words, &more].concat()).ended(4);
+        let output = scene.run(&[args, &more].concat()).expect_exit(4);
         for expected in texts {
-            assert!(ran.contains(expected), "\"{expected}\" is missing:\n{}", ran.stderr);
+            assert!(output.contains(expected), "\"{expected}\" is missing:\n{}", output.stderr);
         }
     }
     assert_eq!(scene.changes(), [] as [String; 0]);
 }
 
 /// Three members of an unknown engine.
-fn plain() -> Scene {
+fn generic_scene() -> Scene {
     Scene::new("db", "busybox:1.37", 3)
 }
 
 /// Asserts that the removal of one of three such members is refused after a change.
 #[track_caller]
-fn refused_after(object: &str, merge: Value, texts: &[&str]) {
-    let scene = plain();
+fn assert_refused_after(object: &str, merge: Value, texts: &[&str]) {
+    let scene = generic_scene();
     scene.patch(object, merge);
-    refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), texts);
+    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), texts);
 }
 
 #[test]
 fn removal_from_an_unknown_engine() {
-    refused(&plain(), &TO_TWO, &["override with --allow no-drain"]);
+    assert_refused(&generic_scene(), &TO_TWO, &["override with --allow no-drain"]);
 }
 
 #[test]
 fn zero_replicas_without_to_zero() {
-    let words = ["scale-down", "db", "--replicas", "0", "--allow", "no-drain"];
-    refused(&plain(), &words, &["--to-zero"]);
+    let args = ["scale-down", "db", "--replicas", "0", "--allow", "no-drain"];
+    assert_refused(&generic_scene(), &args, &["--to-zero"]);
 }
 
 #[test]
 fn unexpected_current_replicas() {
-    refused(&plain(), &[&TO_TWO[..], &["--current-replicas", "4"]].concat(), &["3 replicas, not 4"]);
+    assert_refused(&generic_scene(), &[&TO_TWO[..], &["--current-replicas", "4"]].concat(), &["3 replicas, not 4"]);
 }
 
 #[test]
 fn no_terminal_to_confirm_on() {
-    let scene = plain();
-    let ran = scene.run(&[&TO_TWO[..], &["--allow", "no-drain"]].concat()).ended(4);
-    assert!(ran.contains("--yes") && scene.changes().is_empty(), "{ran:?}");
+    let scene = generic_scene();
+    let output = scene.run(&[&TO_TWO[..], &["--allow", "no-drain"]].concat()).expect_exit(4);
+    assert!(output.contains("--yes") && scene.changes().is_empty(), "{output:?}");
 }
 
 #[test]
 fn pvcs_deleted_on_scale_down() {
     let deletes = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}});
-    refused_after("statefulsets/db", deletes, &["whenScaled is Delete", "--delete-pvcs"]);
+    assert_refused_after("statefulsets/db", deletes, &["whenScaled is Delete", "--delete-pvcs"]);
 }
 
 #[test]
 fn terminating_statefulset() {
-    let scene = plain();
+    let scene = generic_scene();
     scene.patch("statefulsets/db", json!({"metadata": {"finalizers": ["example.com/backup"]}}));
     scene.cluster(|cluster| cluster.remove("statefulsets/db"));
-    refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &["being deleted"]);
+    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &["being deleted"]);
 }
 
 #[test]
@@ -76,23 +76,23 @@ fn statefulset_managed_by_an_operator() {
         "apiVersion": "crdb.cockroachlabs.com/v1alpha1", "kind": "CrdbCluster", "name": "ledger", "uid": "u", "controller": true,
     });
     let managed = json!({"metadata": {"ownerReferences": [owner]}});
-    refused_after("statefulsets/db", managed, &["managed by CockroachDB operator", "crdbcluster/ledger"]);
+    assert_refused_after("statefulsets/db", managed, &["managed by CockroachDB operator", "crdbcluster/ledger"]);
 }
 
 #[test]
 fn statefulset_managed_by_argo_cd() {
     let tracked =
         json!({"metadata": {"annotations": {"argocd.argoproj.io/tracking-id": "shop:apps/StatefulSet:shop/db"}}});
-    refused_after("statefulsets/db", tracked, &["managed by Argo CD", "--allow gitops"]);
+    assert_refused_after("statefulsets/db", tracked, &["managed by Argo CD", "--allow gitops"]);
 }
 
 #[test]
 fn statefulset_scaled_by_an_autoscaler() {
-    let scene = plain();
+    let scene = generic_scene();
     let target = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db"});
     let spec = json!({"scaleTargetRef": target, "minReplicas": 1, "maxReplicas": 5});
     scene.add("horizontalpodautoscalers", json!({"metadata": {"name": "db"}, "spec": spec}));
-    refused(
+    assert_refused(
         &scene,
         &[&TO_TWO[..], &["--allow", "no-drain"]].concat(),
         &["an autoscaler would change the replicas", "--allow autoscaler"],
@@ -101,28 +101,28 @@ fn statefulset_scaled_by_an_autoscaler() {
 
 #[test]
 fn pdb_that_requires_more_members() {
-    let scene = plain();
+    let scene = generic_scene();
     let spec = json!({"minAvailable": 3, "selector": {"matchLabels": {"app": "db"}}});
     scene.add("poddisruptionbudgets", json!({"metadata": {"name": "db"}, "spec": spec}));
     let requires = "pdb/db requires at least 3 healthy (minAvailable)";
-    refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &[requires]);
+    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &[requires]);
 }
 
 #[test]
 fn unfinished_rollout() {
-    refused_after(
+    assert_refused_after(
         "statefulsets/db",
         json!({"status": {"updateRevision": "two"}}),
         &["rollout", "all pods must have the same revision"],
     );
     let partition = json!({"spec": {"updateStrategy": {"rollingUpdate": {"partition": 1}}}});
-    refused_after("statefulsets/db", partition, &["partition 1 is set"]);
+    assert_refused_after("statefulsets/db", partition, &["partition 1 is set"]);
 }
 
 #[test]
 fn remaining_member_that_is_not_ready() {
     let unready = json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}});
-    refused_after("pods/db-0", unready, &["db-0 is not ready"]);
+    assert_refused_after("pods/db-0", unready, &["db-0 is not ready"]);
 }
 
 #[test]
@@ -130,37 +130,37 @@ fn another_terminating_member() {
     let scene = Scene::new("db", "busybox:1.37", 4);
     scene.patch("pods/db-3", json!({"metadata": {"finalizers": ["example.com/backup"]}}));
     scene.patch("statefulsets/db", json!({"spec": {"replicas": 3}}));
-    refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &["db-3"]);
+    assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &["db-3"]);
 }
 
 #[test]
 fn missing_read_permission() {
     for resource in ["pods", "persistentvolumeclaims"] {
-        let scene = plain();
+        let scene = generic_scene();
         let permission = format!("list {resource}");
         scene.forbid(&permission);
-        refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &[&permission]);
+        assert_refused(&scene, &[&TO_TWO[..], &["--allow", "no-drain"]].concat(), &[&permission]);
     }
 }
 
 #[test]
 fn object_that_cannot_be_decoded() {
     let texts = ["pods are unknown", "invalid object"];
-    refused_after("pods/db-0", json!({"status": {"containerStatuses": "none"}}), &texts);
+    assert_refused_after("pods/db-0", json!({"status": {"containerStatuses": "none"}}), &texts);
     let texts = ["PVCs are unknown", "invalid object"];
-    refused_after("persistentvolumeclaims/data-db-0", json!({"spec": {"accessModes": "all"}}), &texts);
+    assert_refused_after("persistentvolumeclaims/data-db-0", json!({"spec": {"accessModes": "all"}}), &texts);
 }
 
 /// Returns the recorded output of the PostgreSQL probe on a pod.
 fn postgres(call: &Call, recording: &str) -> Option<Answer> {
-    match call.words()[..] {
+    match call.args()[..] {
         [_] => prints(recorded(&format!("postgres/15/{recording}-{}.json", call.pod))),
         _ => None,
     }
 }
 
 /// Three members of PostgreSQL: db-0 is the primary.
-fn replicated(exec: impl Fn(&Call) -> Option<Answer> + Send + 'static) -> Scene {
+fn postgres_scene(exec: impl Fn(&Call) -> Option<Answer> + Send + 'static) -> Scene {
     let scene = Scene::new("db", "postgres:15", 3);
     scene.exec(move |_, call| exec(call));
     scene
@@ -168,77 +168,77 @@ fn replicated(exec: impl Fn(&Call) -> Option<Answer> + Send + 'static) -> Scene 
 
 #[test]
 fn removal_of_the_last_replica() {
-    let scene = replicated(|call| postgres(call, "healthy"));
-    refused(&scene, &["scale-down", "db", "--replicas", "1"], &["--allow no-replica"]);
+    let scene = postgres_scene(|call| postgres(call, "healthy"));
+    assert_refused(&scene, &["scale-down", "db", "--replicas", "1"], &["--allow no-replica"]);
 }
 
 #[test]
 fn lagging_remaining_replica() {
     // Replay is paused on the remaining replica.
-    let scene = replicated(|call| {
+    let scene = postgres_scene(|call| {
         let other = |name: &str| name.replace("db-1", "db-x").replace("db-2", "db-1").replace("db-x", "db-2");
         let recording = recorded(&format!("postgres/15/paused-{}.json", other(&call.pod)));
         prints(other(&recording).replace("db_1", "db_x").replace("db_2", "db_1").replace("db_x", "db_2"))
     });
-    refused(&scene, &[&TO_TWO[..], &["--max-lag", "1KiB"]].concat(), &["--allow lag"]);
+    assert_refused(&scene, &[&TO_TWO[..], &["--max-lag", "1KiB"]].concat(), &["--allow lag"]);
 }
 
 #[test]
 fn required_synchronous_standby() {
-    let scene = replicated(|call| postgres(call, if call.pod == "db-0" { "sync-first" } else { "healthy" }));
-    refused(&scene, &["scale-down", "db", "--replicas", "1", "--allow", "no-replica"], &["commits wait for"]);
+    let scene = postgres_scene(|call| postgres(call, if call.pod == "db-0" { "sync-first" } else { "healthy" }));
+    assert_refused(&scene, &["scale-down", "db", "--replicas", "1", "--allow", "no-replica"], &["commits wait for"]);
 }
 
 #[test]
 fn two_primaries() {
-    refused(&replicated(|call| postgres(call, "split")), &TO_TWO, &["db-0 and db-1"]);
+    assert_refused(&postgres_scene(|call| postgres(call, "split")), &TO_TWO, &["db-0 and db-1"]);
 }
 
 #[test]
 fn removal_of_the_primary() {
-    let scene = replicated(|call| {
+    let scene = postgres_scene(|call| {
         let other = |name: &str| name.replace("db-0", "db-x").replace("db-2", "db-0").replace("db-x", "db-2");
         let recording = recorded(&format!("postgres/15/healthy-{}.json", other(&call.pod)));
         prints(other(&recording))
     });
-    refused(&scene, &TO_TWO, &["db-2 is the primary", "kubectl stateful promote db"]);
+    assert_refused(&scene, &TO_TWO, &["db-2 is the primary", "kubectl stateful promote db"]);
 }
 
 #[test]
 fn unresponsive_primary() {
-    let scene = replicated(|call| match call.pod.as_str() {
+    let scene = postgres_scene(|call| match call.pod.as_str() {
         "db-0" => fails("psql: error: connection refused"),
         _ => postgres(call, "healthy"),
     });
-    refused(&scene, &TO_TWO, &["db-0", "connection refused"]);
+    assert_refused(&scene, &TO_TWO, &["db-0", "connection refused"]);
 }
 
 #[test]
 fn no_primary() {
-    let scene = replicated(|call| prints(recorded("postgres/15/gone-db-1.json").replace("db-1", &call.pod)));
-    refused(&scene, &TO_TWO, &["no member is known to be the primary"]);
+    let scene = postgres_scene(|call| prints(recorded("postgres/15/gone-db-1.json").replace("db-1", &call.pod)));
+    assert_refused(&scene, &TO_TWO, &["no member is known to be the primary"]);
 }
 
 /// CockroachDB, whose plans were never run on a real cluster. The example output has three nodes; the fourth is a copy of the third.
-fn untested() -> Scene {
-    let scene = Scene::within("bank");
-    scene.set("ledger-crdb", "cockroachdb/cockroach:v24.1.8", 4);
+fn unverified_scene() -> Scene {
+    let scene = Scene::in_namespace("bank");
+    scene.add_stateful_set("ledger-crdb", "cockroachdb/cockroach:v24.1.8", 4);
     let three = recorded("cockroachdb/documented/node-status-all-csv-healthy.txt");
     let third = three.lines().last().unwrap();
     let fourth = third.replace("ledger-crdb-2", "ledger-crdb-3").replacen('3', "4", 1);
     let nodes = format!("{}\n{fourth}", three.trim_end());
-    scene.exec(move |_, _| prints(parts([("nodes", nodes.as_str())])));
+    scene.exec(move |_, _| prints(sections([("nodes", nodes.as_str())])));
     scene
 }
 
 #[test]
 fn untested_engine_without_unverified() {
-    refused(&untested(), &["scale-down", "ledger-crdb", "--replicas", "3"], &["--unverified"]);
+    assert_refused(&unverified_scene(), &["scale-down", "ledger-crdb", "--replicas", "3"], &["--unverified"]);
 }
 
 #[test]
 fn remaining_volumes_without_space() {
-    let scene = untested();
+    let scene = unverified_scene();
     scene.cluster(|cluster| cluster.used_bytes = 10 << 30);
-    refused(&scene, &["scale-down", "ledger-crdb", "--replicas", "3", "--unverified"], &["--allow room"]);
+    assert_refused(&scene, &["scale-down", "ledger-crdb", "--replicas", "3", "--unverified"], &["--allow room"]);
 }

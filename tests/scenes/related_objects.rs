@@ -31,7 +31,7 @@ fn missing_pdb_blocking_pdb_and_overlapping_pdbs() {
     let report = scene.status("q");
     // kubectl would send the PDB in protobuf, which the fake server does not read.
     let create = finding(&report, "pdb-missing")["next"].as_str().unwrap();
-    let made = scene.shell(&format!("{create} --dry-run=client -o json")).ended(0);
+    let made = scene.shell(&format!("{create} --dry-run=client -o json")).expect_exit(0);
     scene.add("poddisruptionbudgets", serde_json::from_str(&made.stdout).unwrap());
     let report = scene.status("q");
     assert!(!codes(&report).contains(&"pdb-missing"), "{}", short(&report));
@@ -65,7 +65,7 @@ fn autoscaler_is_critical_if_scaling_down_deletes_pvcs() {
     scene.patch("statefulsets/q", json!({"spec": {"persistentVolumeClaimRetentionPolicy": deletes}}));
     let report = scene.status("q");
     assert_eq!(severity(&report), "critical", "{}", short(&report));
-    scene.follow(finding(&report, "policy-deletes-data"));
+    scene.run_suggestion(finding(&report, "policy-deletes-data"));
     let report = scene.status("q");
     assert!(!codes(&report).contains(&"policy-deletes-data"), "{}", short(&report));
     assert_eq!(severity(&report), "note", "{}", short(&report));

@@ -109,13 +109,13 @@ impl Target {
         let inside = |namespace: &str| rest.strip_prefix(&format!("namespaces/{namespace}/"));
         let inside = inside(namespace).or_else(|| inside("kube-node-lease"));
         let (rest, is_inside) = inside.map_or((rest, false), |rest| (rest, true));
-        let mut words = rest.splitn(3, '/');
-        let resource = words.next()?;
+        let mut segments = rest.splitn(3, '/');
+        let resource = segments.next()?;
         let kind = Kind::find(|kind| kind.api == api && kind.resource == resource)?;
-        let name = words.next().map(str::to_owned);
-        let is_everywhere = kind.is_namespaced && name.is_none();
-        (is_inside == kind.is_namespaced || is_everywhere).then_some(())?;
-        Some(Self { kind, name, subresource: words.next().unwrap_or_default().to_owned() })
+        let name = segments.next().map(str::to_owned);
+        let is_all_namespaces = kind.is_namespaced && name.is_none();
+        (is_inside == kind.is_namespaced || is_all_namespaces).then_some(())?;
+        Some(Self { kind, name, subresource: segments.next().unwrap_or_default().to_owned() })
     }
 
     /// Returns the required permissions.

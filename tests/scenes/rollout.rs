@@ -6,7 +6,7 @@ use crate::report::{codes, finding, row, short};
 use crate::scene::Scene;
 
 /// A StatefulSet with two pods of its first revision, and a second one that no pod has yet.
-fn changed(strategy: &Value) -> Scene {
+fn pending_rollout(strategy: &Value) -> Scene {
     let scene = Scene::new("q", "busybox:1.37", 2);
     let spec = json!({"podManagementPolicy": "OrderedReady", "updateStrategy": strategy});
     scene.patch("statefulsets/q", json!({"spec": spec, "status": {"updateRevision": "two"}}));
@@ -24,7 +24,7 @@ fn is_complete(report: &Value) -> bool {
 
 #[test]
 fn broken_pod_must_be_deleted_after_the_template_was_corrected() {
-    let scene = changed(&json!({"type": "RollingUpdate"}));
+    let scene = pending_rollout(&json!({"type": "RollingUpdate"}));
     replace(&scene, "q-1");
     let message = "Container image \"busybox:no-such-tag\" is not present with pull policy of Never";
     let container = json!({
@@ -47,7 +47,7 @@ fn broken_pod_must_be_deleted_after_the_template_was_corrected() {
     let report = scene.status("q");
     let stuck = finding(&report, "rollout-stuck");
     assert_eq!(stuck["next"], "kubectl delete pod q-1 -n shop");
-    scene.follow(stuck);
+    scene.run_suggestion(stuck);
     assert!(!codes(&scene.status("q")).contains(&"rollout-stuck"));
     replace(&scene, "q-0");
     let report = scene.status("q");
@@ -56,12 +56,12 @@ fn broken_pod_must_be_deleted_after_the_template_was_corrected() {
 
 #[test]
 fn forgotten_partition_is_reported_with_the_command_that_continues_the_rollout() {
-    let scene = changed(&json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 1}}));
+    let scene = pending_rollout(&json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 1}}));
     replace(&scene, "q-1");
     let report = scene.status("q");
     assert_eq!(report["head"]["rollout"]["state"], "partitioned", "{}", short(&report));
     assert_ne!(row(&report, "q-0")["revision"], row(&report, "q-1")["revision"]);
-    scene.follow(finding(&report, "partition-left"));
+    scene.run_suggestion(finding(&report, "partition-left"));
     assert_eq!(scene.object("statefulsets/q")["spec"]["updateStrategy"]["rollingUpdate"]["partition"], 0);
     replace(&scene, "q-0");
     let report = scene.status("q");
@@ -70,7 +70,7 @@ fn forgotten_partition_is_reported_with_the_command_that_continues_the_rollout()
 
 #[test]
 fn pods_with_an_old_revision_are_reported_with_on_delete() {
-    let scene = changed(&json!({"type": "OnDelete"}));
+    let scene = pending_rollout(&json!({"type": "OnDelete"}));
     let report = scene.status("q");
     let pending = finding(&report, "on-delete-pending")["message"].as_str().unwrap();
     assert!(pending.contains("q-0 and q-1"), "{pending}");

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use tempfile::NamedTempFile;
 
 /// Timeout of a run. The fake server responds immediately, so a longer run hangs.
-const LIMIT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The pause between two checks.
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A running program. It is killed when this is dropped.
 pub(crate) struct Running {
@@ -30,27 +30,27 @@ impl Running {
 
     /// Waits until the standard output so far fulfils a condition.
     #[track_caller]
-    pub(crate) fn until(&self, what: &str, holds: impl Fn(&str) -> bool) {
-        let began = Instant::now();
-        while !holds(&read(&self.stdout)) {
+    pub(crate) fn wait_until(&self, description: &str, condition: impl Fn(&str) -> bool) {
+        let started = Instant::now();
+        while !condition(&read(&self.stdout)) {
             assert!(
-                began.elapsed() < LIMIT,
-                "{what}: not within {LIMIT:?}:\n{}{}",
+                started.elapsed() < TIMEOUT,
+                "{description}: not within {TIMEOUT:?}:\n{}{}",
                 read(&self.stdout),
                 read(&self.stderr)
             );
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Waits for a text in the output. Line breaks count as spaces.
     #[track_caller]
-    pub(crate) fn until_shown(&self, words: &str) {
-        self.until(words, |stdout| contains(stdout, words) || contains(&read(&self.stderr), words));
+    pub(crate) fn wait_for_text(&self, text: &str) {
+        self.wait_until(text, |stdout| contains(stdout, text) || contains(&read(&self.stderr), text));
     }
 
     /// Types on the terminal.
-    pub(crate) fn type_in(&self, keys: &str) {
+    pub(crate) fn send_keys(&self, keys: &str) {
         let mut keyboard = self.child.stdin.as_ref().expect("a program on a terminal");
         keyboard.write_all(keys.as_bytes()).unwrap();
     }
@@ -64,32 +64,37 @@ impl Running {
 
     /// Sends SIGINT, like Ctrl-C, and waits for the end.
     #[track_caller]
-    pub(crate) fn interrupt(self) -> Ran {
+    pub(crate) fn interrupt(self) -> Output {
         self.signal("INT");
-        self.end()
+        self.wait()
     }
 
     /// Waits for the end.
     #[track_caller]
-    pub(crate) fn end(self) -> Ran {
-        self.end_or_kill(&mpsc::channel().1)
+    pub(crate) fn wait(self) -> Output {
+        self.wait_or_kill(&mpsc::channel().1)
     }
 
     /// Waits for the end, and kills the program on request.
     #[track_caller]
-    pub(crate) fn end_or_kill(mut self, kill: &mpsc::Receiver<()>) -> Ran {
-        let began = Instant::now();
+    pub(crate) fn wait_or_kill(mut self, kill: &mpsc::Receiver<()>) -> Output {
+        let started = Instant::now();
         let status = loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 break status;
             }
-            assert!(began.elapsed() < LIMIT, "no end within {LIMIT:?}:\n{}{}", read(&self.stdout), read(&self.stderr));
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "no end within {TIMEOUT:?}:\n{}{}",
+                read(&self.stdout),
+                read(&self.stderr)
+            );
             if kill.try_recv().is_ok() {
                 self.child.kill().unwrap();
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         };
-        Ran { code: status.code(), stdout: read(&self.stdout), stderr: read(&self.stderr) }
+        Output { code: status.code(), stdout: read(&self.stdout), stderr: read(&self.stderr) }
     }
 }
 
@@ -106,28 +111,28 @@ fn read(file: &NamedTempFile) -> String {
 }
 
 /// Whether an output contains a text. Line breaks count as spaces.
-fn contains(output: &str, words: &str) -> bool {
-    output.split_whitespace().collect::<Vec<_>>().join(" ").contains(words)
+fn contains(output: &str, text: &str) -> bool {
+    output.split_whitespace().collect::<Vec<_>>().join(" ").contains(text)
 }
 
 /// The result of a run.
 #[derive(Debug)]
-pub(crate) struct Ran {
+pub(crate) struct Output {
     /// The exit code; `None` if the program was killed.
     pub(crate) code: Option<i32>,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
-impl Ran {
+impl Output {
     /// Whether the output contains a text. Line breaks count as spaces.
-    pub(crate) fn contains(&self, words: &str) -> bool {
-        contains(&format!("{}\n{}", self.stdout, self.stderr), words)
+    pub(crate) fn contains(&self, text: &str) -> bool {
+        contains(&format!("{}\n{}", self.stdout, self.stderr), text)
     }
 
     /// Asserts the exit code.
     #[track_caller]
-    pub(crate) fn ended(self, code: i32) -> Self {
+    pub(crate) fn expect_exit(self, code: i32) -> Self {
         assert_eq!(self.code, Some(code), "{}\n{}", self.stdout, self.stderr);
         self
     }

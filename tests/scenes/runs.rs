@@ -4,18 +4,18 @@ use serde_json::json;
 
 use crate::scene::Scene;
 
-const DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"];
+const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"];
 
-fn three() -> Scene {
+fn three_replicas() -> Scene {
     Scene::new("q", "busybox:1.37", 3)
 }
 
 #[test]
 fn run_is_journaled_and_can_be_undone() {
-    let scene = three();
-    let plan = scene.plan(&DOWN[..6]);
+    let scene = three_replicas();
+    let plan = scene.plan(&SCALE_DOWN[..6]);
     assert_eq!(scene.changes(), [] as [String; 0], "a dry run changes nothing");
-    scene.run(&DOWN).ended(0);
+    scene.run(&SCALE_DOWN).expect_exit(0);
     assert_eq!(scene.names("pods"), ["q-0"]);
     assert_eq!(scene.names("persistentvolumeclaims"), ["data-q-0", "data-q-1", "data-q-2"]);
 
@@ -24,31 +24,31 @@ fn run_is_journaled_and_can_be_undone() {
     let stored = scene.object(&format!("configmaps/{journal}"));
     let stored: serde_json::Value = serde_json::from_str(stored["data"]["plan"].as_str().unwrap()).unwrap();
     assert_eq!(stored["steps"], plan["steps"], "the shown plan is the executed plan");
-    scene.run(&["history", "q"]).ended(0);
+    scene.run(&["history", "q"]).expect_exit(0);
 
-    scene.run(&["undo", "q", "--yes"]).ended(0);
+    scene.run(&["undo", "q", "--yes"]).expect_exit(0);
     assert_eq!(scene.names("pods"), ["q-0", "q-1", "q-2"]);
 }
 
 #[test]
 fn delete_pvcs_deletes_only_the_pvcs_of_removed_pods() {
-    let scene = three();
-    let words = [&DOWN[..6], &["--delete-pvcs"]].concat();
-    let dry = scene.run(&[&words[..], &["--dry-run=server"]].concat()).ended(0);
+    let scene = three_replicas();
+    let args = [&SCALE_DOWN[..6], &["--delete-pvcs"]].concat();
+    let dry = scene.run(&[&args[..], &["--dry-run=server"]].concat()).expect_exit(0);
     assert!(dry.contains("point of no return"), "{dry:?}");
     assert_eq!(scene.changes(), [] as [String; 0]);
-    scene.run(&[&words[..], &["--yes"]].concat()).ended(0);
+    scene.run(&[&args[..], &["--yes"]].concat()).expect_exit(0);
     assert_eq!(scene.names("persistentvolumeclaims"), ["data-q-0"]);
 
-    let undo = scene.run(&["undo", "q", "--yes"]).ended(0);
+    let undo = scene.run(&["undo", "q", "--yes"]).expect_exit(0);
     assert!(undo.contains("cannot be undone"), "{undo:?}");
     assert_eq!(scene.names("pods"), ["q-0", "q-1", "q-2"]);
 }
 
 #[test]
 fn to_zero_removes_all_members_and_keeps_their_pvcs() {
-    let scene = three();
-    scene.run(&["scale-down", "q", "--replicas", "0", "--to-zero", "--allow", "no-drain", "--yes"]).ended(0);
+    let scene = three_replicas();
+    scene.run(&["scale-down", "q", "--replicas", "0", "--to-zero", "--allow", "no-drain", "--yes"]).expect_exit(0);
     assert_eq!((scene.names("pods").len(), scene.names("persistentvolumeclaims").len()), (0, 3));
 }
 
@@ -59,22 +59,22 @@ fn unreadable() -> serde_json::Value {
 
 #[test]
 fn pod_that_cannot_be_decoded_is_not_deleted() {
-    let scene = three();
+    let scene = three_replicas();
     scene.patch("pods/q-2", json!({"metadata": {"finalizers": ["example.com/backup"]}}));
-    scene.run(&[&DOWN[..], &["--timeout", "1s"]].concat()).ended(5);
+    scene.run(&[&SCALE_DOWN[..], &["--timeout", "1s"]].concat()).expect_exit(5);
     scene.patch("pods/q-2", unreadable());
-    let ran = scene.run(&["resume", "q", "--yes", "--timeout", "1s"]).ended(5);
-    assert!(ran.contains("pods are unknown (the list has an invalid object"), "{ran:?}");
+    let output = scene.run(&["resume", "q", "--yes", "--timeout", "1s"]).expect_exit(5);
+    assert!(output.contains("pods are unknown (the list has an invalid object"), "{output:?}");
     assert_eq!(scene.names("pods"), ["q-0", "q-1", "q-2"], "no other pod is removed");
 }
 
 #[test]
 fn missing_permission_is_reported_before_any_change() {
-    let scene = three();
+    let scene = three_replicas();
     scene.forbid("create configmaps");
-    let ran = scene.run(&DOWN).ended(7);
-    assert!(ran.contains("create configmaps") && ran.contains("--journal local"), "{ran:?}");
+    let output = scene.run(&SCALE_DOWN).expect_exit(7);
+    assert!(output.contains("create configmaps") && output.contains("--journal local"), "{output:?}");
     assert_eq!(scene.changes(), [] as [String; 0]);
-    scene.run(&[&DOWN[..], &["--journal", "local"]].concat()).ended(0);
+    scene.run(&[&SCALE_DOWN[..], &["--journal", "local"]].concat()).expect_exit(0);
     assert_eq!((scene.names("pods").len(), scene.names("configmaps").len()), (1, 0));
 }

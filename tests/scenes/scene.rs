@@ -12,9 +12,9 @@ use super::cluster::Cluster;
 use super::exec::{Answer, Call};
 use super::fault::{Fault, PlannedFault};
 use super::nodes::ARCHITECTURE;
-use super::program::{Home, PROGRAM, needed};
+use super::program::{Home, PROGRAM, require_program};
 use super::request::{ApiRequest, Permission};
-use super::running::{Ran, Running};
+use super::running::{Output, Running};
 use super::server::{Server, ServerState};
 
 /// The default namespace of a scene.
@@ -32,20 +32,20 @@ pub(crate) struct Scene {
 impl Scene {
     /// Creates a cluster with one StatefulSet and its ready pods.
     pub(crate) fn new(set: &str, image: &str, replicas: u32) -> Self {
-        let scene = Self::within(NAMESPACE);
-        scene.set(set, image, replicas);
+        let scene = Self::in_namespace(NAMESPACE);
+        scene.add_stateful_set(set, image, replicas);
         scene
     }
 
     /// Creates a cluster with an empty namespace.
-    pub(crate) fn within(namespace: &str) -> Self {
+    pub(crate) fn in_namespace(namespace: &str) -> Self {
         let state = Arc::new(Mutex::new(ServerState {
             cluster: Cluster::new(namespace),
             exec: Box::new(|_, _| None),
             forbidden: BTreeSet::new(),
             requests: Vec::new(),
             permissions: BTreeSet::new(),
-            unanswered: Vec::new(),
+            unexpected: Vec::new(),
             fault: None,
             is_frozen: false,
         }));
@@ -55,7 +55,7 @@ impl Scene {
     }
 
     /// Adds a StatefulSet with one PVC for each pod.
-    pub(crate) fn set(&self, name: &str, image: &str, replicas: u32) {
+    pub(crate) fn add_stateful_set(&self, name: &str, image: &str, replicas: u32) {
         self.add("statefulsets", stateful_set(name, image, replicas));
     }
 
@@ -72,14 +72,13 @@ impl Scene {
 
     /// Adds a warning event about an object.
     pub(crate) fn warn(&self, object: &str, reason: &str, message: &str) {
-        let about = self.object(object);
-        let name = &about["metadata"]["name"];
-        let involved =
-            json!({"kind": about["kind"], "name": name, "namespace": self.namespace, "uid": about["metadata"]["uid"]});
+        let target = self.object(object);
+        let name = &target["metadata"]["name"];
+        let involved = json!({"kind": target["kind"], "name": name, "namespace": self.namespace, "uid": target["metadata"]["uid"]});
         self.add(
             "events",
             json!({
-                "metadata": {"name": format!("{}.1", super::controllers::name_of(&about))}, "involvedObject": involved,
+                "metadata": {"name": format!("{}.1", super::controllers::name_of(&target))}, "involvedObject": involved,
                 "type": "Warning", "reason": reason, "message": message, "lastTimestamp": "2026-01-01T00:10:00Z",
             }),
         );
@@ -143,36 +142,36 @@ impl Scene {
         // A file that this process itself has written can be busy.
         let mut copy = self.home.command("cp");
         copy.args([PROGRAM, "own"]);
-        self.finish(copy, &mpsc::channel().1).ended(0);
+        self.finish(copy, &mpsc::channel().1).expect_exit(0);
         self.program = self.home.path("own/kubectl-stateful");
     }
 
     /// Runs the program until it exits.
     #[track_caller]
-    pub(crate) fn run(&self, words: &[&str]) -> Ran {
-        self.finish(self.program(words), &mpsc::channel().1)
+    pub(crate) fn run(&self, args: &[&str]) -> Output {
+        self.finish(self.program(args), &mpsc::channel().1)
     }
 
     /// Starts the program.
-    pub(crate) fn start(&self, words: &[&str]) -> Running {
-        Running::start(self.program(words))
+    pub(crate) fn start(&self, args: &[&str]) -> Running {
+        Running::start(self.program(args))
     }
 
     /// Starts the program on a new terminal, where it can prompt.
-    pub(crate) fn start_on_terminal(&self, words: &[&str]) -> Running {
-        let line = format!("exec '{PROGRAM}' {} -n {}", words.join(" "), self.namespace);
-        let mut terminal = self.home.command(needed("script"));
+    pub(crate) fn start_on_terminal(&self, args: &[&str]) -> Running {
+        let line = format!("exec '{PROGRAM}' {} -n {}", args.join(" "), self.namespace);
+        let mut terminal = self.home.command(require_program("script"));
         terminal.args(["-qefc", &line, "/dev/null"]).env("TERM", "xterm").stdin(Stdio::piped());
         Running::start(terminal)
     }
 
     /// Runs a command line in a shell, with the real kubectl and this plugin.
     #[track_caller]
-    pub(crate) fn shell(&self, line: &str) -> Ran {
+    pub(crate) fn shell(&self, line: &str) -> Output {
         let bin = self.home.path("bin");
         if !bin.exists() {
             std::fs::create_dir(&bin).unwrap();
-            symlink(needed("kubectl"), bin.join("kubectl")).unwrap();
+            symlink(require_program("kubectl"), bin.join("kubectl")).unwrap();
             symlink(PROGRAM, bin.join("kubectl-stateful")).unwrap();
         }
         let mut shell = self.home.command("sh");
@@ -182,39 +181,39 @@ impl Scene {
 
     /// Runs the command that a finding suggests.
     #[track_caller]
-    pub(crate) fn follow(&self, finding: &Value) {
+    pub(crate) fn run_suggestion(&self, finding: &Value) {
         let line = finding["next"].as_str().unwrap_or_else(|| panic!("no command in {finding}"));
-        self.shell(line).ended(0);
+        self.shell(line).expect_exit(0);
     }
 
-    /// Stops the API server until `meanwhile` returns.
-    pub(crate) fn outage(&self, meanwhile: impl FnOnce()) {
+    /// Stops the API server until `during` returns.
+    pub(crate) fn outage(&self, during: impl FnOnce()) {
         let mut server = self.server.lock().unwrap();
         server.stop();
-        meanwhile();
+        during();
         *server = Server::start(&self.state, server.port);
     }
 
-    /// Has the API server accept requests without responding until `meanwhile` returns.
-    pub(crate) fn freeze(&self, meanwhile: impl FnOnce()) {
+    /// Makes the API server accept requests without responding until `during` returns.
+    pub(crate) fn freeze(&self, during: impl FnOnce()) {
         self.state().is_frozen = true;
-        meanwhile();
+        during();
         self.state().is_frozen = false;
     }
 
     /// Runs the program with a fault at one of its changes, counted from 0, including those of its journal and lock.
     #[track_caller]
-    pub(crate) fn disturb(&self, words: &[&str], change: usize, fault: Fault) -> Ran {
+    pub(crate) fn run_with_fault(&self, args: &[&str], change: usize, fault: Fault) -> Output {
         let (kill, killed) = mpsc::channel();
         self.state().fault = Some(PlannedFault { after: change, fault, kill });
-        let ran = self.finish(self.program(words), &killed);
-        assert!(self.state().fault.is_none(), "it made fewer changes: {ran:?}");
-        ran
+        let output = self.finish(self.program(args), &killed);
+        assert!(self.state().fault.is_none(), "it made fewer changes: {output:?}");
+        output
     }
 
     /// Copies the cluster, for a program on another machine.
     pub(crate) fn copy(&self) -> Self {
-        let copy = Self::within(&self.namespace);
+        let copy = Self::in_namespace(&self.namespace);
         copy.state().cluster = self.state().cluster.clone();
         copy
     }
@@ -222,30 +221,30 @@ impl Scene {
     /// Returns the status of a StatefulSet.
     #[track_caller]
     pub(crate) fn status(&self, set: &str) -> Value {
-        let ran = self.run(&["status", set, "-o", "json"]);
-        let list: Value = serde_json::from_str(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"));
+        let output = self.run(&["status", set, "-o", "json"]);
+        let list: Value = serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"));
         list["items"][0].clone()
     }
 
     /// Returns the plan of a change.
     #[track_caller]
-    pub(crate) fn plan(&self, words: &[&str]) -> Value {
-        let ran = self.run(&[words, &["--dry-run", "-o", "json"]].concat()).ended(0);
-        serde_json::from_str(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"))
+    pub(crate) fn plan(&self, args: &[&str]) -> Value {
+        let output = self.run(&[args, &["--dry-run", "-o", "json"]].concat()).expect_exit(0);
+        serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
     }
 
-    fn program(&self, words: &[&str]) -> Command {
+    fn program(&self, args: &[&str]) -> Command {
         let mut command = self.home.command(&self.program);
-        command.args(words).args(["-n", &self.namespace]);
+        command.args(args).args(["-n", &self.namespace]);
         command
     }
 
     #[track_caller]
-    fn finish(&self, command: Command, kill: &mpsc::Receiver<()>) -> Ran {
-        let ran = Running::start(command).end_or_kill(kill);
-        let unanswered = std::mem::take(&mut self.state().unanswered);
-        assert!(unanswered.is_empty(), "unexpected requests: {unanswered:#?}\n{ran:?}");
-        ran
+    fn finish(&self, command: Command, kill: &mpsc::Receiver<()>) -> Output {
+        let output = Running::start(command).wait_or_kill(kill);
+        let unexpected = std::mem::take(&mut self.state().unexpected);
+        assert!(unexpected.is_empty(), "unexpected requests: {unexpected:#?}\n{output:?}");
+        output
     }
 
     fn state(&self) -> MutexGuard<'_, ServerState> {
@@ -262,8 +261,8 @@ impl Scene {
 impl Drop for Scene {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            let unanswered = &self.state().unanswered;
-            assert!(unanswered.is_empty(), "unexpected requests: {unanswered:#?}");
+            let unexpected = &self.state().unexpected;
+            assert!(unexpected.is_empty(), "unexpected requests: {unexpected:#?}");
         }
     }
 }

@@ -18,10 +18,10 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
-use super::cluster::{Cluster, Refused};
+use super::cluster::{ApiError, Cluster};
 use super::discovery;
-use super::exec::{Answer, Call, PROTOCOL, respond, restore, unreachable};
-use super::fault::{Instead, PlannedFault};
+use super::exec::{Answer, Call, PROTOCOL, respond, restore_command, unreachable};
+use super::fault::{FaultResponse, PlannedFault};
 use super::request::{ApiRequest, Permission, Target};
 
 type Exec = Box<dyn FnMut(&mut Cluster, &Call) -> Option<Answer> + Send>;
@@ -37,7 +37,7 @@ pub(crate) struct ServerState {
     /// The permissions that these requests required, and those that the program checked.
     pub(crate) permissions: BTreeSet<Permission>,
     /// Unexpected requests and commands. They fail the test.
-    pub(crate) unanswered: Vec<String>,
+    pub(crate) unexpected: Vec<String>,
     pub(crate) fault: Option<PlannedFault>,
     /// Whether requests wait.
     pub(crate) is_frozen: bool,
@@ -107,29 +107,29 @@ async fn answer(state: Arc<Mutex<ServerState>>, mut request: Request<Incoming>) 
     while state.lock().unwrap().is_frozen {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let disturbed = state.lock().unwrap().disturb(&request);
-    match disturbed {
+    let fault = state.lock().unwrap().inject_fault(&request);
+    match fault {
         None => {}
-        Some(Instead::Response(response)) => return Ok(reply(&response)),
-        Some(Instead::Disconnect) => return Err(io::ErrorKind::ConnectionReset.into()),
-        Some(Instead::Nothing) => std::future::pending::<()>().await,
+        Some(FaultResponse::Response(response)) => return Ok(reply(&response)),
+        Some(FaultResponse::Disconnect) => return Err(io::ErrorKind::ConnectionReset.into()),
+        Some(FaultResponse::Hang) => std::future::pending::<()>().await,
     }
-    let answered = state.lock().unwrap().answer(&request);
-    let Some(answered) = answered else {
-        state.lock().unwrap().unanswered.push(request.to_string());
+    let result = state.lock().unwrap().answer(&request);
+    let Some(result) = result else {
+        state.lock().unwrap().unexpected.push(request.to_string());
         let message = format!("unexpected request: {request}");
-        return Ok(reply(&Refused::new(501, "NotImplemented", message).into()));
+        return Ok(reply(&ApiError::new(501, "NotImplemented", message).into()));
     };
-    if let (Ok(_), Some(upgrade), Some(key)) = (&answered, upgrade, key) {
+    if let (Ok(_), Some(upgrade), Some(key)) = (&result, upgrade, key) {
         let has_stdin = request.parameter("stdin") == Some("true");
         let run = move |stdin| state.lock().unwrap().run(&request, stdin);
         tokio::spawn(respond(upgrade, has_stdin, run));
-        return Ok(switched(&key));
+        return Ok(switching_protocols(&key));
     }
-    Ok(reply(&answered.into()))
+    Ok(reply(&result.into()))
 }
 
-fn switched(key: &str) -> Response<Full<Bytes>> {
+fn switching_protocols(key: &str) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::default());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let headers = response.headers_mut();
@@ -143,17 +143,17 @@ fn switched(key: &str) -> Response<Full<Bytes>> {
 /// A status code and a body.
 pub(crate) struct Reply(pub(crate) u16, pub(crate) Value);
 
-impl From<Result<Value, Refused>> for Reply {
-    fn from(answered: Result<Value, Refused>) -> Self {
-        match answered {
+impl From<Result<Value, ApiError>> for Reply {
+    fn from(result: Result<Value, ApiError>) -> Self {
+        match result {
             Ok(object) => Self(200, object),
             Err(refused) => refused.into(),
         }
     }
 }
 
-impl From<Refused> for Reply {
-    fn from(Refused { code, reason, message }: Refused) -> Self {
+impl From<ApiError> for Reply {
+    fn from(ApiError { code, reason, message }: ApiError) -> Self {
         let status = json!({
             "kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "reason": reason, "message": message,
         });
@@ -178,7 +178,7 @@ fn reply(Reply(code, body): &Reply) -> Response<Full<Bytes>> {
 
 impl ServerState {
     /// Returns the response to a request; `None` if the request is not supported.
-    pub(crate) fn answer(&mut self, request: &ApiRequest) -> Option<Result<Value, Refused>> {
+    pub(crate) fn answer(&mut self, request: &ApiRequest) -> Option<Result<Value, ApiError>> {
         self.requests.push(request.clone());
         self.cluster.reconcile();
         match request.path.as_str() {
@@ -186,9 +186,9 @@ impl ServerState {
                 return Some(Ok(json!({"status": {"userInfo": {"username": "alice"}}})));
             }
             "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews" => {
-                let wanted = &request.body["spec"]["resourceAttributes"];
-                let [verb, group, resource, subresource] =
-                    ["verb", "group", "resource", "subresource"].map(|name| wanted[name].as_str().unwrap_or_default());
+                let attributes = &request.body["spec"]["resourceAttributes"];
+                let [verb, group, resource, subresource] = ["verb", "group", "resource", "subresource"]
+                    .map(|name| attributes[name].as_str().unwrap_or_default());
                 let refused = self.missing_permission(vec![Permission::new(verb, group, resource, subresource)]);
                 return Some(Ok(json!({"status": {"allowed": refused.is_none()}})));
             }
@@ -205,7 +205,7 @@ impl ServerState {
                 "{resource} is forbidden: User \"alice\" cannot {verb} resource \"{resource}\" in API group \"{group}\" in the namespace \"{}\"",
                 self.cluster.namespace
             );
-            return Some(Err(Refused::new(403, "Forbidden", message)));
+            return Some(Err(ApiError::new(403, "Forbidden", message)));
         }
         if !request.is_dry_run() {
             return serve_object(&mut self.cluster, request, &target);
@@ -227,17 +227,17 @@ impl ServerState {
         if let Err(why) = self.cluster.dial(node.unwrap_or_default()) {
             return Some(unreachable(why));
         }
-        let (argv, stdin) = restore(request.parameters("command"), stdin);
+        let (argv, stdin) = restore_command(request.parameters("command"), stdin);
         let call = Call { pod, argv, stdin };
         let answer = (self.exec)(&mut self.cluster, &call);
         if answer.is_none() {
-            self.unanswered.push(format!("command {:?} in {} with input {:?}", call.words(), call.pod, call.stdin));
+            self.unexpected.push(format!("command {:?} in {} with input {:?}", call.args(), call.pod, call.stdin));
         }
         answer
     }
 }
 
-fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) -> Option<Result<Value, Refused>> {
+fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) -> Option<Result<Value, ApiError>> {
     let resource = target.kind.resource;
     let Some(name) = &target.name else {
         return match request.method {
@@ -250,40 +250,40 @@ fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) ->
             _ => None,
         };
     };
-    let own = format!("{resource}/{name}");
+    let path = format!("{resource}/{name}");
     let grace = |options: &Value| options["gracePeriodSeconds"].as_i64().unwrap_or(30);
     Some(match (&request.method, target.subresource.as_str()) {
-        (&Method::GET, "" | "exec") => found(cluster, &own).cloned(),
-        (&Method::PATCH, "") => cluster.patch(&own, &request.patch()?),
+        (&Method::GET, "" | "exec") => get_object(cluster, &path).cloned(),
+        (&Method::PATCH, "") => cluster.patch(&path, &request.patch()?),
         (&Method::DELETE, "")
             if resource == "persistentvolumeclaims" && !request.is_dry_run() && cluster.is_mounted(name) =>
         {
             return None;
         }
-        (&Method::DELETE, "") => cluster.delete(&own, &request.body["preconditions"], grace(&request.body)),
-        (&Method::GET, "scale") => found(cluster, &own).map(scale),
-        (&Method::PATCH, "scale") => cluster.patch(&own, &request.patch()?).map(|set| scale(&set)),
+        (&Method::DELETE, "") => cluster.delete(&path, &request.body["preconditions"], grace(&request.body)),
+        (&Method::GET, "scale") => get_object(cluster, &path).map(scale),
+        (&Method::PATCH, "scale") => cluster.patch(&path, &request.patch()?).map(|set| scale(&set)),
         (&Method::POST, "eviction") => {
             let options = &request.body["deleteOptions"];
-            let evicted = found(cluster, &own).and_then(|pod| may_be_evicted(cluster, pod));
-            evicted.and_then(|()| cluster.delete(&own, &options["preconditions"], grace(options)))
+            let evicted = get_object(cluster, &path).and_then(|pod| check_eviction(cluster, pod));
+            evicted.and_then(|()| cluster.delete(&path, &options["preconditions"], grace(options)))
         }
-        (&Method::GET, "log") => found(cluster, &own).map(last_words),
+        (&Method::GET, "log") => get_object(cluster, &path).map(previous_log),
         (&Method::GET, "proxy/stats/summary") => {
             let unavailable =
-                |why| Refused::new(503, "ServiceUnavailable", format!("error trying to reach service: {why}"));
+                |why| ApiError::new(503, "ServiceUnavailable", format!("error trying to reach service: {why}"));
             cluster.dial(name).map(|()| cluster.usage(name)).map_err(unavailable)
         }
         _ => return None,
     })
 }
 
-fn found<'w>(cluster: &'w Cluster, object: &str) -> Result<&'w Value, Refused> {
-    cluster.find(object).ok_or_else(|| Refused::new(404, "NotFound", format!("{object} not found")))
+fn get_object<'w>(cluster: &'w Cluster, object: &str) -> Result<&'w Value, ApiError> {
+    cluster.find(object).ok_or_else(|| ApiError::new(404, "NotFound", format!("{object} not found")))
 }
 
 /// The log of the previous container, which its termination message repeats (`FallbackToLogsOnError`).
-fn last_words(pod: &Value) -> Value {
+fn previous_log(pod: &Value) -> Value {
     let message = &pod["status"]["containerStatuses"][0]["lastState"]["terminated"]["message"];
     json!(message.as_str().unwrap_or_default())
 }
@@ -296,18 +296,18 @@ fn scale(set: &Value) -> Value {
     })
 }
 
-fn may_be_evicted(cluster: &Cluster, pod: &Value) -> Result<(), Refused> {
+fn check_eviction(cluster: &Cluster, pod: &Value) -> Result<(), ApiError> {
     match cluster.pdbs_of(pod).as_slice() {
         [] => Ok(()),
         [pdb] if pdb["status"]["disruptionsAllowed"] != json!(0) => Ok(()),
         [_] => {
             let message = "Cannot evict pod as it would violate the pod's disruption budget.";
-            Err(Refused::new(429, "TooManyRequests", message))
+            Err(ApiError::new(429, "TooManyRequests", message))
         }
         _ => {
             let message =
                 "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.";
-            Err(Refused::new(500, "InternalError", message))
+            Err(ApiError::new(500, "InternalError", message))
         }
     }
 }

@@ -52,7 +52,7 @@ fn pending_pvc_shows_the_reason_of_its_event() {
     let report = scene.status("q");
     assert!(finding(&report, "pvc-pending")["message"].to_string().contains("no-such-class"), "{}", short(&report));
     assert_eq!(row(&report, "q-0")["claims"][0]["phase"], "Pending");
-    scene.run(&["status", "q", "--check"]).ended(8);
+    scene.run(&["status", "q", "--check"]).expect_exit(8);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn released_pv_of_an_earlier_pvc() {
     assert_ne!(new, old);
     let report = scene.status("q");
     assert_eq!(finding(&report, "volume-released")["subject"], old.replace("volumes/", "volume/"));
-    assert!(scene.run(&["status", "q", "-o", "wide"]).ended(0).contains("Delete"), "the policy of {new}");
+    assert!(scene.run(&["status", "q", "-o", "wide"]).expect_exit(0).contains("Delete"), "the policy of {new}");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn nearly_full_volume_is_reported_with_the_usage_from_the_kubelet() {
 
 #[test]
 fn ordinals_with_an_offset_and_several_volume_claim_templates() {
-    let scene = Scene::within("shop");
+    let scene = Scene::in_namespace("shop");
     let mut set = stateful_set("q", "busybox:1.37", 2);
     let data = set["spec"]["volumeClaimTemplates"][0].clone();
     let mut logs = data.clone();
@@ -94,5 +94,5 @@ fn ordinals_with_an_offset_and_several_volume_claim_templates() {
     assert_eq!(pods, ["q-5", "q-6"]);
     let pvcs = rows(&report)[0]["claims"].as_array().unwrap();
     assert_eq!(pvcs.iter().map(|pvc| &pvc["name"]).collect::<Vec<_>>(), ["data-q-5", "logs-q-5"]);
-    assert!(scene.run(&["status", "q"]).ended(0).contains("ordinals 5-6"));
+    assert!(scene.run(&["status", "q"]).expect_exit(0).contains("ordinals 5-6"));
 }

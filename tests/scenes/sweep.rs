@@ -8,12 +8,12 @@ use serde_json::Value;
 use crate::fault::Fault;
 use crate::scene::Scene;
 
-const DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"];
+const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"];
 
 /// How many cases run at the same time: they mostly wait.
 const PARALLEL: usize = 8;
 
-fn three() -> Scene {
+fn three_replicas() -> Scene {
     Scene::new("q", "busybox:1.37", 3)
 }
 
@@ -32,18 +32,18 @@ fn pvcs(scene: &Scene) -> Vec<Value> {
 fn journal(scene: &Scene) -> Vec<Value> {
     let names = scene.names("configmaps");
     let journals = names.iter().map(|name| scene.object(&format!("configmaps/{name}"))["data"]["entries"].clone());
-    let event = |line: &str| serde_json::from_str::<Value>(line).unwrap()["what"].clone();
+    let event = |line: &str| serde_json::from_str::<Value>(line).unwrap()["event"].clone();
     journals.flat_map(|entries| entries.as_str().unwrap().lines().map(event).collect::<Vec<_>>()).collect()
 }
 
 /// Runs a scale-down with a fault, which ends like the one without a fault, or is resumed, and undone.
-fn run_with(change: usize, fault: Fault, whole: &Scene) {
-    let scene = three();
+fn run_with(change: usize, fault: Fault, baseline: &Scene) {
+    let scene = three_replicas();
     let before = pvcs(&scene);
-    let first = scene.disturb(&DOWN, change, fault);
+    let first = scene.run_with_fault(&SCALE_DOWN, change, fault);
     let case = |then: &dyn std::fmt::Debug| format!("{fault:?} at change {change}: {first:?}, then {then:?}");
     if first.code == Some(0) {
-        assert_eq!((replicas(&scene), journal(&scene)), (replicas(whole), journal(whole)), "{}", case(&()));
+        assert_eq!((replicas(&scene), journal(&scene)), (replicas(baseline), journal(baseline)), "{}", case(&()));
         assert_eq!(pvcs(&scene), before, "{}", case(&()));
         return;
     }
@@ -66,18 +66,18 @@ fn run_with(change: usize, fault: Fault, whole: &Scene) {
 
 #[test]
 fn run_survives_every_fault_at_every_change() {
-    let whole = three();
-    whole.run(&DOWN).ended(0);
-    let changes = whole.requests().iter().filter(|request| request.is_change()).count();
-    assert!(changes > 4, "changes for two steps and the journal: {:#?}", whole.requests());
+    let baseline = three_replicas();
+    baseline.run(&SCALE_DOWN).expect_exit(0);
+    let changes = baseline.requests().iter().filter(|request| request.is_change()).count();
+    assert!(changes > 4, "changes for two steps and the journal: {:#?}", baseline.requests());
     let cases = (0..changes).flat_map(|change| Fault::ALL.map(|fault| (change, fault)));
-    let left = Mutex::new(cases);
-    let next = || left.lock().unwrap().next();
+    let pending = Mutex::new(cases);
+    let next = || pending.lock().unwrap().next();
     std::thread::scope(|scope| {
         for _ in 0..PARALLEL {
             scope.spawn(|| {
                 while let Some((change, fault)) = next() {
-                    run_with(change, fault, &whole);
+                    run_with(change, fault, &baseline);
                 }
             });
         }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::exec::{Answer, Call, parts, prints};
+use crate::exec::{Answer, Call, prints, sections};
 use crate::report::row;
 use crate::scene::Scene;
 use crate::{assert_fixed, recorded};
@@ -17,15 +17,15 @@ fn answer(call: &Call) -> Option<Answer> {
     let peers = (0..3).fold(recorded("vault/documented/peers-healthy.txt"), elsewhere);
     let role = if call.pod == "vault-0" { "active" } else { "standby" };
     let status = recorded(&format!("vault/documented/status-{role}.txt"));
-    call.words()
+    call.args()
         .is_empty()
-        .then(|| prints(parts([("program", "vault"), ("status", status.as_str()), ("peers", &peers)])))?
+        .then(|| prints(sections([("program", "vault"), ("status", status.as_str()), ("peers", &peers)])))?
 }
 
 /// Three members; pod/vault-1 does not exist.
 fn two_of_three() -> Scene {
     let scene = Scene::new("vault", "hashicorp/vault:1.19.2", 3);
-    scene.cluster(|cluster| cluster.lose("vault", 1));
+    scene.cluster(|cluster| cluster.delete_pod_permanently("vault", 1));
     scene.exec(|_, call| answer(call));
     scene
 }

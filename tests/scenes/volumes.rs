@@ -19,19 +19,20 @@ impl Cluster {
         if self.find(&path).is_some() {
             return;
         }
-        let wanted = &template["spec"];
-        let size = &wanted["resources"]["requests"];
+        let requested = &template["spec"];
+        let size = &requested["resources"]["requests"];
         let metadata = json!({"name": name, "labels": set["spec"]["selector"]["matchLabels"]});
         let status = json!({"phase": "Bound", "capacity": size});
-        let pvc = self.make("persistentvolumeclaims", json!({"metadata": metadata, "spec": wanted, "status": status}));
+        let pvc =
+            self.make("persistentvolumeclaims", json!({"metadata": metadata, "spec": requested, "status": status}));
         let uid = pvc["metadata"]["uid"].as_str().unwrap_or_default();
         let volume = format!("pvc-{uid}");
         let mut spec = json!({
-            "capacity": size, "accessModes": wanted["accessModes"], "storageClassName": wanted["storageClassName"],
+            "capacity": size, "accessModes": requested["accessModes"], "storageClassName": requested["storageClassName"],
             "persistentVolumeReclaimPolicy": "Delete",
             "claimRef": {"kind": "PersistentVolumeClaim", "name": name, "namespace": self.namespace, "uid": uid},
         });
-        if wanted["storageClassName"] == "local-path" {
+        if requested["storageClassName"] == "local-path" {
             let is_node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [node]});
             spec["nodeAffinity"] = json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [is_node]}]}});
             spec["local"] = json!({"path": format!("/var/lib/volumes/{volume}")});
@@ -47,14 +48,14 @@ impl Cluster {
 
     /// Deletes or releases the PVs whose PVC was deleted.
     pub(crate) fn reclaim_volumes(&mut self) {
-        let is_left = |volume: &&Value| {
+        let is_unclaimed = |volume: &&Value| {
             let claim = &volume["spec"]["claimRef"];
             let pvc = claim["name"].as_str().and_then(|name| self.find(&format!("persistentvolumeclaims/{name}")));
             let is_bound = volume["status"]["phase"] == "Bound" && !claim["uid"].is_null();
             is_bound && pvc.is_none_or(|pvc| pvc["metadata"]["uid"] != claim["uid"])
         };
-        let left: Vec<Value> = self.all("persistentvolumes").into_iter().filter(is_left).cloned().collect();
-        for volume in &left {
+        let unclaimed: Vec<Value> = self.all("persistentvolumes").into_iter().filter(is_unclaimed).cloned().collect();
+        for volume in &unclaimed {
             let path = format!("persistentvolumes/{}", name_of(volume));
             if volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain" {
                 self.change(&path, json!({"status": {"phase": "Released"}}));

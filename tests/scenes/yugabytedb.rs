@@ -1,6 +1,6 @@
 //! YugabyteDB in several namespaces with pods of the same name.
 
-use crate::exec::{parts, prints};
+use crate::exec::{prints, sections};
 use crate::scene::Scene;
 use crate::{assert_fixed, recorded};
 
@@ -29,11 +29,11 @@ fn servers() -> String {
 
 #[test]
 fn server_of_this_zone_is_excluded() {
-    let scene = Scene::within(ZONES[2]);
-    scene.set("yb-tserver", "yugabytedb/yugabyte:2.20.1.0-b97", 2);
+    let scene = Scene::in_namespace(ZONES[2]);
+    scene.add_stateful_set("yb-tserver", "yugabytedb/yugabyte:2.20.1.0-b97", 2);
     scene.exec(|_, _| {
         let tablets = "Table name\tTablet ID\tIs Leader\tState\nt\t0123456789abcdef0123456789abcdef\t1\tRUNNING\n";
-        prints(parts([
+        prints(sections([
             ("masters", masters().as_str()),
             ("servers", &servers()),
             ("tablets", tablets),

@@ -14,10 +14,10 @@ pub(crate) fn root(image: &'static str) -> PathBuf {
 
 fn unpack(image: &str) -> PathBuf {
     let cluster = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/cluster");
-    let printed = Command::new(cluster).args(["image", "path", image]).stderr(Stdio::inherit()).output().unwrap();
-    assert!(printed.status.success(), "no image {image}");
-    let archive = PathBuf::from(String::from_utf8(printed.stdout).unwrap().trim());
-    once(archive.file_stem().unwrap().to_str().unwrap(), |root| {
+    let output = Command::new(cluster).args(["image", "path", image]).stderr(Stdio::inherit()).output().unwrap();
+    assert!(output.status.success(), "no image {image}");
+    let archive = PathBuf::from(String::from_utf8(output.stdout).unwrap().trim());
+    cached_directory(archive.file_stem().unwrap().to_str().unwrap(), |root| {
         let mut layer =
             Command::new("tar").arg("-xOf").arg(&archive).arg("layer.tar").stdout(Stdio::piped()).spawn().unwrap();
         let from = layer.stdout.take().unwrap();
@@ -27,7 +27,7 @@ fn unpack(image: &str) -> PathBuf {
 }
 
 /// Returns a directory that is filled once and kept for later runs. An interrupted run leaves only a `.part`, which is replaced.
-pub(crate) fn once(name: &str, fill: impl FnOnce(&Path)) -> PathBuf {
+pub(crate) fn cached_directory(name: &str, fill: impl FnOnce(&Path)) -> PathBuf {
     let all = Path::new(env!("CARGO_TARGET_TMPDIR")).join("scripts");
     fs::create_dir_all(&all).unwrap();
     let lock = File::create(all.join(format!("{name}.lock"))).unwrap();

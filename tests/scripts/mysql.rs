@@ -4,11 +4,11 @@ use kubectl_stateful::engine::SwitchoverPath;
 use kubectl_stateful::model::Known;
 use kubectl_stateful::plan::Undo;
 
-use super::node::COMMAND_SECONDS;
-use super::program::ended;
-use super::set::{Kind, Set, eventually};
+use super::node::COMMAND_TIMEOUT_SECONDS;
+use super::program::stdout_of;
+use super::set::{Fixture, StatefulSet, eventually};
 
-const MYSQL: Kind = Kind {
+const MYSQL: Fixture = Fixture {
     engine: "mysql",
     name: "my",
     image: "mysql:9",
@@ -31,7 +31,7 @@ const MYSQL: Kind = Kind {
     stop: "TERM",
 };
 
-const MARIADB: Kind = Kind {
+const MARIADB: Fixture = Fixture {
     engine: "mariadb",
     name: "maria",
     image: "mariadb:10.11",
@@ -59,20 +59,20 @@ const MARIADB: Kind = Kind {
 const PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Runs statements as root.
-fn attempt(set: &Set, ordinal: usize, statements: &str) -> Result<String, String> {
+fn try_sql(set: &StatefulSet, ordinal: usize, statements: &str) -> Result<String, String> {
     let script = "MYSQL_PWD=${MYSQL_ROOT_PASSWORD-$MARIADB_ROOT_PASSWORD} exec $(command -v mariadb || command -v mysql) -u root -BN";
-    let printed = ended(set.pods[ordinal].run(&["sh", "-c", script].map(str::to_owned), statements))?;
-    Ok(printed.trim_end().to_owned())
+    let output = stdout_of(set.pods[ordinal].run(&["sh", "-c", script].map(str::to_owned), statements))?;
+    Ok(output.trim_end().to_owned())
 }
 
 #[track_caller]
-fn sql(set: &Set, ordinal: usize, statements: &str) -> String {
-    attempt(set, ordinal, statements).unwrap_or_else(|why| panic!("{statements}: {why}"))
+fn sql(set: &StatefulSet, ordinal: usize, statements: &str) -> String {
+    try_sql(set, ordinal, statements).unwrap_or_else(|why| panic!("{statements}: {why}"))
 }
 
 /// Starts a StatefulSet with a table of three rows.
-fn started(kind: &'static Kind) -> Set {
-    let set = Set::start(kind);
+fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
+    let set = StatefulSet::start(fixture);
     sql(
         &set,
         0,
@@ -81,19 +81,19 @@ fn started(kind: &'static Kind) -> Set {
     set
 }
 
-fn rows(set: &Set, ordinal: usize) -> String {
+fn rows(set: &StatefulSet, ordinal: usize) -> String {
     sql(set, ordinal, "SELECT count(*) FROM shop.written")
 }
 
-fn switchover(kind: &'static Kind) {
-    let set = started(kind);
-    let promotion = set.switchover(0, 1, SwitchoverPath::Auto);
-    let begun = || promotion.before.iter().chain(&promotion.fence);
-    set.run_steps(begun());
-    set.undo(begun());
-    set.until_all_replicate_from(0);
+fn switchover(fixture: &'static Fixture) {
+    let set = start_with_data(fixture);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    let preparation = || promotion.before.iter().chain(&promotion.fence);
+    set.run_steps(preparation());
+    set.undo(preparation());
+    set.wait_until_all_replicate_from(0);
     sql(&set, 0, "INSERT INTO shop.written VALUES (4)");
-    set.switch(0, 1, SwitchoverPath::Auto);
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
     assert_eq!(rows(&set, 1), "4");
 }
 
@@ -107,11 +107,11 @@ fn switchover_of_mariadb_loses_no_data_and_can_be_undone() {
     switchover(&MARIADB);
 }
 
-fn switchover_with_busybox(kind: &'static Kind) {
-    let mut set = started(kind);
-    set.busybox();
-    set.read_only("/");
-    set.switch(0, 1, SwitchoverPath::Auto);
+fn switchover_with_busybox(fixture: &'static Fixture) {
+    let mut set = start_with_data(fixture);
+    set.use_busybox();
+    set.remount_read_only("/");
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
     assert_eq!(rows(&set, 1), "3");
 }
 
@@ -127,21 +127,21 @@ fn switchover_of_mariadb_works_with_busybox_and_a_read_only_root_file_system() {
 
 #[test]
 fn switchover_ignores_client_warnings() {
-    for kind in [&MYSQL, &MARIADB] {
-        let set = started(kind);
-        set.warn();
-        set.switch(0, 1, SwitchoverPath::Auto);
+    for fixture in [&MYSQL, &MARIADB] {
+        let set = start_with_data(fixture);
+        set.inject_client_warnings();
+        set.run_switchover(0, 1, SwitchoverPath::Auto);
     }
 }
 
 /// The fence waits 10 s for the table lock of another session.
 #[test]
 fn failed_fence_leaves_the_primary_writable() {
-    let set = started(&MYSQL);
-    let promotion = set.switchover(0, 1, SwitchoverPath::Auto);
+    let set = start_with_data(&MYSQL);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     let hold =
         "MYSQL_PWD=$MYSQL_ROOT_PASSWORD exec mysql -u root -e 'LOCK TABLES shop.written WRITE; SELECT SLEEP(30)'";
-    let _holds = set.pods[0].begin(&["sh", "-c", hold].map(str::to_owned), COMMAND_SECONDS);
+    let _lock_holder = set.pods[0].spawn(&["sh", "-c", hold].map(str::to_owned), COMMAND_TIMEOUT_SECONDS);
     eventually("the lock", || match sql(&set, 0, "SHOW OPEN TABLES WHERE In_use > 0").as_str() {
         "" => Err("none".to_owned()),
         _ => Ok(()),
@@ -152,28 +152,28 @@ fn failed_fence_leaves_the_primary_writable() {
 
 #[test]
 fn fence_of_mysql_blocks_root() {
-    let set = started(&MYSQL);
-    let promotion = set.switchover(0, 1, SwitchoverPath::Auto);
+    let set = start_with_data(&MYSQL);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
-    assert!(attempt(&set, 0, "INSERT INTO shop.written VALUES (4)").unwrap_err().contains("read-only"));
+    assert!(try_sql(&set, 0, "INSERT INTO shop.written VALUES (4)").unwrap_err().contains("read-only"));
 }
 
 /// `read_only` of MariaDB does not apply to root.
 #[test]
 #[should_panic(expected = "MariaDB accepts writes of root after the fence")]
 fn fence_of_mariadb_blocks_root() {
-    let set = started(&MARIADB);
-    let promotion = set.switchover(0, 1, SwitchoverPath::Auto);
+    let set = start_with_data(&MARIADB);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
-    let written = attempt(&set, 0, "INSERT INTO shop.written VALUES (4)");
+    let written = try_sql(&set, 0, "INSERT INTO shop.written VALUES (4)");
     assert!(written.is_err(), "MariaDB accepts writes of root after the fence");
 }
 
 /// `SET PERSIST` fails, as it does on a full volume.
 #[test]
 fn failed_promotion_can_be_undone() {
-    let set = started(&MYSQL);
-    let promotion = set.switchover(0, 1, SwitchoverPath::Auto);
+    let set = start_with_data(&MYSQL);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
     set.pods[1].sh("cd /var/lib/mysql; /busybox/bin/mount --bind mysqld-auto.cnf mysqld-auto.cnf");
     set.apply(&promotion.promote[0].effect).unwrap_err();
@@ -184,17 +184,17 @@ fn failed_promotion_can_be_undone() {
 
 #[test]
 fn replication_password_may_contain_a_backslash() {
-    let set = started(&MARIADB);
+    let set = start_with_data(&MARIADB);
     sql(&set, 0, r"ALTER USER replicator@'%' IDENTIFIED BY 'back\\slash'");
     for replica in [1, 2] {
         sql(&set, replica, r"STOP SLAVE; CHANGE MASTER TO MASTER_PASSWORD = 'back\\slash'; START SLAVE");
     }
-    set.until_all_replicate_from(0);
-    set.switch(0, 1, SwitchoverPath::Auto);
+    set.wait_until_all_replicate_from(0);
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
 }
 
 /// Disconnects the primary, commits some transactions on it, and stops its process: it no longer responds.
-fn fail(set: &Set, rows: usize) {
+fn fail_primary(set: &StatefulSet, rows: usize) {
     set.disconnect(0);
     for number in 0..rows {
         sql(set, 0, &format!("INSERT INTO shop.written VALUES ({})", 100 + number));
@@ -202,16 +202,16 @@ fn fail(set: &Set, rows: usize) {
     set.pods[0].sh("kill -STOP $(cat /server)");
 }
 
-fn failover(kind: &'static Kind) {
-    let mut set = started(kind);
-    fail(&set, 0);
-    let promotion = set.failover(0, 1);
+fn failover(fixture: &'static Fixture) {
+    let mut set = start_with_data(fixture);
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
     assert_eq!(promotion.failover.as_ref().unwrap().loss.transactions, Known::Value(0));
-    let rejoin = set.fail_over(0, &promotion).unwrap();
+    let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
-    set.until(&rejoin.rejoined_when);
+    set.wait_for_checks(&rejoin.rejoined_when);
     set.run_steps(&rejoin.after);
-    set.until_all_replicate_from(1);
+    set.wait_until_all_replicate_from(1);
 }
 
 #[test]
@@ -225,16 +225,16 @@ fn failed_primary_of_mariadb_becomes_a_replica() {
 }
 
 /// The new primary keeps the replication credentials: no other replica has them.
-fn failover_of_two_members(kind: &'static Kind) {
-    let mut set = started(kind);
+fn failover_of_two_members(fixture: &'static Fixture) {
+    let mut set = start_with_data(fixture);
     set.delete_last_pod();
-    fail(&set, 0);
-    let promotion = set.failover(0, 1);
-    let rejoin = set.fail_over(0, &promotion).unwrap();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
-    set.until(&rejoin.rejoined_when);
+    set.wait_for_checks(&rejoin.rejoined_when);
     set.run_steps(&rejoin.after);
-    set.until_all_replicate_from(1);
+    set.wait_until_all_replicate_from(1);
     assert_eq!(set.pods[1].sh("find /var/lib/mysql -name '.kubectl-stateful*'"), "");
 }
 
@@ -250,24 +250,24 @@ fn failed_primary_of_mariadb_becomes_the_only_replica() {
 
 #[test]
 fn semi_synchronous_replication_continues_after_a_switchover() {
-    let set = started(&MARIADB);
+    let set = start_with_data(&MARIADB);
     sql(&set, 0, "SET GLOBAL rpl_semi_sync_master_enabled = ON");
     for replica in [1, 2] {
         sql(&set, replica, "SET GLOBAL rpl_semi_sync_slave_enabled = ON; STOP SLAVE; START SLAVE");
     }
-    set.switch(0, 1, SwitchoverPath::Auto);
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
     assert_eq!(sql(&set, 1, "SELECT @@rpl_semi_sync_master_enabled"), "1");
     assert_eq!(sql(&set, 0, "SELECT @@rpl_semi_sync_master_enabled, @@rpl_semi_sync_slave_enabled"), "0\t1");
 }
 
-fn failover_with_data_loss(kind: &'static Kind) {
-    let mut set = started(kind);
-    fail(&set, 2);
-    let promotion = set.failover(0, 1);
+fn failover_with_data_loss(fixture: &'static Fixture) {
+    let mut set = start_with_data(fixture);
+    fail_primary(&set, 2);
+    let promotion = set.plan_failover(0, 1);
     assert_eq!(promotion.failover.as_ref().unwrap().loss.transactions, Known::Value(2));
-    let rejoin = set.fail_over(0, &promotion).unwrap();
+    let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
-    set.until(&rejoin.rejoined_when);
+    set.wait_for_checks(&rejoin.rejoined_when);
     assert_eq!(rows(&set, 0), "5");
 }
 

@@ -11,10 +11,10 @@ use kubectl_stateful::model::{Answer, Script};
 use super::image;
 
 /// Timeout of a command, in seconds.
-pub(crate) const COMMAND_SECONDS: u32 = 60;
+pub(crate) const COMMAND_TIMEOUT_SECONDS: u32 = 60;
 
 /// Timeout of a script that prepares a test, in seconds: on a busy machine MySQL takes minutes to create its first volume.
-const SCRIPT_SECONDS: u32 = 600;
+const SCRIPT_TIMEOUT_SECONDS: u32 = 600;
 
 /// A network and volumes for pods.
 pub(crate) struct Node(Child);
@@ -88,13 +88,13 @@ impl Drop for Node {
 
 impl Pod {
     /// Kills all processes of the pod.
-    pub(crate) fn end(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.process.kill().unwrap();
         self.process.wait().unwrap();
     }
 
     /// Starts a command in the container, with a timeout in seconds. Scripts are sent on the standard input, as the program does.
-    pub(crate) fn begin(&self, argv: &[String], seconds: u32) -> Running {
+    pub(crate) fn spawn(&self, argv: &[String], seconds: u32) -> Running {
         let id = self.process.id();
         let mut command = Command::new("timeout");
         command.args(["--kill-after=1", &seconds.to_string(), "nsenter"]);
@@ -116,25 +116,25 @@ impl Pod {
 
     /// Runs a command in the container with this standard input.
     pub(crate) fn run(&self, argv: &[String], input: &str) -> Answer {
-        self.begin(argv, COMMAND_SECONDS).end(input)
+        self.spawn(argv, COMMAND_TIMEOUT_SECONDS).finish(input)
     }
 
     /// Runs a script that must succeed, and returns its output.
     #[track_caller]
     pub(crate) fn sh(&self, script: &str) -> String {
-        match self.begin(&["bash", "-euc", script].map(str::to_owned), SCRIPT_SECONDS).end("") {
+        match self.spawn(&["bash", "-euc", script].map(str::to_owned), SCRIPT_TIMEOUT_SECONDS).finish("") {
             Answer::Ended { exit_code: 0, stdout, .. } => stdout.trim_end().to_owned(),
             answer @ (Answer::Ended { .. } | Answer::Failed(_)) => panic!("{script}: {answer:?}"),
         }
     }
 
     /// Stops the server by a signal, and keeps it stopped.
-    pub(crate) fn hold(&self, signal: &str) {
+    pub(crate) fn stop_server(&self, signal: &str) {
         self.sh(&format!("touch /held; server=$(cat /server); kill -{signal} $server; while [ -e /proc/$server ]; do sleep 0.05; done"));
     }
 
     /// Changes a variable for later commands.
-    pub(crate) fn set(&mut self, name: &str, value: &str) {
+    pub(crate) fn set_env(&mut self, name: &str, value: &str) {
         self.environment.retain(|one| !one.starts_with(&format!("{name}=")));
         self.environment.push(format!("{name}={value}"));
     }
@@ -142,7 +142,7 @@ impl Pod {
 
 impl Drop for Pod {
     fn drop(&mut self) {
-        self.end();
+        self.kill();
     }
 }
 
@@ -151,7 +151,7 @@ pub(crate) struct Running(Child);
 
 impl Running {
     /// Waits until the command prints the line `ready`, or exits. Returns whether it is ready.
-    pub(crate) fn until_ready(&mut self) -> bool {
+    pub(crate) fn wait_until_ready(&mut self) -> bool {
         let mut bytes = self.0.stdout.as_mut().unwrap().bytes().map(Result::unwrap);
         loop {
             let line: Vec<u8> = bytes.by_ref().take_while(|byte| *byte != b'\n').collect();
@@ -162,7 +162,7 @@ impl Running {
     }
 
     /// Writes the standard input, and waits until the command exits.
-    pub(crate) fn end(mut self, input: &str) -> Answer {
+    pub(crate) fn finish(mut self, input: &str) -> Answer {
         let mut stdin = self.0.stdin.take().unwrap();
         let input = input.to_owned();
         // A command that does not read its input may have exited.

@@ -15,10 +15,10 @@ ip address add "$address/24" dev eth0
 ip link set lo up
 ip link set eth0 up
 
-own=$(mktemp -d /mnt/pods/XXXXXX)
-mkdir -p "$own/changes" "$own/work" "$own/root" "$volume"
-mount -t overlay -o "lowerdir=$image,upperdir=$own/changes,workdir=$own/work" overlay "$own/root"
-cd "$own/root"
+pod_dir=$(mktemp -d /mnt/pods/XXXXXX)
+mkdir -p "$pod_dir/changes" "$pod_dir/work" "$pod_dir/root" "$volume"
+mount -t overlay -o "lowerdir=$image,upperdir=$pod_dir/changes,workdir=$pod_dir/work" overlay "$pod_dir/root"
+cd "$pod_dir/root"
 mkdir -p ".$path" busybox host
 touch etc/hosts
 mount --bind "$volume" ".$path"

@@ -7,11 +7,11 @@ use kubectl_stateful::engine::{DataLoss, Promotion, SwitchoverPath};
 use kubectl_stateful::model::{Known, Outcome, Role};
 use kubectl_stateful::plan::Effect;
 
-use super::node::COMMAND_SECONDS;
-use super::program::{ended, result};
-use super::set::{Kind, Set, eventually};
+use super::node::COMMAND_TIMEOUT_SECONDS;
+use super::program::{result, stdout_of};
+use super::set::{Fixture, StatefulSet, eventually};
 
-const POSTGRES: Kind = Kind {
+const POSTGRES: Fixture = Fixture {
     engine: "postgres",
     name: "db",
     image: "postgres:17",
@@ -44,27 +44,27 @@ const POSTGRES: Kind = Kind {
 
 /// Runs a statement as the superuser.
 #[track_caller]
-fn sql(set: &Set, ordinal: usize, statement: &str) -> String {
+fn sql(set: &StatefulSet, ordinal: usize, statement: &str) -> String {
     let argv = ["psql", "-XAtqU", "postgres", "-v", "ON_ERROR_STOP=1"].map(str::to_owned);
-    let printed = ended(set.pods[ordinal].run(&argv, statement));
-    printed.unwrap_or_else(|why| panic!("{statement}: {why}")).trim_end().to_owned()
+    let output = stdout_of(set.pods[ordinal].run(&argv, statement));
+    output.unwrap_or_else(|why| panic!("{statement}: {why}")).trim_end().to_owned()
 }
 
 /// Starts a StatefulSet with a table of 100 rows.
-fn started() -> Set {
-    let set = Set::start(&POSTGRES);
+fn start_with_data() -> StatefulSet {
+    let set = StatefulSet::start(&POSTGRES);
     sql(&set, 0, "CREATE TABLE written AS SELECT generate_series(1, 100) AS number");
     set
 }
 
-fn rows(set: &Set, ordinal: usize) -> String {
+fn rows(set: &StatefulSet, ordinal: usize) -> String {
     sql(set, ordinal, "SELECT count(*) FROM written")
 }
 
 #[test]
 fn fast_switchover_loses_no_data() {
-    let set = started();
-    set.switch(0, 1, SwitchoverPath::Fast);
+    let set = start_with_data();
+    set.run_switchover(0, 1, SwitchoverPath::Fast);
     assert_eq!(rows(&set, 1), "100");
     assert_eq!(set.pods[0].sh("ls -A $PGDATA | grep kubectl-stateful || true"), "");
     assert_eq!(sql(&set, 0, "SHOW default_transaction_read_only"), "off");
@@ -72,29 +72,29 @@ fn fast_switchover_loses_no_data() {
 
 #[test]
 fn safe_switchover_loses_no_data_and_can_be_undone() {
-    let set = started();
-    let promotion = set.switchover(0, 1, SwitchoverPath::Safe);
-    let begun = || promotion.before.iter().chain(&promotion.fence);
-    set.run_steps(begun());
-    set.undo(begun());
-    set.until_all_replicate_from(0);
+    let set = start_with_data();
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let preparation = || promotion.before.iter().chain(&promotion.fence);
+    set.run_steps(preparation());
+    set.undo(preparation());
+    set.wait_until_all_replicate_from(0);
     sql(&set, 0, "INSERT INTO written VALUES (101)");
-    set.switch(0, 1, SwitchoverPath::Safe);
+    set.run_switchover(0, 1, SwitchoverPath::Safe);
     assert_eq!(rows(&set, 1), "101");
 }
 
 #[test]
 fn switchover_works_with_a_read_only_root_file_system() {
-    let mut set = started();
-    set.read_only("/");
-    set.switch(0, 1, SwitchoverPath::Fast);
+    let mut set = start_with_data();
+    set.remount_read_only("/");
+    set.run_switchover(0, 1, SwitchoverPath::Fast);
 }
 
 #[test]
 fn read_only_volume_leaves_the_primary_in_place() {
-    let mut set = started();
-    let promotion = set.switchover(0, 1, SwitchoverPath::Fast);
-    set.read_only("/var/lib/postgresql/data");
+    let mut set = start_with_data();
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
+    set.remount_read_only("/var/lib/postgresql/data");
     let last = promotion.before.last().unwrap();
     assert!(set.apply(&last.effect).unwrap_err().contains("Read-only file system"));
     assert_eq!(sql(&set, 0, "SELECT pg_is_in_recovery()"), "f");
@@ -102,20 +102,20 @@ fn read_only_volume_leaves_the_primary_in_place() {
 
 #[test]
 fn switchover_works_with_busybox() {
-    let mut set = started();
-    set.busybox();
-    set.switch(0, 1, SwitchoverPath::Fast);
+    let mut set = start_with_data();
+    set.use_busybox();
+    set.run_switchover(0, 1, SwitchoverPath::Fast);
 }
 
 #[test]
 fn removal_drops_the_replication_slot() {
-    let mut set = started();
+    let mut set = start_with_data();
     set.remove_last();
     assert_eq!(sql(&set, 0, "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"), "db_1");
 }
 
 /// Makes the server print a warning at each connection, as it does after an update of the C library in the image.
-fn warn(set: &Set) {
+fn inject_server_warning(set: &StatefulSet) {
     sql(set, 0, "UPDATE pg_database SET datcollversion = 'old'");
     eventually("a warning", || {
         let answer = set.pods[1].run(&["psql", "-U", "postgres", "-c", ""].map(str::to_owned), "");
@@ -125,25 +125,27 @@ fn warn(set: &Set) {
 
 #[test]
 fn switchover_ignores_server_warnings() {
-    let set = started();
-    warn(&set);
-    set.switch(0, 1, SwitchoverPath::Safe);
+    let set = start_with_data();
+    inject_server_warning(&set);
+    set.run_switchover(0, 1, SwitchoverPath::Safe);
 }
 
 #[test]
 fn dropped_connection_leaves_the_primary_running() {
-    let set = started();
-    let promotion = set.switchover(0, 1, SwitchoverPath::Fast);
+    let set = start_with_data();
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
     set.run_steps(&promotion.before);
-    let Effect::Coordinate { acts, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
-    let kept = "no request to shut down received: the primary keeps running".to_owned();
+    let Effect::Coordinate { trigger: acts, .. } = &promotion.promote[0].effect else {
+        panic!("{:?}", promotion.promote)
+    };
+    let kept = "no shutdown request received: the primary keeps running".to_owned();
     assert_eq!(result(&acts.argv, set.pods[0].run(&acts.argv, "")), Err(Outcome::Failed(kept)));
     set.undo(promotion.before.iter());
     sql(&set, 0, "INSERT INTO written VALUES (101)");
 }
 
 /// Sends a signal to a background process of the server.
-fn signal(set: &Set, ordinal: usize, signal: &str, process: &str) {
+fn signal(set: &StatefulSet, ordinal: usize, signal: &str, process: &str) {
     let process = sql(set, ordinal, &format!("SELECT pid FROM pg_stat_activity WHERE backend_type = '{process}'"));
     set.pods[ordinal].sh(&format!("kill -{signal} {process}"));
 }
@@ -151,9 +153,9 @@ fn signal(set: &Set, ordinal: usize, signal: &str, process: &str) {
 /// The candidate is ready only after a checkpoint. Its warnings do not stop the old primary before.
 #[test]
 fn slow_checkpoint_only_delays_the_switchover() {
-    let set = started();
-    warn(&set);
-    let promotion = set.switchover(0, 1, SwitchoverPath::Fast);
+    let set = start_with_data();
+    inject_server_warning(&set);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
     set.run_steps(&promotion.before);
     signal(&set, 1, "STOP", "checkpointer");
     thread::scope(|scope| {
@@ -172,27 +174,27 @@ fn slow_checkpoint_only_delays_the_switchover() {
 #[test]
 #[should_panic(expected = "undo does not cancel a requested promotion: two primaries")]
 fn undo_cancels_a_requested_promotion() {
-    let set = started();
+    let set = start_with_data();
     sql(&set, 1, "ALTER SYSTEM SET restore_command = 'sleep 3; false'");
     sql(&set, 1, "SELECT pg_reload_conf()");
-    let promotion = set.switchover(0, 1, SwitchoverPath::Safe);
-    let begun = || promotion.before.iter().chain(&promotion.fence);
-    set.run_steps(begun());
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let preparation = || promotion.before.iter().chain(&promotion.fence);
+    set.run_steps(preparation());
     let Effect::Command { argv, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
-    let asked = set.pods[1].begin(argv, COMMAND_SECONDS);
+    let request = set.pods[1].spawn(argv, COMMAND_TIMEOUT_SECONDS);
     eventually("a requested promotion", || {
         match set.pods[1].sh("grep 'received promote request' /log || true").as_str() {
             "" => Err("not seen".to_owned()),
             _ => Ok(()),
         }
     });
-    set.undo(begun().chain(&promotion.promote));
-    drop(asked);
-    set.until_role(0, Role::Primary);
+    set.undo(preparation().chain(&promotion.promote));
+    drop(request);
+    set.wait_for_role(0, Role::Primary);
     for _ in 0..30 {
         thread::sleep(Duration::from_millis(500));
-        let follows = sql(&set, 1, "SELECT pg_is_in_recovery()") == "t";
-        assert!(follows, "undo does not cancel a requested promotion: two primaries");
+        let is_standby = sql(&set, 1, "SELECT pg_is_in_recovery()") == "t";
+        assert!(is_standby, "undo does not cancel a requested promotion: two primaries");
     }
 }
 
@@ -200,20 +202,20 @@ fn undo_cancels_a_requested_promotion() {
 #[test]
 #[should_panic(expected = "an old recovery target promotes the old primary")]
 fn old_recovery_target_does_not_promote_the_old_primary() {
-    let set = started();
+    let set = start_with_data();
     sql(&set, 0, "ALTER SYSTEM SET recovery_target_time = '2020-01-01 00:00:00+00'");
     sql(&set, 0, "ALTER SYSTEM SET recovery_target_action = 'promote'");
-    set.switch(0, 1, SwitchoverPath::Safe);
+    set.run_switchover(0, 1, SwitchoverPath::Safe);
     thread::sleep(Duration::from_secs(1));
-    let follows = sql(&set, 0, "SELECT pg_is_in_recovery()") == "t";
-    assert!(follows, "an old recovery target promotes the old primary");
+    let is_standby = sql(&set, 0, "SELECT pg_is_in_recovery()") == "t";
+    assert!(is_standby, "an old recovery target promotes the old primary");
 }
 
 #[test]
 #[should_panic(expected = "the server logs the replication password")]
 fn replication_password_is_not_logged() {
-    let set = started();
-    set.switch(0, 1, SwitchoverPath::Fast);
+    let set = start_with_data();
+    set.run_switchover(0, 1, SwitchoverPath::Fast);
     for pod in &set.pods {
         let logged = pod.sh("grep 'parameter.*password' /log || true");
         assert_eq!(logged, "", "the server logs the replication password");
@@ -223,14 +225,14 @@ fn replication_password_is_not_logged() {
 #[test]
 #[should_panic(expected = "a saved setting is left, which a later undo restores")]
 fn synchronous_replication_continues_after_a_switchover() {
-    let set = started();
+    let set = start_with_data();
     sql(&set, 0, r#"ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 ("db-1", "db-2")'"#);
     sql(&set, 0, "SELECT pg_reload_conf()");
-    let promotion = set.switchover(0, 1, SwitchoverPath::Fast);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
     set.run_steps(&promotion.before);
     set.undo(promotion.before.iter());
     assert_eq!(sql(&set, 1, "SHOW synchronous_standby_names"), "");
-    set.switch(0, 1, SwitchoverPath::Fast);
+    set.run_switchover(0, 1, SwitchoverPath::Fast);
     assert_eq!(sql(&set, 1, "SHOW synchronous_standby_names"), r#"ANY 1 ("db-0", "db-2")"#);
     assert_eq!(
         set.pods[1].sh("ls -A $PGDATA | grep kubectl-stateful || true"),
@@ -240,7 +242,7 @@ fn synchronous_replication_continues_after_a_switchover() {
 }
 
 /// Disconnects a primary, commits three transactions on it, and stops its main process: it no longer responds.
-fn fail(set: &Set, ordinal: usize) {
+fn fail_primary(set: &StatefulSet, ordinal: usize) {
     set.disconnect(ordinal);
     for number in 201..204 {
         sql(set, ordinal, &format!("INSERT INTO written VALUES ({number})"));
@@ -248,33 +250,33 @@ fn fail(set: &Set, ordinal: usize) {
     set.pods[ordinal].sh("kill -STOP $(cat /server)");
 }
 
-fn lost(promotion: &Promotion) -> DataLoss {
+fn data_loss(promotion: &Promotion) -> DataLoss {
     promotion.failover.as_ref().unwrap().loss.clone()
 }
 
 #[test]
 fn failover_counts_unreplicated_transactions_and_rewinds_the_old_primary() {
-    let mut set = started();
-    fail(&set, 0);
-    let promotion = set.failover(0, 1);
-    let loss = lost(&promotion);
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let loss = data_loss(&promotion);
     assert_eq!(loss.transactions, Known::Value(3));
     assert!(loss.bytes.value().is_some_and(|bytes| (1..10_000).contains(bytes)), "{loss:?}");
-    let rejoin = set.fail_over(0, &promotion).unwrap();
+    let rejoin = set.run_failover(0, &promotion).unwrap();
     assert_eq!(set.rejoin(0, &rejoin).unwrap(), "rewound");
-    set.until_all_replicate_from(1);
+    set.wait_until_all_replicate_from(1);
     assert_eq!(rows(&set, 0), "100");
 }
 
 #[test]
 fn old_primary_that_cannot_be_rewound_is_recloned() {
-    let mut set = started();
-    fail(&set, 0);
-    let promotion = set.failover(0, 1);
-    let rejoin = set.fail_over(0, &promotion).unwrap();
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
     set.node.run("rm /mnt/volumes/db-0/pgdata/global/pg_control", &[]);
     assert_eq!(set.rejoin(0, &rejoin).unwrap(), "re-cloned");
-    set.until_all_replicate_from(1);
+    set.wait_until_all_replicate_from(1);
     assert_eq!(rows(&set, 0), "100");
     assert_eq!(set.pods[0].sh("ls -A $PGDATA | grep kubectl-stateful || true"), "");
 }
@@ -282,10 +284,10 @@ fn old_primary_that_cannot_be_rewound_is_recloned() {
 /// A `NetworkPolicy` may block the helper pod, because it does not have the labels of the StatefulSet.
 #[test]
 fn rejoin_without_a_connection_keeps_the_old_data() {
-    let mut set = started();
-    fail(&set, 0);
-    let promotion = set.failover(0, 1);
-    let rejoin = set.fail_over(0, &promotion).unwrap();
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
     set.disconnect(1);
     set.rejoin(0, &rejoin).unwrap_err();
     let kept = set.node.run("ls /mnt/volumes/db-0/pgdata", &[]);
@@ -295,11 +297,11 @@ fn rejoin_without_a_connection_keeps_the_old_data() {
 /// The control file contains the old timeline until the first checkpoint after a promotion.
 #[test]
 fn unreplicated_transactions_are_counted_before_the_first_checkpoint() {
-    let set = started();
-    let promotion = set.switchover(0, 1, SwitchoverPath::Safe);
+    let set = start_with_data();
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
     signal(&set, 1, "STOP", "checkpointer");
     set.run_steps(promotion.promote.iter().chain(&promotion.after));
-    fail(&set, 1);
-    assert_eq!(lost(&set.failover(1, 0)).transactions, Known::Value(3));
+    fail_primary(&set, 1);
+    assert_eq!(data_loss(&set.plan_failover(1, 0)).transactions, Known::Value(3));
 }

@@ -11,13 +11,13 @@ use kubectl_stateful::engine::{
 use kubectl_stateful::model::{Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role};
 use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, Pin, Step, Undo, Verdict};
 
-use super::node::{COMMAND_SECONDS, Pod};
-use super::set::{Set, TIMEOUT, eventually};
+use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
+use super::set::{StatefulSet, TIMEOUT, eventually};
 
 /// Timeout of a probe, in seconds.
-const PROBE_SECONDS: u32 = 5;
+const PROBE_TIMEOUT_SECONDS: u32 = 5;
 
-impl Set {
+impl StatefulSet {
     /// Runs the engine's probes on every member.
     fn run_probes(&self) -> Vec<ProbeOutput> {
         let probes = |ordinal: usize| {
@@ -35,7 +35,7 @@ impl Set {
             pod: meta.name.as_str().into(),
             pod_uid: meta.uid.clone(),
             id: probe.id.to_owned(),
-            answer: self.pods[ordinal].begin(&probe.argv, PROBE_SECONDS).end(""),
+            answer: self.pods[ordinal].spawn(&probe.argv, PROBE_TIMEOUT_SECONDS).finish(""),
         }
     }
 
@@ -53,7 +53,7 @@ impl Set {
 
     /// Waits until one member is the primary and the others replicate from it.
     #[track_caller]
-    pub(crate) fn until_all_replicate_from(&self, primary: usize) {
+    pub(crate) fn wait_until_all_replicate_from(&self, primary: usize) {
         eventually("one primary, and replicas that receive from it", || {
             self.with_answers(|answers| {
                 let wrong = answers.topology.members.iter().enumerate().find(|(ordinal, member)| {
@@ -67,28 +67,28 @@ impl Set {
 
     fn server(&self, ordinal: usize) -> MemberServer {
         let model = &self.models[ordinal];
-        let host = Some(self.kind.host(ordinal));
+        let host = Some(self.fixture.host(ordinal));
         MemberServer { pod: Pin::of(&model.meta), container: model.containers[0].name.clone(), host }
     }
 
     /// Waits until a member has a role.
     #[track_caller]
-    pub(crate) fn until_role(&self, ordinal: usize, role: Role) {
+    pub(crate) fn wait_for_role(&self, ordinal: usize, role: Role) {
         eventually("the role", || {
-            let is = self.with_answers(|answers| answers.topology.members[ordinal].role.clone());
-            if is == Known::Value(role) { Ok(()) } else { Err(format!("{is:?}")) }
+            let actual = self.with_answers(|answers| answers.topology.members[ordinal].role.clone());
+            if actual == Known::Value(role) { Ok(()) } else { Err(format!("{actual:?}")) }
         });
     }
 
     /// Plans a switchover.
     #[track_caller]
-    pub(crate) fn switchover(&self, from: usize, to: usize, path: SwitchoverPath) -> Promotion {
-        self.promotion(from, to, OldPrimary::Healthy(self.server(from)), path)
+    pub(crate) fn plan_switchover(&self, from: usize, to: usize, path: SwitchoverPath) -> Promotion {
+        self.plan_promotion(from, to, OldPrimary::Healthy(self.server(from)), path)
     }
 
     /// Plans a failover from a primary that does not respond, on a ready node.
     #[track_caller]
-    pub(crate) fn failover(&self, from: usize, to: usize) -> Promotion {
+    pub(crate) fn plan_failover(&self, from: usize, to: usize) -> Promotion {
         let server = self.server(from);
         let failed = FailedPrimary {
             pod: server.name(),
@@ -98,12 +98,12 @@ impl Set {
             node: Pin { name: "node".to_owned(), uid: "node".into() },
             node_ready: true,
         };
-        self.promotion(from, to, OldPrimary::Failed(failed), SwitchoverPath::Auto)
+        self.plan_promotion(from, to, OldPrimary::Failed(failed), SwitchoverPath::Auto)
     }
 
     /// Plans a promotion. Waits until the engine has no objections.
     #[track_caller]
-    fn promotion(&self, from: usize, to: usize, old_primary: OldPrimary, path: SwitchoverPath) -> Promotion {
+    fn plan_promotion(&self, from: usize, to: usize, old_primary: OldPrimary, path: SwitchoverPath) -> Promotion {
         let request = PromotionRequest {
             workload: &self.workload,
             candidate: self.server(to),
@@ -115,7 +115,7 @@ impl Set {
             max_lag_bytes: 1 << 24,
             path,
             restart_is_safe: true,
-            verify_host: Some(self.kind.host(to)),
+            verify_host: Some(self.fixture.host(to)),
             restart_backoff: Known::Value(0),
         };
         eventually("a promotion without objections", || {
@@ -123,25 +123,25 @@ impl Set {
             if let Some(probe) = self.read(&outputs, |answers| self.engine.measure_data_loss(answers, &request)) {
                 outputs.push(self.output(from, &probe));
             }
-            let promotion = self.read(&outputs, |answers| self.engine.promotion(answers, &request));
+            let promotion = self.read(&outputs, |answers| self.engine.plan_promotion(answers, &request));
             if promotion.objections.is_empty() { Ok(promotion) } else { Err(format!("{:?}", promotion.objections)) }
         })
     }
 
     /// Plans a switchover and runs all its steps.
     #[track_caller]
-    pub(crate) fn switch(&self, from: usize, to: usize, path: SwitchoverPath) {
-        let Promotion { before, fence, promote, after, verify_write, .. } = self.switchover(from, to, path);
+    pub(crate) fn run_switchover(&self, from: usize, to: usize, path: SwitchoverPath) {
+        let Promotion { before, fence, promote, after, verify_write, .. } = self.plan_switchover(from, to, path);
         self.run_steps([&before, &fence, &promote, &after].into_iter().flatten().chain(&verify_write));
     }
 
     /// Runs the steps of a failover, and deletes the pod of the failed primary as the planner does: before the promotion, unless a failover
     /// manager fences it. Returns how the failed primary rejoins.
     #[track_caller]
-    pub(crate) fn fail_over(&mut self, from: usize, promotion: &Promotion) -> Option<Rejoin> {
+    pub(crate) fn run_failover(&mut self, from: usize, promotion: &Promotion) -> Option<Rejoin> {
         self.run_steps(&promotion.before);
         if promotion.rejoins_when.is_none() {
-            self.pods[from].end();
+            self.pods[from].kill();
         }
         self.run_steps(promotion.promote.iter().chain(&promotion.after));
         promotion.failover.as_ref().and_then(|failover| failover.rejoin.clone())
@@ -151,9 +151,9 @@ impl Set {
     #[track_caller]
     pub(crate) fn run_steps<'s>(&self, steps: impl IntoIterator<Item = &'s Step>) {
         for step in steps {
-            self.until(&step.requires);
+            self.wait_for_checks(&step.requires);
             self.apply(&step.effect).unwrap_or_else(|why| panic!("{}: {why}", step.effect));
-            self.until(&step.ensures);
+            self.wait_for_checks(&step.ensures);
         }
     }
 
@@ -163,18 +163,18 @@ impl Set {
         for step in steps.rev() {
             if let Undo::Reverse(by) | Undo::PointOfNoReturn { by, .. } = &step.undo {
                 self.apply(&by.effect).unwrap_or_else(|why| panic!("{}: {why}", by.effect));
-                self.until(&by.ensures);
+                self.wait_for_checks(&by.ensures);
             }
         }
     }
 
     /// Waits until the engine's checks hold.
     #[track_caller]
-    pub(crate) fn until(&self, checks: &[Check]) {
+    pub(crate) fn wait_for_checks(&self, checks: &[Check]) {
         for check in checks {
-            let Check::Engine(own) = check else { panic!("{check:?} is not a check of the engine") };
-            eventually(&own.words, || {
-                let verdict = self.with_answers(|answers| self.engine.judge(own, answers));
+            let Check::Engine(engine_check) = check else { panic!("{check:?} is not a check of the engine") };
+            eventually(&engine_check.words, || {
+                let verdict = self.with_answers(|answers| self.engine.judge(engine_check, answers));
                 if verdict == Verdict::Holds { Ok(()) } else { Err(format!("{verdict:?}")) }
             });
         }
@@ -185,23 +185,23 @@ impl Set {
     pub(crate) fn apply(&self, effect: &Effect) -> Result<(), String> {
         match effect {
             Effect::Command { pod, argv, .. } | Effect::Poll { pod, argv, .. } => {
-                change(self.pod(pod), argv, "").map(|_| ())
+                run_with_retries(self.pod(pod), argv, "").map(|_| ())
             }
             Effect::Pipe { from, into, .. } => {
-                let text = change(self.pod(&from.pod), &from.argv, "")?;
-                change(self.pod(&into.pod), &into.argv, &text).map(|_| ())
+                let text = run_with_retries(self.pod(&from.pod), &from.argv, "")?;
+                run_with_retries(self.pod(&into.pod), &into.argv, &text).map(|_| ())
             }
             Effect::PipeToNewPod { from, member, argv, .. } => {
-                let text = change(self.pod(&from.pod), &from.argv, "")?;
-                let own = self.models.iter().position(|model| model.name() == *member).unwrap();
-                change(&self.pods[own], argv, &text).map(|_| ())
+                let text = run_with_retries(self.pod(&from.pod), &from.argv, "")?;
+                let ordinal = self.models.iter().position(|model| model.name() == *member).unwrap();
+                run_with_retries(&self.pods[ordinal], argv, &text).map(|_| ())
             }
-            Effect::Coordinate { waits, acts, .. } => {
-                let mut waiting = self.pod(&waits.pod).begin(&waits.argv, COMMAND_SECONDS);
-                let mut acting = self.pod(&acts.pod).begin(&acts.argv, COMMAND_SECONDS);
-                let ready = acting.until_ready() && waiting.until_ready();
-                let acted = acting.end(if ready { "act\n" } else { "" });
-                result(&waits.argv, waiting.end("")).map(|_| ()).map_err(|why| format!("{why:?}; {acted:?}"))
+            Effect::Coordinate { waiter: waits, trigger: acts, .. } => {
+                let mut waiting = self.pod(&waits.pod).spawn(&waits.argv, COMMAND_TIMEOUT_SECONDS);
+                let mut acting = self.pod(&acts.pod).spawn(&acts.argv, COMMAND_TIMEOUT_SECONDS);
+                let ready = acting.wait_until_ready() && waiting.wait_until_ready();
+                let acted = acting.finish(if ready { "act\n" } else { "" });
+                result(&waits.argv, waiting.finish("")).map(|_| ()).map_err(|why| format!("{why:?}; {acted:?}"))
             }
             other => panic!("{other} is not a command"),
         }
@@ -232,7 +232,7 @@ impl Set {
 
     /// Waits until a replica has lost the connection to its primary.
     #[track_caller]
-    pub(crate) fn until_disconnected(&self, ordinal: usize) {
+    pub(crate) fn wait_until_disconnected(&self, ordinal: usize) {
         eventually("a replica without a connection", || {
             let receives = self.with_answers(|answers| answers.topology.members[ordinal].receiving.clone());
             if receives == Some(Known::Value(false)) { Ok(()) } else { Err(format!("{receives:?}")) }
@@ -242,16 +242,16 @@ impl Set {
     /// Runs the command of a rejoin in a helper pod on the volume of the failed member, then starts the member again. Returns the output of
     /// the command.
     pub(crate) fn rejoin(&mut self, ordinal: usize, rejoin: &Rejoin) -> Result<String, String> {
-        self.pods[ordinal].end();
-        let input = change(self.pod(&rejoin.input.pod), &rejoin.input.argv, "")?;
+        self.pods[ordinal].kill();
+        let input = run_with_retries(self.pod(&rejoin.input.pod), &rejoin.input.argv, "")?;
         let sleep = ["sleep", "infinity"].map(str::to_owned);
-        let helper = self.kind.pod(&self.node, ("helper", "10.0.0.9"), ordinal, &sleep);
+        let helper = self.fixture.pod(&self.node, ("helper", "10.0.0.9"), ordinal, &sleep);
         let write = format!("umask 077; cat >{HELPER_INPUT}");
-        ended(helper.run(&["sh", "-c", &write].map(str::to_owned), &input))?;
-        let how = result(&rejoin.argv, helper.run(&rejoin.argv, "")).map_err(|outcome| format!("{outcome:?}"));
+        stdout_of(helper.run(&["sh", "-c", &write].map(str::to_owned), &input))?;
+        let outcome = result(&rejoin.argv, helper.run(&rejoin.argv, "")).map_err(|outcome| format!("{outcome:?}"));
         drop(helper);
         self.restart(ordinal);
-        how
+        outcome
     }
 }
 
@@ -264,18 +264,18 @@ pub(crate) fn result(argv: &[String], answer: Answer) -> Result<String, Outcome>
 }
 
 /// Runs a command that changes something, and repeats it while it reports `again`. Returns its value.
-fn change(pod: &Pod, argv: &[String], input: &str) -> Result<String, String> {
-    let began = Instant::now();
+fn run_with_retries(pod: &Pod, argv: &[String], input: &str) -> Result<String, String> {
+    let start = Instant::now();
     loop {
         match result(argv, pod.run(argv, &format!("{input}\n"))) {
-            Err(Outcome::Again(_)) if began.elapsed() < TIMEOUT => thread::sleep(Duration::from_millis(100)),
+            Err(Outcome::Again(_)) if start.elapsed() < TIMEOUT => thread::sleep(Duration::from_millis(100)),
             result => return result.map_err(|outcome| format!("{outcome:?}")),
         }
     }
 }
 
 /// Returns the output of a command that succeeded.
-pub(crate) fn ended(answer: Answer) -> Result<String, String> {
+pub(crate) fn stdout_of(answer: Answer) -> Result<String, String> {
     match answer {
         Answer::Ended { exit_code: 0, stdout, .. } => Ok(stdout),
         Answer::Ended { exit_code, stderr, .. } => Err(format!("exit code {exit_code}: {stderr}")),

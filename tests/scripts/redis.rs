@@ -5,9 +5,9 @@ use kubectl_stateful::model::Outcome;
 use kubectl_stateful::plan::{Effect, Undo};
 
 use super::program::result;
-use super::set::{Kind, Set};
+use super::set::{Fixture, StatefulSet};
 
-const REDIS: Kind = Kind {
+const REDIS: Fixture = Fixture {
     engine: "redis",
     name: "redis",
     image: "redis:7",
@@ -26,7 +26,7 @@ const REDIS: Kind = Kind {
 };
 
 /// The same with a sentinel in each pod.
-const WATCHED: Kind = Kind {
+const WITH_SENTINEL: Fixture = Fixture {
     name: "node",
     command: r#"
         cd /data
@@ -46,49 +46,49 @@ const WATCHED: Kind = Kind {
 
 /// Runs a command with redis-cli.
 #[track_caller]
-fn ask(set: &Set, ordinal: usize, command: &str) -> String {
+fn redis_cli(set: &StatefulSet, ordinal: usize, command: &str) -> String {
     set.pods[ordinal].sh(&format!("REDISCLI_AUTH=$REDIS_PASSWORD redis-cli {command}"))
 }
 
 /// Starts a StatefulSet with three keys.
-fn started(kind: &'static Kind) -> Set {
-    let set = Set::start(kind);
-    assert_eq!(ask(&set, 0, "MSET a 1 b 2 c 3"), "OK");
-    assert_eq!(ask(&set, 0, "WAIT 2 5000"), "2");
+fn start_with_data(fixture: &'static Fixture) -> StatefulSet {
+    let set = StatefulSet::start(fixture);
+    assert_eq!(redis_cli(&set, 0, "MSET a 1 b 2 c 3"), "OK");
+    assert_eq!(redis_cli(&set, 0, "WAIT 2 5000"), "2");
     set
 }
 
 #[test]
 fn switchover_loses_no_data_and_survives_restarts() {
-    let set = started(&REDIS);
-    set.switch(0, 1, SwitchoverPath::Auto);
-    assert_eq!(ask(&set, 1, "DBSIZE"), "3");
+    let set = start_with_data(&REDIS);
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
+    assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
     for pod in &set.pods {
         pod.sh("kill $(cat /server)");
     }
-    set.until_all_replicate_from(1);
-    assert_eq!(ask(&set, 1, "DBSIZE"), "3");
+    set.wait_until_all_replicate_from(1);
+    assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
 }
 
 #[test]
 fn switchover_works_with_busybox_and_a_read_only_root_file_system() {
-    let mut set = started(&REDIS);
-    set.busybox();
-    set.read_only("/");
-    set.switch(0, 1, SwitchoverPath::Auto);
+    let mut set = start_with_data(&REDIS);
+    set.use_busybox();
+    set.remount_read_only("/");
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
 }
 
 #[test]
 fn switchover_ignores_client_warnings() {
-    let set = started(&REDIS);
-    set.warn();
-    set.switch(0, 1, SwitchoverPath::Auto);
+    let set = start_with_data(&REDIS);
+    set.inject_client_warnings();
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
 }
 
 #[test]
 fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
-    let set = started(&REDIS);
-    let promotion = set.switchover(0, 1, SwitchoverPath::Auto);
+    let set = start_with_data(&REDIS);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(&promotion.before);
     set.pods[1].sh("kill -STOP $(cat /server)");
     let Effect::Command { argv, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
@@ -99,62 +99,62 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
         matches!(&outcome, Err(Outcome::Failed(why)) if why.contains("this server is still the master")),
         "{outcome:?}"
     );
-    assert_eq!(ask(&set, 0, "SET d 4"), "OK");
+    assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
     set.pods[1].sh("kill -CONT $(cat /server)");
     let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else { panic!("{:?}", promotion.promote) };
     set.apply(&by.effect).unwrap();
-    set.until_all_replicate_from(0);
+    set.wait_until_all_replicate_from(0);
 }
 
 #[test]
 fn failed_master_becomes_a_replica_by_its_configuration_file() {
-    let mut set = started(&REDIS);
+    let mut set = start_with_data(&REDIS);
     set.disconnect(0);
     set.pods[0].sh("kill -STOP $(cat /server)");
-    set.until_disconnected(1);
-    let promotion = set.failover(0, 1);
+    set.wait_until_disconnected(1);
+    let promotion = set.plan_failover(0, 1);
     set.undo(promotion.promote.iter());
-    let rejoin = set.fail_over(0, &promotion).unwrap();
+    let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
-    set.until_all_replicate_from(1);
-    assert_eq!(ask(&set, 0, "DBSIZE"), "3");
+    set.wait_until_all_replicate_from(1);
+    assert_eq!(redis_cli(&set, 0, "DBSIZE"), "3");
 }
 
 #[test]
 fn failed_master_without_a_persistent_configuration_becomes_a_replica() {
-    let mut set = started(&REDIS);
+    let mut set = start_with_data(&REDIS);
     set.disconnect(0);
     set.pods[0].sh("kill -STOP $(cat /server)");
-    set.until_disconnected(1);
-    set.without_pvcs();
-    let promotion = set.failover(0, 1);
-    assert!(set.fail_over(0, &promotion).is_none());
+    set.wait_until_disconnected(1);
+    set.remove_pvc_templates();
+    let promotion = set.plan_failover(0, 1);
+    assert!(set.run_failover(0, &promotion).is_none());
     set.restart(0);
     set.run_steps(&promotion.demote_on_return);
-    set.until_all_replicate_from(1);
+    set.wait_until_all_replicate_from(1);
 }
 
 #[test]
 fn sentinels_promote_the_candidate_and_forget_a_removed_replica() {
-    let mut set = started(&WATCHED);
-    set.switch(0, 1, SwitchoverPath::Auto);
-    set.until_all_replicate_from(1);
-    assert_eq!(ask(&set, 1, "DBSIZE"), "3");
+    let mut set = start_with_data(&WITH_SENTINEL);
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
+    set.wait_until_all_replicate_from(1);
+    assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
     set.remove_last();
 }
 
 /// With a quorum of 4, three sentinels do not start a failover themselves.
 #[test]
 fn sentinel_without_quorum_fails_over_on_request() {
-    let mut set = started(&WATCHED);
+    let mut set = start_with_data(&WITH_SENTINEL);
     for ordinal in 0..3 {
-        assert_eq!(ask(&set, ordinal, "-p 26379 SENTINEL SET mymaster quorum 4"), "OK");
+        assert_eq!(redis_cli(&set, ordinal, "-p 26379 SENTINEL SET mymaster quorum 4"), "OK");
     }
     set.disconnect(0);
     set.pods[0].sh("kill -STOP $(cat /server)");
-    set.until_disconnected(1);
-    let promotion = set.failover(0, 1);
-    assert!(set.fail_over(0, &promotion).is_none());
+    set.wait_until_disconnected(1);
+    let promotion = set.plan_failover(0, 1);
+    assert!(set.run_failover(0, &promotion).is_none());
     set.restart(0);
-    set.until_all_replicate_from(1);
+    set.wait_until_all_replicate_from(1);
 }

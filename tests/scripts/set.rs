@@ -17,7 +17,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 const MEMBERS: usize = 3;
 
 /// The properties of an engine's StatefulSet that its scripts depend on.
-pub(crate) struct Kind {
+pub(crate) struct Fixture {
     /// The value of `--engine`.
     pub(crate) engine: &'static str,
     /// The name of the StatefulSet.
@@ -30,15 +30,15 @@ pub(crate) struct Kind {
     pub(crate) command: &'static str,
     /// A script for bash that runs once in each member with an empty volume, in the order of ordinals.
     pub(crate) initialise: &'static str,
-    /// The engine's own programs that its scripts call, separated by spaces.
+    /// The engine's programs that its scripts call, separated by spaces.
     pub(crate) programs: &'static str,
     /// The signal for a clean shutdown of the server.
     pub(crate) stop: &'static str,
 }
 
 /// The members; the first one starts as the primary.
-pub(crate) struct Set {
-    pub(super) kind: &'static Kind,
+pub(crate) struct StatefulSet {
+    pub(super) fixture: &'static Fixture,
     pub(super) engine: &'static dyn Engine,
     pub(super) workload: Workload,
     /// The pods as the API server would return them.
@@ -50,40 +50,41 @@ pub(crate) struct Set {
 
 /// Repeats an attempt until it succeeds.
 #[track_caller]
-pub(crate) fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    let began = Instant::now();
+pub(crate) fn eventually<T>(description: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let start = Instant::now();
     loop {
         match attempt() {
             Ok(found) => return found,
-            Err(why) if began.elapsed() > TIMEOUT => panic!("{what}: {why}"),
+            Err(why) if start.elapsed() > TIMEOUT => panic!("{description}: {why}"),
             Err(_) => thread::sleep(Duration::from_millis(100)),
         }
     }
 }
 
-impl Set {
+impl StatefulSet {
     /// Starts the members, and waits until they replicate.
-    pub(crate) fn start(kind: &'static Kind) -> Self {
-        let volumes = image::once(&format!("{}-{:016x}", kind.name, kind.hash()), |volumes| {
-            let set = Self::on(kind, None);
+    pub(crate) fn start(fixture: &'static Fixture) -> Self {
+        let volumes = image::cached_directory(&format!("{}-{:016x}", fixture.name, fixture.hash()), |volumes| {
+            let set = Self::launch(fixture, None);
             for pod in &set.pods {
-                pod.sh(kind.initialise);
+                pod.sh(fixture.initialise);
             }
-            set.until_all_replicate_from(0);
+            set.wait_until_all_replicate_from(0);
             for (ordinal, pod) in set.pods.iter().enumerate() {
-                pod.hold(kind.stop);
-                let (from, to) = (format!("/mnt/volumes/{}", kind.member(ordinal)), volumes.join(kind.member(ordinal)));
+                pod.stop_server(fixture.stop);
+                let (from, to) =
+                    (format!("/mnt/volumes/{}", fixture.member(ordinal)), volumes.join(fixture.member(ordinal)));
                 set.node.run("cp -aT $1 $2", &[&from, to.to_str().unwrap()]);
             }
         });
-        let set = Self::on(kind, Some(&volumes));
-        set.until_all_replicate_from(0);
+        let set = Self::launch(fixture, Some(&volumes));
+        set.wait_until_all_replicate_from(0);
         set
     }
 
-    fn on(kind: &'static Kind, volumes: Option<&Path>) -> Self {
+    fn launch(fixture: &'static Fixture, volumes: Option<&Path>) -> Self {
         let hosts: Vec<String> = (0..MEMBERS)
-            .map(|ordinal| format!("{} {} {}", address(ordinal), kind.host(ordinal), kind.member(ordinal)))
+            .map(|ordinal| format!("{} {} {}", address(ordinal), fixture.host(ordinal), fixture.member(ordinal)))
             .collect();
         let node = Node::new(&hosts);
         if let Some(volumes) = volumes {
@@ -91,34 +92,39 @@ impl Set {
         }
         let container = ContainerSpec {
             name: "main".into(),
-            image: kind.image.to_owned(),
-            own_entrypoint: true,
-            mounts: vec![("data".to_owned(), kind.path.to_owned())],
-            env_names: kind.environment.iter().filter_map(|pair| pair.split('=').next().map(str::to_owned)).collect(),
+            image: fixture.image.to_owned(),
+            uses_image_entrypoint: true,
+            mounts: vec![("data".to_owned(), fixture.path.to_owned())],
+            env_names: fixture
+                .environment
+                .iter()
+                .filter_map(|pair| pair.split('=').next().map(str::to_owned))
+                .collect(),
             ..ContainerSpec::default()
         };
         let sentinel = ContainerSpec { name: "sentinel".into(), ports: vec![26379], ..ContainerSpec::default() };
-        let containers: Vec<ContainerSpec> =
-            std::iter::once(container.clone()).chain(kind.command.contains("--sentinel").then_some(sentinel)).collect();
+        let containers: Vec<ContainerSpec> = std::iter::once(container.clone())
+            .chain(fixture.command.contains("--sentinel").then_some(sentinel))
+            .collect();
         let model = |ordinal| {
             let mut pod =
                 PodModel { ip: Some(address(ordinal)), containers: containers.clone(), ..PodModel::default() };
-            pod.meta.name = kind.member(ordinal);
+            pod.meta.name = fixture.member(ordinal);
             pod.meta.uid = pod.meta.name.as_str().into();
             pod
         };
         let models = (0..MEMBERS).map(model).collect();
-        let meta = Meta { name: kind.name.to_owned(), ..Meta::default() };
-        let mut workload = Workload { meta, replicas: 3, service: kind.name.to_owned(), ..Workload::default() };
+        let meta = Meta { name: fixture.name.to_owned(), ..Meta::default() };
+        let mut workload = Workload { meta, replicas: 3, service: fixture.name.to_owned(), ..Workload::default() };
         workload.template.containers = vec![container.clone()];
         workload.claim_templates = vec![ClaimTemplate { name: "data".to_owned(), ..ClaimTemplate::default() }];
-        let pods = (0..MEMBERS).map(|ordinal| kind.start(&node, ordinal)).collect();
-        Self { kind, engine: by_name(kind.engine).unwrap(), workload, models, pods, node }
+        let pods = (0..MEMBERS).map(|ordinal| fixture.start(&node, ordinal)).collect();
+        Self { fixture, engine: by_name(fixture.engine).unwrap(), workload, models, pods, node }
     }
 
     /// Disconnects a member from the network.
     pub(crate) fn disconnect(&self, ordinal: usize) {
-        self.node.run("ip link set $1 down", &[&self.kind.member(ordinal)]);
+        self.node.run("ip link set $1 down", &[&self.fixture.member(ordinal)]);
     }
 
     /// Deletes the last pod.
@@ -129,40 +135,40 @@ impl Set {
 
     /// Replaces the pod of a member; its volume stays.
     pub(crate) fn restart(&mut self, ordinal: usize) {
-        self.pods[ordinal].end();
-        self.pods[ordinal] = self.kind.start(&self.node, ordinal);
+        self.pods[ordinal].kill();
+        self.pods[ordinal] = self.fixture.start(&self.node, ordinal);
     }
 
     /// Removes the PVC templates, as if the data were in an emptyDir.
-    pub(crate) fn without_pvcs(&mut self) {
+    pub(crate) fn remove_pvc_templates(&mut self) {
         self.workload.claim_templates.clear();
     }
 
     /// Restricts commands to `busybox` and the engine's own programs, as in an image of Alpine Linux.
-    pub(crate) fn busybox(&mut self) {
+    pub(crate) fn use_busybox(&mut self) {
         for pod in &mut self.pods {
             pod.sh(&format!(
                 "mkdir /engine; for program in {}; do ln -s $(command -v $program) /engine; done",
-                self.kind.programs
+                self.fixture.programs
             ));
-            pod.set("PATH", "/busybox/bin:/engine");
+            pod.set_env("PATH", "/busybox/bin:/engine");
         }
     }
 
     /// Makes the engine's own programs print a warning to stderr at each call.
-    pub(crate) fn warn(&self) {
+    pub(crate) fn inject_client_warnings(&self) {
         let script = r#"
             for program in PROGRAMS; do
               printf '#!/bin/sh\necho "$0: a warning" >&2\nexec %s "$@"\n' "$(command -v $program)" >/usr/local/sbin/$program
               chmod +x /usr/local/sbin/$program
             done"#;
         for pod in &self.pods {
-            pod.sh(&script.replace("PROGRAMS", self.kind.programs));
+            pod.sh(&script.replace("PROGRAMS", self.fixture.programs));
         }
     }
 
     /// Makes a file system read-only for commands, but not for the server. `/` is the file system of the image.
-    pub(crate) fn read_only(&mut self, path: &str) {
+    pub(crate) fn remount_read_only(&mut self, path: &str) {
         let script = "/busybox/bin/mount -o remount,ro,bind $0 && exec \"$@\"";
         for pod in &mut self.pods {
             pod.wrapper = ["unshare", "--mount", "sh", "-c", script, path].map(str::to_owned).to_vec();
@@ -174,7 +180,7 @@ fn address(ordinal: usize) -> String {
     format!("10.0.0.{}", 10 + ordinal)
 }
 
-impl Kind {
+impl Fixture {
     /// Returns the name of a pod.
     pub(super) fn member(&self, ordinal: usize) -> String {
         format!("{}-{ordinal}", self.name)

@@ -46,10 +46,10 @@ const VALUES: &[(&str, &str, &str)] = &[
 ];
 
 /// Labels with the name of the chart, with or without its version.
-const CHART: [&str; 2] = ["helm.sh/chart", "chart"];
+const CHART_LABELS: [&str; 2] = ["helm.sh/chart", "chart"];
 
 /// Labels with the component of the chart; the first existing one counts.
-const PART: [&str; 3] = ["app.kubernetes.io/component", "app.kubernetes.io/name", "app"];
+const COMPONENT_LABELS: [&str; 3] = ["app.kubernetes.io/component", "app.kubernetes.io/name", "app"];
 
 /// The chart of a StatefulSet, with the value to change for another number of replicas.
 pub(super) fn of(meta: &Meta) -> Option<Owner> {
@@ -57,26 +57,26 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
     let is_mark = |key: &&str| labels.get(*key).is_some_and(|by| by == "Helm");
     // `heritage` is the label of older charts that Helm did not install itself.
     let mark = ["app.kubernetes.io/managed-by", "heritage"].into_iter().find(is_mark)?;
-    let what = value(labels).unwrap_or("its number of replicas");
+    let setting = replicas_value(labels).unwrap_or("its number of replicas");
     // Charts that are rendered and applied by other tools have no release.
-    let whose = match meta.annotations.get("meta.helm.sh/release-name") {
+    let source = match meta.annotations.get("meta.helm.sh/release-name") {
         Some(release) => format!("release {release}"),
         None => "its chart".to_owned(),
     };
     Some(Owner {
         title: "Helm".to_owned(),
         by: format!("label {mark}=Helm"),
-        instead: Some(format!("{what} in the values of {whose}")),
+        instead: Some(format!("{setting} in the values of {source}")),
         delivers: true,
         // Helm reverts changes only with the next upgrade.
         ..Owner::default()
     })
 }
 
-fn value(labels: &BTreeMap<String, String>) -> Option<&'static str> {
-    let chart = without_version(CHART.iter().find_map(|key| labels.get(*key))?);
-    let own = PART.iter().find_map(|key| labels.get(*key)).map_or("", String::as_str);
-    let fits = |part: &str| part.is_empty() || part == own;
+fn replicas_value(labels: &BTreeMap<String, String>) -> Option<&'static str> {
+    let chart = without_version(CHART_LABELS.iter().find_map(|key| labels.get(*key))?);
+    let component = COMPONENT_LABELS.iter().find_map(|key| labels.get(*key)).map_or("", String::as_str);
+    let fits = |part: &str| part.is_empty() || part == component;
     VALUES.iter().find(|(of, part, _)| *of == chart && fits(part)).map(|(_, _, value)| *value)
 }
 

@@ -6,17 +6,17 @@ mod operators;
 use super::report::Owner;
 use crate::model::{Meta, Workload};
 
-pub use operators::{WITHOUT_SETS, without_sets};
+pub use operators::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
 
 pub(super) fn of(workload: &Workload) -> Option<Owner> {
     let meta = &workload.meta;
-    let delivered = || delivery(meta, "apps/StatefulSet").or_else(|| charts::of(meta));
-    operators::of(meta).or_else(|| under_stolon(workload, delivered()))
+    let deployer = || gitops_owner(meta, "apps/StatefulSet").or_else(|| charts::of(meta));
+    operators::of(meta).or_else(|| detect_stolon(workload, deployer()))
 }
 
 /// Argo CD or Flux, if they manage an object and revert changes of it. `kind` as in Argo CD's tracking ID:
 /// `apps/StatefulSet`, `/Service`.
-pub(crate) fn delivery(meta: &Meta, kind: &str) -> Option<Owner> {
+pub(crate) fn gitops_owner(meta: &Meta, kind: &str) -> Option<Owner> {
     argo_cd(meta, kind).or_else(|| flux(meta))
 }
 
@@ -53,14 +53,14 @@ fn flux(meta: &Meta) -> Option<Owner> {
 }
 
 /// Stolon's sentinel chooses the primary, but does not manage the StatefulSet.
-fn under_stolon(workload: &Workload, delivered: Option<Owner>) -> Option<Owner> {
+fn detect_stolon(workload: &Workload, deployer: Option<Owner>) -> Option<Owner> {
     let (key, value) = ("component", "stolon-keeper");
     let mut labels = [&workload.meta.labels, &workload.template.labels].into_iter();
     if !labels.any(|labels| labels.get(key).is_some_and(|found| found == value)) {
-        return delivered;
+        return deployer;
     }
     let switch = Some("run `stolonctl failkeeper KEEPER` to promote another keeper".to_owned());
-    Some(match delivered {
+    Some(match deployer {
         Some(owner) => Owner { title: format!("stolon, deployed by {}", owner.title), switch, ..owner },
         None => Owner { title: "stolon".to_owned(), by: format!("label {key}={value}"), switch, ..Owner::default() },
     })

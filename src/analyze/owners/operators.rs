@@ -98,22 +98,22 @@ const OPERATORS: &[Operator] = &[
 
 /// Operators that run pods without a StatefulSet: title, label of the pods with the cluster's name, and the command to
 /// use instead of this plugin.
-pub const WITHOUT_SETS: [(&str, &str, &str); 2] = [
+pub const PODS_ONLY_OPERATORS: [(&str, &str, &str); 2] = [
     ("CloudNativePG", "cnpg.io/cluster", "kubectl cnpg status"),
     ("Strimzi", "strimzi.io/cluster", "kubectl get kafka"),
 ];
 
 /// The clusters among these pods that run without a StatefulSet, each with the command to use. `name` selects one.
 #[must_use]
-pub fn without_sets(pods: &[Pod], name: Option<&str>) -> Vec<String> {
-    let mut said = BTreeSet::new();
-    for (title, label, command) in WITHOUT_SETS {
+pub fn pods_only_operator_hints(pods: &[Pod], name: Option<&str>) -> Vec<String> {
+    let mut hints = BTreeSet::new();
+    for (title, label, command) in PODS_ONLY_OPERATORS {
         let clusters = pods.iter().filter_map(|pod| Some((pod.meta.labels.get(label)?, &pod.meta.namespace)));
         for (cluster, namespace) in clusters.filter(|(cluster, _)| name.is_none_or(|name| name == *cluster)) {
-            said.insert(format!("{title} runs {cluster} without a StatefulSet: `{command} {cluster} -n {namespace}`"));
+            hints.insert(format!("{title} runs {cluster} without a StatefulSet: `{command} {cluster} -n {namespace}`"));
         }
     }
-    said.into_iter().collect()
+    hints.into_iter().collect()
 }
 
 /// Finds the operator by the controlling owner, else by labels that only the operator sets.
@@ -135,27 +135,27 @@ fn by_owner(meta: &Meta) -> Option<Owner> {
             reverts: true,
             ..Owner::default()
         },
-        |operator| operator.manages(by.clone(), Some(&owner.name)),
+        |operator| operator.to_owner(by.clone(), Some(&owner.name)),
     ))
 }
 
 fn by_labels(meta: &Meta) -> Option<Owner> {
     OPERATORS.iter().find_map(|operator| {
-        let (mark, named_by) = operator.labels?;
-        let by = marked(&meta.labels, mark)?;
-        Some(operator.manages(format!("label {by}"), meta.labels.get(named_by)))
+        let (marker, named_by) = operator.labels?;
+        let by = find_label(&meta.labels, marker)?;
+        Some(operator.to_owner(format!("label {by}"), meta.labels.get(named_by)))
     })
 }
 
-/// The label as `KEY=VALUE` if it exists and has the wanted value.
-fn marked(labels: &BTreeMap<String, String>, mark: &str) -> Option<String> {
-    let (key, wanted) = mark.split_once('=').map_or((mark, None), |(key, value)| (key, Some(value)));
-    let value = labels.get(key).filter(|value| wanted.is_none_or(|wanted| wanted == *value))?;
+/// The label as `KEY=VALUE` if it exists and has the required value.
+fn find_label(labels: &BTreeMap<String, String>, marker: &str) -> Option<String> {
+    let (key, required) = marker.split_once('=').map_or((marker, None), |(key, value)| (key, Some(value)));
+    let value = labels.get(key).filter(|value| required.is_none_or(|required| required == *value))?;
     Some(format!("{key}={value}"))
 }
 
 impl Operator {
-    fn manages(&self, by: String, name: Option<&String>) -> Owner {
+    fn to_owner(&self, by: String, name: Option<&String>) -> Owner {
         let resource = name.map(|name| format!("{}/{name}", self.resource.1.to_lowercase()));
         Owner {
             title: self.title.to_owned(),

@@ -70,7 +70,7 @@ pub(crate) fn mk_set(name: &str, replicas: u32) -> Workload {
         image: "postgres:15".to_owned(),
         mounts: vec![("data".to_owned(), "/var/lib/postgresql/data".to_owned())],
         readiness_probe: true,
-        own_entrypoint: true,
+        uses_image_entrypoint: true,
         ..ContainerSpec::default()
     };
     Workload {
@@ -189,7 +189,7 @@ pub(crate) fn mk_endpoint(service: &str, pod: &str) -> Endpoint {
     }
 }
 
-pub(crate) fn mk_budget(name: &str, allowed: i32) -> Pdb {
+pub(crate) fn mk_pdb(name: &str, allowed: i32) -> Pdb {
     Pdb {
         meta: meta(name),
         selector: Selector { labels: labels(&[("app", "db")]), expressions: Vec::new() },
@@ -241,7 +241,7 @@ pub(crate) fn mk_replica(pod: &str, lag_bytes: u64) -> Member {
 }
 
 pub(crate) fn gap(resource: Resource, why: &str) -> Gap {
-    Gap { resource, why: why.to_owned(), asked: true }
+    Gap { resource, why: why.to_owned(), attempted: true }
 }
 
 /// A change of the healthy cluster.
@@ -272,7 +272,7 @@ impl World {
             nodes: places.iter().map(|(_, node, zone)| mk_node(node, zone)).collect(),
             services: vec![mk_service("db", &[("app", "db")])],
             endpoints: places.iter().map(|(ordinal, ..)| mk_endpoint("db", &format!("db-{ordinal}"))).collect(),
-            budgets: vec![mk_budget("db", 1)],
+            pdbs: vec![mk_pdb("db", 1)],
             ..Snapshot::default()
         };
         let topology = Topology {
@@ -361,7 +361,7 @@ impl World {
         found.remove(0)
     }
 
-    pub(crate) fn says(&self, code: Code) -> bool {
+    pub(crate) fn has_finding(&self, code: Code) -> bool {
         !self.findings(code).is_empty()
     }
 

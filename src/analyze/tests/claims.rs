@@ -13,7 +13,7 @@ fn a_missing_pvc_of_an_existing_pod_is_reported() {
 #[test]
 fn the_pvc_of_an_ordinal_that_never_existed_is_not_missing() {
     let world = World::with(|world| world.set().replicas = 4);
-    assert!(!world.says(Code::ClaimMissing));
+    assert!(!world.has_finding(Code::ClaimMissing));
 }
 
 #[test]
@@ -22,7 +22,7 @@ fn unreadable_pvcs_are_not_reported_as_missing() {
         world.snapshot.claims.clear();
         world.gap(Resource::Claims, "forbidden: list persistentvolumeclaims");
     });
-    assert!(!world.says(Code::ClaimMissing));
+    assert!(!world.has_finding(Code::ClaimMissing));
     assert_eq!(world.row(0).claims[0].phase, "Unknown");
 }
 
@@ -59,7 +59,7 @@ fn a_new_pvc_may_be_pending() {
         world.claim(2).phase = "Pending".to_owned();
         world.claim(2).meta.created = ago(5);
     });
-    assert!(!world.says(Code::ClaimPending));
+    assert!(!world.has_finding(Code::ClaimPending));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_lost_pvc_is_one_critical_finding() {
         (finding.severity, finding.message.as_str()),
         (Severity::Critical, "pvc/data-db-1 is Lost: pv/pv-1 does not exist")
     );
-    assert!(!world.says(Code::VolumeMissing));
+    assert!(!world.has_finding(Code::VolumeMissing));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn an_expanded_pvc_matches_its_template() {
         world.claim(1).capacity_bytes = Some(40 * GIB);
         world.claim(1).volume_mode = String::new();
     });
-    assert!(!world.says(Code::ClaimDiffers));
+    assert!(!world.has_finding(Code::ClaimDiffers));
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn deleting_an_orphaned_pvc_is_suggested_if_the_data_is_replicated() {
         world.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
         world.snapshot.volumes.push(mk_volume("pv-3", "data-db-3", "node-2"));
     });
-    let finding = world.finding(Code::ClaimsLeftOver);
+    let finding = world.finding(Code::ClaimsOrphaned);
     assert_eq!(finding.message, "pvc/data-db-3 (20Gi, node-2) is orphaned: the StatefulSet has ordinals 0-2");
     assert_eq!(finding.next.as_deref(), Some("kubectl delete pvc data-db-3 -n shop"));
     assert_eq!(
@@ -165,7 +165,7 @@ fn deleting_an_orphaned_pvc_is_not_suggested_unless_the_data_is_known_to_be_repl
     for (case, change) in cases {
         let mut world = World::with(leftover);
         change(&mut world);
-        assert_eq!(world.finding(Code::ClaimsLeftOver).next, None, "{case}");
+        assert_eq!(world.finding(Code::ClaimsOrphaned).next, None, "{case}");
     }
 }
 
@@ -186,7 +186,7 @@ fn pvcs_in_use_or_of_another_statefulset_are_not_orphaned() {
         world.set().replicas = 2;
     });
     assert_eq!(in_use.report().leftovers[0].used_by.as_ref().unwrap().as_str(), "db-2");
-    assert!(!in_use.says(Code::ClaimsLeftOver));
+    assert!(!in_use.has_finding(Code::ClaimsOrphaned));
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn the_pvcs_of_a_statefulset_scaled_to_0_are_a_note() {
         world.snapshot.pods.clear();
         world.topology.members.clear();
     });
-    let finding = world.finding(Code::ClaimsLeftOver);
+    let finding = world.finding(Code::ClaimsOrphaned);
     assert_eq!((finding.severity, finding.next), (Severity::Note, None));
     assert_eq!(world.report().head.verdict, "scaled to 0");
 }
@@ -223,7 +223,7 @@ fn a_pending_expansion_is_a_note_and_a_failed_one_a_warning() {
 #[test]
 fn a_finished_resize_is_not_reported() {
     let world = World::with(|world| world.claim(0).conditions = vec![condition("Resizing", "False", "", "")]);
-    assert!(!world.says(Code::ResizePending));
+    assert!(!world.has_finding(Code::ResizePending));
 }
 
 #[test]
@@ -244,5 +244,5 @@ fn a_pending_pvc_is_the_reason_of_its_pending_pod() {
     });
     let finding = world.finding(Code::PodPending);
     assert_eq!(finding.message, "pod/db-2 has been pending for 24h: pvc/data-db-2 is pending");
-    assert!(world.says(Code::ClaimPending));
+    assert!(world.has_finding(Code::ClaimPending));
 }

@@ -3,13 +3,13 @@
 use super::build::{Change, World, labels};
 use crate::model::{Code, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, Severity, Taint};
 
-fn declared(world: &mut World) {
+fn add_taint(world: &mut World) {
     let [key, value, effect] = [OUT_OF_SERVICE_TAINT, "nodeshutdown", "NoExecute"].map(str::to_owned);
     world.node(2).taints.push(Taint { key, value, effect });
 }
 
 fn for_member(world: &mut World, namespace: &str, pod: &str) {
-    declared(world);
+    add_taint(world);
     let [of_namespace, of_pod] = OUT_OF_SERVICE_LABELS;
     world.node(2).meta.labels.extend(labels(&[(of_namespace, namespace), (of_pod, pod)]));
     // No volume of the StatefulSet is pinned there any more.
@@ -26,7 +26,7 @@ fn migrate_finish_is_suggested_for_a_node_that_migrate_tainted() {
 
 #[test]
 fn another_out_of_service_taint_is_reported_if_a_volume_is_pinned_there() {
-    let finding = World::with(declared).finding(Code::NodeOutOfService);
+    let finding = World::with(add_taint).finding(Code::NodeOutOfService);
     assert_eq!(finding.message, "node/node-3 is Ready but still marked out of service");
     assert_eq!(
         finding.next.as_deref(),
@@ -50,6 +50,6 @@ fn out_of_service_nodes_that_are_down_or_unrelated_are_not_reported() {
         },
     ];
     for (at, change) in cases.into_iter().enumerate() {
-        assert!(!World::with(change).says(Code::NodeOutOfService), "case {at}");
+        assert!(!World::with(change).has_finding(Code::NodeOutOfService), "case {at}");
     }
 }

@@ -12,7 +12,7 @@ fn objection(pod: &str, code: &'static str, why: Known<String>) -> MemberBlocker
 }
 
 /// A cluster of peers with one change.
-fn equals(change: impl FnOnce(&mut World)) -> World {
+fn peer_cluster(change: impl FnOnce(&mut World)) -> World {
     World::with(|world| {
         world.engine = "cassandra";
         world.topology = Topology { members: ["db-0", "db-1", "db-2"].map(peer).to_vec(), ..Topology::unknown([], "") };
@@ -22,7 +22,7 @@ fn equals(change: impl FnOnce(&mut World)) -> World {
 
 #[test]
 fn a_cluster_of_peers_needs_no_primary() {
-    let world = equals(|_| {});
+    let world = peer_cluster(|_| {});
     let report = world.report();
     assert_eq!(report.findings, Vec::<Finding>::new());
     assert_eq!(report.head.verdict, "safe to stop: db-0..db-2, one at a time");
@@ -32,7 +32,7 @@ fn a_cluster_of_peers_needs_no_primary() {
 
 #[test]
 fn an_objection_of_the_engine_applies_only_to_its_ordinal() {
-    let world = equals(|world| {
+    let world = peer_cluster(|world| {
         let known = Known::Value("k1 would keep 0 of 1 copies".to_owned());
         let unknown = Known::unknown("replication is not known (not asked)");
         world.topology.objections =
@@ -44,17 +44,17 @@ fn an_objection_of_the_engine_applies_only_to_its_ordinal() {
 
 #[test]
 fn a_member_that_does_not_respond_is_unknown_and_the_others_are_not() {
-    let world = equals(|world| *world.member(2) = Member::unknown("db-2".into(), "no answer within 5s"));
+    let world = peer_cluster(|world| *world.member(2) = Member::unknown("db-2".into(), "no answer within 5s"));
     assert_eq!([world.safe(0), world.safe(1), world.safe(2)], ["yes", "yes", "unknown roleUnknown"]);
-    assert!(!world.says(Code::NoPrimary));
+    assert!(!world.has_finding(Code::NoPrimary));
     assert_eq!(world.finding(Code::ProbeFailed).severity, Severity::Warning);
 }
 
 #[test]
 fn a_detached_member_accepts_no_writes() {
-    let world = equals(|world| world.member(2).role = Known::Value(Role::Detached));
+    let world = peer_cluster(|world| world.member(2).role = Known::Value(Role::Detached));
     assert_eq!(world.report().head.primaries.value().map(Vec::len), Some(2));
-    assert!(!world.says(Code::NoPrimary));
+    assert!(!world.has_finding(Code::NoPrimary));
 }
 
 #[test]
@@ -67,18 +67,18 @@ fn a_detached_member_does_not_turn_replicas_into_peers() {
         detached(world);
         world.member(1).role = Known::Value(Role::Primary);
     });
-    assert!(two.says(Code::TwoPrimaries));
+    assert!(two.has_finding(Code::TwoPrimaries));
     let none = World::with(|world| {
         detached(world);
         world.member(0).role = Known::Value(Role::Replica);
     });
-    assert!(none.says(Code::NoPrimary));
+    assert!(none.has_finding(Code::NoPrimary));
 }
 
 #[test]
 fn pdbs_and_pod_states_count_for_peers_too() {
-    let world = equals(|world| {
-        world.snapshot.budgets = vec![mk_budget("db", 0)];
+    let world = peer_cluster(|world| {
+        world.snapshot.pdbs = vec![mk_pdb("db", 0)];
         world.not_ready(2);
     });
     assert_eq!([world.safe(0), world.safe(1), world.safe(2)], ["no budget", "no budget", "no alreadyDown"]);
@@ -86,7 +86,7 @@ fn pdbs_and_pod_states_count_for_peers_too() {
 
 #[test]
 fn peers_with_different_cluster_ids_are_reported() {
-    let world = equals(|world| {
+    let world = peer_cluster(|world| {
         for (ordinal, id) in ["a", "a", "b"].into_iter().enumerate() {
             world.member(ordinal).system_id = Some(id.to_owned());
         }

@@ -50,7 +50,7 @@ fn a_new_pod_may_be_pending() {
         world.pod(2).conditions[0].since = ago(5);
         world.pod(2).meta.created = ago(5);
     });
-    assert!(!world.says(Code::PodPending));
+    assert!(!world.has_finding(Code::PodPending));
     assert_eq!(world.row(2).state, PodState::Pending("containers are being created".to_owned()));
 }
 
@@ -78,7 +78,7 @@ fn a_pod_that_is_not_ready_shows_duration_and_reason() {
         "pod/db-1 has not been ready for 10m: container postgres fails its readiness probe"
     );
     assert_eq!(world.report().head.ready, 2);
-    assert!(!World::healthy().says(Code::PodNotReady));
+    assert!(!World::healthy().has_finding(Code::PodNotReady));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_terminating_pod_of_a_deleted_node_is_critical() {
 #[test]
 fn a_pod_within_its_grace_period_is_not_stuck() {
     let world = World::with(|world| world.pod(0).meta.deleting = ago(-20));
-    assert!(!world.says(Code::PodStuckTerminating));
+    assert!(!world.has_finding(Code::PodStuckTerminating));
     assert_eq!(world.row(0).state, PodState::Terminating);
 }
 
@@ -169,7 +169,7 @@ fn a_crash_loop_shows_the_last_exit_code_and_the_command_for_the_log() {
     );
     assert_eq!(finding.why, "the container exceeded its memory limit");
     assert_eq!(finding.next.as_deref(), Some("kubectl logs db-1 -c postgres --previous -n shop"));
-    assert!(!world.says(Code::PodNotReady));
+    assert!(!world.has_finding(Code::PodNotReady));
     let why = "container postgres: CrashLoopBackOff, exit code 137 (OOMKilled)";
     assert_eq!(world.row(1).state, PodState::NotReady(why.to_owned()));
 }
@@ -183,9 +183,9 @@ fn many_recent_restarts_are_a_restart_loop() {
             state.last_end = Some(end(1, "Error", seconds_ago));
         })
     };
-    assert!(restarted(5, 600).says(Code::PodRestarting));
-    assert!(!restarted(4, 10).says(Code::PodRestarting));
-    assert!(!restarted(50, 601).says(Code::PodRestarting));
+    assert!(restarted(5, 600).has_finding(Code::PodRestarting));
+    assert!(!restarted(4, 10).has_finding(Code::PodRestarting));
+    assert!(!restarted(50, 601).has_finding(Code::PodRestarting));
 }
 
 #[test]
@@ -196,13 +196,13 @@ fn a_pod_of_another_controller_with_an_ordinals_name_is_reported() {
     let finding = world.finding(Code::PodNotOwned);
     assert_eq!(finding.message, "pod/db-1 is not controlled by this StatefulSet but by ReplicaSet web");
     assert_eq!(world.row(1).state, PodState::Missing);
-    assert!(!world.says(Code::PodMissing));
+    assert!(!world.has_finding(Code::PodMissing));
 }
 
 #[test]
 fn a_pod_of_an_earlier_statefulset_of_the_same_name_is_reported() {
     let world = World::with(|world| world.pod(1).meta.owners[0].uid = "uid-before".into());
-    assert!(world.says(Code::PodNotOwned));
+    assert!(world.has_finding(Code::PodNotOwned));
 }
 
 #[test]
@@ -269,7 +269,7 @@ fn unreadable_pods_are_not_reported_as_missing() {
         world.topology.members.clear();
         world.gap(Resource::Pods, "not in the file");
     });
-    assert!(!world.says(Code::PodMissing));
+    assert!(!world.has_finding(Code::PodMissing));
     assert_eq!(world.row(0).state, PodState::Unknown("not in the file".to_owned()));
     assert_eq!(world.report().head.verdict, "pods unknown (not in the file)");
 }
@@ -282,5 +282,5 @@ fn ordinals_start_at_the_first_ordinal() {
     });
     let rows: Vec<_> = world.report().rows.iter().map(|row| (row.ordinal, row.wanted)).collect();
     assert_eq!(rows, [(0, false), (1, true), (2, true)]);
-    assert!(!world.says(Code::PodMissing));
+    assert!(!world.has_finding(Code::PodMissing));
 }

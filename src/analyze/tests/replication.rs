@@ -35,7 +35,7 @@ fn two_writable_members_are_two_primaries() {
     let finding = world.finding(Code::TwoPrimaries);
     assert_eq!(finding.message, "statefulset/db has 2 primaries: db-0 (timeline 4) and db-1 (timeline 5)");
     assert_eq!(world.report().head.verdict, "TWO PRIMARIES; no pod is safe to stop");
-    assert!(!World::healthy().says(Code::TwoPrimaries));
+    assert!(!World::healthy().has_finding(Code::TwoPrimaries));
 }
 
 #[test]
@@ -50,32 +50,32 @@ fn replicas_without_a_primary_are_critical() {
     assert_eq!(finding.message, "statefulset/db has no primary: none of its 3 members accepts writes");
     assert_eq!(world.report().head.verdict, "NO PRIMARY; no pod is safe to stop");
     assert_eq!(world.report().head.primaries, Known::Value(Vec::new()));
-    assert!(!world.says(Code::ReplicaDisconnected));
+    assert!(!world.has_finding(Code::ReplicaDisconnected));
 }
 
 #[test]
 fn a_member_with_an_unknown_role_may_be_the_primary() {
-    let silent = |fed: bool| {
+    let unreported = |receiving: bool| {
         World::with(|world| {
             *world.member(0) = Member::unknown("db-0".into(), "no answer within 5s");
             for ordinal in 1..3 {
-                world.member(ordinal).receiving = Some(Known::Value(fed));
+                world.member(ordinal).receiving = Some(Known::Value(receiving));
             }
         })
     };
-    let finding = silent(false).finding(Code::NoPrimary);
+    let finding = unreported(false).finding(Code::NoPrimary);
     assert_eq!(
         (finding.severity, finding.message.as_str()),
         (Severity::Critical, "statefulset/db has no known primary: the role of db-0 is unknown (no answer within 5s)")
     );
-    assert_eq!(silent(true).finding(Code::NoPrimary).severity, Severity::Warning);
+    assert_eq!(unreported(true).finding(Code::NoPrimary).severity, Severity::Warning);
 }
 
 #[test]
 fn a_standby_leader_or_unknown_roles_are_not_reported_as_no_primary() {
     let standby = World::with(|world| world.member(0).role = Known::Value(Role::StandbyLeader));
-    assert!(!standby.says(Code::NoPrimary));
-    assert!(!World::with(World::without_roles).says(Code::NoPrimary));
+    assert!(!standby.has_finding(Code::NoPrimary));
+    assert!(!World::with(World::without_roles).has_finding(Code::NoPrimary));
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a_replica_that_receives_no_changes_is_disconnected() {
     });
     assert_eq!(world.finding(Code::ReplicaDisconnected).message, "pod/db-1 receives no changes (in archive recovery)");
     let unknown = World::with(|world| world.member(1).receiving = Some(Known::unknown("not said")));
-    assert!(!unknown.says(Code::ReplicaDisconnected));
+    assert!(!unknown.has_finding(Code::ReplicaDisconnected));
 }
 
 #[test]
@@ -97,8 +97,8 @@ fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
         world.member(1).timeline = Some(3);
         world.member(1).receiving = Some(Known::Value(false));
     });
-    assert!(older.says(Code::TimelineDiverged));
-    assert!(!older.says(Code::ReplicaDisconnected));
+    assert!(older.has_finding(Code::TimelineDiverged));
+    assert!(!older.has_finding(Code::ReplicaDisconnected));
     let foreign = World::with(|world| world.member(1).system_id = Some("99".to_owned()));
     assert_eq!(
         foreign.finding(Code::TimelineDiverged).message,
@@ -109,7 +109,7 @@ fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
 #[test]
 fn a_streaming_replica_on_an_older_timeline_has_not_diverged() {
     let world = World::with(|world| world.member(1).timeline = Some(3));
-    assert!(!world.says(Code::TimelineDiverged));
+    assert!(!world.has_finding(Code::TimelineDiverged));
 }
 
 #[test]
@@ -125,16 +125,16 @@ fn data_of_two_clusters_is_reported_even_without_a_primary() {
 fn lag_is_reported_only_above_the_limit() {
     let world = World::with(|world| *world.member(2) = mk_replica("db-2", 18 << 20));
     assert_eq!(world.finding(Code::LagHigh).message, "pod/db-2 is 18Mi (4s) behind, limit 16Mi (--max-lag)");
-    assert!(!World::with(|world| *world.member(2) = mk_replica("db-2", 16 << 20)).says(Code::LagHigh));
+    assert!(!World::with(|world| *world.member(2) = mk_replica("db-2", 16 << 20)).has_finding(Code::LagHigh));
     let unknown = World::with(|world| world.member(2).lag = None);
-    assert!(!unknown.says(Code::LagHigh));
+    assert!(!unknown.has_finding(Code::LagHigh));
 }
 
 #[test]
 fn paused_replay_is_reported() {
     let world = World::with(|world| world.member(2).replay_paused = true);
     assert_eq!(world.finding(Code::ReplayPaused).message, "pod/db-2 has replay paused");
-    assert!(!World::healthy().says(Code::ReplayPaused));
+    assert!(!World::healthy().has_finding(Code::ReplayPaused));
 }
 
 #[test]
@@ -150,8 +150,8 @@ fn too_few_synchronous_standbys_are_critical() {
         (finding.severity, finding.message.as_str()),
         (Severity::Critical, "statefulset/db has 1 of 2 synchronous standbys (ANY 2 (db_1, db_2))")
     );
-    assert!(!rule(Known::Value(2)).says(Code::SyncStandbyMissing));
-    assert!(!rule(Known::unknown("not said")).says(Code::SyncStandbyMissing));
+    assert!(!rule(Known::Value(2)).has_finding(Code::SyncStandbyMissing));
+    assert!(!rule(Known::unknown("not said")).has_finding(Code::SyncStandbyMissing));
 }
 
 #[test]
@@ -163,16 +163,16 @@ fn an_inactive_slot_retains_wal() {
         (Severity::Warning, "pod/db-0 retains 2Gi of WAL for inactive replication slot old")
     );
     assert_eq!(with(slot("db-0", false, 10 * GIB)).finding(Code::SlotInactive).severity, Severity::Critical);
-    assert!(!with(slot("db-0", true, 10 * GIB)).says(Code::SlotInactive));
-    assert!(!with(slot("db-1", false, 1024)).says(Code::SlotInactive));
+    assert!(!with(slot("db-0", true, 10 * GIB)).has_finding(Code::SlotInactive));
+    assert!(!with(slot("db-1", false, 1024)).has_finding(Code::SlotInactive));
     let two = World::with(|world| {
         world.topology.slots =
             vec![slot("db-0", false, GIB), Slot { name: "new".to_owned(), ..slot("db-0", false, 2 * GIB) }];
     });
-    let said = two.findings(Code::SlotInactive);
-    assert_eq!(said.len(), 1);
+    let reported = two.findings(Code::SlotInactive);
+    assert_eq!(reported.len(), 1);
     assert_eq!(
-        said[0].message,
+        reported[0].message,
         "pod/db-0 retains WAL for inactive slots: replication slot old (1Gi) and replication slot new (2Gi)"
     );
     assert_eq!(with(slot("db-0", false, 96)).finding(Code::SlotInactive).severity, Severity::Note);
@@ -197,8 +197,8 @@ fn members_without_pod_and_pods_without_member_are_reported() {
     assert_eq!(stranger.finding(Code::MemberWithoutPod).message, "statefulset/db has member db-9, which has no pod");
     let unknown = World::with(|world| drop(world.topology.members.remove(2)));
     assert_eq!(unknown.finding(Code::PodWithoutMember).message, "pod/db-2 runs without being a member of the cluster");
-    assert!(!World::healthy().says(Code::MemberWithoutPod));
-    assert!(!World::healthy().says(Code::PodWithoutMember));
+    assert!(!World::healthy().has_finding(Code::MemberWithoutPod));
+    assert!(!World::healthy().has_finding(Code::PodWithoutMember));
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn a_service_or_label_for_writes_must_not_select_a_replica() {
     let right = World::with(|world| {
         world.pod(0).meta.labels.insert("example.com/role".to_owned(), "primary".to_owned());
     });
-    assert!(!right.says(Code::WritesToReplica));
+    assert!(!right.has_finding(Code::WritesToReplica));
 }
 
 #[test]
@@ -239,8 +239,8 @@ fn a_service_for_writes_that_selects_one_pod_must_select_the_primary() {
              '{\"spec\":{\"selector\":{\"statefulset.kubernetes.io/pod-name\":\"db-0\"}}}' -n shop"
         )
     );
-    assert!(!pinned("db-primary", "db-0").says(Code::WritesToReplica));
-    assert!(!pinned("db-1-debug", "db-1").says(Code::WritesToReplica));
+    assert!(!pinned("db-primary", "db-0").has_finding(Code::WritesToReplica));
+    assert!(!pinned("db-1-debug", "db-1").has_finding(Code::WritesToReplica));
 }
 
 #[test]
@@ -266,9 +266,9 @@ fn members_that_were_not_queried_are_not_reported_as_failed() {
         world.topology = Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "not asked");
         world.gap(Resource::Probes, "not asked (--no-probe)");
     });
-    assert!(!world.says(Code::ProbeFailed));
+    assert!(!world.has_finding(Code::ProbeFailed));
     assert_eq!(world.finding(Code::NotRead).message, "roles unknown (not asked (--no-probe))");
-    assert!(!World::with(World::without_roles).says(Code::ProbeFailed));
+    assert!(!World::with(World::without_roles).has_finding(Code::ProbeFailed));
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn the_output_of_an_earlier_pod_is_ignored() {
         old.pod_uid = "uid-before".into();
         world.snapshot.probes = vec![old];
     });
-    assert!(!world.says(Code::ProbeFailed));
+    assert!(!world.has_finding(Code::ProbeFailed));
 }
 
 #[test]
@@ -294,5 +294,5 @@ fn findings_of_the_engine_are_included() {
         }];
     });
     assert_eq!(world.finding(Code::FailoverPaused).message, "statefulset/db is paused");
-    assert!(!World::healthy().says(Code::FailoverPaused));
+    assert!(!World::healthy().has_finding(Code::FailoverPaused));
 }

@@ -57,7 +57,7 @@ fn a_pod_that_is_being_replaced_does_not_make_a_rollout_stuck() {
         world.not_ready(2);
         world.pod(2).conditions[0].since = ago(10);
     });
-    assert!(!world.says(Code::RolloutStuck));
+    assert!(!world.has_finding(Code::RolloutStuck));
     assert_eq!(world.report().head.rollout, Rollout::InProgress { updated: 1 });
 }
 
@@ -73,8 +73,8 @@ fn a_container_that_failed_once_does_not_make_a_rollout_stuck() {
             state.restarts = times;
         })
     };
-    assert!(!crashed(1).says(Code::RolloutStuck));
-    assert!(crashed(2).says(Code::RolloutStuck));
+    assert!(!crashed(1).has_finding(Code::RolloutStuck));
+    assert!(crashed(2).has_finding(Code::RolloutStuck));
 }
 
 #[test]
@@ -84,13 +84,13 @@ fn with_parallel_a_broken_pod_of_an_old_revision_does_not_block_the_rollout() {
         crash(world, 0);
         world.set().pod_management = PodManagement::Parallel;
     });
-    assert!(!world.says(Code::RolloutStuck));
+    assert!(!world.has_finding(Code::RolloutStuck));
 }
 
 #[test]
 fn a_broken_pod_without_a_rollout_is_not_a_stuck_rollout() {
     let world = World::with(|world| crash(world, 2));
-    assert!(!world.says(Code::RolloutStuck));
+    assert!(!world.has_finding(Code::RolloutStuck));
     assert_eq!(world.report().head.rollout, Rollout::Complete);
 }
 
@@ -134,7 +134,7 @@ fn a_partition_without_a_rollout_is_a_note() {
         (finding.severity, finding.message.as_str()),
         (Severity::Note, "statefulset/db has partition 3: template changes reach no pod")
     );
-    assert!(!World::with(|world| world.set().update = partition(0)).says(Code::PartitionLeft));
+    assert!(!World::with(|world| world.set().update = partition(0)).has_finding(Code::PartitionLeft));
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn with_on_delete_old_pods_wait_to_be_deleted() {
         changed(world, &[0, 1, 2]);
         world.set().update = UpdateStrategy::OnDelete;
     });
-    assert!(!complete.says(Code::OnDeletePending));
+    assert!(!complete.has_finding(Code::OnDeletePending));
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn a_statefulset_that_is_being_deleted_shows_whether_its_pvcs_are_kept() {
         world.set().when_deleted = ClaimPolicy::Delete;
     });
     assert_eq!(deleted.finding(Code::SetDeleting).severity, Severity::Critical);
-    assert!(!World::healthy().says(Code::SetDeleting));
+    assert!(!World::healthy().has_finding(Code::SetDeleting));
 }
 
 #[test]
@@ -174,8 +174,8 @@ fn a_controller_that_has_not_observed_the_latest_generation_is_reported() {
         world.finding(Code::ControllerBehind).message,
         "statefulset/db has generation 4, but the controller has only observed generation 1"
     );
-    let silent = World::with(|world| world.set().status.observed_generation = None);
-    assert!(!silent.says(Code::ControllerBehind));
+    let unreported = World::with(|world| world.set().status.observed_generation = None);
+    assert!(!unreported.has_finding(Code::ControllerBehind));
 }
 
 #[test]
@@ -190,5 +190,5 @@ fn retention_policies_that_delete_data_suggest_the_command_to_change_them() {
         world.set().when_scaled = ClaimPolicy::Delete;
         world.set().claim_templates.clear();
     });
-    assert!(!no_claims.says(Code::PolicyDeletesData));
+    assert!(!no_claims.has_finding(Code::PolicyDeletesData));
 }

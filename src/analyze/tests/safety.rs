@@ -79,14 +79,10 @@ const BLOCKERS: &[Case] = &[
     ),
     (
         "a PDB allows no eviction",
-        |world| world.snapshot.budgets = vec![mk_budget("db", 0)],
+        |world| world.snapshot.pdbs = vec![mk_pdb("db", 0)],
         ["no primary budget", "no budget", "no budget"],
     ),
-    (
-        "two PDBs",
-        |world| world.snapshot.budgets.push(mk_budget("other", 1)),
-        ["no primary budget", "no budget", "no budget"],
-    ),
+    ("two PDBs", |world| world.snapshot.pdbs.push(mk_pdb("other", 1)), ["no primary budget", "no budget", "no budget"]),
     (
         "PDBs are forbidden",
         |world| world.gap(Resource::Budgets, "forbidden"),
@@ -94,7 +90,7 @@ const BLOCKERS: &[Case] = &[
     ),
     (
         "a PDB without status",
-        |world| world.snapshot.budgets[0].observed = false,
+        |world| world.snapshot.pdbs[0].observed = false,
         ["no primary", "unknown budget", "unknown budget"],
     ),
     (
@@ -214,7 +210,7 @@ fn the_verdict_lists_the_pods_that_are_safe_to_stop() {
     let cases: [(Change, &str); 7] = [
         (|_| {}, "safe to stop: db-1 or db-2, one at a time"),
         (|world| *world.member(2) = mk_replica("db-2", 18 << 20), "safe to stop: db-2"),
-        (|world| world.snapshot.budgets = vec![mk_budget("db", 0)], "no pod is safe to stop"),
+        (|world| world.snapshot.pdbs = vec![mk_pdb("db", 0)], "no pod is safe to stop"),
         (World::without_roles, "unknown which pods are safe to stop: cluster role unknown (no engine recognised)"),
         (|world| *world.member(0) = mk_replica("db-0", 0), "NO PRIMARY; no pod is safe to stop"),
         (

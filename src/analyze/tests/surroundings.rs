@@ -9,7 +9,7 @@ fn a_missing_governing_service_is_reported() {
         world.snapshot.services.clear();
         world.gap(Resource::Services, "forbidden: list services");
     });
-    assert!(!unread.says(Code::ServiceMissing));
+    assert!(!unread.has_finding(Code::ServiceMissing));
     let unnamed = World::with(|world| world.set().service.clear());
     assert_eq!(unnamed.finding(Code::ServiceMissing).severity, Severity::Note);
 }
@@ -18,7 +18,7 @@ fn a_missing_governing_service_is_reported() {
 fn a_governing_service_must_be_headless() {
     let world = World::with(|world| world.snapshot.services[0].cluster_ip = "10.96.0.7".to_owned());
     assert_eq!(world.finding(Code::ServiceNotHeadless).message, "service/db is not headless");
-    assert!(!World::healthy().says(Code::ServiceNotHeadless));
+    assert!(!World::healthy().has_finding(Code::ServiceNotHeadless));
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn a_governing_service_must_select_the_pods() {
     let world = World::with(|world| world.snapshot.services[0].selector = labels(&[("app", "web")]));
     assert_eq!(world.finding(Code::ServiceSelectsNothing).message, "service/db selects no pod of the StatefulSet");
     let by_hand = World::with(|world| world.snapshot.services[0].selector.clear());
-    assert!(!by_hand.says(Code::ServiceSelectsNothing));
+    assert!(!by_hand.has_finding(Code::ServiceSelectsNothing));
 }
 
 #[test]
@@ -47,81 +47,78 @@ fn a_pod_that_is_not_ready_needs_a_dns_name_only_if_the_service_publishes_it() {
             world.snapshot.services[0].publish_not_ready = publish;
         })
     };
-    assert!(!down(false).says(Code::NameMissing));
-    assert!(down(true).says(Code::NameMissing));
+    assert!(!down(false).has_finding(Code::NameMissing));
+    assert!(down(true).has_finding(Code::NameMissing));
     let unread = World::with(|world| {
         world.snapshot.endpoints.clear();
         world.gap(Resource::Endpoints, "forbidden: list endpointslices");
     });
-    assert!(!unread.says(Code::NameMissing));
+    assert!(!unread.has_finding(Code::NameMissing));
     let why = Known::unknown("forbidden: list endpointslices");
     assert_eq!(unread.report().head.service.names_answering, why);
 }
 
 #[test]
 fn several_members_without_a_pdb_are_a_note() {
-    let world = World::with(|world| world.snapshot.budgets.clear());
-    let finding = world.finding(Code::BudgetMissing);
+    let world = World::with(|world| world.snapshot.pdbs.clear());
+    let finding = world.finding(Code::PdbMissing);
     assert_eq!(finding.next.as_deref(), Some("kubectl create pdb db --selector=app=db --max-unavailable=1 -n shop"));
     let single = World::with(|world| {
-        world.snapshot.budgets.clear();
+        world.snapshot.pdbs.clear();
         world.set().replicas = 1;
     });
-    assert!(!single.says(Code::BudgetMissing));
+    assert!(!single.has_finding(Code::PdbMissing));
     let by_expression = World::with(|world| {
-        world.snapshot.budgets.clear();
+        world.snapshot.pdbs.clear();
         world.set().selector.labels.clear();
     });
-    assert_eq!(by_expression.finding(Code::BudgetMissing).next, None);
+    assert_eq!(by_expression.finding(Code::PdbMissing).next, None);
     let unread = World::with(|world| {
-        world.snapshot.budgets.clear();
+        world.snapshot.pdbs.clear();
         world.gap(Resource::Budgets, "forbidden: list poddisruptionbudgets");
     });
-    assert!(!unread.says(Code::BudgetMissing));
+    assert!(!unread.has_finding(Code::PdbMissing));
 }
 
 #[test]
 fn a_pdb_without_selector_covers_no_pod_and_an_empty_selector_every_pod() {
-    let none = World::with(|world| world.snapshot.budgets[0].has_selector = false);
-    assert!(none.says(Code::BudgetMissing));
-    let all = World::with(|world| world.snapshot.budgets[0].selector = Selector::default());
-    assert!(!all.says(Code::BudgetMissing));
+    let none = World::with(|world| world.snapshot.pdbs[0].has_selector = false);
+    assert!(none.has_finding(Code::PdbMissing));
+    let all = World::with(|world| world.snapshot.pdbs[0].selector = Selector::default());
+    assert!(!all.has_finding(Code::PdbMissing));
 }
 
 #[test]
 fn a_blocking_pdb_shows_healthy_and_required_pods() {
-    let world = World::with(|world| world.snapshot.budgets = vec![mk_budget("db", 0)]);
-    let finding = world.finding(Code::BudgetBlocks);
+    let world = World::with(|world| world.snapshot.pdbs = vec![mk_pdb("db", 0)]);
+    let finding = world.finding(Code::PdbBlocks);
     assert_eq!(finding.message, "pdb/db allows no eviction: 2 healthy, 2 required (maxUnavailable 1)");
     assert_eq!(finding.why, "draining a node waits until more pods are healthy");
     let rigid = World::with(|world| {
-        world.snapshot.budgets[0] = {
-            let mut budget = mk_budget("db", 0);
-            (budget.current_healthy, budget.desired_healthy) = (3, 3);
-            budget
+        world.snapshot.pdbs[0] = {
+            let mut pdb = mk_pdb("db", 0);
+            (pdb.current_healthy, pdb.desired_healthy) = (3, 3);
+            pdb
         }
     });
-    assert!(rigid.finding(Code::BudgetBlocks).why.starts_with("it requires every pod"));
+    assert!(rigid.finding(Code::PdbBlocks).why.starts_with("it requires every pod"));
     let uncounted = World::with(|world| {
-        world.snapshot.budgets = vec![mk_budget("db", 0)];
-        world.snapshot.budgets[0].observed = false;
+        world.snapshot.pdbs = vec![mk_pdb("db", 0)];
+        world.snapshot.pdbs[0].observed = false;
     });
-    assert!(!uncounted.says(Code::BudgetBlocks));
+    assert!(!uncounted.has_finding(Code::PdbBlocks));
 }
 
 #[test]
 fn several_pdbs_that_cover_one_pod_are_reported() {
-    let world = World::with(|world| world.snapshot.budgets.push(mk_budget("all", 1)));
-    assert_eq!(
-        world.finding(Code::BudgetsOverlap).message,
-        "pods db-0, db-1 and db-2 are covered by 2 PDBs: all and db"
-    );
+    let world = World::with(|world| world.snapshot.pdbs.push(mk_pdb("all", 1)));
+    assert_eq!(world.finding(Code::PdbsOverlap).message, "pods db-0, db-1 and db-2 are covered by 2 PDBs: all and db");
     let elsewhere = World::with(|world| {
-        let mut other = mk_budget("all", 1);
+        let mut other = mk_pdb("all", 1);
         other.meta.namespace = "web".into();
-        world.snapshot.budgets.push(other);
+        world.snapshot.pdbs.push(other);
     });
-    assert!(!elsewhere.says(Code::BudgetsOverlap));
+    assert!(!elsewhere.has_finding(Code::PdbsOverlap));
 }
 
 #[test]
@@ -144,7 +141,7 @@ fn an_autoscaler_is_critical_where_scaling_down_deletes_data() {
         world.set().when_scaled = ClaimPolicy::Delete;
     });
     assert_eq!(deleting.finding(Code::AutoscalerPresent).severity, Severity::Critical);
-    assert!(!World::with(|world| scaled(world, "web")).says(Code::AutoscalerPresent));
+    assert!(!World::with(|world| scaled(world, "web")).has_finding(Code::AutoscalerPresent));
 }
 
 #[test]
@@ -164,7 +161,7 @@ fn operators_that_revert_changes_are_reported() {
     // A custom resource of another API group can have the same kind.
     assert_eq!(owned("example.com/v1", "CrdbCluster").report().head.owner.unwrap().title, "CrdbCluster cockroach");
     let helm = World::with(|world| world.set().meta.labels = labels(&[("app.kubernetes.io/managed-by", "Helm")]));
-    assert!(helm.report().head.owner.is_some() && !helm.says(Code::OwnedByOperator));
+    assert!(helm.report().head.owner.is_some() && !helm.has_finding(Code::OwnedByOperator));
 }
 
 #[test]
@@ -177,18 +174,18 @@ fn members_that_share_a_node_are_reported_if_another_is_free() {
         "pods db-1 and db-2 share node-2, while node-3 has no member; their volumes are pinned to that node"
     );
     assert_eq!(finding.why, "if that node fails, 2 of 3 members are down");
-    assert!(!world.says(Code::ZoneShared));
+    assert!(!world.has_finding(Code::ZoneShared));
     let tainted = World::with(|world| {
         share(world);
         let taint = Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() };
         world.node(2).taints = vec![taint];
     });
-    assert!(!tainted.says(Code::NodeShared));
+    assert!(!tainted.has_finding(Code::NodeShared));
     let cordoned = World::with(|world| {
         share(world);
         world.node(2).unschedulable = true;
     });
-    assert!(!cordoned.says(Code::NodeShared));
+    assert!(!cordoned.has_finding(Code::NodeShared));
 }
 
 #[test]
@@ -205,5 +202,5 @@ fn members_that_share_a_zone_are_reported_if_another_is_free() {
         share(world);
         world.node_down(2);
     });
-    assert!(!no_other.says(Code::ZoneShared));
+    assert!(!no_other.has_finding(Code::ZoneShared));
 }

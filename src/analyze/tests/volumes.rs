@@ -29,7 +29,7 @@ fn unreadable_pvs_are_not_reported_as_missing() {
         world.snapshot.volumes.clear();
         world.gap(Resource::Volumes, "forbidden: list persistentvolumes");
     });
-    assert!(!world.says(Code::VolumeMissing));
+    assert!(!world.has_finding(Code::VolumeMissing));
     assert_eq!(world.finding(Code::NotRead).message, "PVs unknown (forbidden: list persistentvolumes)");
 }
 
@@ -62,7 +62,7 @@ fn a_released_pv_of_another_pvc_is_not_reported() {
         other.phase = "Released".to_owned();
         world.snapshot.volumes.push(other);
     });
-    assert!(!world.says(Code::VolumeReleased));
+    assert!(!world.has_finding(Code::VolumeReleased));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn a_failed_pv_shows_its_message() {
         world.volume(0).message = "could not be recycled.".to_owned();
     });
     assert_eq!(world.finding(Code::VolumeFailed).message, "pv/pv-0 (data-db-0) has failed: could not be recycled");
-    assert!(!World::with(|world| world.volume(0).phase = "Available".to_owned()).says(Code::VolumeFailed));
+    assert!(!World::with(|world| world.volume(0).phase = "Available".to_owned()).has_finding(Code::VolumeFailed));
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn a_pv_that_belongs_to_another_or_an_earlier_pvc_is_reported() {
 #[test]
 fn a_reference_without_uid_is_only_a_reservation() {
     let world = World::with(|world| world.volume(0).claim.as_mut().unwrap().uid = "".into());
-    assert!(!world.says(Code::VolumeOfAnotherClaim));
+    assert!(!world.has_finding(Code::VolumeOfAnotherClaim));
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_volume_is_reported_from_85_percent_of_its_bytes_or_inodes() {
     for (bytes, inodes, expected) in cases {
         let world = World::with(|world| world.snapshot.usage = vec![usage(bytes, inodes, 20 * GIB)]);
         match expected {
-            None => assert!(!world.says(Code::VolumeFull), "{bytes} {inodes}"),
+            None => assert!(!world.has_finding(Code::VolumeFull), "{bytes} {inodes}"),
             Some((severity, message)) => {
                 let finding = world.finding(Code::VolumeFull);
                 assert_eq!((finding.severity, finding.message.as_str()), (severity, message));
@@ -133,7 +133,7 @@ fn a_volume_pinned_to_a_missing_node_is_critical() {
         world.snapshot.nodes.clear();
         world.gap(Resource::Nodes, "forbidden: list nodes");
     });
-    assert!(!unread.says(Code::VolumeNodeGone));
+    assert!(!unread.has_finding(Code::VolumeNodeGone));
 }
 
 #[test]
@@ -165,8 +165,8 @@ fn a_zonal_volume_is_usable_if_another_node_of_the_zone_is_ready() {
         world.node_down(1);
         world.snapshot.nodes.push(mk_node("node-4", "b"));
     });
-    assert!(!world.says(Code::VolumeNodeNotReady));
-    assert!(!world.says(Code::VolumeNodeCordoned));
+    assert!(!world.has_finding(Code::VolumeNodeNotReady));
+    assert!(!world.has_finding(Code::VolumeNodeCordoned));
 }
 
 #[test]
@@ -175,12 +175,12 @@ fn node_affinity_without_values_is_matched_against_every_node() {
     let world = World::with(|world| {
         world.volume(1).node_terms[0].labels = vec![exists.clone()];
     });
-    assert!(world.says(Code::VolumeNodeGone));
+    assert!(world.has_finding(Code::VolumeNodeGone));
     let labelled = World::with(|world| {
         world.volume(1).node_terms[0].labels = vec![exists];
         world.node(0).meta.labels.insert("disk".to_owned(), "ssd".to_owned());
     });
-    assert!(!labelled.says(Code::VolumeNodeGone));
+    assert!(!labelled.has_finding(Code::VolumeNodeGone));
 }
 
 #[test]
@@ -198,8 +198,8 @@ fn all_volumes_in_one_zone_are_reported_only_if_another_zone_has_nodes() {
         in_zone_a(world);
         world.snapshot.nodes.truncate(1);
     });
-    assert!(!only_zone.says(Code::VolumesInOneZone));
-    assert!(!World::healthy().says(Code::VolumesInOneZone));
+    assert!(!only_zone.has_finding(Code::VolumesInOneZone));
+    assert!(!World::healthy().has_finding(Code::VolumesInOneZone));
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn a_pvc_that_only_a_sidecar_mounts_does_not_count() {
     let world = World::with(|world| {
         world.set().template.containers[0].mounts = vec![("scratch".to_owned(), "/var/lib/postgresql/data".to_owned())];
     });
-    assert!(world.says(Code::DataWithoutClaim));
+    assert!(world.has_finding(Code::DataWithoutClaim));
 }
 
 #[test]
@@ -249,9 +249,9 @@ fn stateless_images_and_pvcs_of_the_pod_template_are_not_reported() {
             pod.claims.clear();
         }
     });
-    assert!(!stateless.says(Code::DataWithoutClaim));
+    assert!(!stateless.has_finding(Code::DataWithoutClaim));
     let named = World::with(|world| world.set().claim_templates.clear());
-    assert!(!named.says(Code::DataWithoutClaim));
+    assert!(!named.has_finding(Code::DataWithoutClaim));
     assert_eq!(named.row(1).claims[0].name.as_str(), "data-db-1");
 }
 
@@ -271,7 +271,7 @@ fn a_node_that_an_interrupted_migration_blocks_is_reported_with_its_run() {
         world.node(2).taints =
             vec![Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() }];
     });
-    assert!(!other.says(Code::VolumeNodeHeld));
+    assert!(!other.has_finding(Code::VolumeNodeHeld));
 }
 
 #[test]
@@ -285,6 +285,6 @@ fn a_volume_retained_by_a_migration_is_only_a_note() {
     let finding = world.finding(Code::VolumeRetained);
     assert_eq!(finding.severity, Severity::Note);
     assert_eq!(finding.next.as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
-    assert!(!world.says(Code::VolumeReleased));
-    assert!(!World::healthy().says(Code::VolumeRetained));
+    assert!(!world.has_finding(Code::VolumeReleased));
+    assert!(!World::healthy().has_finding(Code::VolumeRetained));
 }

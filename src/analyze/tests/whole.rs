@@ -29,7 +29,7 @@ fn unreadable_objects_are_one_finding_and_not_reported_as_missing() {
     let world = World::with(|world| {
         let snapshot = &mut world.snapshot;
         (snapshot.claims, snapshot.volumes, snapshot.nodes) = (Vec::new(), Vec::new(), Vec::new());
-        (snapshot.budgets, snapshot.services, snapshot.endpoints) = (Vec::new(), Vec::new(), Vec::new());
+        (snapshot.pdbs, snapshot.services, snapshot.endpoints) = (Vec::new(), Vec::new(), Vec::new());
         for resource in [
             Resource::Claims,
             Resource::Volumes,
@@ -66,7 +66,7 @@ fn unreadable_objects_that_a_statefulset_does_not_need_are_not_reported() {
         world.gap(Resource::Volumes, "forbidden");
         world.gap(Resource::Probes, "refused");
     });
-    assert!(!world.says(Code::NotRead));
+    assert!(!world.has_finding(Code::NotRead));
 }
 
 #[test]
@@ -96,9 +96,9 @@ fn a_report_does_not_depend_on_the_other_statefulsets() {
         set.meta.annotations = labels(&[(ENGINE_ANNOTATION, "generic")]);
         snapshot.workloads.push(set);
         snapshot.services.push(mk_service(&name, &[("app", &name)]));
-        let mut budget = mk_budget(&name, 1);
-        budget.selector.labels = labels(&[("app", &name)]);
-        snapshot.budgets.push(budget);
+        let mut pdb = mk_pdb(&name, 1);
+        pdb.selector.labels = labels(&[("app", &name)]);
+        snapshot.pdbs.push(pdb);
         for ordinal in 0..10 {
             let pod = format!("{name}-{ordinal}");
             let claim = format!("data-{pod}");

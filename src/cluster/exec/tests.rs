@@ -80,7 +80,7 @@ async fn coordinate(
         }
     });
     let config = kube::Config::new(format!("http://{address}").parse().unwrap());
-    let cluster = Cluster::over(kube::Client::try_from(config).unwrap(), "shop", Duration::from_secs(10));
+    let cluster = Cluster::from_client(kube::Client::try_from(config).unwrap(), "shop", Duration::from_secs(10));
     let probe = Probe { id: "command", container: "main".into(), argv: Script::argv("secret script", &["argument"]) };
     let before = async {
         tokio::time::sleep(first).await;

@@ -10,31 +10,31 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::RelocationContext;
-use super::pods::{Side, VOLUMES, WORK};
+use super::pods::{Side, VOLUMES_DIR, WORK_DIR};
 use crate::cluster::{Address, Cluster, ClusterError};
 use crate::model::{Answer, PodName, Probe};
 use crate::phrase::bytes;
 use crate::plan::{Measure, RelocatedClaim};
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
-use kubectl_stateful_mover::key::OneTime;
+use kubectl_stateful_mover::key::KeyPair;
 use kubectl_stateful_mover::order::{
     Extent, ManifestOrder, PassKind, ReceiveOrder, STREAMS, SendOrder, VERSION, WRITE_SECONDS,
 };
 
 /// Timeout for installing the mover in a pod.
-const SEND_LIMIT: Duration = Duration::from_secs(120);
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long the receiver waits for the sender, in seconds.
 const SENDER_SECONDS: u32 = 30;
 
 /// How long to wait for the error of the other mover after one has failed.
-const REASON_LIMIT: Duration = Duration::from_secs(5);
+const PEER_ERROR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Estimated downtime in addition to the last pass: stop, bind the new volumes, start.
 const FIXED_DOWNTIME: Duration = Duration::from_secs(10);
 
 /// A pass that takes more than this share of an earlier one counts as not shorter.
-const SHRINKS: f64 = 0.9;
+const CONVERGENCE_RATIO: f64 = 0.9;
 
 /// Why a copy failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,13 +58,13 @@ struct Session<'a> {
     work: &'a str,
     pass: PassKind,
     verify: Extent,
-    /// How the progress line names it.
-    words: &'a str,
+    /// The label in the progress line.
+    description: &'a str,
 }
 
 impl Session<'_> {
     /// Copies while the member is running.
-    const LIVE: Self = Self { work: "send", pass: PassKind::Live, verify: Extent::Unverified, words: "" };
+    const LIVE: Self = Self { work: "send", pass: PassKind::Live, verify: Extent::Unverified, description: "" };
 }
 
 /// The copy of the volumes of one member.
@@ -76,7 +76,7 @@ pub(crate) struct VolumeCopy<'a> {
     /// The mover programs for the source and the target node.
     pub(crate) programs: [Vec<u8>; 2],
     /// Reports the progress and what remains.
-    pub(crate) say: &'a dyn Fn(String, Option<Measure>),
+    pub(crate) on_progress: &'a dyn Fn(String, Option<Measure>),
 }
 
 impl VolumeCopy<'_> {
@@ -84,36 +84,39 @@ impl VolumeCopy<'_> {
     ///
     /// # Errors
     /// If copying fails, or the data changes faster than it is copied.
-    pub(crate) async fn live(&self) -> Result<(), CopyError> {
-        self.send_movers().await?;
-        for one in &self.context.relocation.claims {
-            self.require_empty(one).await?;
+    pub(crate) async fn copy_live(&self) -> Result<(), CopyError> {
+        self.install_movers().await?;
+        for relocated in &self.context.relocation.claims {
+            self.require_empty(relocated).await?;
         }
-        let longest = Duration::from_secs(self.context.relocation.max_downtime_seconds);
-        let mut took: Vec<Duration> = Vec::new();
+        let max_downtime = Duration::from_secs(self.context.relocation.max_downtime_seconds);
+        let mut durations: Vec<Duration> = Vec::new();
         loop {
-            let began = Instant::now();
-            let pass = took.len() + 1;
-            for one in &self.context.relocation.claims {
-                let words = format!("pass {pass}");
-                self.session(one, Session { words: &words, ..Session::LIVE }).await?;
+            let started = Instant::now();
+            let pass = durations.len() + 1;
+            for relocated in &self.context.relocation.claims {
+                let description = format!("pass {pass}");
+                self.run_session(relocated, Session { description: &description, ..Session::LIVE }).await?;
             }
-            took.push(began.elapsed());
-            for one in &self.context.relocation.claims {
-                match self.session(one, Session { work: "verify", words: "verifying", ..Session::LIVE }).await {
+            durations.push(started.elapsed());
+            for relocated in &self.context.relocation.claims {
+                match self
+                    .run_session(relocated, Session { work: "verify", description: "verifying", ..Session::LIVE })
+                    .await
+                {
                     // The next pass copies the differences.
                     Ok(_) | Err(SessionError::Mover(FaultKind::Mismatch, _)) => {}
                     Err(failed) => return Err(failed.into()),
                 }
             }
-            let Some(last) = took.last().filter(|_| pass > 1) else { continue };
+            let Some(last) = durations.last().filter(|_| pass > 1) else { continue };
             let predicted = *last * 2 + FIXED_DOWNTIME;
-            if predicted <= longest {
+            if predicted <= max_downtime {
                 return Ok(());
             }
-            if let [.., first, second, third] = took.as_slice()
-                && third.as_secs_f64() > first.as_secs_f64() * SHRINKS
-                && second.as_secs_f64() > first.as_secs_f64() * SHRINKS
+            if let [.., first, second, third] = durations.as_slice()
+                && third.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
+                && second.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
             {
                 return Err(CopyError::Refused(format!(
                     "the volume changes as fast as it is copied: a pass takes {} s, so {} would be down for \
@@ -121,7 +124,7 @@ impl VolumeCopy<'_> {
                     third.as_secs(),
                     self.context.relocation.member,
                     predicted.as_secs(),
-                    longest.as_secs()
+                    max_downtime.as_secs()
                 )));
             }
         }
@@ -131,18 +134,18 @@ impl VolumeCopy<'_> {
     ///
     /// # Errors
     /// If copying fails, something still writes to the volume, or it exceeds the maximum downtime.
-    pub(crate) async fn rest(&self) -> Result<(), CopyError> {
-        let longest = Duration::from_secs(self.context.relocation.max_downtime_seconds);
+    pub(crate) async fn copy_final(&self) -> Result<(), CopyError> {
+        let max_downtime = Duration::from_secs(self.context.relocation.max_downtime_seconds);
         let work = async {
-            self.send_movers().await?;
+            self.install_movers().await?;
             let Err(failed) = self.last_pass().await else { return Ok(()) };
             if matches!(failed, SessionError::Mover(FaultKind::Io, _)) {
                 self.cluster.retain_copies(&self.context).await?;
             }
             Err(failed.into())
         };
-        tokio::time::timeout(longest, work).await.unwrap_or_else(|_| {
-            let seconds = longest.as_secs();
+        tokio::time::timeout(max_downtime, work).await.unwrap_or_else(|_| {
+            let seconds = max_downtime.as_secs();
             Err(CopyError::Refused(format!(
                 "copying the remaining changes takes longer than {seconds} s (--max-downtime)"
             )))
@@ -150,24 +153,24 @@ impl VolumeCopy<'_> {
     }
 
     async fn last_pass(&self) -> Result<(), SessionError> {
-        let last = Session { pass: PassKind::Final, words: "final pass", ..Session::LIVE };
-        for one in &self.context.relocation.claims {
-            self.session(one, last).await?;
+        let last = Session { pass: PassKind::Final, description: "final pass", ..Session::LIVE };
+        for relocated in &self.context.relocation.claims {
+            self.run_session(relocated, last).await?;
             if self.context.relocation.verify_all {
-                let all = Session { work: "verify", verify: Extent::Full, words: "verifying everything", ..last };
-                self.session(one, all).await?;
+                let all = Session { work: "verify", verify: Extent::Full, description: "verifying everything", ..last };
+                self.run_session(relocated, all).await?;
             }
         }
         Ok(())
     }
 
     /// Refuses a new volume with files that this run did not copy: the first pass would delete them.
-    async fn require_empty(&self, one: &RelocatedClaim) -> Result<(), CopyError> {
-        if self.cluster.has_copied_to(&self.context, one).await? {
+    async fn require_empty(&self, relocated: &RelocatedClaim) -> Result<(), CopyError> {
+        if self.cluster.has_copy_started(&self.context, relocated).await? {
             return Ok(());
         }
         let [_, writer] = &self.programs;
-        let root = PathBuf::from(format!("{VOLUMES}/{}", one.template));
+        let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let order = ManifestOrder { version: VERSION.to_owned(), root, digest: false };
         let mut files = None;
         let listing = self.run(Side::Writer, writer, "manifest", &order, |event| {
@@ -177,28 +180,32 @@ impl VolumeCopy<'_> {
         });
         listing.await?;
         match files {
-            Some(0) => Ok(self.cluster.copies_to(&self.context, one).await?),
+            Some(0) => Ok(self.cluster.mark_copy_started(&self.context, relocated).await?),
             Some(files) => Err(CopyError::Refused(format!(
                 "the new volume of {} is not empty: it has {files} files, which copying would delete",
-                one.claim.name
+                relocated.claim.name
             ))),
-            None => Err(CopyError::Retryable(format!("the new volume of {} cannot be listed", one.claim.name))),
+            None => Err(CopyError::Retryable(format!("the new volume of {} cannot be listed", relocated.claim.name))),
         }
     }
 
-    async fn send_movers(&self) -> Result<(), CopyError> {
+    async fn install_movers(&self) -> Result<(), CopyError> {
         for (side, program) in [Side::Reader, Side::Writer].into_iter().zip(&self.programs) {
-            let (pod, file) = (PodName(side.pod(self.context.relocation)), mover(program));
-            let there = format!("test -x {file}");
-            let namespace = &self.context.subject.namespace;
+            let (pod, file) = (PodName(side.pod(self.context.relocation)), mover_path(program));
+            let test_script = format!("test -x {file}");
+            let namespace = &self.context.workload.namespace;
             if let Answer::Ended { exit_code: 0, .. } =
-                self.cluster.exec(namespace, &pod, &self.shell(&there), SEND_LIMIT).await
+                self.cluster.exec(namespace, &pod, &self.shell(&test_script), INSTALL_TIMEOUT).await
             {
                 continue;
             }
-            (self.say)(format!("installing the mover in {pod}"), None);
-            let take = format!("cat >{file}.new && chmod 755 {file}.new && mv {file}.new {file}");
-            match self.cluster.exec_with_input(namespace, &pod, &self.shell(&take), program, SEND_LIMIT).await {
+            (self.on_progress)(format!("installing the mover in {pod}"), None);
+            let install_script = format!("cat >{file}.new && chmod 755 {file}.new && mv {file}.new {file}");
+            match self
+                .cluster
+                .exec_with_input(namespace, &pod, &self.shell(&install_script), program, INSTALL_TIMEOUT)
+                .await
+            {
                 Answer::Ended { exit_code: 0, .. } => {}
                 Answer::Ended { exit_code, stderr, .. } => {
                     let why = stderr.lines().next().unwrap_or("no error output").to_owned();
@@ -224,41 +231,41 @@ impl VolumeCopy<'_> {
     }
 
     /// Runs one job. If the movers cannot connect, the error names the `NetworkPolicies` that may block them.
-    async fn session(&self, one: &RelocatedClaim, session: Session<'_>) -> Result<Outcome, SessionError> {
-        (self.say)(format!("{}: listing the files of {}", session.words, one.claim.name), None);
-        match self.meet(one, session).await {
+    async fn run_session(&self, relocated: &RelocatedClaim, session: Session<'_>) -> Result<Outcome, SessionError> {
+        (self.on_progress)(format!("{}: listing the files of {}", session.description, relocated.claim.name), None);
+        match self.run_mover_pair(relocated, session).await {
             Err(SessionError::Mover(FaultKind::Connection, why)) => {
-                let covering = self.cluster.covering(&self.context).await;
-                Err(SessionError::Mover(FaultKind::Connection, why + &covering))
+                let network_policy_hint = self.cluster.network_policy_hint(&self.context).await;
+                Err(SessionError::Mover(FaultKind::Connection, why + &network_policy_hint))
             }
             outcome => outcome,
         }
     }
 
-    async fn meet(
+    async fn run_mover_pair(
         &self,
-        one: &RelocatedClaim,
-        Session { work, pass, verify, words }: Session<'_>,
+        relocated: &RelocatedClaim,
+        Session { work, pass, verify, description }: Session<'_>,
     ) -> Result<Outcome, SessionError> {
         let [reader, writer] = &self.programs;
-        let keys = || OneTime::generate().map_err(|error| SessionError::Lost(error.to_string()));
-        let (own, other) = (keys()?, keys()?);
-        let root = PathBuf::from(format!("{VOLUMES}/{}", one.template));
+        let keys = || KeyPair::generate().map_err(|error| SessionError::Lost(error.to_string()));
+        let (sender_keys, receiver_keys) = (keys()?, keys()?);
+        let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let address = self.address_of_writer().await?;
         let receive = ReceiveOrder {
             version: VERSION.to_owned(),
             root: root.clone(),
-            key: other.private,
-            peer: own.public,
+            key: receiver_keys.private,
+            peer: sender_keys.public,
             listen: None,
             wait_seconds: SENDER_SECONDS,
         };
-        let (tell_port, port) = oneshot::channel();
-        let mut tell_port = Some(tell_port);
+        let (port_sender, port) = oneshot::channel();
+        let mut port_sender = Some(port_sender);
         let receiving = self.run(Side::Writer, writer, "receive", &receive, |event| {
-            if let (Event::Listening { port, .. }, Some(tell)) = (event, tell_port.take()) {
+            if let (Event::Listening { port, .. }, Some(sender)) = (event, port_sender.take()) {
                 // The sender is gone if it has failed.
-                let _ = tell.send(*port);
+                let _ = sender.send(*port);
             }
         });
         let sending = async {
@@ -267,10 +274,10 @@ impl VolumeCopy<'_> {
             let send = SendOrder {
                 version: VERSION.to_owned(),
                 root,
-                key: own.private,
-                peer: other.public,
+                key: sender_keys.private,
+                peer: receiver_keys.public,
                 connect: SocketAddr::new(address, port),
-                index: PathBuf::from(format!("{WORK}/{}.index", one.template)),
+                index: PathBuf::from(format!("{WORK_DIR}/{}.index", relocated.template)),
                 pass,
                 verify,
                 streams: STREAMS,
@@ -280,7 +287,7 @@ impl VolumeCopy<'_> {
             let mut outcome = None;
             self.run(Side::Reader, reader, work, &send, |event| match event {
                 Event::Progress { bytes, bytes_total, bytes_per_second, .. } => {
-                    self.report(words, &one.claim.name, [*bytes, *bytes_total, *bytes_per_second]);
+                    self.report(description, &relocated.claim.name, [*bytes, *bytes_total, *bytes_per_second]);
                 }
                 Event::Done(done) => outcome = Some(done.clone()),
                 Event::Listening { .. }
@@ -300,7 +307,7 @@ impl VolumeCopy<'_> {
                 receiving.await?;
                 Ok(outcome)
             }
-            received = &mut receiving => match (received, tokio::time::timeout(REASON_LIMIT, sending).await) {
+            received = &mut receiving => match (received, tokio::time::timeout(PEER_ERROR_TIMEOUT, sending).await) {
                 (Ok(()), Ok(outcome)) | (Err(_), Ok(outcome @ Err(_))) => outcome,
                 (Err(failed), _) => Err(failed),
                 (Ok(()), Err(_)) => Err(SessionError::Lost("the mover on the source node does not exit".to_owned())),
@@ -309,14 +316,14 @@ impl VolumeCopy<'_> {
     }
 
     /// Reports how many bytes of a PVC are copied, of how many, and how many in a second.
-    fn report(&self, words: &str, claim: &str, [done, total, rate]: [u64; 3]) {
-        let text = format!("{words}: {} of {} of {claim}, {}/s", bytes(done), bytes(total), bytes(rate));
-        (self.say)(text, Some(Measure { left: total.saturating_sub(done), whole: Some(total) }));
+    fn report(&self, description: &str, claim: &str, [done, total, rate]: [u64; 3]) {
+        let text = format!("{description}: {} of {} of {claim}, {}/s", bytes(done), bytes(total), bytes(rate));
+        (self.on_progress)(text, Some(Measure { remaining: total.saturating_sub(done), total: Some(total) }));
     }
 
     async fn address_of_writer(&self) -> Result<IpAddr, SessionError> {
         let name = Side::Writer.pod(self.context.relocation);
-        let address = Address::new("/api/v1", &self.context.subject.namespace, "pods", Some(&name));
+        let address = Address::new("/api/v1", &self.context.workload.namespace, "pods", Some(&name));
         let pod = self.cluster.read_object(&address).await.map_err(SessionError::Cluster)?;
         let ip = pod.pointer("/status/podIP").and_then(Value::as_str).and_then(|ip| ip.parse().ok());
         ip.ok_or_else(|| SessionError::Lost(format!("{name} has no IP address")))
@@ -329,23 +336,23 @@ impl VolumeCopy<'_> {
         program: &[u8],
         work: &str,
         order: &impl Serialize,
-        mut heard: impl FnMut(&Event),
+        mut on_line: impl FnMut(&Event),
     ) -> Result<(), SessionError> {
         let pod = PodName(side.pod(self.context.relocation));
         let order = serde_json::to_string(order).map_err(|error| SessionError::Lost(error.to_string()))? + "\n";
-        let probe = self.command(vec![mover(program), work.to_owned()]);
-        let (mut failed, mut strange) = (None, None);
+        let probe = self.command(vec![mover_path(program), work.to_owned()]);
+        let (mut failed, mut unparsed) = (None, None);
         let ended = self
             .cluster
-            .exec_streaming(&self.context.subject.namespace, &pod, &probe, order.as_bytes(), |line| {
+            .exec_streaming(&self.context.workload.namespace, &pod, &probe, order.as_bytes(), |line| {
                 match serde_json::from_str(line) {
                     Ok(Event::Failed { kind, message }) => failed = Some(SessionError::Mover(kind, message)),
-                    Ok(event) => heard(&event),
-                    Err(_) => strange = Some(line.to_owned()),
+                    Ok(event) => on_line(&event),
+                    Err(_) => unparsed = Some(line.to_owned()),
                 }
             })
             .await;
-        match (ended, failed, strange) {
+        match (ended, failed, unparsed) {
             (_, Some(failed), _) => Err(failed),
             (Ok(0), None, None) => Ok(()),
             (Ok(_), None, Some(line)) => {
@@ -358,8 +365,8 @@ impl VolumeCopy<'_> {
 }
 
 /// The path of the mover in a pod. It contains the version, so a newer mover never runs an older file.
-fn mover(program: &[u8]) -> String {
-    format!("{WORK}/mover-{VERSION}-{}", program.len())
+fn mover_path(program: &[u8]) -> String {
+    format!("{WORK_DIR}/mover-{VERSION}-{}", program.len())
 }
 
 /// Why a job failed.

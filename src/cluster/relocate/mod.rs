@@ -1,4 +1,4 @@
-//! The stages of a migration with copied volumes. Each stage first checks how far it is, so it can be repeated after a crash.
+//! The stages of a migration with copied volumes. Each stage first detects its progress, so it can be repeated after a crash.
 
 mod copy;
 mod pods;
@@ -19,7 +19,7 @@ use crate::plan::{Pin, Relocation, RunId, Stage, WorkloadRef};
 #[derive(Clone, Copy)]
 pub(crate) struct RelocationContext<'a> {
     /// The StatefulSet.
-    pub(crate) subject: &'a WorkloadRef,
+    pub(crate) workload: &'a WorkloadRef,
     /// The run.
     pub(crate) run: &'a RunId,
     /// The member, its nodes and its volumes.
@@ -28,14 +28,14 @@ pub(crate) struct RelocationContext<'a> {
 
 impl RelocationContext<'_> {
     /// Refuses an object with one of our names that was not created by this run.
-    fn is_ours(&self, object: &Value, name: &str) -> Result<(), ClusterError> {
-        let by = object.pointer("/metadata/labels").and_then(|labels| labels.get(HELPER_LABEL)?.as_str());
-        if by == Some(self.run.0.as_str()) {
+    fn require_owned(&self, object: &Value, name: &str) -> Result<(), ClusterError> {
+        let owning_run = object.pointer("/metadata/labels").and_then(|labels| labels.get(HELPER_LABEL)?.as_str());
+        if owning_run == Some(self.run.0.as_str()) {
             return Ok(());
         }
-        let whose =
-            by.map_or_else(|| "was not created by this program".to_owned(), |run| format!("belongs to run {run}"));
-        Err(ClusterError::Conflict(format!("{name} exists and {whose}: it is not changed")))
+        let ownership = owning_run
+            .map_or_else(|| "was not created by this program".to_owned(), |run| format!("belongs to run {run}"));
+        Err(ClusterError::Conflict(format!("{name} exists and {ownership}: it is not changed")))
     }
 }
 
@@ -55,87 +55,91 @@ impl Cluster {
     /// If this fails, or another user or controller changed the objects.
     pub(crate) async fn relocate(
         &self,
-        way: RelocationContext<'_>,
+        context: RelocationContext<'_>,
         stage: Stage,
     ) -> Result<StageProgress, ClusterError> {
-        let claims = &way.relocation.claims;
+        let claims = &context.relocation.claims;
         match stage {
             Stage::Protect => {
-                for one in claims {
-                    self.reclaim(&one.volume, "Retain").await?;
+                for relocated in claims {
+                    self.set_reclaim_policy(&relocated.volume, "Retain").await?;
                 }
             }
             Stage::Unprotect => {
-                for one in claims {
-                    self.unprotect(&way, one).await?;
+                for relocated in claims {
+                    self.unprotect(&context, relocated).await?;
                 }
             }
-            Stage::Prepare => return self.prepare(&way).await,
-            Stage::BlockNode => self.taint(&way, true).await?,
-            Stage::UnblockNode => self.taint(&way, false).await?,
-            Stage::AllowReturn => return self.allow_return(&way).await,
+            Stage::Prepare => return self.prepare(&context).await,
+            Stage::BlockNode => self.set_relocation_taint(&context, true).await?,
+            Stage::UnblockNode => self.set_relocation_taint(&context, false).await?,
+            Stage::AllowReturn => return self.allow_return(&context).await,
             Stage::Copy | Stage::Finish => {}
             Stage::Discard => {
-                if let StageProgress::Waiting(why) = self.end_copying(&way).await? {
+                if let StageProgress::Waiting(why) = self.delete_copy_pods(&context).await? {
                     return Ok(StageProgress::Waiting(why));
                 }
-                for one in claims {
-                    if let StageProgress::Waiting(why) = self.discard(&way, one).await? {
+                for relocated in claims {
+                    if let StageProgress::Waiting(why) = self.discard(&context, relocated).await? {
                         return Ok(StageProgress::Waiting(why));
                     }
                 }
             }
             Stage::Reserve => {
-                if let StageProgress::Waiting(why) = self.end_copying(&way).await? {
+                if let StageProgress::Waiting(why) = self.delete_copy_pods(&context).await? {
                     return Ok(StageProgress::Waiting(why));
                 }
-                for one in claims {
-                    if let StageProgress::Waiting(why) = self.reserve(&way, one).await? {
+                for relocated in claims {
+                    if let StageProgress::Waiting(why) = self.reserve(&context, relocated).await? {
                         return Ok(StageProgress::Waiting(why));
                     }
                 }
             }
-            Stage::Swap | Stage::SwapBack => return self.exchange_all(&way, stage).await,
+            Stage::Swap | Stage::SwapBack => return self.rebind_claims(&context, stage).await,
             Stage::Finalize => {
-                for one in claims {
-                    self.finalize(&way, one).await?;
+                for relocated in claims {
+                    self.finalize(&context, relocated).await?;
                 }
             }
         }
         Ok(StageProgress::Done)
     }
 
-    /// Creates the new volumes and the pods that copy. Done when both pods run and the new volumes are protected from deletion.
-    async fn prepare(&self, way: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
+    /// Creates the new volumes and the copy pods. Done when both pods run and the new volumes are protected from deletion.
+    async fn prepare(&self, context: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
         let mut awaited = None;
-        for one in &way.relocation.claims {
-            let maker = self.make_copy(way, one).await?;
-            awaited = awaited.or(maker);
+        for relocated in &context.relocation.claims {
+            let provisioning = self.ensure_copy_claim(context, relocated).await?;
+            awaited = awaited.or(provisioning);
         }
-        // Without a copy, the pod on the target node only reserves the place of the member, and proves that it can be scheduled there.
-        let sides = if way.relocation.empty { &[Side::Writer][..] } else { &[Side::Writer, Side::Reader] };
+        // Without a copy, the pod on the target node only reserves capacity for the member, and proves that it can be scheduled there.
+        let sides = if context.relocation.empty { &[Side::Writer][..] } else { &[Side::Writer, Side::Reader] };
         for &side in sides {
-            if let StageProgress::Waiting(why) = self.make_pod(way, side).await? {
+            if let StageProgress::Waiting(why) = self.ensure_copy_pod(context, side).await? {
                 return Ok(StageProgress::Waiting(awaited.unwrap_or(why)));
             }
         }
-        for one in &way.relocation.claims {
-            self.keep_copy(way, one).await?;
+        for relocated in &context.relocation.claims {
+            self.protect_new_volume(context, relocated).await?;
         }
         Ok(StageProgress::Done)
     }
 
-    /// Creates one of the pods that copy, unless it exists. Done when it runs.
-    async fn make_pod(&self, way: &RelocationContext<'_>, side: Side) -> Result<StageProgress, ClusterError> {
-        let name = side.pod(way.relocation);
-        let pods = |name| Address::new("/api/v1", &way.subject.namespace, "pods", name);
-        let Some(pod) = self.read_if_there(&pods(Some(&name))).await? else {
-            let set = self.read_set(way.subject).await?;
-            let pod = manifest(&set, way.relocation, way.run, side).map_err(ClusterError::Malformed)?;
+    /// Creates one of the copy pods, unless it exists. Done when it runs.
+    async fn ensure_copy_pod(
+        &self,
+        context: &RelocationContext<'_>,
+        side: Side,
+    ) -> Result<StageProgress, ClusterError> {
+        let name = side.pod(context.relocation);
+        let pods = |name| Address::new("/api/v1", &context.workload.namespace, "pods", name);
+        let Some(pod) = self.read_optional(&pods(Some(&name))).await? else {
+            let set = self.read_statefulset(context.workload).await?;
+            let pod = manifest(&set, context.relocation, context.run, side).map_err(ClusterError::Malformed)?;
             self.create_object(&pods(None), &pod).await?;
             return Ok(StageProgress::Waiting(format!("{name} is starting")));
         };
-        way.is_ours(&pod, &name)?;
+        context.require_owned(&pod, &name)?;
         let text = |path: &str| pod.pointer(path).and_then(Value::as_str);
         let ended = |what: &str| format!("/status/containerStatuses/0/state/terminated/{what}");
         match text("/status/phase") {
@@ -152,108 +156,121 @@ impl Cluster {
             }
             _ => {
                 let conditions = pod.pointer("/status/conditions").and_then(Value::as_array).into_iter().flatten();
-                let unplaced = conditions
-                    .filter(|one| one["type"] == "PodScheduled" && one["status"] == "False")
-                    .find_map(|one| one["message"].as_str());
-                let waits = text("/status/containerStatuses/0/state/waiting/reason");
-                Ok(StageProgress::Waiting(format!("{name} is starting ({})", unplaced.or(waits).unwrap_or("Pending"))))
+                let unschedulable = conditions
+                    .filter(|condition| condition["type"] == "PodScheduled" && condition["status"] == "False")
+                    .find_map(|condition| condition["message"].as_str());
+                let wait_reason = text("/status/containerStatuses/0/state/waiting/reason");
+                Ok(StageProgress::Waiting(format!(
+                    "{name} is starting ({})",
+                    unschedulable.or(wait_reason).unwrap_or("Pending")
+                )))
             }
         }
     }
 
-    /// Deletes the pods that copy. Done when they no longer exist: a PVC is not deleted while a pod uses it.
-    async fn end_copying(&self, way: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
-        let mut going = None;
+    /// Deletes the copy pods. Done when they no longer exist: a PVC is not deleted while a pod uses it.
+    async fn delete_copy_pods(&self, context: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
+        let mut terminating = None;
         for side in [Side::Reader, Side::Writer] {
-            let name = side.pod(way.relocation);
-            let address = Address::new("/api/v1", &way.subject.namespace, "pods", Some(&name));
-            let Some(pod) = self.read_if_there(&address).await? else { continue };
-            way.is_ours(&pod, &name)?;
+            let name = side.pod(context.relocation);
+            let address = Address::new("/api/v1", &context.workload.namespace, "pods", Some(&name));
+            let Some(pod) = self.read_optional(&address).await? else { continue };
+            context.require_owned(&pod, &name)?;
             if pod.pointer("/metadata/deletionTimestamp").is_none() {
                 let uid = pod.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default();
                 self.delete_object(&address, uid).await?;
             }
-            going = Some(StageProgress::Waiting(format!("{name} is terminating")));
+            terminating = Some(StageProgress::Waiting(format!("{name} is terminating")));
         }
-        Ok(going.unwrap_or(StageProgress::Done))
+        Ok(terminating.unwrap_or(StageProgress::Done))
     }
 
     /// Adds or removes the taint that keeps the member off its old node.
-    async fn taint(&self, way: &RelocationContext<'_>, hold: bool) -> Result<(), ClusterError> {
-        let node = &way.relocation.source.node;
-        let address = Address::of_cluster("nodes", Some(&node.name));
-        let found = self.read_same(&address, node).await?;
+    async fn set_relocation_taint(&self, context: &RelocationContext<'_>, add: bool) -> Result<(), ClusterError> {
+        let node = &context.relocation.source.node;
+        let address = Address::cluster_scoped("nodes", Some(&node.name));
+        let found = self.read_pinned(&address, node).await?;
         let taints = found.pointer("/spec/taints").and_then(Value::as_array).cloned().unwrap_or_default();
-        let key = format!("{RELOCATION_TAINT}{}", way.run);
+        let key = format!("{RELOCATION_TAINT}{}", context.run);
         let is_ours = |taint: &Value| taint["key"] == key;
-        if taints.iter().any(is_ours) == hold {
+        if taints.iter().any(is_ours) == add {
             return Ok(());
         }
-        let mut wanted: Vec<Value> = taints.into_iter().filter(|taint| !is_ours(taint)).collect();
-        if hold {
-            wanted.push(json!({"key": key, "effect": "NoSchedule"}));
+        let mut desired: Vec<Value> = taints.into_iter().filter(|taint| !is_ours(taint)).collect();
+        if add {
+            desired.push(json!({"key": key, "effect": "NoSchedule"}));
         }
-        let merge = json!({
+        let patch = json!({
             "metadata": {"resourceVersion": found.pointer("/metadata/resourceVersion")},
-            "spec": {"taints": wanted},
+            "spec": {"taints": desired},
         });
-        self.patch_object(&address, &merge).await.map(|_| ())
+        self.patch_object(&address, &patch).await.map(|_| ())
     }
 
     /// Lets the member run on its old node again. If another user has cordoned it, it is uncordoned until the member is scheduled.
-    async fn allow_return(&self, way: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
-        self.taint(way, false).await?;
-        let pod = Address::new("/api/v1", &way.subject.namespace, "pods", Some(way.relocation.member.as_str()));
-        let pod = self.read_if_there(&pod).await?;
-        let is_going = |pod: &Value| pod.pointer("/metadata/deletionTimestamp").is_some();
-        let placed = pod.filter(|pod| !is_going(pod)).is_some_and(|pod| pod.pointer("/spec/nodeName").is_some());
-        let node = &way.relocation.source.node;
-        let address = Address::of_cluster("nodes", Some(&node.name));
-        let found = self.read_same(&address, node).await?;
+    async fn allow_return(&self, context: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
+        self.set_relocation_taint(context, false).await?;
+        let pod =
+            Address::new("/api/v1", &context.workload.namespace, "pods", Some(context.relocation.member.as_str()));
+        let pod = self.read_optional(&pod).await?;
+        let is_terminating = |pod: &Value| pod.pointer("/metadata/deletionTimestamp").is_some();
+        let scheduled =
+            pod.filter(|pod| !is_terminating(pod)).is_some_and(|pod| pod.pointer("/spec/nodeName").is_some());
+        let node = &context.relocation.source.node;
+        let address = Address::cluster_scoped("nodes", Some(&node.name));
+        let found = self.read_pinned(&address, node).await?;
         let cordoned = found.pointer("/spec/unschedulable").and_then(Value::as_bool).unwrap_or(false);
-        if cordoned != placed {
-            self.cordon(node, placed, RequestMode::Apply).await?;
+        if cordoned != scheduled {
+            self.cordon(node, scheduled, RequestMode::Apply).await?;
         }
-        Ok(if placed {
+        Ok(if scheduled {
             StageProgress::Done
         } else {
-            StageProgress::Waiting(format!("{} is not scheduled on {} yet", way.relocation.member, node.name))
+            StageProgress::Waiting(format!("{} is not scheduled on {} yet", context.relocation.member, node.name))
         })
     }
 
     /// Binds all PVCs to the new volumes, or back to the old ones, but never while the member is scheduled. The only exception is a
     /// member that started on empty volumes: it is evicted, because all its data comes from the other members.
-    async fn exchange_all(&self, way: &RelocationContext<'_>, stage: Stage) -> Result<StageProgress, ClusterError> {
-        let address = Address::new("/api/v1", &way.subject.namespace, "pods", Some(way.relocation.member.as_str()));
-        let pod = self.read_if_there(&address).await?;
+    async fn rebind_claims(
+        &self,
+        context: &RelocationContext<'_>,
+        stage: Stage,
+    ) -> Result<StageProgress, ClusterError> {
+        let address =
+            Address::new("/api/v1", &context.workload.namespace, "pods", Some(context.relocation.member.as_str()));
+        let pod = self.read_optional(&address).await?;
         if let Some(node) = pod.as_ref().and_then(|pod| pod.pointer("/spec/nodeName")?.as_str()) {
-            let (on_target, back) = (node == way.relocation.target.node.name, stage == Stage::SwapBack);
+            let (on_target, back) = (node == context.relocation.target.node.name, stage == Stage::SwapBack);
             if on_target && !back {
                 // The member can only be scheduled there if all its PVCs are bound to the new volumes.
                 return Ok(StageProgress::Done);
             }
-            if on_target && way.relocation.empty {
-                return self.stop_on_target(way, pod.as_ref()).await;
+            if on_target && context.relocation.empty {
+                return self.stop_on_target(context, pod.as_ref()).await;
             }
             // The member runs on its old volumes already; their state is only checked.
-            let is_back = back && way.relocation.empty && node == way.relocation.source.node.name;
-            if !is_back {
-                return Err(has_node(way, node));
+            let is_on_source = back && context.relocation.empty && node == context.relocation.source.node.name;
+            if !is_on_source {
+                return Err(already_scheduled_error(context, node));
             }
         }
-        let mut waits = None;
-        for one in &way.relocation.claims {
-            let wait =
-                if stage == Stage::SwapBack { self.swap_back(way, one).await? } else { self.swap(way, one).await? };
-            waits = waits.or(if let StageProgress::Waiting(why) = wait { Some(why) } else { None });
+        let mut wait_reason = None;
+        for relocated in &context.relocation.claims {
+            let wait = if stage == Stage::SwapBack {
+                self.swap_back(context, relocated).await?
+            } else {
+                self.swap(context, relocated).await?
+            };
+            wait_reason = wait_reason.or(if let StageProgress::Waiting(why) = wait { Some(why) } else { None });
         }
-        if let Some(why) = waits {
+        if let Some(why) = wait_reason {
             return Ok(StageProgress::Waiting(why));
         }
         // The scheduler retries an unschedulable pod at increasing intervals, but a new pod at once.
         if let (Stage::Swap, Some(pod)) = (stage, &pod) {
-            let word = |path| pod.pointer(path).and_then(Value::as_str).unwrap_or_default();
-            match self.delete_version(&address, word("/metadata/uid"), word("/metadata/resourceVersion")).await {
+            let field = |path| pod.pointer(path).and_then(Value::as_str).unwrap_or_default();
+            match self.delete_version(&address, field("/metadata/uid"), field("/metadata/resourceVersion")).await {
                 Ok(()) | Err(ClusterError::Conflict(_) | ClusterError::Outdated(_)) => {}
                 Err(error) => return Err(error),
             }
@@ -264,22 +281,25 @@ impl Cluster {
     /// Evicts a member from its new volumes. Their PVCs are deleted first and disappear with the pod, before a new pod is created.
     async fn stop_on_target(
         &self,
-        way: &RelocationContext<'_>,
+        context: &RelocationContext<'_>,
         pod: Option<&Value>,
     ) -> Result<StageProgress, ClusterError> {
-        for one in &way.relocation.claims {
-            self.swap_back(way, one).await?;
+        for relocated in &context.relocation.claims {
+            self.swap_back(context, relocated).await?;
         }
         let uid = pod.and_then(|pod| pod.pointer("/metadata/uid")?.as_str()).unwrap_or_default();
-        let going = pod.is_some_and(|pod| pod.pointer("/metadata/deletionTimestamp").is_some());
-        let pod = Pin { name: way.relocation.member.to_string(), uid: uid.into() };
-        if !going && !self.evict(&way.subject.namespace, &pod, RequestMode::Apply).await? {
+        let terminating = pod.is_some_and(|pod| pod.pointer("/metadata/deletionTimestamp").is_some());
+        let pod = Pin { name: context.relocation.member.to_string(), uid: uid.into() };
+        if !terminating && !self.evict(&context.workload.namespace, &pod, RequestMode::Apply).await? {
             return Ok(StageProgress::Waiting(format!("a PDB does not allow the eviction of {} now", pod.name)));
         }
-        Ok(StageProgress::Waiting(format!("{} is terminating on {}", pod.name, way.relocation.target.node.name)))
+        Ok(StageProgress::Waiting(format!("{} is terminating on {}", pod.name, context.relocation.target.node.name)))
     }
 }
 
-fn has_node(way: &RelocationContext<'_>, node: &str) -> ClusterError {
-    ClusterError::Conflict(format!("{} is scheduled on {node} and may have written data there", way.relocation.member))
+fn already_scheduled_error(context: &RelocationContext<'_>, node: &str) -> ClusterError {
+    ClusterError::Conflict(format!(
+        "{} is scheduled on {node} and may have written data there",
+        context.relocation.member
+    ))
 }

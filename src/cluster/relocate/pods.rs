@@ -1,4 +1,4 @@
-//! The two pods that copy. They are made from the pod template: its image is on the node already, and the scheduler checks that the member
+//! The two copy pods. They are made from the pod template: its image is on the node already, and the scheduler checks that the member
 //! fits on the target node.
 
 use serde_json::{Map, Value, json};
@@ -7,71 +7,72 @@ use crate::model::HELPER_LABEL;
 use crate::plan::{Relocation, RunId};
 
 /// The directory for the mover and its index.
-pub(super) const WORK: &str = "/kubectl-stateful/work";
+pub(super) const WORK_DIR: &str = "/kubectl-stateful/work";
 
 /// The directory with the volumes, each mounted under the name of its volumeClaimTemplate.
-pub(super) const VOLUMES: &str = "/kubectl-stateful/volumes";
+pub(super) const VOLUMES_DIR: &str = "/kubectl-stateful/volumes";
 
 /// The capabilities that `root` needs to copy owners, modes and attributes. The Pod Security Standard `baseline` allows all of them.
 const CAPABILITIES: &[&str] = &["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MKNOD", "SETFCAP"];
 
 /// Fields of the pod template that the scheduler evaluates.
-const PLACING: &[&str] = &["affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "schedulerName"];
+const SCHEDULING_FIELDS: &[&str] =
+    &["affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "schedulerName"];
 
 /// Fields of the pod template that both pods need.
-const COMMON: &[&str] = &["imagePullSecrets", "priorityClassName", "runtimeClassName"];
+const COMMON_FIELDS: &[&str] = &["imagePullSecrets", "priorityClassName", "runtimeClassName"];
 
 /// A side of the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     /// Reads the old volumes, on the node of the member.
     Reader,
-    /// Writes the new volumes, and reserves the place of the member on the target node.
+    /// Writes the new volumes, and reserves capacity for the member on the target node.
     Writer,
 }
 
 impl Side {
     /// The name of the pod.
-    pub(super) fn pod(self, of: &Relocation) -> String {
+    pub(super) fn pod(self, relocation: &Relocation) -> String {
         match self {
-            Self::Reader => of.reader_pod(),
-            Self::Writer => of.writer_pod(),
+            Self::Reader => relocation.reader_pod(),
+            Self::Writer => relocation.writer_pod(),
         }
     }
 }
 
 /// Makes the manifest of one of the two pods from the StatefulSet as the server returns it.
-pub(super) fn manifest(set: &Value, of: &Relocation, run: &RunId, side: Side) -> Result<Value, String> {
+pub(super) fn manifest(set: &Value, relocation: &Relocation, run: &RunId, side: Side) -> Result<Value, String> {
     let template = set.pointer("/spec/template/spec").ok_or("the StatefulSet has no pod template")?;
     let containers = template.get("containers").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let own = containers.iter().find(|container| container["name"] == of.container.as_str());
-    let own = own.ok_or("the pod template has no such container")?;
+    let database = containers.iter().find(|container| container["name"] == relocation.container.as_str());
+    let database = database.ok_or("the pod template has no such container")?;
     let mut spec = Map::new();
-    let mut take = |fields: &[&str]| {
+    let mut copy_fields = |fields: &[&str]| {
         for field in fields {
             if let Some(value) = template.get(field) {
                 spec.insert((*field).to_owned(), value.clone());
             }
         }
     };
-    take(COMMON);
+    copy_fields(COMMON_FIELDS);
     if side == Side::Writer {
-        take(PLACING);
+        copy_fields(SCHEDULING_FIELDS);
     }
     match side {
         Side::Reader => {
-            spec.insert("nodeName".to_owned(), json!(of.source.node.name));
+            spec.insert("nodeName".to_owned(), json!(relocation.source.node.name));
             spec.insert("tolerations".to_owned(), json!([{"operator": "Exists"}]));
         }
-        Side::Writer => pin(&mut spec, &of.target.node.name),
+        Side::Writer => pin_to_node(&mut spec, &relocation.target.node.name),
     }
-    let (pod_context, context) = contexts(template, own, side);
+    let (pod_context, context) = security_contexts(template, database, side);
     spec.insert("securityContext".to_owned(), pod_context);
-    let volumes = of.claims.iter().map(|one| {
+    let volumes = relocation.claims.iter().map(|one| {
         let claim = if side == Side::Reader { one.claim.name.clone() } else { one.copy_claim_name() };
         json!({"name": one.template, "persistentVolumeClaim": {"claimName": claim}})
     });
-    spec.insert("containers".to_owned(), json!([container(own, of, side, &context)]));
+    spec.insert("containers".to_owned(), json!([container(database, relocation, side, &context)]));
     let work = json!({"name": "kubectl-stateful", "emptyDir": {}});
     spec.insert("volumes".to_owned(), json!(volumes.chain([work]).collect::<Vec<_>>()));
     spec.insert("restartPolicy".to_owned(), json!("Never"));
@@ -82,7 +83,7 @@ pub(super) fn manifest(set: &Value, of: &Relocation, run: &RunId, side: Side) ->
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {
-            "name": side.pod(of),
+            "name": side.pod(relocation),
             "labels": {HELPER_LABEL: run.0, "app.kubernetes.io/managed-by": "kubectl-stateful"},
             "annotations": {
                 "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
@@ -100,20 +101,20 @@ pub(super) fn manifest(set: &Value, of: &Relocation, run: &RunId, side: Side) ->
 }
 
 /// The only container of the pod.
-fn container(own: &Value, of: &Relocation, side: Side, context: &Value) -> Value {
-    let mounts = of.claims.iter().map(|one| {
-        json!({"name": one.template, "mountPath": format!("{VOLUMES}/{}", one.template), "readOnly": side == Side::Reader})
+fn container(database: &Value, relocation: &Relocation, side: Side, context: &Value) -> Value {
+    let mounts = relocation.claims.iter().map(|one| {
+        json!({"name": one.template, "mountPath": format!("{VOLUMES_DIR}/{}", one.template), "readOnly": side == Side::Reader})
     });
-    let work = json!({"name": "kubectl-stateful", "mountPath": WORK});
+    let work = json!({"name": "kubectl-stateful", "mountPath": WORK_DIR});
     let resources = match side {
         Side::Reader => json!({"requests": {"cpu": "10m", "memory": "64Mi"}}),
-        Side::Writer => own.get("resources").cloned().unwrap_or_else(|| json!({})),
+        Side::Writer => database.get("resources").cloned().unwrap_or_else(|| json!({})),
     };
-    let image = of.image.as_ref().map_or_else(|| own["image"].clone(), |image| json!(image));
+    let image = relocation.image.as_ref().map_or_else(|| database["image"].clone(), |image| json!(image));
     json!({
-        "name": of.container,
+        "name": relocation.container,
         "image": image,
-        "imagePullPolicy": own.get("imagePullPolicy"),
+        "imagePullPolicy": database.get("imagePullPolicy"),
         // Idle until SIGTERM: the mover is started with exec.
         "command": ["sh", "-c", "trap 'exit 0' TERM; read -r line"],
         "stdin": true,
@@ -125,30 +126,30 @@ fn container(own: &Value, of: &Relocation, side: Side, context: &Value) -> Value
 
 /// Restricts the pod to one node, in addition to the rules of the template. `spec.nodeName` would not do: no volume is provisioned for a
 /// pod that bypasses the scheduler.
-fn pin(spec: &mut Map<String, Value>, node: &str) {
-    let this = json!({"key": "metadata.name", "operator": "In", "values": [node]});
+fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
+    let requirement = json!({"key": "metadata.name", "operator": "In", "values": [node]});
     let affinity = spec.entry("affinity").or_insert_with(|| json!({}));
     let path = "/nodeAffinity/requiredDuringSchedulingIgnoredDuringExecution/nodeSelectorTerms";
     if let Some(terms) = affinity.pointer_mut(path).and_then(Value::as_array_mut).filter(|terms| !terms.is_empty()) {
         for term in terms {
             match term.get_mut("matchFields").and_then(Value::as_array_mut) {
-                Some(fields) => fields.push(this.clone()),
-                None => term["matchFields"] = json!([this]),
+                Some(fields) => fields.push(requirement.clone()),
+                None => term["matchFields"] = json!([requirement]),
             }
         }
         return;
     }
     affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
-        json!({"nodeSelectorTerms": [{"matchFields": [this]}]});
+        json!({"nodeSelectorTerms": [{"matchFields": [requirement]}]});
 }
 
 /// The security contexts of pod and container: root with the capabilities for copying, or the user of the member if the template requires
 /// `runAsNonRoot`. The reader has no `fsGroup`, because the kubelet would change the group of all files under the running member.
-fn contexts(template: &Value, own: &Value, side: Side) -> (Value, Value) {
+fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, Value) {
     let mut pod = template.get("securityContext").cloned().unwrap_or_else(|| json!({}));
-    let mut container = own.get("securityContext").cloned().unwrap_or_else(|| json!({}));
-    let strict = |context: &Value| context["runAsNonRoot"] == json!(true);
-    let as_member = strict(&pod) || strict(&container);
+    let mut container = database.get("securityContext").cloned().unwrap_or_else(|| json!({}));
+    let requires_non_root = |context: &Value| context["runAsNonRoot"] == json!(true);
+    let as_member = requires_non_root(&pod) || requires_non_root(&container);
     if let Some(fields) = pod.as_object_mut().filter(|_| side == Side::Reader || !as_member) {
         let group = fields.remove("fsGroup");
         fields.remove("fsGroupChangePolicy");
@@ -176,11 +177,11 @@ mod tests {
 
     fn relocation() -> Relocation {
         let pin = |name: &str| Pin { name: name.to_owned(), uid: format!("{name}-uid").into() };
-        let place = |name: &str| RelocationNode { node: pin(name), architecture: "amd64".to_owned() };
+        let node = |name: &str| RelocationNode { node: pin(name), architecture: "amd64".to_owned() };
         Relocation {
             member: "db-2".into(),
-            source: place("n1"),
-            target: place("n2"),
+            source: node("n1"),
+            target: node("n2"),
             container: "postgres".into(),
             image: None,
             claims: vec![RelocatedClaim {
@@ -197,7 +198,7 @@ mod tests {
         }
     }
 
-    fn made(template: &Value, side: Side) -> Value {
+    fn build_manifest(template: &Value, side: Side) -> Value {
         let set = json!({"metadata": {"name": "db", "uid": "u"}, "spec": {"template": {"spec": template}}});
         manifest(&set, &relocation(), &RunId("20261121-093015-001".to_owned()), side).expect("a pod")
     }
@@ -210,7 +211,7 @@ mod tests {
                 {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]}}},
             "containers": [{"name": "postgres", "image": "postgres:17", "resources": {"requests": {"cpu": "2"}}}],
         });
-        let spec = &made(&template, Side::Writer)["spec"];
+        let spec = &build_manifest(&template, Side::Writer)["spec"];
         assert_eq!(spec["nodeSelector"], json!({"disk": "ssd"}));
         let terms = &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
         let term = &terms["nodeSelectorTerms"][0];
@@ -227,7 +228,7 @@ mod tests {
             "securityContext": {"fsGroup": 999, "runAsUser": 999},
             "containers": [{"name": "postgres", "image": "postgres:17"}],
         });
-        let pod = made(&template, Side::Reader);
+        let pod = build_manifest(&template, Side::Reader);
         let spec = &pod["spec"];
         assert_eq!(spec["securityContext"], json!({"runAsUser": 999}), "fsGroup would change the group of every file");
         assert_eq!(spec["containers"][0]["volumeMounts"][0]["readOnly"], json!(true));
@@ -244,9 +245,9 @@ mod tests {
             "securityContext": {"fsGroup": 999, "runAsUser": 999, "runAsNonRoot": true},
             "containers": [{"name": "postgres", "image": "postgres:17"}],
         });
-        let reader = &made(&template, Side::Reader)["spec"]["securityContext"];
+        let reader = &build_manifest(&template, Side::Reader)["spec"]["securityContext"];
         assert_eq!((&reader["fsGroup"], &reader["supplementalGroups"]), (&Value::Null, &json!([999])));
-        let spec = &made(&template, Side::Writer)["spec"];
+        let spec = &build_manifest(&template, Side::Writer)["spec"];
         assert_eq!(spec["securityContext"]["fsGroup"], json!(999), "without it the new volume is not writable");
         assert_eq!(spec["containers"][0]["securityContext"], json!({}));
     }

@@ -1,4 +1,4 @@
-//! Finds `NetworkPolicies` that may block the connection between the pods that copy: a dropped packet reports no reason.
+//! Finds `NetworkPolicies` that may block the connection between the copy pods: a dropped packet reports no reason.
 
 use serde_json::Value;
 
@@ -6,9 +6,9 @@ use super::RelocationContext;
 use crate::cluster::{Address, Cluster};
 
 impl Cluster {
-    /// Names the policies that apply to the pods that copy, as the end of an error message. Empty if there are none.
-    pub(super) async fn covering(&self, way: &RelocationContext<'_>) -> String {
-        let list = Address::new("/apis/networking.k8s.io/v1", &way.subject.namespace, "networkpolicies", None);
+    /// Names the policies that apply to the copy pods, as the end of an error message. Empty if there are none.
+    pub(super) async fn network_policy_hint(&self, context: &RelocationContext<'_>) -> String {
+        let list = Address::new("/apis/networking.k8s.io/v1", &context.workload.namespace, "networkpolicies", None);
         let policies = match self.list_all(&list).await {
             Ok(policies) => policies,
             Err(error) => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Change;
 use crate::commands::journal_args::{resume_hint, undo_hint};
-use crate::execute::Stop;
+use crate::execute::StopReason;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::phrase;
@@ -16,27 +16,27 @@ use crate::view::{Screen, event, json, plan, refusal};
 
 impl Change<'_> {
     /// Creates an Event for the StatefulSet with the result of the run.
-    pub(super) async fn record(&self, outcome: &Result<(), Stop>, run: &Run, journals: &Journals<'_>) {
+    pub(super) async fn record_event(&self, outcome: &Result<(), StopReason>, run: &Run, journals: &Journals<'_>) {
         let Plan { goal, id, .. } = &run.plan;
         let done = format!("{}/{} steps", run.steps_done(), run.plan.steps.len());
         let (reason, message, warning) = match outcome {
-            Ok(()) | Err(Stop::Pending { .. }) => {
-                ("Changed", format!("{goal} done, {done}, by {} (run {id})", journals.who), false)
+            Ok(()) | Err(StopReason::Pending { .. }) => {
+                ("Changed", format!("{goal} done, {done}, by {} (run {id})", journals.author), false)
             }
             Err(stop) => {
                 let why = match stop {
-                    Stop::Interrupted { .. } => "interrupted".to_owned(),
-                    Stop::Failed { why, .. } | Stop::Pending { why, .. } => why.clone(),
-                    Stop::Journal { why, .. } => why.to_string(),
+                    StopReason::Interrupted { .. } => "interrupted".to_owned(),
+                    StopReason::Failed { why, .. } | StopReason::Pending { why, .. } => why.clone(),
+                    StopReason::Journal { why, .. } => why.to_string(),
                 };
-                ("Stopped", format!("{goal} stopped, {done}, by {} (run {id}): {why}", journals.who), true)
+                ("Stopped", format!("{goal} stopped, {done}, by {} (run {id}): {why}", journals.author), true)
             }
         };
-        self.cluster.record(&journals.subject, reason, &message, warning, (self.context.now)()).await;
+        self.cluster.record_event(&journals.workload, reason, &message, warning, (self.context.now)()).await;
     }
 
     /// Reports an event of the run: on a terminal in one line that is updated, otherwise in a new line if something changed.
-    pub(super) fn report(&self, event: &Event, plan: &Plan, progress: &Progress, told: &RefCell<String>) {
+    pub(super) fn report(&self, event: &Event, plan: &Plan, progress: &Progress, last_reported: &RefCell<String>) {
         if self.args.output.is_some() {
             let line = serde_json::to_string(event).expect("events are plain data");
             // A closed pipe must not stop a run between two steps.
@@ -46,22 +46,22 @@ impl Change<'_> {
         let line = event::line(event, plan);
         match event {
             Event::Done { .. } | Event::TriesAgain { .. } => progress.suspend(|| self.context.ui.status(&line)),
-            Event::Begins { .. } if self.context.ui.is_watched() => progress.set(&line),
-            Event::Waits { progress: measured, .. } if self.context.ui.is_watched() => {
+            Event::Begins { .. } if self.context.ui.shows_progress() => progress.set(&line),
+            Event::Waits { progress: measured, .. } if self.context.ui.shows_progress() => {
                 progress.set_with(&line, *measured);
             }
             Event::Begins { .. } => self.context.ui.status(&line),
             Event::Waits { why, progress: measured, .. } => {
                 // Without the measured progress after the colon, which changes all the time.
-                let news = if measured.is_some() { why.split(':').next().unwrap_or_default() } else { why };
-                if told.replace(news.to_owned()) != news {
+                let reason = if measured.is_some() { why.split(':').next().unwrap_or_default() } else { why };
+                if last_reported.replace(reason.to_owned()) != reason {
                     self.context.ui.status(&line);
                 }
             }
         }
     }
 
-    pub(super) fn done(&self, run: &Run) -> Result<(), Failure> {
+    pub(super) fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
         let text = match self.args.output {
             Some(_) => "{\"event\":\"finished\"}\n".to_owned(),
@@ -70,15 +70,15 @@ impl Change<'_> {
                 plan.workload.name,
                 plan.workload.namespace,
                 plan.goal,
-                paused(run)
+                write_pause_duration(run)
                     .map(|pause| {
-                        let what = match &plan.goal {
+                        let outage = match &plan.goal {
                             Goal::Migrate { pod, .. } => format!("{pod} was down"),
                             Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Finish { .. } | Goal::Undo { .. } => {
                                 "writes paused".to_owned()
                             }
                         };
-                        format!("; {what} for at most {:.1} s", pause.as_secs_f64())
+                        format!("; {outage} for at most {:.1} s", pause.as_secs_f64())
                     })
                     .unwrap_or_default()
             ),
@@ -86,19 +86,25 @@ impl Change<'_> {
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
         let ui = &self.context.ui;
         if self.args.output.is_none() {
-            ui.aside(&plan::notes(plan, &ui.aside_screen()));
+            ui.print_stderr(&plan::notes(plan, &ui.stderr_screen()));
         }
         Ok(())
     }
 
-    /// Reports a run whose purpose is reached, while its last steps wait for a node that is down.
-    pub(super) fn pending(&self, step: usize, why: &str, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let left = run.plan.steps.len() - step;
-        let pending = phrase::count(left, "step");
+    /// Reports a run that has achieved its goal, while its last steps wait for a node that is down.
+    pub(super) fn report_pending(
+        &self,
+        step: usize,
+        why: &str,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let remaining = run.plan.steps.len() - step;
+        let pending = phrase::count(remaining, "step");
         let text = match self.args.output {
-            Some(_) => format!("{{\"event\":\"finished\",\"pendingSteps\":{left}}}\n"),
+            Some(_) => format!("{{\"event\":\"finished\",\"pendingSteps\":{remaining}}}\n"),
             None => {
-                format!("statefulset/{}: {} done, {pending} pending: {why}\n", journals.subject.name, run.plan.goal)
+                format!("statefulset/{}: {} done, {pending} pending: {why}\n", journals.workload.name, run.plan.goal)
             }
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
@@ -107,25 +113,25 @@ impl Change<'_> {
         }
         self.context
             .ui
-            .status(&format!("when the node is back, {}", resume_hint(&journals.subject, journals.location)));
+            .status(&format!("when the node is back, {}", resume_hint(&journals.workload, journals.location)));
         Ok(())
     }
 
-    pub(super) fn stopped(&self, stop: &Stop, run: &Run, journals: &Journals<'_>) -> Failure {
-        let workload = &journals.subject;
+    pub(super) fn stop_failure(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Failure {
+        let workload = &journals.workload;
         let steps = run.plan.steps.len();
         let at = |step: usize, why: &dyn std::fmt::Display| {
             (FailureKind::Stopped, format!("stopped at step {} of {steps}: {why}", (step + 1).min(steps)))
         };
         let (kind, message) = match stop {
-            Stop::Interrupted { step, waited } => {
-                let waited = if waited.is_empty() { String::new() } else { format!(", while {waited}") };
-                (FailureKind::Interrupted, format!("interrupted at step {} of {steps}{waited}", step + 1))
+            StopReason::Interrupted { step, wait_reason } => {
+                let wait_reason = if wait_reason.is_empty() { String::new() } else { format!(", while {wait_reason}") };
+                (FailureKind::Interrupted, format!("interrupted at step {} of {steps}{wait_reason}", step + 1))
             }
-            Stop::Failed { step, why } | Stop::Pending { step, why } => at(*step, why),
-            Stop::Journal { step, why } => at(*step, why),
+            StopReason::Failed { step, why } | StopReason::Pending { step, why } => at(*step, why),
+            StopReason::Journal { step, why } => at(*step, why),
         };
-        self.context.ui.aside(&plan::run(run, &self.context.ui.aside_screen()));
+        self.context.ui.print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
         let failure = Failure::new(kind, message).hint(resume_hint(workload, journals.location));
         match run.irreversible_reason() {
             None => failure.hint(undo_hint(workload, journals.location)),
@@ -134,18 +140,18 @@ impl Change<'_> {
     }
 
     /// Converts a refusal: its headline and its reasons become the message of the error.
-    pub(in crate::commands) fn refused(&self, refused: &Refusal) -> Failure {
-        let screen = Screen { colour: false, ..self.context.ui.aside_screen() };
+    pub(in crate::commands) fn refusal_failure(&self, refused: &Refusal) -> Failure {
+        let screen = Screen { colour: false, ..self.context.ui.stderr_screen() };
         let reasons = refusal::refusal(refused, &screen);
-        let message = format!("refused, nothing was changed: {}\n{}", refused.wanted, reasons.trim_end());
+        let message = format!("refused, nothing was changed: {}\n{}", refused.operation, reasons.trim_end());
         Failure::new(FailureKind::Refused, message)
     }
 }
 
 /// The maximum time without writes: from the first journal entry of the pause to the last one.
-fn paused(run: &Run) -> Option<Duration> {
+fn write_pause_duration(run: &Run) -> Option<Duration> {
     let pause = run.plan.write_pause?;
-    let at = |what: &JournalEvent| run.entries.iter().find(|entry| entry.what == *what).map(|entry| entry.at);
+    let at = |event: &JournalEvent| run.entries.iter().find(|entry| entry.event == *event).map(|entry| entry.at);
     let (first, last) =
         (at(&JournalEvent::Began { step: pause.first })?, at(&JournalEvent::Done { step: pause.last })?);
     Duration::try_from(last.duration_since(first)).ok()

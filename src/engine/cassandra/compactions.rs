@@ -6,7 +6,7 @@ use super::ring::is_host_id;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Compactions {
     /// Whether a cleanup is running: it deletes data outside the node's token ranges.
-    pub(super) cleans_up: bool,
+    pub(super) cleanup_running: bool,
 }
 
 impl Compactions {
@@ -17,7 +17,7 @@ impl Compactions {
             return Err("unexpected output: no pending tasks".to_owned());
         }
         let running = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-        let mut running = running.filter(|words| words.first().is_some_and(|word| is_host_id(word)));
-        Ok(Self { cleans_up: running.any(|words| words.get(1) == Some(&"Cleanup")) })
+        let mut running = running.filter(|fields| fields.first().is_some_and(|field| is_host_id(field)));
+        Ok(Self { cleanup_running: running.any(|fields| fields.get(1) == Some(&"Cleanup")) })
     }
 }

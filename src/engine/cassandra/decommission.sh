@@ -1,21 +1,21 @@
 # Starts `nodetool decommission` in the background, where it can run for hours, and waits until the node leaves the ring or refuses.
-leaves() { case $said in *'Mode: LEAVING'* | *'Mode: DECOMMISSIONED'*) ok ;; esac }
-attempt ask netstats
-leaves
+exit_if_leaving() { case $output in *'Mode: LEAVING'* | *'Mode: DECOMMISSIONED'*) ok ;; esac }
+attempt run_nodetool netstats
+exit_if_leaving
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
-if command -v setsid >/dev/null 2>&1; then first=setsid; fi
+if command -v setsid >/dev/null 2>&1; then wrapper=setsid; fi
 (
   code=0
-  ask decommission || code=$?
+  run_nodetool decommission || code=$?
   echo "exit code $code"
 ) >"$log" 2>&1 3>&- </dev/null &
-first=
-until=$(($(date +%s) + 30))
-while [ "$(date +%s)" -lt "$until" ]; do
+wrapper=
+deadline=$(($(date +%s) + 30))
+while [ "$(date +%s)" -lt "$deadline" ]; do
   sleep 1
   case $(tail -n 1 "$log") in 'exit code 0') ;; 'exit code '*) grep -v '^exit code ' "$log" || true; failed ;; esac
-  said=$(ask netstats) || continue
-  leaves
+  output=$(run_nodetool netstats) || continue
+  exit_if_leaving
 done
 unknown "the node has not started to leave the ring within 30 s"

@@ -44,16 +44,17 @@ impl Description {
         let name = text.lines().find_map(|line| line.trim_start().strip_prefix("Name: "));
         let name = name.ok_or("unexpected output: no cluster name")?;
         let schemas = section(text, "Schema versions:").ok_or("unexpected output: no schema versions")?;
-        let reached = schemas.iter().filter_map(|line| line.split_once(": [")).filter(|(key, _)| *key != "UNREACHABLE");
-        let reached = reached.count();
-        if reached == 0 {
+        let reachable =
+            schemas.iter().filter_map(|line| line.split_once(": [")).filter(|(key, _)| *key != "UNREACHABLE");
+        let reachable = reachable.count();
+        if reachable == 0 {
             return Err("unexpected output: no schema version".to_owned());
         }
         let versions = section(text, "Database versions:").unwrap_or_default();
         let keyspaces = section(text, "Keyspaces:").map(|lines| lines.into_iter().map(keyspace).collect());
         Ok(Self {
             name: one_line(name),
-            schemas: reached,
+            schemas: reachable,
             versions: versions.iter().filter_map(|line| Some(line.split_once(": [")?.0.to_owned())).collect(),
             keyspaces: match keyspaces {
                 Some(Ok(keyspaces)) => Known::Value(keyspaces),
@@ -68,8 +69,8 @@ impl Description {
 fn section<'a>(text: &'a str, title: &str) -> Option<Vec<&'a str>> {
     let depth = |line: &str| line.len() - line.trim_start().len();
     let mut lines = text.lines().skip_while(|line| line.trim() != title);
-    let own = depth(lines.next()?);
-    let inside = lines.take_while(|line| line.trim().is_empty() || depth(line) > own);
+    let title_depth = depth(lines.next()?);
+    let inside = lines.take_while(|line| line.trim().is_empty() || depth(line) > title_depth);
     Some(inside.map(str::trim).filter(|line| !line.is_empty()).collect())
 }
 

@@ -8,37 +8,37 @@ use crate::model::Known;
 pub(super) struct Info {
     pub(super) host_id: String,
     /// Whether gossip is active.
-    pub(super) gossips: Option<bool>,
+    pub(super) gossip_active: Option<bool>,
     /// Whether the native transport is active: without it there are no clients.
-    pub(super) serves: Option<bool>,
+    pub(super) native_transport_active: Option<bool>,
     /// Number of client connections.
     pub(super) connections: Known<u32>,
     /// Configured seeds.
     pub(super) seeds: Known<Vec<String>>,
     /// Whether logins are checked: then clients need `system_auth`.
-    pub(super) checks_logins: Known<bool>,
+    pub(super) requires_login: Known<bool>,
 }
 
 impl Info {
     pub(super) fn read(text: &str) -> Result<Self, String> {
-        let behind = |key: &str| {
-            let fits = |line: &&str| line.split_once(':').is_some_and(|(name, _)| name.trim_end() == key);
-            text.lines().find(fits).and_then(|line| Some(line.split_once(':')?.1.trim()))
+        let nodetool_field = |key: &str| {
+            let has_key = |line: &&str| line.split_once(':').is_some_and(|(name, _)| name.trim_end() == key);
+            text.lines().find(has_key).and_then(|line| Some(line.split_once(':')?.1.trim()))
         };
-        let word = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
-        let host_id = behind("ID").filter(|id| is_host_id(id)).ok_or("unexpected output: no host ID")?;
-        let connections = word("connections ").and_then(|number| number.parse().ok());
-        let authenticator = word("authenticator ").map(|class| class.rsplit('.').next().unwrap_or_default());
+        let script_field = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
+        let host_id = nodetool_field("ID").filter(|id| is_host_id(id)).ok_or("unexpected output: no host ID")?;
+        let connections = script_field("connections ").and_then(|number| number.parse().ok());
+        let authenticator = script_field("authenticator ").map(|class| class.rsplit('.').next().unwrap_or_default());
         Ok(Self {
             host_id: host_id.to_owned(),
-            gossips: behind("Gossip active").and_then(|word| word.parse().ok()),
-            serves: behind("Native Transport active").and_then(|word| word.parse().ok()),
+            gossip_active: nodetool_field("Gossip active").and_then(|value| value.parse().ok()),
+            native_transport_active: nodetool_field("Native Transport active").and_then(|value| value.parse().ok()),
             connections: Known::or_unknown(connections, "not counted"),
             seeds: Known::or_unknown(
-                word("seeds ").map(seeds).filter(|seeds| !seeds.is_empty()),
+                script_field("seeds ").map(seeds).filter(|seeds| !seeds.is_empty()),
                 "cassandra.yaml not found, or it has no seeds",
             ),
-            checks_logins: Known::or_unknown(
+            requires_login: Known::or_unknown(
                 authenticator.map(|class| !matches!(class, "AllowAllAuthenticator" | "default")),
                 "cassandra.yaml not found",
             ),

@@ -1,6 +1,6 @@
 //! Cassandra, and products with its nodetool.
 //!
-//! Five probes per pod, each one run of nodetool with its own timeout, because each starts a JVM (`ask.sh`): `status` and `info`
+//! Five probes per pod, each one run of nodetool with its own timeout, because each starts a JVM (`probe.sh`): `status` and `info`
 //! identify the members; then `netstats`, `describecluster` and `compactionstats`. A decommissioned node still responds and still
 //! lists the others, so only the view of nodes in the ring counts. The recordings in `tests/data/cassandra` are from Cassandra 5.0.6.
 
@@ -53,7 +53,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["CASSANDRA_SEEDS", "CASSANDRA_ENDPOINT_SNITCH", "CASSANDRA_DC", "CASSANDRA_RACK"],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: Cassandra = Cassandra;
 
 /// Cassandra.
@@ -84,7 +84,7 @@ impl Engine for Cassandra {
         topology::topology(workload, pods, outputs)
     }
 
-    fn resynced_when(&self, _asked: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
+    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
         Err(no_resync("a Cassandra node with an empty volume joins as a new node, unless replace_address is set"))
     }
 

@@ -32,7 +32,7 @@ pub(super) enum Command {
 impl Command {
     const ALL: [Self; 5] = [Self::Status, Self::Info, Self::Netstats, Self::DescribeCluster, Self::CompactionStats];
 
-    /// Id of the probe.
+    /// ID of the probe.
     fn id(self) -> &'static str {
         match self {
             Self::Status => "cassandra-status",
@@ -44,7 +44,7 @@ impl Command {
     }
 
     /// Name of the nodetool command.
-    fn word(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Self::Status => "status",
             Self::Info => "info",
@@ -65,7 +65,7 @@ pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
     let probe = |command: Command| Probe {
         id: command.id(),
         container: container.clone(),
-        argv: probe_argv(SCRIPT, &[command.word()]),
+        argv: probe_argv(SCRIPT, &[command.name()]),
     };
     Command::ALL.map(probe).to_vec()
 }
@@ -76,6 +76,6 @@ pub(super) fn output_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, command: Com
     if text.is_empty() {
         return Err("empty output".to_owned());
     }
-    let whole = text.trim_end_matches('\n').strip_suffix(END).filter(|text| text.is_empty() || text.ends_with('\n'));
-    whole.filter(|_| text.ends_with('\n')).ok_or_else(|| "incomplete output".to_owned())
+    let body = text.trim_end_matches('\n').strip_suffix(END).filter(|text| text.is_empty() || text.ends_with('\n'));
+    body.filter(|_| text.ends_with('\n')).ok_or_else(|| "incomplete output".to_owned())
 }

@@ -1,21 +1,21 @@
-# Defines `ask`, which runs nodetool against the local node with the given arguments.
+# Defines `run_nodetool`, which runs nodetool against the local node with the given arguments.
 # Credentials are read inside the container and reach nodetool through stdin only.
 nodetool=
-for place in nodetool "${CASSANDRA_HOME-}/bin/nodetool" /opt/cassandra/bin/nodetool /opt/bitnami/cassandra/bin/nodetool \
+for candidate in nodetool "${CASSANDRA_HOME-}/bin/nodetool" /opt/cassandra/bin/nodetool /opt/bitnami/cassandra/bin/nodetool \
   /opt/dse/bin/nodetool; do
-  if command -v "$place" >/dev/null 2>&1; then nodetool=$place; break; fi
+  if command -v "$candidate" >/dev/null 2>&1; then nodetool=$candidate; break; fi
 done
 if [ -z "$nodetool" ]; then failed "nodetool not found in the container"; fi
 # The server's JVM agents must not load into nodetool, and a short-lived JVM starts faster without the C2 compiler.
 export JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1
 unset JDK_JAVA_OPTIONS _JAVA_OPTIONS
-user=$(given CASSANDRA_JMX_USERNAME CASSANDRA_JMX_USER JMX_USERNAME)
-password=$(given CASSANDRA_JMX_PASSWORD JMX_PASSWORD)
-port=$(given CASSANDRA_JMX_PORT_NUMBER)
-# A command that starts nodetool.
-first=
-ask() {
+user=$(env_or_file CASSANDRA_JMX_USERNAME CASSANDRA_JMX_USER JMX_USERNAME)
+password=$(env_or_file CASSANDRA_JMX_PASSWORD JMX_PASSWORD)
+port=$(env_or_file CASSANDRA_JMX_PORT_NUMBER)
+# Optional prefix of the command line, such as `nice`.
+wrapper=
+run_nodetool() {
   if [ -n "$password" ]; then set -- -u "${user:-cassandra}" -pwf /dev/stdin "$@"; fi
   if [ -n "$port" ]; then set -- -p "$port" "$@"; fi
-  printf '%s %s\n' "${user:-cassandra}" "$password" | $first "$nodetool" "$@"
+  printf '%s %s\n' "${user:-cassandra}" "$password" | $wrapper "$nodetool" "$@"
 }

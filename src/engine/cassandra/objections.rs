@@ -3,126 +3,137 @@
 use std::collections::BTreeMap;
 
 use super::description::{Description, Keyspace, Replication};
-use super::ring::Life;
+use super::ring::Liveness;
 use super::topology::{ProbedPod, RingMember, RingView};
 use crate::model::{Known, MemberBlocker};
 use crate::phrase::{agree, count, few};
 
 /// Keyspaces with traces and the repair history; clients do not need them.
-const HISTORY: &[&str] = &["system_traces", "system_distributed"];
+const DIAGNOSTIC_KEYSPACES: &[&str] = &["system_traces", "system_distributed"];
 
 /// Keyspace of the roles and permissions.
-const LOGINS: &str = "system_auth";
+const AUTH_KEYSPACE: &str = "system_auth";
 
 /// Collects the objections against stopping one node.
-struct Objections<'s> {
-    subject: &'s ProbedPod<'s>,
+struct Blockers<'s> {
+    probed: &'s ProbedPod<'s>,
     found: Vec<MemberBlocker>,
 }
 
-impl Objections<'_> {
-    fn no(&mut self, code: &'static str, why: String) {
-        self.found.push(MemberBlocker { pod: self.subject.pod.name(), code, why: Known::Value(why) });
+impl Blockers<'_> {
+    fn add(&mut self, code: &'static str, why: String) {
+        self.found.push(MemberBlocker { pod: self.probed.pod.name(), code, why: Known::Value(why) });
     }
 
     fn unknown(&mut self, code: &'static str, why: String) {
-        self.found.push(MemberBlocker { pod: self.subject.pod.name(), code, why: Known::Unknown(why) });
+        self.found.push(MemberBlocker { pod: self.probed.pod.name(), code, why: Known::Unknown(why) });
     }
 }
 
 /// Returns the objections against stopping the node of a pod while all others stay as they are.
-pub(super) fn of(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], seats: &RingView<'_>) -> Vec<MemberBlocker> {
+pub(super) fn collect(
+    probed: &ProbedPod<'_>,
+    probed_pods: &[ProbedPod<'_>],
+    view: &RingView<'_>,
+) -> Vec<MemberBlocker> {
     // The role of a node without a response is unknown, which is an objection already.
     if probed.ring.is_err() || probed.host_id.is_none() {
         return Vec::new();
     }
-    let mut against = Objections { subject: probed, found: Vec::new() };
-    others(probed, probed_pods, seats, &mut against);
-    let described = probed_pods.iter().filter(|other| !other.has_left()).find_map(|other| other.description.value());
+    let mut blockers = Blockers { probed, found: Vec::new() };
+    check_other_nodes(probed, probed_pods, view, &mut blockers);
+    let described =
+        probed_pods.iter().filter(|other| !other.is_out_of_service()).find_map(|other| other.description.value());
     let Some(description) = described else {
         let why = probed_pods.iter().find_map(|other| other.description.why()).unwrap_or("not queried");
-        against.unknown("schema", format!("schema and replication are unknown ({why})"));
-        return against.found;
+        blockers.unknown("schema", format!("schema and replication are unknown ({why})"));
+        return blockers.found;
     };
-    let schemas = probed_pods.iter().filter(|other| !other.has_left()).filter_map(|other| other.description.value());
+    let schemas =
+        probed_pods.iter().filter(|other| !other.is_out_of_service()).filter_map(|other| other.description.value());
     let schemas = schemas.map(|description| description.schemas).max().unwrap_or(1);
     if schemas > 1 {
-        against.no("schema", format!("the nodes have {schemas} schema versions"));
+        blockers.add("schema", format!("the nodes have {schemas} schema versions"));
     }
-    quorums(description, seats, &mut against);
-    against.found
+    check_quorums(description, view, &mut blockers);
+    blockers.found
 }
 
 /// Checks that all other nodes are up and none is joining, leaving or moving.
-fn others(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], seats: &RingView<'_>, against: &mut Objections<'_>) {
-    let is_own = |seat: &RingMember<'_>| probed.host_id.as_deref() == Some(&seat.node.host_id);
-    let called = |seat: &RingMember<'_>| {
-        let pod = seat.pod.and_then(|at| probed_pods.get(at)).map(|subject| subject.pod.meta.name.clone());
-        format!("{} ({})", pod.unwrap_or_else(|| seat.node.address.clone()), seat.state())
+fn check_other_nodes(
+    probed: &ProbedPod<'_>,
+    probed_pods: &[ProbedPod<'_>],
+    view: &RingView<'_>,
+    blockers: &mut Blockers<'_>,
+) {
+    let is_own = |member: &RingMember<'_>| probed.host_id.as_deref() == Some(&member.node.host_id);
+    let describe = |member: &RingMember<'_>| {
+        let pod = member.pod.and_then(|at| probed_pods.get(at)).map(|probed| probed.pod.meta.name.clone());
+        format!("{} ({})", pod.unwrap_or_else(|| member.node.address.clone()), member.state())
     };
-    let others = || seats.members.values().filter(|seat| !is_own(seat));
-    let down: Vec<String> = others().filter(|seat| seat.node.life != Life::Up).map(called).collect();
+    let others = || view.members.values().filter(|member| !is_own(member));
+    let down: Vec<String> = others().filter(|member| member.node.liveness != Liveness::Up).map(describe).collect();
     if !down.is_empty() {
-        against.no("memberDown", format!("{} {}", few(&down), agree(down.len(), "is not up")));
+        blockers.add("memberDown", format!("{} {}", few(&down), agree(down.len(), "is not up")));
     }
-    let up = |seat: &&RingMember<'_>| seat.node.life == Life::Up && !seat.is_normal();
-    let changing: Vec<String> = seats.members.values().filter(up).map(called).collect();
+    let up = |member: &&RingMember<'_>| member.node.liveness == Liveness::Up && !member.is_normal();
+    let changing: Vec<String> = view.members.values().filter(up).map(describe).collect();
     if !changing.is_empty() {
         let are = agree(changing.len(), "is joining, leaving or moving");
-        against.no("membersChanging", format!("{} {are}", few(&changing)));
+        blockers.add("membersChanging", format!("{} {are}", few(&changing)));
     }
 }
 
 /// Checks that each keyspace with a replica on the node keeps a quorum.
-fn quorums(description: &Description, seats: &RingView<'_>, against: &mut Objections<'_>) {
+fn check_quorums(description: &Description, view: &RingView<'_>, blockers: &mut Blockers<'_>) {
     let keyspaces = match &description.keyspaces {
         Known::Value(keyspaces) => keyspaces,
-        Known::Unknown(why) => return against.unknown("quorum", format!("replication is unknown ({why})")),
+        Known::Unknown(why) => return blockers.unknown("quorum", format!("replication is unknown ({why})")),
     };
     // Data of a node outside the ring does not count as a replica.
-    let Some(seat) = seats.member_of(against.subject) else { return };
-    let checks_logins = against.subject.info.value().map(|info| &info.checks_logins);
-    let mut short: BTreeMap<Shortage, Vec<&str>> = BTreeMap::new();
-    for keyspace in keyspaces.iter().filter(|keyspace| !HISTORY.contains(&keyspace.name.as_str())) {
-        match shortage(keyspace, seat, seats) {
+    let Some(member) = view.member_of(blockers.probed) else { return };
+    let requires_login = blockers.probed.info.value().map(|info| &info.requires_login);
+    let mut shortages: BTreeMap<Shortage, Vec<&str>> = BTreeMap::new();
+    for keyspace in keyspaces.iter().filter(|keyspace| !DIAGNOSTIC_KEYSPACES.contains(&keyspace.name.as_str())) {
+        match shortage(keyspace, member, view) {
             Err(class) => {
                 let why = format!("the replication of {} is unknown ({class})", keyspace.name);
-                against.unknown("quorum", why);
+                blockers.unknown("quorum", why);
             }
             Ok(None) => {}
-            Ok(Some(found)) if keyspace.name == LOGINS => match checks_logins {
+            Ok(Some(found)) if keyspace.name == AUTH_KEYSPACE => match requires_login {
                 Some(Known::Value(false)) => {}
-                Some(Known::Value(true)) => short.entry(found).or_default().push(LOGINS),
-                Some(Known::Unknown(why)) => against.unknown("quorum", logins_unknown(why)),
-                None => against.unknown("quorum", logins_unknown("no output of nodetool info")),
+                Some(Known::Value(true)) => shortages.entry(found).or_default().push(AUTH_KEYSPACE),
+                Some(Known::Unknown(why)) => blockers.unknown("quorum", logins_unknown(why)),
+                None => blockers.unknown("quorum", logins_unknown("no output of nodetool info")),
             },
-            Ok(Some(found)) => short.entry(found).or_default().push(&keyspace.name),
+            Ok(Some(found)) => shortages.entry(found).or_default().push(&keyspace.name),
         }
     }
-    for (Shortage { factor, left, quorum }, names) in short {
+    for (Shortage { factor, remaining, quorum }, names) in shortages {
         let names = few(&names);
         let replicas = count(factor, "replica");
-        against.no("quorum", format!("{names} would keep {left} of {replicas}; a quorum needs {quorum}"));
+        blockers.add("quorum", format!("{names} would keep {remaining} of {replicas}; a quorum needs {quorum}"));
     }
 }
 
 fn logins_unknown(why: &str) -> String {
-    format!("it is unknown whether logins need {LOGINS} ({why})")
+    format!("it is unknown whether logins need {AUTH_KEYSPACE} ({why})")
 }
 
 /// Replicas that would remain for some rows, and the quorum they need.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Shortage {
     factor: u32,
-    left: u32,
+    remaining: u32,
     quorum: u32,
 }
 
 /// Returns the shortage of a keyspace if the node stops: fewer replicas than a quorum for some of its rows.
-fn shortage(keyspace: &Keyspace, leaving: &RingMember<'_>, seats: &RingView<'_>) -> Result<Option<Shortage>, String> {
-    let datacenter = &leaving.node.datacenter;
-    let nodes = |inside: &dyn Fn(&RingMember<'_>) -> bool| {
-        u32::try_from(seats.members.values().filter(|seat| inside(seat)).count()).unwrap_or(u32::MAX)
+fn shortage(keyspace: &Keyspace, stopped: &RingMember<'_>, view: &RingView<'_>) -> Result<Option<Shortage>, String> {
+    let datacenter = &stopped.node.datacenter;
+    let nodes = |in_scope: &dyn Fn(&RingMember<'_>) -> bool| {
+        u32::try_from(view.members.values().filter(|member| in_scope(member)).count()).unwrap_or(u32::MAX)
     };
     let everywhere = || nodes(&|_| true);
     let (factor, nodes) = match &keyspace.replication {
@@ -131,13 +142,13 @@ fn shortage(keyspace: &Keyspace, leaving: &RingMember<'_>, seats: &RingView<'_>)
         Replication::Simple(factor) => (*factor, everywhere()),
         Replication::Datacenters(factors) => {
             let Some(factor) = factors.get(datacenter) else { return Ok(None) };
-            (*factor, nodes(&|seat| seat.node.datacenter == *datacenter))
+            (*factor, nodes(&|member| member.node.datacenter == *datacenter))
         }
         Replication::Other(class) => return Err(class.clone()),
     };
     if factor == 0 {
         return Ok(None);
     }
-    let (left, quorum) = (factor.min(nodes).saturating_sub(1), factor / 2 + 1);
-    Ok((left < quorum).then_some(Shortage { factor, left, quorum }))
+    let (remaining, quorum) = (factor.min(nodes).saturating_sub(1), factor / 2 + 1);
+    Ok((remaining < quorum).then_some(Shortage { factor, remaining, quorum }))
 }

@@ -1,8 +1,8 @@
 # Runs `nodetool $1` and prints its output, then `end`. Read-only.
 configuration() {
-  for place in "${CASSANDRA_CONF-}" "${CASSANDRA_HOME-}/conf" /etc/cassandra /opt/cassandra/conf \
+  for candidate in "${CASSANDRA_CONF-}" "${CASSANDRA_HOME-}/conf" /etc/cassandra /opt/cassandra/conf \
     /opt/bitnami/cassandra/conf /opt/dse/resources/cassandra/conf; do
-    if [ -r "$place/cassandra.yaml" ]; then printf %s "$place/cassandra.yaml"; return; fi
+    if [ -r "$candidate/cassandra.yaml" ]; then printf %s "$candidate/cassandra.yaml"; return; fi
   done
 }
 # Prints the authenticator class: after its key, or on the `class_name` line below it.
@@ -41,8 +41,8 @@ connections() {
   number=0
   for table in /proc/net/tcp /proc/net/tcp6; do
     [ -r "$table" ] || continue
-    while read -r _ here _ state _; do
-      case "$here $state" in *"$local_end 01") number=$((number + 1)) ;; esac
+    while read -r _ local_address _ state _; do
+      case "$local_address $state" in *"$local_end 01") number=$((number + 1)) ;; esac
     done <"$table"
   done
   echo "connections $number"
@@ -54,13 +54,13 @@ case $1 in
     connections "$file" ;;
   status) ;;
   # `status` and `info` are enough to identify the members, so they get the CPU first.
-  *) if command -v nice >/dev/null 2>&1; then first='nice -n 10'; fi ;;
+  *) if command -v nice >/dev/null 2>&1; then wrapper='nice -n 10'; fi ;;
 esac
 # The JVM prints its options on stderr; these lines are not errors.
-{ complaint=$(ask "$1" 2>&1 >&3 3>&-); } 3>&1
+{ stderr=$(run_nodetool "$1" 2>&1 >&3 3>&-); } 3>&1
 code=$?
 if [ "$code" -eq 0 ]; then echo end; fi
-printf '%s\n' "$complaint" | while read -r line; do
+printf '%s\n' "$stderr" | while read -r line; do
   case "$line" in '' | 'Picked up '* | 'NOTE: Picked up '*) ;; *) printf '%s\n' "$line" >&2 ;; esac
 done
 exit "$code"

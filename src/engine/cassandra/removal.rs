@@ -14,13 +14,13 @@ use crate::plan::{
 };
 
 /// Streaming the data of a large node takes hours; anything longer needs attention.
-const STREAM_LIMIT: Limit = Limit::seconds(24 * 60 * 60);
+const STREAM_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let seats = RingView::of(&probed_pods);
-    let Some(probed) = probed_pods.iter().find(|subject| subject.pod.meta.name == request.name.0) else {
+    let view = RingView::of(&probed_pods);
+    let Some(probed) = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0) else {
         return Removal { objections: vec![unknown("pod not found")], ..Removal::default() };
     };
     let stale_volume_reason = Some("a decommissioned node does not start again on its old volume".to_owned());
@@ -28,25 +28,25 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let measured = format!("{} is drained (nodetool drain)", request.name);
         let limit = "only a running node can be decommissioned";
         let drained = Objection::new("drained", ObjectionKind::Permanent, measured, limit);
-        let way_out = format!("restart it first: `kubectl delete pod {}`", request.name);
-        return Removal { objections: vec![drained.way_out(way_out)], ..Removal::default() };
+        let hint = format!("restart it first: `kubectl delete pod {}`", request.name);
+        return Removal { objections: vec![drained.hint(hint)], ..Removal::default() };
     }
     if probed.netstats.value().is_some_and(Netstats::is_decommissioned) {
         let id = probed.host_id.as_deref().unwrap_or_default();
         return Removal {
-            removed_when: vec![removed(&probed.pod.meta.name, id)],
+            removed_when: vec![removed_check(&probed.pod.meta.name, id)],
             stale_volume_reason,
             ..Removal::default()
         };
     }
-    let mut objections = objections(probed, &probed_pods, &seats, request);
+    let mut objections = objections(probed, &probed_pods, &view, request);
     objections.extend(seeds::objections(probed, &probed_pods, request));
-    let begin = request.container.clone().and_then(|container| step(probed, container));
-    let moves = seats.member_of(probed).and_then(|seat| seat.node.load.as_deref()).map(bytes);
+    let decommission = request.container.clone().and_then(|container| decommission_step(probed, container));
+    let load = view.member_of(probed).and_then(|member| member.node.load.as_deref()).map(bytes);
     Removal {
         objections,
-        before: begin.into_iter().collect(),
-        bytes_to_move: Some(moves.flatten().map_or_else(|| Known::unknown("its load is unknown"), Known::Value)),
+        before: decommission.into_iter().collect(),
+        bytes_to_move: Some(load.flatten().map_or_else(|| Known::unknown("its load is unknown"), Known::Value)),
         stale_volume_reason,
         ..Removal::default()
     }
@@ -56,51 +56,52 @@ fn unknown(why: &str) -> Objection {
     Objection::new("ring", ObjectionKind::Unknown, why, "the state of the ring must be known")
 }
 
-fn step(probed: &ProbedPod<'_>, container: crate::model::ContainerName) -> Option<Step> {
+fn decommission_step(probed: &ProbedPod<'_>, container: crate::model::ContainerName) -> Option<Step> {
     let name = &probed.pod.meta.name;
     let id = probed.host_id.as_deref()?;
-    let begun = EngineCheck::new("leaving", &[("pod", name), ("id", id)], format!("{name} is leaving the ring"));
+    let started = EngineCheck::new("leaving", &[("pod", name), ("id", id)], format!("{name} is leaving the ring"));
     Some(Step {
         when: When::Always,
         requires: vec![Check::SafeToRemove { pod: probed.pod.name() }],
         effect: Effect::Command {
             pod: Pin::of(&probed.pod.meta),
             container,
-            words: format!("decommission {name} (nodetool decommission)"),
+            description: format!("decommission {name} (nodetool decommission)"),
             argv: nodetool::decommission(),
         },
-        applied_when: AppliedWhen::Observed(Check::Engine(begun)),
-        ensures: vec![removed(name, id)],
+        applied_when: AppliedWhen::Observed(Check::Engine(started)),
+        ensures: vec![removed_check(name, id)],
         undo: Undo::Impossible { why: "it can rejoin only as a new, empty node".to_owned() },
-        limit: STREAM_LIMIT,
+        limit: STREAM_TIMEOUT,
     })
 }
 
 /// Check that a node has left the ring.
-fn removed(name: &str, id: &str) -> Check {
-    let words = format!("no other node lists {name} in its ring");
-    Check::Engine(EngineCheck::new("left", &[("pod", name), ("id", id)], words))
+fn removed_check(name: &str, id: &str) -> Check {
+    let description = format!("no other node lists {name} in its ring");
+    Check::Engine(EngineCheck::new("removed", &[("pod", name), ("id", id)], description))
 }
 
 /// Returns the objections against removing a node.
 fn objections(
     probed: &ProbedPod<'_>,
     probed_pods: &[ProbedPod<'_>],
-    seats: &RingView<'_>,
+    view: &RingView<'_>,
     request: &RemovalRequest<'_>,
 ) -> Vec<Objection> {
-    let stays =
-        |seat: &RingMember<'_>| seat.pod.and_then(|at| probed_pods.get(at)).is_none_or(|one| request.remains(one.pod));
-    let left: Vec<&RingMember<'_>> = seats.members.values().filter(|seat| stays(seat)).collect();
+    let remains = |member: &RingMember<'_>| {
+        member.pod.and_then(|at| probed_pods.get(at)).is_none_or(|one| request.remains(one.pod))
+    };
+    let remaining: Vec<&RingMember<'_>> = view.members.values().filter(|member| remains(member)).collect();
     let mut found = Vec::new();
-    let unwell: Vec<String> = seats
+    let abnormal: Vec<String> = view
         .members
         .values()
-        .filter(|seat| !seat.is_normal() && !is_own(probed, seat))
-        .map(|seat| format!("{} ({})", seat.node.address, seat.state()))
+        .filter(|member| !member.is_normal() && !is_own(probed, member))
+        .map(|member| format!("{} ({})", member.node.address, member.state()))
         .collect();
-    if !unwell.is_empty() {
-        let measured = format!("nodes not up and normal: {}", few(&unwell));
+    if !abnormal.is_empty() {
+        let measured = format!("nodes not up and normal: {}", few(&abnormal));
         found.push(Objection::new(
             "ring",
             ObjectionKind::Transient,
@@ -120,66 +121,64 @@ fn objections(
                     "all nodes must have the same schema version",
                 ));
             }
-            match (&description.keyspaces, seats.member_of(probed)) {
-                (Known::Value(keyspaces), Some(seat)) => {
-                    found.extend(
-                        keyspaces
-                            .iter()
-                            .filter_map(|keyspace| factor(&keyspace.name, &keyspace.replication, seat, &left)),
-                    );
+            match (&description.keyspaces, view.member_of(probed)) {
+                (Known::Value(keyspaces), Some(member)) => {
+                    found.extend(keyspaces.iter().filter_map(|keyspace| {
+                        check_replication_factor(&keyspace.name, &keyspace.replication, member, &remaining)
+                    }));
                 }
                 (Known::Unknown(why), _) => found.push(unknown(&format!("replication is unknown ({why})"))),
                 (Known::Value(_), None) => found.push(unknown("no other node lists it in its ring")),
             }
         }
     }
-    found.extend(cleanups(probed, probed_pods));
+    found.extend(check_cleanups(probed, probed_pods));
     found
 }
 
-fn is_own(probed: &ProbedPod<'_>, seat: &RingMember<'_>) -> bool {
-    probed.host_id.as_deref() == Some(&seat.node.host_id)
+fn is_own(probed: &ProbedPod<'_>, member: &RingMember<'_>) -> bool {
+    probed.host_id.as_deref() == Some(&member.node.host_id)
 }
 
-/// Objects when fewer nodes than the replication factor would remain. Cassandra refuses such a decommission itself, but counts
+/// Returns an objection if fewer nodes than the replication factor would remain. Cassandra refuses such a decommission itself, but counts
 /// nodes that are down.
-fn factor(
+fn check_replication_factor(
     name: &str,
     replication: &Replication,
-    leaving: &RingMember<'_>,
-    staying: &[&RingMember<'_>],
+    removed: &RingMember<'_>,
+    remaining_members: &[&RingMember<'_>],
 ) -> Option<Objection> {
-    let datacenter = &leaving.node.datacenter;
-    let others = |inside: &dyn Fn(&RingMember<'_>) -> bool| {
-        u32::try_from(staying.iter().filter(|seat| inside(seat)).count()).unwrap_or(u32::MAX)
+    let datacenter = &removed.node.datacenter;
+    let others = |in_scope: &dyn Fn(&RingMember<'_>) -> bool| {
+        u32::try_from(remaining_members.iter().filter(|member| in_scope(member)).count()).unwrap_or(u32::MAX)
     };
-    let (factor, left) = match replication {
+    let (factor, remaining) = match replication {
         Replication::Local | Replication::Everywhere => return None,
         Replication::Simple(factor) => (*factor, others(&|_| true)),
         Replication::Datacenters(factors) => {
-            (*factors.get(datacenter)?, others(&|seat| seat.node.datacenter == *datacenter))
+            (*factors.get(datacenter)?, others(&|member| member.node.datacenter == *datacenter))
         }
         Replication::Other(class) => return Some(unknown(&format!("the replication of {name} is unknown ({class})"))),
     };
-    (left < factor).then(|| {
+    (remaining < factor).then(|| {
         Objection::new(
             "replicationFactor",
             ObjectionKind::Permanent,
-            format!("{} would remain", count(left, "node")),
+            format!("{} would remain", count(remaining, "node")),
             format!("keyspace {name} has replication factor {factor}"),
         )
-        .way_out(format!("lower its replication factor first (ALTER KEYSPACE {name}) and run a repair"))
+        .hint(format!("lower its replication factor first (ALTER KEYSPACE {name}) and run a repair"))
     })
 }
 
 /// A cleanup that runs during a decommission deletes the streamed data (CASSANDRA-16418).
-fn cleanups(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Vec<Objection> {
+fn check_cleanups(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Vec<Objection> {
     let others = probed_pods.iter().filter(|other| other.pod.meta.name != probed.pod.meta.name);
     let judge = |other: &ProbedPod<'_>| {
         let name = &other.pod.meta.name;
         let limit = "no cleanup may run: it deletes data that a leaving node streams";
         match &other.compactions {
-            Known::Value(compactions) if compactions.cleans_up => Some(Objection::new(
+            Known::Value(compactions) if compactions.cleanup_running => Some(Objection::new(
                 "cleanup",
                 ObjectionKind::Transient,
                 format!("nodetool cleanup is running on {name}"),
@@ -197,12 +196,12 @@ fn cleanups(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Vec<Object
     others.filter_map(judge).collect()
 }
 
-/// Judges whether a node is leaving or has left the ring. Missing information counts as "not yet".
+/// Evaluates whether a node is leaving or has left the ring. Missing information counts as "not yet".
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let (name, id) = (check.name("pod"), check.name("id"));
+    let (name, id) = (check.param("pod"), check.param("id"));
     let own = probed_pods.iter().find(|probed| probed.pod.meta.name == name);
-    let netstats = own.and_then(|subject| subject.netstats.value());
+    let netstats = own.and_then(|probed| probed.netstats.value());
     let mode = netstats.map(|netstats| netstats.mode.as_str());
     match check.code.as_str() {
         "leaving" => match mode {
@@ -210,23 +209,23 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
             Some(mode) => Verdict::not_yet(format!("{name} is {mode}")),
             None => Verdict::unknown(format!("{name} does not report its mode")),
         },
-        "left" if mode == Some("DECOMMISSION_FAILED") => Verdict::broken(format!(
+        "removed" if mode == Some("DECOMMISSION_FAILED") => Verdict::broken(format!(
             "the decommission of {name} failed: check its log, retry it manually, then run `resume`"
         )),
-        "left" => is_removed(name, id, &probed_pods),
+        "removed" => is_removed(name, id, &probed_pods),
         other => Verdict::broken(format!("Cassandra has no check named {other}")),
     }
 }
 
 fn is_removed(name: &str, id: &str, probed_pods: &[ProbedPod<'_>]) -> Verdict {
     let own = probed_pods.iter().find(|probed| probed.pod.meta.name == name);
-    let mut silent = BTreeSet::new();
+    let mut unresponsive = BTreeSet::new();
     for other in probed_pods.iter().filter(|other| other.pod.meta.name != name) {
         match &other.ring {
-            Err(_) => _ = silent.insert(other.pod.meta.name.clone()),
+            Err(_) => _ = unresponsive.insert(other.pod.meta.name.clone()),
             Ok(ring) => {
                 if let Some(node) = ring.node(id) {
-                    let state = super::ring::state(node.life, node.phase);
+                    let state = super::ring::state(node.liveness, node.phase);
                     let netstats = own.and_then(|own| own.netstats.value());
                     let progress = netstats.and_then(Netstats::progress);
                     let progress = progress.map(|progress| format!(", {progress}")).unwrap_or_default();
@@ -236,7 +235,7 @@ fn is_removed(name: &str, id: &str, probed_pods: &[ProbedPod<'_>]) -> Verdict {
             }
         }
     }
-    match (silent.first(), own.map(|own| &own.netstats)) {
+    match (unresponsive.first(), own.map(|own| &own.netstats)) {
         (Some(other), _) => Verdict::unknown(format!("{other} does not report its ring")),
         (None, Some(Known::Value(netstats))) if netstats.mode != "DECOMMISSIONED" => {
             Verdict::not_yet(format!("{name} is {}", netstats.mode))

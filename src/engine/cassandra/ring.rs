@@ -12,7 +12,7 @@ pub(super) struct Ring {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Node {
     /// Whether it is up, according to the queried node.
-    pub(super) life: Life,
+    pub(super) liveness: Liveness,
     pub(super) phase: Phase,
     pub(super) address: String,
     /// Size of its data ("26.55 MiB"), up to a minute old.
@@ -26,7 +26,7 @@ pub(super) struct Node {
 
 /// Status of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Life {
+pub(super) enum Liveness {
     /// `U`
     Up,
     /// `D`
@@ -48,7 +48,7 @@ pub(super) enum Phase {
     Moving,
 }
 
-impl Life {
+impl Liveness {
     fn letter(self) -> char {
         match self {
             Self::Up => 'U',
@@ -70,8 +70,8 @@ impl Phase {
 }
 
 /// Formats the state as nodetool does: `UN`.
-pub(super) fn state(life: Life, phase: Phase) -> String {
-    format!("{}{}", life.letter(), phase.letter())
+pub(super) fn state(liveness: Liveness, phase: Phase) -> String {
+    format!("{}{}", liveness.letter(), phase.letter())
 }
 
 impl Ring {
@@ -79,15 +79,15 @@ impl Ring {
     pub(super) fn read(text: &str) -> Result<Self, String> {
         let (mut nodes, mut datacenter, mut in_table) = (Vec::new(), String::new(), false);
         for line in text.lines() {
-            let words: Vec<&str> = line.split_whitespace().collect();
+            let fields: Vec<&str> = line.split_whitespace().collect();
             if let Some(name) = line.strip_prefix("Datacenter: ") {
                 (datacenter, in_table) = (one_line(name), false);
-            } else if words.first() == Some(&"--") {
+            } else if fields.first() == Some(&"--") {
                 in_table = true;
-            } else if words.is_empty() {
+            } else if fields.is_empty() {
                 in_table = false;
             } else if in_table {
-                let node = node(&words, &datacenter);
+                let node = node(&fields, &datacenter);
                 nodes.push(node.ok_or_else(|| format!("unexpected output: {}", one_line(line)))?);
             }
         }
@@ -100,13 +100,13 @@ impl Ring {
 }
 
 /// Parses a row. Its columns depend on the ring: with one token per node there is no column for the number of tokens.
-fn node(words: &[&str], datacenter: &str) -> Option<Node> {
-    let [state, address, rest @ ..] = words else { return None };
+fn node(fields: &[&str], datacenter: &str) -> Option<Node> {
+    let [state, address, rest @ ..] = fields else { return None };
     let mut letters = state.chars();
-    let life = match letters.next()? {
-        'U' => Life::Up,
-        'D' => Life::Down,
-        '?' => Life::Unknown,
+    let liveness = match letters.next()? {
+        'U' => Liveness::Up,
+        'D' => Liveness::Down,
+        '?' => Liveness::Unknown,
         _ => return None,
     };
     let phase = match letters.next()? {
@@ -116,15 +116,15 @@ fn node(words: &[&str], datacenter: &str) -> Option<Node> {
         'M' => Phase::Moving,
         _ => return None,
     };
-    let host_id = rest.iter().find(|word| is_host_id(word))?;
+    let host_id = rest.iter().find(|field| is_host_id(field))?;
     let load = match rest {
         ["?", ..] => None,
         [number, unit, ..] => Some(format!("{number} {unit}")),
         _ => return None,
     };
-    let owns = rest.iter().find(|word| word.ends_with('%')).map(|word| (*word).to_owned());
+    let owns = rest.iter().find(|field| field.ends_with('%')).map(|field| (*field).to_owned());
     letters.next().is_none().then(|| Node {
-        life,
+        liveness,
         phase,
         address: (*address).to_owned(),
         load,
@@ -135,7 +135,7 @@ fn node(words: &[&str], datacenter: &str) -> Option<Node> {
 }
 
 /// Whether a word is a UUID.
-pub(super) fn is_host_id(word: &str) -> bool {
-    let groups: Vec<usize> = word.split('-').map(str::len).collect();
-    groups == [8, 4, 4, 4, 12] && word.chars().all(|letter| letter == '-' || letter.is_ascii_hexdigit())
+pub(super) fn is_host_id(field: &str) -> bool {
+    let groups: Vec<usize> = field.split('-').map(str::len).collect();
+    groups == [8, 4, 4, 4, 12] && field.chars().all(|letter| letter == '-' || letter.is_ascii_hexdigit())
 }

@@ -6,20 +6,20 @@ use crate::model::{Known, Pod};
 use crate::phrase::{agree, few};
 use crate::plan::{Objection, ObjectionKind};
 
-const LIMIT: &str = "a starting node must reach a seed";
+const REQUIREMENT: &str = "a starting node must reach a seed";
 
-/// Objects when the only seed of a remaining node is the one that is removed.
+/// Returns an objection if the only seed of a remaining node is the one that is removed.
 pub(super) fn objections(
     probed: &ProbedPod<'_>,
     probed_pods: &[ProbedPod<'_>],
     request: &RemovalRequest<'_>,
 ) -> Vec<Objection> {
-    let (mut alone, mut unknown) = (Vec::new(), Vec::new());
+    let (mut dependent, mut unknown) = (Vec::new(), Vec::new());
     for other in probed_pods.iter().filter(|other| request.remains(other.pod)) {
         let name = other.pod.meta.name.as_str();
         match &other.info {
             Known::Value(info) => match &info.seeds {
-                Known::Value(seeds) if seeds.iter().all(|seed| is_of(seed, probed.pod)) => alone.push(name),
+                Known::Value(seeds) if seeds.iter().all(|seed| belongs_to(seed, probed.pod)) => dependent.push(name),
                 Known::Value(_) => {}
                 Known::Unknown(why) => unknown.push((name, why)),
             },
@@ -27,23 +27,23 @@ pub(super) fn objections(
         }
     }
     let mut found = Vec::new();
-    if !alone.is_empty() {
-        let lists = agree(alone.len(), "lists");
-        let measured = format!("{} {lists} {} as the only seed", few(&alone), probed.pod.meta.name);
+    if !dependent.is_empty() {
+        let lists = agree(dependent.len(), "lists");
+        let measured = format!("{} {lists} {} as the only seed", few(&dependent), probed.pod.meta.name);
         found.push(
-            Objection::new("seed", ObjectionKind::Permanent, measured, LIMIT)
-                .way_out("add a remaining node as a seed first (`seeds` in cassandra.yaml, CASSANDRA_SEEDS)"),
+            Objection::new("seed", ObjectionKind::Permanent, measured, REQUIREMENT)
+                .hint("add a remaining node as a seed first (`seeds` in cassandra.yaml, CASSANDRA_SEEDS)"),
         );
     }
     if let Some((name, why)) = unknown.first() {
         let measured = format!("the seeds of {name} are unknown ({why})");
-        found.push(Objection::new("seed", ObjectionKind::Unknown, measured, LIMIT).allow("unknown-seeds"));
+        found.push(Objection::new("seed", ObjectionKind::Unknown, measured, REQUIREMENT).allow("unknown-seeds"));
     }
     found
 }
 
 /// Whether a seed is the node of a pod: by address, by pod name, or by pod name and Service.
-fn is_of(seed: &str, pod: &Pod) -> bool {
+fn belongs_to(seed: &str, pod: &Pod) -> bool {
     let host = match seed.rsplit_once(':') {
         // An IPv6 address contains colons; with a port it is in brackets.
         Some((host, port)) if !host.contains(':') && port.bytes().all(|byte| byte.is_ascii_digit()) => host,
@@ -73,8 +73,8 @@ mod tests {
             ("10.1.2.30", false),
             ("fd00::3", false),
         ];
-        for (seed, own) in cases {
-            assert_eq!(is_of(seed, &pod), own, "{seed}");
+        for (seed, expected) in cases {
+            assert_eq!(belongs_to(seed, &pod), expected, "{seed}");
         }
     }
 }

@@ -7,13 +7,13 @@ use super::description::Description;
 use super::info::Info;
 use super::netstats::Netstats;
 use super::nodetool::{Command, output_of};
-use super::ring::{self, Life, Phase, Ring};
+use super::ring::{self, Liveness, Phase, Ring};
 use super::{findings, objections};
 use crate::engine::peers::unresponsive_peers;
 use crate::model::{Known, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
 
 /// Why the members of the ring are unknown.
-const WITHOUT_RING: &str = "no node in the ring has responded";
+const NO_RING_VIEW: &str = "no node in the ring has responded";
 
 /// A pod and the output of its node.
 pub(super) struct ProbedPod<'a> {
@@ -49,14 +49,14 @@ impl<'a> ProbedPod<'a> {
     }
 
     /// Whether the node reports that it was decommissioned or drained.
-    pub(super) fn has_left(&self) -> bool {
-        self.netstats.value().is_some_and(Netstats::is_out)
+    pub(super) fn is_out_of_service(&self) -> bool {
+        self.netstats.value().is_some_and(Netstats::is_out_of_service)
     }
 
     /// The ring as the node sees it, if it is in it: after leaving, or without gossip, its view is stale.
     fn ring_view(&self) -> Option<&Ring> {
-        let gossips = self.info.value().is_none_or(|info| info.gossips != Some(false));
-        let ring = self.ring.as_ref().ok().filter(|_| gossips && !self.has_left())?;
+        let gossip_active = self.info.value().is_none_or(|info| info.gossip_active != Some(false));
+        let ring = self.ring.as_ref().ok().filter(|_| gossip_active && !self.is_out_of_service())?;
         self.host_id.as_ref().is_none_or(|id| ring.node(id).is_some()).then_some(ring)
     }
 }
@@ -69,23 +69,23 @@ fn known<T>(read: Result<T, String>) -> Known<T> {
 pub(super) struct RingMember<'s> {
     /// The worst state that any node reports.
     pub(super) node: &'s ring::Node,
-    /// Index of its pod in the subjects.
+    /// Index of its pod among the probed pods.
     pub(super) pod: Option<usize>,
     /// Names of the pods that report it down.
-    pub(super) down_for: Vec<&'s str>,
+    pub(super) reported_down_by: Vec<&'s str>,
     /// Names of the pods that report it up.
-    pub(super) up_for: Vec<&'s str>,
+    pub(super) reported_up_by: Vec<&'s str>,
 }
 
 impl RingMember<'_> {
     /// Formats its state as nodetool does.
     pub(super) fn state(&self) -> String {
-        ring::state(self.node.life, self.node.phase)
+        ring::state(self.node.liveness, self.node.phase)
     }
 
     /// Whether it is up and neither joining, leaving nor moving.
     pub(super) fn is_normal(&self) -> bool {
-        (self.node.life, self.node.phase) == (Life::Up, Phase::Normal)
+        (self.node.liveness, self.node.phase) == (Liveness::Up, Phase::Normal)
     }
 }
 
@@ -100,19 +100,23 @@ impl<'s> RingView<'s> {
     pub(super) fn of(probed_pods: &'s [ProbedPod<'_>]) -> Self {
         let mut members: BTreeMap<&str, RingMember<'_>> = BTreeMap::new();
         let views = || probed_pods.iter().filter_map(|probed| Some((probed, probed.ring_view()?)));
-        for (subject, ring) in views() {
+        for (probed, ring) in views() {
             for node in &ring.nodes {
-                let pod = probed_pods.iter().position(|subject| subject.host_id.as_deref() == Some(&node.host_id));
-                let seat = members.entry(&node.host_id).or_insert_with(|| RingMember {
+                let pod = probed_pods.iter().position(|probed| probed.host_id.as_deref() == Some(&node.host_id));
+                let member = members.entry(&node.host_id).or_insert_with(|| RingMember {
                     node,
                     pod,
-                    down_for: Vec::new(),
-                    up_for: Vec::new(),
+                    reported_down_by: Vec::new(),
+                    reported_up_by: Vec::new(),
                 });
-                let seen = if node.life == Life::Up { &mut seat.up_for } else { &mut seat.down_for };
-                seen.push(&subject.pod.meta.name);
-                if rank(node) > rank(seat.node) {
-                    seat.node = node;
+                let reporters = if node.liveness == Liveness::Up {
+                    &mut member.reported_up_by
+                } else {
+                    &mut member.reported_down_by
+                };
+                reporters.push(&probed.pod.meta.name);
+                if rank(node) > rank(member.node) {
+                    member.node = node;
                 }
             }
         }
@@ -126,24 +130,24 @@ impl<'s> RingView<'s> {
 
 /// Orders states from good to bad.
 fn rank(node: &ring::Node) -> (u8, u8) {
-    let life = match node.life {
-        Life::Up => 0,
-        Life::Unknown => 1,
-        Life::Down => 2,
+    let liveness = match node.liveness {
+        Liveness::Up => 0,
+        Liveness::Unknown => 1,
+        Liveness::Down => 2,
     };
-    (life, u8::from(node.phase != Phase::Normal))
+    (liveness, u8::from(node.phase != Phase::Normal))
 }
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = ProbedPod::all(pods, outputs);
-    let seats = RingView::of(&probed_pods);
+    let view = RingView::of(&probed_pods);
     let mut topology = Topology {
         version: version(&probed_pods),
-        members: probed_pods.iter().map(|probed| member(probed, &seats)).collect(),
-        cluster: summary(&probed_pods, &seats),
-        members_without_pod: members_without_pod(&seats),
-        objections: probed_pods.iter().flat_map(|subject| objections::of(subject, &probed_pods, &seats)).collect(),
-        findings: findings::of(workload, &probed_pods, &seats),
+        members: probed_pods.iter().map(|probed| member(probed, &view)).collect(),
+        cluster: summary(&probed_pods, &view),
+        members_without_pod: members_without_pod(&view),
+        objections: probed_pods.iter().flat_map(|probed| objections::collect(probed, &probed_pods, &view)).collect(),
+        findings: findings::collect(workload, &probed_pods, &view),
         ..Topology::unknown([], "")
     };
     topology.objections.extend(unresponsive_peers(&topology.members, outputs));
@@ -152,38 +156,38 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 
 /// Sets the host ID of each pod: from the node itself, otherwise by an address that no other pod has.
 fn identify(probed_pods: &mut [ProbedPod<'_>]) {
-    let own = |probed: &ProbedPod<'_>| probed.info.value().map(|info| info.host_id.clone());
-    let by_address = |subject: &ProbedPod<'_>| {
-        let ip = subject.pod.ip.as_deref()?;
+    let reported_id = |probed: &ProbedPod<'_>| probed.info.value().map(|info| info.host_id.clone());
+    let by_address = |probed: &ProbedPod<'_>| {
+        let ip = probed.pod.ip.as_deref()?;
         probed_pods.iter().filter(|other| other.pod.ip.as_deref() == Some(ip)).nth(1).is_none().then_some(())?;
         let rings = probed_pods.iter().filter_map(|other| other.ring.as_ref().ok());
         let mut found = rings.flat_map(|ring| &ring.nodes).filter(|node| node.address == ip);
         found.next().map(|node| node.host_id.clone())
     };
-    let ids: Vec<_> = probed_pods.iter().map(|subject| own(subject).or_else(|| by_address(subject))).collect();
-    for (subject, host_id) in probed_pods.iter_mut().zip(ids) {
-        subject.host_id = host_id;
+    let ids: Vec<_> = probed_pods.iter().map(|probed| reported_id(probed).or_else(|| by_address(probed))).collect();
+    for (probed, host_id) in probed_pods.iter_mut().zip(ids) {
+        probed.host_id = host_id;
     }
 }
 
-fn member(probed: &ProbedPod<'_>, seats: &RingView<'_>) -> Member {
-    let seat = seats.member_of(probed);
+fn member(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Member {
+    let member = view.member_of(probed);
     let mode = probed.netstats.value().map(|netstats| netstats.mode.as_str());
     let role = match (&probed.ring, &probed.host_id) {
         (Err(why), _) => Known::unknown(why),
         (Ok(_), None) => Known::unknown("its host ID is unknown"),
-        (Ok(_), Some(_)) if probed.has_left() || (seat.is_none() && !seats.members.is_empty()) => {
+        (Ok(_), Some(_)) if probed.is_out_of_service() || (member.is_none() && !view.members.is_empty()) => {
             Known::Value(Role::Detached)
         }
-        (Ok(_), Some(_)) if seat.is_none() => Known::unknown(WITHOUT_RING),
+        (Ok(_), Some(_)) if member.is_none() => Known::unknown(NO_RING_VIEW),
         (Ok(_), Some(_)) => Known::Value(Role::Peer),
     };
-    let gone = mode.filter(|_| probed.has_left()).map(str::to_lowercase);
+    let inactive_mode = mode.filter(|_| probed.is_out_of_service()).map(str::to_lowercase);
     let unclassified = probed.info.value().map(|info| &info.connections);
     Member {
         name: probed.host_id.clone(),
-        shown_as: gone.or_else(|| seat.map(RingMember::state)),
-        share: seat.and_then(share),
+        shown_as: inactive_mode.or_else(|| member.map(RingMember::state)),
+        share: member.and_then(share),
         sessions: match (unclassified, &probed.info) {
             (Some(Known::Value(number)), _) => Known::Value(Sessions { unclassified: *number, ..Sessions::default() }),
             (Some(Known::Unknown(why)), _) | (None, Known::Unknown(why)) => Known::unknown(why),
@@ -195,16 +199,17 @@ fn member(probed: &ProbedPod<'_>, seats: &RingView<'_>) -> Member {
 }
 
 /// Load and share of the data: "26.55 MiB, 67.4%".
-fn share(seat: &RingMember<'_>) -> Option<String> {
-    let parts: Vec<&str> = [&seat.node.load, &seat.node.owns].into_iter().flatten().map(String::as_str).collect();
+fn share(member: &RingMember<'_>) -> Option<String> {
+    let parts: Vec<&str> = [&member.node.load, &member.node.owns].into_iter().flatten().map(String::as_str).collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// The version that all servers have, from the first node that reports it.
 fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
-    let said = probed_pods.iter().find_map(|probed| probed.description.value().filter(|_| !probed.has_left()));
-    let Some(description) = said else {
-        let reason = probed_pods.iter().find_map(|subject| subject.description.why());
+    let reported =
+        probed_pods.iter().find_map(|probed| probed.description.value().filter(|_| !probed.is_out_of_service()));
+    let Some(description) = reported else {
+        let reason = probed_pods.iter().find_map(|probed| probed.description.why());
         return Known::unknown(reason.unwrap_or("no pods"));
     };
     match description.versions.as_slice() {
@@ -215,26 +220,27 @@ fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
 }
 
 /// Summarizes the ring: "cluster shop, 3 of 3 nodes UN in datacenter1".
-fn summary(probed_pods: &[ProbedPod<'_>], seats: &RingView<'_>) -> Option<String> {
+fn summary(probed_pods: &[ProbedPod<'_>], view: &RingView<'_>) -> Option<String> {
     let name = probed_pods.iter().find_map(|probed| Some(&probed.description.value()?.name));
     let mut parts = Vec::from_iter(name.map(|name| format!("cluster {name}")));
-    let datacenters: BTreeSet<&str> = seats.members.values().map(|seat| seat.node.datacenter.as_str()).collect();
+    let datacenters: BTreeSet<&str> = view.members.values().map(|member| member.node.datacenter.as_str()).collect();
     for datacenter in datacenters {
-        let inside = || seats.members.values().filter(|seat| seat.node.datacenter == datacenter);
-        let normal = inside().filter(|seat| seat.is_normal()).count();
+        let inside = || view.members.values().filter(|member| member.node.datacenter == datacenter);
+        let normal = inside().filter(|member| member.is_normal()).count();
         parts.push(format!("{normal} of {} nodes UN in {datacenter}", inside().count()));
     }
-    let elsewhere = seats.members.values().filter(|seat| seat.pod.is_none() && seat.node.life == Life::Up).count();
+    let elsewhere =
+        view.members.values().filter(|member| member.pod.is_none() && member.node.liveness == Liveness::Up).count();
     parts.extend((elsewhere > 0).then(|| format!("{elsewhere} of other StatefulSets")));
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
 /// Members without a pod of this StatefulSet that are down. Members that are up belong to another rack or data center, which
 /// usually has its own StatefulSet.
-fn members_without_pod(seats: &RingView<'_>) -> Known<Vec<String>> {
-    if seats.members.is_empty() {
-        return Known::unknown(WITHOUT_RING);
+fn members_without_pod(view: &RingView<'_>) -> Known<Vec<String>> {
+    if view.members.is_empty() {
+        return Known::unknown(NO_RING_VIEW);
     }
-    let dead = seats.members.values().filter(|seat| seat.pod.is_none() && seat.node.life == Life::Down);
-    Known::Value(dead.map(|seat| format!("{} (host ID {})", seat.node.address, seat.node.host_id)).collect())
+    let dead = view.members.values().filter(|member| member.pod.is_none() && member.node.liveness == Liveness::Down);
+    Known::Value(dead.map(|member| format!("{} (host ID {})", member.node.address, member.node.host_id)).collect())
 }

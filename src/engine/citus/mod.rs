@@ -30,7 +30,7 @@ pub(super) struct Citus;
 const ID: &str = "citus";
 
 /// Runs a statement that changes nothing.
-const SCRIPT: &str = concat!(
+const PROBE_SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("../postgres/server.sh"),
     include_str!("run.sh"),
@@ -38,7 +38,7 @@ const SCRIPT: &str = concat!(
 );
 
 /// Runs a statement that changes something. If the connection is lost (exit code 2), it is unknown what was changed.
-const CHANGE: &str = concat!(
+const CHANGE_SCRIPT: &str = concat!(
     include_str!("../env_or_file.sh"),
     include_str!("../postgres/server.sh"),
     include_str!("run.sh"),
@@ -144,8 +144,8 @@ impl Engine for Citus {
     }
 
     fn probes(&self, _workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-        let told = Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[STATEMENT]) };
-        vec![postgres::probe(container), told]
+        let metadata = Probe { id: ID, container: container.clone(), argv: probe_argv(PROBE_SCRIPT, &[STATEMENT]) };
+        vec![postgres::probe(container), metadata]
     }
 
     fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
@@ -156,7 +156,7 @@ impl Engine for Citus {
         }
         let mut parts: Vec<String> = list.iter().flatten().map(NodeList::role).collect();
         parts.dedup();
-        let version = list.iter().flatten().find_map(|told| told.version.as_deref());
+        let version = list.iter().flatten().find_map(|metadata| metadata.version.as_deref());
         topology.cluster = version.map(|version| format!("Citus {}: {}", one_line(version), parts.join(", ")));
         topology
     }
@@ -196,25 +196,25 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
     for (index, member) in
         topology.members.iter_mut().enumerate().filter(|(_, one)| one.role == Known::Value(Role::Primary))
     {
-        let own = match list.get(index) {
-            Some(Ok(own)) => own,
+        let local = match list.get(index) {
+            Some(Ok(local)) => local,
             Some(Err(why)) => {
                 member.role = Known::unknown(format!("its Citus group is unknown ({why})"));
                 continue;
             }
             None => continue,
         };
-        let alone = |other: &&NodeList| other.group == own.group && !other.nodes.is_empty();
-        if list.iter().flatten().filter(alone).count() > 1 {
+        let in_same_group = |other: &&NodeList| other.group == local.group && !other.nodes.is_empty();
+        if list.iter().flatten().filter(in_same_group).count() > 1 {
             continue;
         }
-        member.role = Known::Value(if own.nodes.is_empty() { Role::Detached } else { Role::Peer });
-        member.shown_as = Some(own.role());
-        member.share = Some(count(own.shards(), "shard"));
+        member.role = Known::Value(if local.nodes.is_empty() { Role::Detached } else { Role::Peer });
+        member.shown_as = Some(local.role());
+        member.share = Some(count(local.shards(), "shard"));
         // The groups are separate PostgreSQL clusters: their identifiers and timelines differ.
         (member.system_id, member.timeline) = (None, None);
-        let why = match own.shards() {
-            _ if own.is_coordinator() => "the coordinator: clients connect to it".to_owned(),
+        let why = match local.shards() {
+            _ if local.is_coordinator() => "the coordinator: clients connect to it".to_owned(),
             0 => continue,
             some => format!("{} {} only here", count(some, "shard"), if some == 1 { "exists" } else { "exist" }),
         };
@@ -225,16 +225,16 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
 
 /// Builds the statement that runs others on the coordinator, through any server. An error there is raised here, too.
 fn on_coordinator(statements: &[String]) -> String {
-    let literals: Vec<String> = statements.iter().map(|one| literal(one)).collect();
+    let literals: Vec<String> = statements.iter().map(|one| quote_literal(one)).collect();
     format!(
-        "SET statement_timeout = 0; DO $do$ DECLARE statement text; told record; BEGIN \
-         FOREACH statement IN ARRAY ARRAY[{}] LOOP SELECT * INTO told FROM run_command_on_coordinator(statement); \
-         IF NOT told.success THEN RAISE EXCEPTION '%', told.result; END IF; END LOOP; END $do$",
+        "SET statement_timeout = 0; DO $do$ DECLARE statement text; outcome record; BEGIN \
+         FOREACH statement IN ARRAY ARRAY[{}] LOOP SELECT * INTO outcome FROM run_command_on_coordinator(statement); \
+         IF NOT outcome.success THEN RAISE EXCEPTION '%', outcome.result; END IF; END LOOP; END $do$",
         literals.join(", ")
     )
 }
 
 /// Quotes a text as an SQL literal.
-fn literal(text: &str) -> String {
+fn quote_literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }

@@ -1,12 +1,12 @@
 //! Promotion of a standby: like plain PostgreSQL; then the new primary's host name is set in `pg_dist_node`.
 
-use super::{CHANGE, NodeList, literal, on_coordinator};
+use super::{CHANGE_SCRIPT, NodeList, on_coordinator, quote_literal};
 use crate::engine::script::change_argv;
 use crate::engine::{Engine, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
 use crate::plan::{Check, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo};
 
 /// Timeout for a change of `pg_dist_node`, which waits for locks.
-const LIST_LIMIT: Limit = Limit::seconds(180);
+const METADATA_TIMEOUT: Limit = Limit::seconds(180);
 
 /// Plans the promotion of a standby to the primary of its group.
 pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
@@ -30,7 +30,7 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Result<Option<Step>, String> {
     let (candidate, to) = (&request.candidate, &request.candidate.pod.name);
     let from = match &request.old_primary {
-        OldPrimary::Healthy(place) => place.pod.name.as_str(),
+        OldPrimary::Healthy(member) => member.pod.name.as_str(),
         OldPrimary::Failed(failed) => failed.pod.as_str(),
     };
     let pod = answers.pods.iter().find(|pod| pod.meta.name == *to).ok_or("pod not found")?;
@@ -40,19 +40,19 @@ fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) 
     if !node.is_at(from) && !old.is_some_and(|old| old.is_host(&node.nodename)) {
         return Ok(None);
     }
-    let styled = node.nodename.strip_prefix(from).map(|domain| format!("{to}{domain}"));
-    let host = styled.or_else(|| candidate.host.clone()).ok_or("it has no DNS name")?;
+    let in_same_domain = node.nodename.strip_prefix(from).map(|domain| format!("{to}{domain}"));
+    let host = in_same_domain.or_else(|| candidate.host.clone()).ok_or("it has no DNS name")?;
     let (port, group) = (node.nodeport.to_string(), node.groupid.to_string());
-    let update = format!("SELECT citus_update_node({}, {}, {port})", node.nodeid, literal(&host));
+    let update = format!("SELECT citus_update_node({}, {}, {port})", node.nodeid, quote_literal(&host));
     // The coordinator itself cannot be reached through `pg_dist_node`, which still has its old name.
     let statement =
         if node.groupid == 0 { format!("SET statement_timeout = 0; {update}") } else { on_coordinator(&[update]) };
-    let about = [("pod", to.as_str()), ("host", &host), ("port", &port), ("group", &group)];
-    let found = EngineCheck::new("found", &about, format!("{to} is in pg_dist_node as the primary"));
+    let params = [("pod", to.as_str()), ("host", &host), ("port", &port), ("group", &group)];
+    let found = EngineCheck::new("listed-as-primary", &params, format!("{to} is in pg_dist_node as the primary"));
     let effect = candidate.command(
         format!("set {to} as the primary in pg_dist_node (citus_update_node)"),
-        change_argv(CHANGE, &[&statement]),
+        change_argv(CHANGE_SCRIPT, &[&statement]),
     );
     let undo = Undo::NotNeeded { why: "pg_dist_node must have the current primary".to_owned() };
-    Ok(Some(Step::observed(effect, Check::Engine(found), undo, LIST_LIMIT)))
+    Ok(Some(Step::observed(effect, Check::Engine(found), undo, METADATA_TIMEOUT)))
 }

@@ -1,6 +1,6 @@
 //! Removal of a server: a worker's shards move to the other workers, then it is removed from `pg_dist_node`.
 
-use super::{CHANGE, Node, NodeList, literal, on_coordinator};
+use super::{CHANGE_SCRIPT, Node, NodeList, on_coordinator, quote_literal};
 use crate::engine::answer::one_line;
 use crate::engine::removal::none_remaining;
 use crate::engine::script::change_argv;
@@ -9,10 +9,10 @@ use crate::model::{ContainerName, Known, Pod, Role};
 use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict};
 
 /// Timeout for moving all shards: large ones take hours.
-const MOVE_LIMIT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
 
 /// Timeout for a change of `pg_dist_node`, which waits for locks.
-const LIST_LIMIT: Limit = Limit::seconds(180);
+const METADATA_TIMEOUT: Limit = Limit::seconds(180);
 
 /// Plans the removal of a server.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -24,12 +24,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         refused(Objection::new("listed", ObjectionKind::Unknown, measured, limit))
     };
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == name) else { return unknown("pod not found") };
-    let own = match NodeList::read(answers.outputs, pod) {
-        Ok(own) => own,
+    let local = match NodeList::read(answers.outputs, pod) {
+        Ok(local) => local,
         Err(why) => return unknown(&why),
     };
-    let follows = answers.topology.member(&request.name).is_some_and(|one| one.role == Known::Value(Role::Replica));
-    if own.is_coordinator() && !follows {
+    let is_replica = answers.topology.member(&request.name).is_some_and(|one| one.role == Known::Value(Role::Replica));
+    if local.is_coordinator() && !is_replica {
         let measured = format!("{name} is the coordinator");
         return refused(Objection::new(
             "coordinator",
@@ -39,38 +39,39 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         ));
     }
     // A primary can be listed under the name of a Service. A standby is listed only if queries may read from it.
-    let group = (!follows && !own.nodes.is_empty()).then_some(own.group);
-    let known = match answers
+    let group = (!is_replica && !local.nodes.is_empty()).then_some(local.group);
+    let cluster = match answers
         .first_answer(|pod| request.remains(pod), |pod| NodeList::read_coordinator(answers.outputs, pod))
     {
-        Ok(known) => known,
-        Err(_) if !own.nodes.is_empty() => own,
+        Ok(cluster) => cluster,
+        Err(_) if !local.nodes.is_empty() => local,
         Err(why) => return unknown(&why),
     };
-    let is_own = |node: &&Node| pod.is_host(&node.nodename) || group == Some(node.groupid);
-    let Some(node) = known.nodes.iter().find(is_own) else { return postgres::ENGINE.removal(answers, request) };
-    if follows {
-        let at = format!("'{}', {}", one_line(&node.nodename), node.nodeport);
+    let is_this_pod = |node: &&Node| pod.is_host(&node.nodename) || group == Some(node.groupid);
+    let Some(node) = cluster.nodes.iter().find(is_this_pod) else { return postgres::ENGINE.removal(answers, request) };
+    if is_replica {
+        let address = format!("'{}', {}", one_line(&node.nodename), node.nodeport);
         let objection =
             Objection::new("listed", ObjectionKind::Permanent, format!("{name} is in pg_dist_node, for reads"), limit);
-        return refused(objection.way_out(format!("run `SELECT citus_remove_node({at})` on the coordinator")));
+        return refused(objection.hint(format!("run `SELECT citus_remove_node({address})` on the coordinator")));
     }
-    let goes = |node: &Node| answers.pods.iter().any(|pod| !request.remains(pod) && pod.is_host(&node.nodename));
-    let takes = known.nodes.iter().any(|one| one.shouldhaveshards && one.nodeid != node.nodeid && !goes(one));
-    let objection = (!takes).then(|| {
+    let is_removed = |node: &Node| answers.pods.iter().any(|pod| !request.remains(pod) && pod.is_host(&node.nodename));
+    let has_target =
+        cluster.nodes.iter().any(|one| one.shouldhaveshards && one.nodeid != node.nodeid && !is_removed(one));
+    let objection = (!has_target).then(|| {
         let measured = format!("no other worker is allowed to have the shards of {name}");
-        let another = "run `SELECT citus_set_node_property(HOST, PORT, 'shouldhaveshards', true)` on the coordinator for another worker";
-        Objection::new("lastCopy", ObjectionKind::Permanent, measured, "the shards must move to another worker").way_out(another)
+        let hint = "run `SELECT citus_set_node_property(HOST, PORT, 'shouldhaveshards', true)` on the coordinator for another worker";
+        Objection::new("lastCopy", ObjectionKind::Permanent, measured, "the shards must move to another worker").hint(hint)
     });
     let objections = objection.into_iter().collect();
     let Some((pin, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let courier = ClusterAdmin { pod: pin, container, name, node };
+    let admin = ClusterAdmin { pod: pin, container, name, node };
     Removal {
         objections,
-        before: vec![courier.drain(), courier.forget()],
-        still_empty: Some(courier.is_empty()),
+        before: vec![admin.drain(), admin.remove_node()],
+        still_empty: Some(admin.is_empty()),
         drains_data: true,
         ..Removal::default()
     }
@@ -85,97 +86,102 @@ struct ClusterAdmin<'a> {
 }
 
 impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, words: &str) -> Check {
-        let about = [
+    fn check(&self, code: &str, description: &str) -> Check {
+        let params = [
             ("pod", self.name),
             ("host", &self.node.nodename),
             ("port", &self.node.nodeport.to_string()),
             ("group", &self.node.groupid.to_string()),
         ];
-        Check::Engine(EngineCheck::new(code, &about, format!("{} {words}", self.name)))
+        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.name)))
     }
 
     fn is_empty(&self) -> Check {
         self.check("empty", "has no shards")
     }
 
-    fn run(&self, words: String, statements: &[String]) -> Effect {
+    fn command(&self, description: String, statements: &[String]) -> Effect {
         Effect::Command {
             pod: self.pod.clone(),
             container: self.container.clone(),
-            words,
-            argv: change_argv(CHANGE, &[&on_coordinator(statements)]),
+            description,
+            argv: change_argv(CHANGE_SCRIPT, &[&on_coordinator(statements)]),
         }
     }
 
     /// Sets `shouldhaveshards` and starts the rebalancer, in one transaction.
-    fn shards(&self, takes: bool, rebalance: &str) -> String {
-        let at = format!("{}, {}", literal(&self.node.nodename), self.node.nodeport);
+    fn rebalance_sql(&self, allowed: bool, rebalance: &str) -> String {
+        let address = format!("{}, {}", quote_literal(&self.node.nodename), self.node.nodeport);
         // One column: `run_command_on_coordinator` returns only one.
-        format!("SELECT (citus_set_node_property({at}, 'shouldhaveshards', {takes}), {rebalance})")
+        format!("SELECT (citus_set_node_property({address}, 'shouldhaveshards', {allowed}), {rebalance})")
     }
 
     /// Moves the worker's shards to the others, in the background and one after another.
     fn drain(&self) -> Step {
-        let stays = self.check("stays", "is allowed to have shards");
+        let allows_shards = self.check("shards-allowed", "is allowed to have shards");
         let stop = "DO $$ BEGIN PERFORM citus_rebalance_stop(); EXCEPTION WHEN OTHERS THEN NULL; END $$".to_owned();
         let undo = Undo::by(
-            self.run(
+            self.command(
                 format!("allow shards on {} again (citus_rebalance_start)", self.name),
-                &[stop, self.shards(true, "citus_rebalance_start()")],
+                &[stop, self.rebalance_sql(true, "citus_rebalance_start()")],
             ),
-            AppliedWhen::Observed(stays.clone()),
-            vec![stays],
+            AppliedWhen::Observed(allows_shards.clone()),
+            vec![allows_shards],
         );
-        let drain = self.run(
+        let drain = self.command(
             format!("move the shards of {} to the other workers (citus_rebalance_start)", self.name),
-            &[self.shards(false, "citus_rebalance_start(drain_only := true)")],
+            &[self.rebalance_sql(false, "citus_rebalance_start(drain_only := true)")],
         );
         Step {
             requires: vec![Check::SafeToRemove { pod: self.name.into() }],
-            applied_when: AppliedWhen::Observed(self.check("drains", "is no longer allowed to have shards")),
-            ..Step::observed(drain, self.is_empty(), undo, MOVE_LIMIT)
+            applied_when: AppliedWhen::Observed(self.check("shards-disallowed", "is no longer allowed to have shards")),
+            ..Step::observed(drain, self.is_empty(), undo, DRAIN_TIMEOUT)
         }
     }
 
-    fn forget(&self) -> Step {
-        let at = format!("{}, {}", literal(&self.node.nodename), self.node.nodeport);
+    fn remove_node(&self) -> Step {
+        let address = format!("{}, {}", quote_literal(&self.node.nodename), self.node.nodeport);
         let listed = self.check("listed", "is in pg_dist_node");
-        let back = self.run(
+        let add_node = self.command(
             format!("add {} to pg_dist_node again (citus_add_node)", self.name),
-            &[format!("SELECT citus_add_node({at})")],
+            &[format!("SELECT citus_add_node({address})")],
         );
-        let undo = Undo::by(back, AppliedWhen::Observed(listed.clone()), vec![listed]);
-        let words = format!("remove {} from pg_dist_node (citus_remove_node)", self.name);
-        let effect = self.run(words, &[format!("SELECT citus_remove_node({at})")]);
-        Step::observed(effect, self.check("unlisted", "is not in pg_dist_node"), undo, LIST_LIMIT)
+        let undo = Undo::by(add_node, AppliedWhen::Observed(listed.clone()), vec![listed]);
+        let description = format!("remove {} from pg_dist_node (citus_remove_node)", self.name);
+        let effect = self.command(description, &[format!("SELECT citus_remove_node({address})")]);
+        Step::observed(effect, self.check("unlisted", "is not in pg_dist_node"), undo, METADATA_TIMEOUT)
     }
 }
 
 /// Judges the checks of Citus by the metadata on another server; `None` for PostgreSQL's checks.
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
     let code = check.code.as_str();
-    if !["drains", "stays", "empty", "listed", "unlisted", "found"].contains(&code) {
+    if !["shards-disallowed", "shards-allowed", "empty", "listed", "unlisted", "listed-as-primary"].contains(&code) {
         return None;
     }
-    let (pod, host, port, group) = (check.name("pod"), check.name("host"), check.name("port"), check.name("group"));
+    let (pod, host, port, group) = (check.param("pod"), check.param("host"), check.param("port"), check.param("group"));
     // A removed worker has no metadata. A promoted standby has it, like all others.
-    let asks = |one: &Pod| code == "found" || one.meta.name != pod;
-    let list = match answers.first_answer(asks, |pod| NodeList::read_coordinator(answers.outputs, pod)) {
-        Ok(told) => told,
+    let can_report = |one: &Pod| code == "listed-as-primary" || one.meta.name != pod;
+    let list = match answers.first_answer(can_report, |pod| NodeList::read_coordinator(answers.outputs, pod)) {
+        Ok(metadata) => metadata,
         Err(why) => return Some(Verdict::unknown(format!("pg_dist_node is unknown ({why})"))),
     };
     let node = list.nodes.iter().find(|node| node.nodename == host && node.nodeport.to_string() == port);
-    let held = |holds: bool, why: &str| if holds { Verdict::Holds } else { Verdict::not_yet(format!("{pod} {why}")) };
+    let verdict =
+        |holds: bool, why: &str| if holds { Verdict::Holds } else { Verdict::not_yet(format!("{pod} {why}")) };
     Some(match code {
-        "drains" => held(node.is_none_or(|node| !node.shouldhaveshards), "is still allowed to have shards"),
-        "stays" => held(node.is_some_and(|node| node.shouldhaveshards), "is not allowed to have shards yet"),
+        "shards-disallowed" => {
+            verdict(node.is_none_or(|node| !node.shouldhaveshards), "is still allowed to have shards")
+        }
+        "shards-allowed" => {
+            verdict(node.is_some_and(|node| node.shouldhaveshards), "is not allowed to have shards yet")
+        }
         "empty" => {
             none_remaining(list.shards.get(group).copied().unwrap_or_default(), "shard", &format!("left on {pod}"))
         }
-        "listed" => held(node.is_some(), "is not in pg_dist_node yet"),
-        "unlisted" => held(node.is_none(), "is still in pg_dist_node"),
-        _ => held(
+        "listed" => verdict(node.is_some(), "is not in pg_dist_node yet"),
+        "unlisted" => verdict(node.is_none(), "is still in pg_dist_node"),
+        _ => verdict(
             node.is_some_and(|node| node.groupid.to_string() == group),
             "is not in pg_dist_node as the primary yet",
         ),

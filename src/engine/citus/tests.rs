@@ -1,6 +1,7 @@
 use super::{ENGINE, ID, on_coordinator};
 use crate::engine::tests::{
-    against, answered, changed, holding, judge, pod, printed, read, recorded, removal, role_words, why,
+    blockers_of, judge, pod, probe_result, probe_stdout, read, recorded, removal, removal_refusals, replace_in_outputs,
+    role_names, why,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput};
 use crate::plan::{Effect, EngineCheck, Undo};
@@ -12,53 +13,53 @@ fn pods() -> Vec<Pod> {
 /// Three workers, each of which accepts writes, with the same metadata.
 fn answers(nodes: &str) -> Vec<ProbeOutput> {
     let server = recorded("postgres/15/healthy-db-0.json");
-    let of = |group: usize| {
+    let outputs_of = |group: usize| {
         let name = format!("worker-{group}");
-        let told =
+        let metadata =
             recorded(&format!("citus/13.0.5/{nodes}.json")).replace("\"group\": 0", &format!("\"group\": {group}"));
-        [printed(&name, "postgres", &server), printed(&name, ID, &told)]
+        [probe_stdout(&name, "postgres", &server), probe_stdout(&name, ID, &metadata)]
     };
-    (1..4).flat_map(of).collect()
+    (1..4).flat_map(outputs_of).collect()
 }
 
 #[test]
 fn workers_of_one_statefulset_do_not_count_as_several_primaries() {
     let topology = read(&ENGINE, &pods(), &answers("healthy"));
-    assert_eq!(role_words(&topology), ["peer"; 3]);
+    assert_eq!(role_names(&topology), ["peer"; 3]);
     assert_eq!(topology.members[1].shown_as.as_deref(), Some("worker 2"));
     assert_eq!(topology.cluster.as_deref(), Some("Citus 13.0-1: worker 1, worker 2, worker 3"));
-    assert_eq!(against(&topology, "worker-1"), ["lastCopy: 4 shards exist only here"]);
+    assert_eq!(blockers_of(&topology, "worker-1"), ["lastCopy: 4 shards exist only here"]);
 }
 
 #[test]
 fn a_worker_of_unknown_group_may_be_a_second_primary() {
     let mut outputs = answers("healthy");
-    outputs[1] = answered("worker-1", ID, Answer::Failed("no answer within 5s".to_owned()));
+    outputs[1] = probe_result("worker-1", ID, Answer::Failed("no answer within 5s".to_owned()));
     let topology = read(&ENGINE, &pods(), &outputs);
     assert_eq!(topology.members[0].role, Known::unknown("its Citus group is unknown (no answer within 5s)"));
     // Two primaries of one group are a conflict.
     outputs[1] =
-        printed("worker-1", ID, &recorded("citus/13.0.5/healthy.json").replace("\"group\": 0", "\"group\": 2"));
-    assert_eq!(role_words(&read(&ENGINE, &pods(), &outputs)), ["primary", "primary", "peer"]);
+        probe_stdout("worker-1", ID, &recorded("citus/13.0.5/healthy.json").replace("\"group\": 0", "\"group\": 2"));
+    assert_eq!(role_names(&read(&ENGINE, &pods(), &outputs)), ["primary", "primary", "peer"]);
 }
 
 #[test]
 fn a_worker_is_drained_and_removed_from_the_metadata_before_its_pod_is_deleted() {
-    let leave = removal(&ENGINE, &pods(), &answers("healthy"), "worker-3", &["worker-1", "worker-2"]);
-    assert_eq!((leave.objections, leave.before.len(), leave.after), (vec![], 2, vec![]));
-    let told = |at: usize| {
-        let Effect::Command { pod, argv, .. } = &leave.before[at].effect else { panic!("a command") };
+    let planned = removal(&ENGINE, &pods(), &answers("healthy"), "worker-3", &["worker-1", "worker-2"]);
+    assert_eq!((planned.objections, planned.before.len(), planned.after), (vec![], 2, vec![]));
+    let statement = |at: usize| {
+        let Effect::Command { pod, argv, .. } = &planned.before[at].effect else { panic!("a command") };
         assert_eq!(pod.name, "worker-1");
         argv[4].clone()
     };
     assert!(
-        told(0).contains("citus_set_node_property(''127.0.0.1'', 15463, ''shouldhaveshards'', false)"),
+        statement(0).contains("citus_set_node_property(''127.0.0.1'', 15463, ''shouldhaveshards'', false)"),
         "{}",
-        told(0)
+        statement(0)
     );
-    assert!(told(0).contains("citus_rebalance_start(drain_only := true)"), "{}", told(0));
-    assert!(told(1).contains("citus_remove_node(''127.0.0.1'', 15463)"), "{}", told(1));
-    assert!(leave.before.iter().all(|step| matches!(step.undo, Undo::Reverse(_))));
+    assert!(statement(0).contains("citus_rebalance_start(drain_only := true)"), "{}", statement(0));
+    assert!(statement(1).contains("citus_remove_node(''127.0.0.1'', 15463)"), "{}", statement(1));
+    assert!(planned.before.iter().all(|step| matches!(step.undo, Undo::Reverse(_))));
     // Once removed from the metadata, the server needs no further steps.
     let out = removal(&ENGINE, &pods(), &answers("removed"), "worker-3", &["worker-1", "worker-2"]);
     assert_eq!((out.objections, out.before), (vec![], vec![]));
@@ -67,43 +68,47 @@ fn a_worker_is_drained_and_removed_from_the_metadata_before_its_pod_is_deleted()
 #[test]
 fn the_coordinator_and_the_last_worker_allowed_to_have_shards_are_not_removed() {
     let mut outputs = answers("healthy");
-    outputs[5] = printed("worker-3", ID, &recorded("citus/13.0.5/healthy.json"));
-    assert_eq!(holding(&ENGINE, &pods(), &outputs, "worker-3"), ["coordinator: worker-3 is the coordinator"]);
-    let alone = changed(&answers("healthy"), "\"shouldhaveshards\": true", "\"shouldhaveshards\": false");
+    outputs[5] = probe_stdout("worker-3", ID, &recorded("citus/13.0.5/healthy.json"));
+    assert_eq!(removal_refusals(&ENGINE, &pods(), &outputs, "worker-3"), ["coordinator: worker-3 is the coordinator"]);
+    let alone = replace_in_outputs(&answers("healthy"), "\"shouldhaveshards\": true", "\"shouldhaveshards\": false");
     assert_eq!(
-        holding(&ENGINE, &pods(), &alone, "worker-3"),
+        removal_refusals(&ENGINE, &pods(), &alone, "worker-3"),
         ["lastCopy: no other worker is allowed to have the shards of worker-3"]
     );
     // The remaining servers have no metadata.
-    let silent = changed(&answers("removed"), "\"nodes\": [", "\"nodes\": [], \"others\": [");
-    let held = holding(&ENGINE, &pods(), &silent, "worker-3");
-    assert_eq!(held, ["listed: it is unknown whether worker-3 is in pg_dist_node (worker-2 lists no other nodes)"]);
+    let unresponsive = replace_in_outputs(&answers("removed"), "\"nodes\": [", "\"nodes\": [], \"others\": [");
+    let objections = removal_refusals(&ENGINE, &pods(), &unresponsive, "worker-3");
+    assert_eq!(
+        objections,
+        ["listed: it is unknown whether worker-3 is in pg_dist_node (worker-2 lists no other nodes)"]
+    );
 }
 
 #[test]
 fn the_removal_of_a_worker_is_judged_by_the_metadata_of_the_others() {
     let judged = |code: &str, nodes: &str| {
-        let about = [("pod", "worker-3"), ("host", "127.0.0.1"), ("port", "15463"), ("group", "3")];
-        why(judge(&ENGINE, &pods(), &answers(nodes), &EngineCheck::new(code, &about, "")))
+        let params = [("pod", "worker-3"), ("host", "127.0.0.1"), ("port", "15463"), ("group", "3")];
+        why(judge(&ENGINE, &pods(), &answers(nodes), &EngineCheck::new(code, &params, "")))
     };
-    assert_eq!(judged("drains", "healthy"), "worker-3 is still allowed to have shards");
+    assert_eq!(judged("shards-disallowed", "healthy"), "worker-3 is still allowed to have shards");
     assert_eq!(judged("empty", "healthy"), "4 shards left on worker-3");
-    assert_eq!((judged("drains", "drained"), judged("empty", "drained")), (String::new(), String::new()));
+    assert_eq!((judged("shards-disallowed", "drained"), judged("empty", "drained")), (String::new(), String::new()));
     assert_eq!(judged("unlisted", "drained"), "worker-3 is still in pg_dist_node");
-    assert_eq!((judged("unlisted", "removed"), judged("stays", "healthy")), (String::new(), String::new()));
+    assert_eq!((judged("unlisted", "removed"), judged("shards-allowed", "healthy")), (String::new(), String::new()));
 }
 
 #[test]
-fn a_removed_worker_is_no_second_coordinator() {
+fn a_removed_worker_is_not_a_second_coordinator() {
     // It reports group 0, and still has its old metadata.
     let mut outputs = answers("healthy");
-    outputs[5] = printed("worker-3", ID, &recorded("citus/15.0/removed-citus-3.json").replace("citus-3.", "worker-3."));
+    outputs[5] =
+        probe_stdout("worker-3", ID, &recorded("citus/15.0/removed-citus-3.json").replace("citus-3.", "worker-3."));
     let topology = read(&ENGINE, &pods(), &outputs);
     assert_eq!(
-        (role_words(&topology)[2], topology.members[2].shown_as.as_deref()),
+        (role_names(&topology)[2], topology.members[2].shown_as.as_deref()),
         ("detached", Some("not in cluster"))
     );
-    assert_eq!(holding(&ENGINE, &pods(), &outputs, "worker-3"), [] as [&str; 0]);
+    assert_eq!(removal_refusals(&ENGINE, &pods(), &outputs, "worker-3"), [] as [&str; 0]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use super::system::{System, single_probe};
 use crate::model::{Known, Pod, ProbeOutput, Topology};
 use crate::phrase::{count, few};
 
-/// Name of the engine and id of the probe.
+/// Name of the engine and ID of the probe.
 const ID: &str = "cockroachdb";
 
 /// Lists all nodes, or runs another `cockroach node` command.
@@ -32,7 +32,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["COCKROACH_CHANNEL", "COCKROACH_CERTS_DIR"],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: ID,
     title: "CockroachDB",
@@ -73,7 +73,7 @@ impl<'a> Node<'a> {
         self.get("membership")
     }
 
-    fn is(&self, pod: &Pod) -> bool {
+    fn belongs_to(&self, pod: &Pod) -> bool {
         pod.is_host(self.host())
     }
 }
@@ -90,28 +90,28 @@ fn cells(line: &str) -> Vec<&str> {
 
 /// Parses the output of a pod.
 fn nodes<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Vec<Node<'a>>, String> {
-    let parts = Sections::read(outputs, pod, ID)?;
-    let mut lines = parts.text("nodes")?.lines().filter(|line| !line.is_empty());
+    let sections = Sections::read(outputs, pod, ID)?;
+    let mut lines = sections.text("nodes")?.lines().filter(|line| !line.is_empty());
     let columns = cells(lines.next().unwrap_or_default());
     let node = |line| {
         let cells = cells(line);
         let node = Node(columns.iter().copied().zip(cells.iter().copied()).collect());
-        let whole = cells.len() == columns.len() && node.membership().is_some() && node.get("address").is_some();
-        if whole { Ok(node) } else { Err(format!("unexpected output: {}", one_line(line))) }
+        let is_complete = cells.len() == columns.len() && node.membership().is_some() && node.get("address").is_some();
+        if is_complete { Ok(node) } else { Err(format!("unexpected output: {}", one_line(line))) }
     };
     let nodes = lines.map(node).collect::<Result<Vec<_>, _>>()?;
     if nodes.is_empty() { Err("unexpected output: no nodes".to_owned()) } else { Ok(nodes) }
 }
 
 /// Finds the node of a pod. After a restart with an empty volume there are two with its address: the live or newer one counts.
-fn own<'n, 'a>(nodes: &'n [Node<'a>], pod: &Pod) -> Option<&'n Node<'a>> {
-    nodes.iter().filter(|node| node.is(pod)).max_by_key(|node| (node.is_live(), node.number("id")))
+fn node_of_pod<'n, 'a>(nodes: &'n [Node<'a>], pod: &Pod) -> Option<&'n Node<'a>> {
+    nodes.iter().filter(|node| node.belongs_to(pod)).max_by_key(|node| (node.is_live(), node.number("id")))
 }
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let mut topology = peers::topology(pods, |pod| {
         let nodes = nodes(outputs, pod)?;
-        let own = own(&nodes, pod).ok_or("no node has the address of the pod")?;
+        let own = node_of_pod(&nodes, pod).ok_or("no node has the address of the pod")?;
         let membership = own.membership().unwrap_or_default();
         let active = membership == "active";
         let ranges = own.number("gossiped_replicas").map(|number| count(number, "range"));
@@ -130,10 +130,10 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         })
     });
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
-    let seen = pods.iter().find_map(|pod| nodes(outputs, pod).ok());
-    topology.cluster = seen.map(|nodes| {
-        let there = || nodes.iter().filter(|node| node.membership() != Some("decommissioned"));
-        format!("{} of {} live", there().filter(|node| node.is_live()).count(), count(there().count(), "node"))
+    let listed = pods.iter().find_map(|pod| nodes(outputs, pod).ok());
+    topology.cluster = listed.map(|nodes| {
+        let members = || nodes.iter().filter(|node| node.membership() != Some("decommissioned"));
+        format!("{} of {} live", members().filter(|node| node.is_live()).count(), count(members().count(), "node"))
     });
     topology
 }
@@ -148,12 +148,12 @@ fn objections(own: &Node<'_>, nodes: &[Node<'_>]) -> Vec<PeerObjection> {
     }
     let up = active().filter(|node| node.is_live()).count();
     found.extend(peer_majority_lost(up, active().count(), "node").map(|why| ("quorum", Known::Value(why))));
-    for (column, what) in [("ranges_unavailable", "unavailable"), ("ranges_underreplicated", "under-replicated")] {
+    for (column, state) in [("ranges_unavailable", "unavailable"), ("ranges_underreplicated", "under-replicated")] {
         let live = active().filter(|node| node.is_live());
         match live.map(|node| node.number(column)).sum::<Option<usize>>() {
             Some(0) => {}
-            Some(some) => found.push(("ranges", Known::Value(format!("{} {what}", count(some, "range"))))),
-            None => found.push(("ranges", Known::unknown(format!("it is unknown whether ranges are {what}")))),
+            Some(some) => found.push(("ranges", Known::Value(format!("{} {state}", count(some, "range"))))),
+            None => found.push(("ranges", Known::unknown(format!("it is unknown whether ranges are {state}")))),
         }
     }
     found

@@ -12,5 +12,5 @@ if [ $# -gt 0 ]; then
   attempt node "$@"
   ok
 fi
-tell nodes node status --all --format=csv || exit
+print_section nodes node status --all --format=csv || exit
 echo '# end'

@@ -3,7 +3,7 @@
 //! The order matters: a fully decommissioned node stops serving at once, while a node that shuts down drains its clients first. Until
 //! then, everything can be undone.
 
-use super::{ID, Node, SCRIPT, nodes, own};
+use super::{ID, Node, SCRIPT, node_of_pod, nodes};
 use crate::engine::answer::one_line;
 use crate::engine::removal::{current_objections, none_remaining};
 use crate::engine::script::change_argv;
@@ -13,15 +13,15 @@ use crate::phrase::count;
 use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict};
 
 /// Moving the ranges of a large node takes hours.
-const MOVE_LIMIT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
 
 /// Decommissioning a node without ranges completes at once.
-const LIST_LIMIT: Limit = Limit::seconds(180);
+const DECOMMISSION_TIMEOUT: Limit = Limit::seconds(180);
 
 /// Minimum number of replicas of a range, each on its own node.
-const COPIES: usize = 3;
+const MIN_REPLICAS: usize = 3;
 
-const POISON: &str = "a decommissioned node can never rejoin the cluster";
+const STALE_VOLUME_REASON: &str = "a decommissioned node can never rejoin the cluster";
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -33,8 +33,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Ok(nodes) => nodes,
         Err(why) => return unknown(&why),
     };
-    let Some(node) = own(&nodes, pod) else { return unknown("no node has the address of the pod") };
-    let stale_volume_reason = Some(POISON.to_owned());
+    let Some(node) = node_of_pod(&nodes, pod) else { return unknown("no node has the address of the pod") };
+    let stale_volume_reason = Some(STALE_VOLUME_REASON.to_owned());
     if node.membership() == Some("decommissioned") {
         return Removal { drains_data: true, stale_volume_reason, ..Removal::default() };
     }
@@ -43,13 +43,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some((pin, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let courier = ClusterAdmin { pod: pin, container, id: id.to_string(), name: &pod.meta.name };
+    let admin = ClusterAdmin { pod: pin, container, id: id.to_string(), name: &pod.meta.name };
     let bytes = node.get("live_bytes").and_then(|bytes| bytes.parse().ok());
     Removal {
         objections,
-        before: vec![courier.empty()],
-        still_empty: Some(courier.is_empty()),
-        after: vec![courier.forget()],
+        before: vec![admin.drain()],
+        still_empty: Some(admin.is_empty()),
+        after: vec![admin.finish_decommission()],
         bytes_to_move: Some(Known::or_unknown(bytes, "the amount of data on the node is unknown")),
         drains_data: true,
         stale_volume_reason,
@@ -63,23 +63,29 @@ fn objections(
     nodes: &[Node<'_>],
     node: &Node<'_>,
 ) -> Vec<Objection> {
-    let whole = "the cluster must be healthy before a node is removed";
-    let mut found: Vec<Objection> = current_objections(answers, request, whole, |one| one.code != "quorum").collect();
+    let requirement = "the cluster must be healthy before a node is removed";
+    let mut found: Vec<Objection> =
+        current_objections(answers, request, requirement, |one| one.code != "quorum").collect();
     if !node.is_live() {
-        let way_out = "`cockroach node decommission ID` restores its ranges from the remaining replicas";
-        let dead =
-            Objection::new("notLive", ObjectionKind::Permanent, format!("{} is not running", request.name), whole);
-        found.push(dead.way_out(way_out));
+        let hint = "`cockroach node decommission ID` restores its ranges from the remaining replicas";
+        let dead = Objection::new(
+            "notLive",
+            ObjectionKind::Permanent,
+            format!("{} is not running", request.name),
+            requirement,
+        );
+        found.push(dead.hint(hint));
     }
-    let goes = |node: &Node<'_>| answers.pods.iter().any(|pod: &&Pod| !request.remains(pod) && node.is(pod));
+    let is_being_removed =
+        |node: &Node<'_>| answers.pods.iter().any(|pod: &&Pod| !request.remains(pod) && node.belongs_to(pod));
     let active = |node: &&Node<'_>| node.is_live() && node.membership() == Some("active");
-    let left = nodes.iter().filter(active).filter(|node| !goes(node)).count();
-    if left < COPIES {
-        let limit = format!("every range needs {COPIES} replicas, each on its own node");
+    let remaining = nodes.iter().filter(active).filter(|node| !is_being_removed(node)).count();
+    if remaining < MIN_REPLICAS {
+        let limit = format!("every range needs {MIN_REPLICAS} replicas, each on its own node");
         found.push(Objection::new(
             "copies",
             ObjectionKind::Permanent,
-            format!("{} would remain", count(left, "node")),
+            format!("{} would remain", count(remaining, "node")),
             limit,
         ));
     }
@@ -89,9 +95,7 @@ fn objections(
         let measured = format!("{} already being decommissioned", count(others, "other node"));
         found.push(
             Objection::new("leaving", ObjectionKind::Permanent, measured, "only one node can be removed at a time")
-                .way_out(
-                    "`cockroach node status --decommission` lists them; `cockroach node recommission ID` cancels it",
-                ),
+                .hint("`cockroach node status --decommission` lists them; `cockroach node recommission ID` cancels it"),
         );
     }
     found
@@ -106,78 +110,78 @@ struct ClusterAdmin<'a> {
 }
 
 impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, words: &str) -> Check {
-        let about = [("pod", self.name), ("id", &self.id)];
-        Check::Engine(EngineCheck::new(code, &about, format!("{} {words}", self.name)))
+    fn check(&self, code: &str, description: &str) -> Check {
+        let params = [("pod", self.name), ("id", &self.id)];
+        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.name)))
     }
 
     fn is_empty(&self) -> Check {
         self.check("empty", "has no ranges")
     }
 
-    fn run(&self, words: String, order: &[&str]) -> Effect {
+    fn run(&self, description: String, args: &[&str]) -> Effect {
         Effect::Command {
             pod: self.pod.clone(),
             container: self.container.clone(),
-            words,
-            argv: change_argv(SCRIPT, order),
+            description,
+            argv: change_argv(SCRIPT, args),
         }
     }
 
     /// Moves the node's ranges to other nodes. Since 23.1, CockroachDB refuses when the other nodes cannot take them.
-    fn empty(&self) -> Step {
-        let stays = self.check("stays", "is an active member again");
-        let back = self
+    fn drain(&self) -> Step {
+        let active = self.check("active", "is an active member again");
+        let recommission = self
             .run(format!("cancel the decommission of {} (node recommission)", self.name), &["recommission", &self.id]);
         Step {
             requires: vec![Check::SafeToRemove { pod: self.name.into() }],
-            applied_when: AppliedWhen::Observed(self.check("leaves", "is decommissioning")),
+            applied_when: AppliedWhen::Observed(self.check("decommissioning", "is decommissioning")),
             ..Step::observed(
                 self.run(
                     format!("move the ranges of {} to other nodes (node decommission)", self.name),
                     &["decommission", &self.id, "--wait=none"],
                 ),
                 self.is_empty(),
-                Undo::by(back, AppliedWhen::Observed(stays.clone()), vec![stays]),
-                MOVE_LIMIT,
+                Undo::by(recommission, AppliedWhen::Observed(active.clone()), vec![active]),
+                DRAIN_TIMEOUT,
             )
         }
     }
 
     /// Completes the decommission. The command itself waits until no range is left.
-    fn forget(&self) -> Step {
+    fn finish_decommission(&self) -> Step {
         Step::observed(
             self.run(
                 format!("complete the decommission of {} (node decommission)", self.name),
                 &["decommission", &self.id, "--wait=all"],
             ),
-            self.check("out", "is decommissioned"),
-            Undo::Impossible { why: POISON.to_owned() },
-            LIST_LIMIT,
+            self.check("decommissioned", "is decommissioned"),
+            Undo::Impossible { why: STALE_VOLUME_REASON.to_owned() },
+            DECOMMISSION_TIMEOUT,
         )
     }
 }
 
-/// Judges the checks of a removal by the output of another node. Missing information counts as "not yet".
+/// Evaluates the checks of a removal by the output of another node. Missing information counts as "not yet".
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let (pod, id) = (check.name("pod"), check.name("id"));
+    let (pod, id) = (check.param("pod"), check.param("id"));
     let nodes = match answers.first_answer(|one| one.meta.name != pod, |pod| nodes(answers.outputs, pod)) {
         Ok(nodes) => nodes,
         Err(why) => return Verdict::unknown(format!("no other node reports the cluster state ({why})")),
     };
     let node = nodes.iter().find(|node| node.get("id") == Some(id));
     let membership = node.and_then(Node::membership);
-    let held = |holds: bool| {
+    let verdict = |holds: bool| {
         let now = one_line(membership.unwrap_or("not listed"));
         if holds { Verdict::Holds } else { Verdict::not_yet(format!("{pod} is {now}")) }
     };
     match check.code.as_str() {
-        "leaves" => held(membership.is_some_and(|now| now != "active")),
-        "stays" => held(membership == Some("active")),
-        "out" => held(membership.is_none_or(|now| now == "decommissioned")),
+        "decommissioning" => verdict(membership.is_some_and(|now| now != "active")),
+        "active" => verdict(membership == Some("active")),
+        "decommissioned" => verdict(membership.is_none_or(|now| now == "decommissioned")),
         // Every node reports its own number of ranges: for a node that is down, it is outdated.
         "empty" => match node.filter(|node| node.is_live()).and_then(|node| node.number("gossiped_replicas")) {
-            Some(left) => none_remaining(left, "range", &format!("still on {pod}")),
+            Some(remaining) => none_remaining(remaining, "range", &format!("still on {pod}")),
             None => Verdict::unknown(format!("{pod} does not report its number of ranges")),
         },
         other => Verdict::broken(format!("{ID} has no check named {other}")),

@@ -1,5 +1,7 @@
 use super::ENGINE;
-use crate::engine::tests::{against, changed, holding, judge, pod, printed, read, removal, role_words, scene, why};
+use crate::engine::tests::{
+    blockers_of, judge, pod, probe_stdout, read, removal, removal_refusals, replace_in_outputs, role_names, scene, why,
+};
 use crate::model::{Known, Pod, ProbeOutput, Topology};
 use crate::plan::{Effect, EngineCheck, Undo};
 
@@ -16,20 +18,20 @@ fn pods_of_bank(number: u32) -> Vec<Pod> {
 }
 
 /// The same output for every pod.
-fn told(name: &str) -> Vec<ProbeOutput> {
+fn outputs_of(name: &str) -> Vec<ProbeOutput> {
     let text = scene("cockroachdb/documented", &[("nodes", name)]);
-    pods().iter().map(|pod| printed(&pod.meta.name, "cockroachdb", &text)).collect()
+    pods().iter().map(|pod| probe_stdout(&pod.meta.name, "cockroachdb", &text)).collect()
 }
 
 fn read_all(name: &str) -> Topology {
-    read(&ENGINE, &pods(), &told(name))
+    read(&ENGINE, &pods(), &outputs_of(name))
 }
 
 #[test]
 fn in_a_healthy_cluster_every_node_is_safe_to_stop() {
     let topology = read_all("node-status-all-csv-healthy");
     assert_eq!(topology.version, Known::Value("24.1.8".to_owned()));
-    assert_eq!((role_words(&topology), topology.cluster.as_deref()), (vec!["peer"; 3], Some("3 of 3 nodes live")));
+    assert_eq!((role_names(&topology), topology.cluster.as_deref()), (vec!["peer"; 3], Some("3 of 3 nodes live")));
     assert_eq!(topology.members[0].share.as_deref(), Some("122 ranges"));
     assert_eq!((topology.objections, topology.findings), (vec![], vec![]));
 }
@@ -38,70 +40,70 @@ fn in_a_healthy_cluster_every_node_is_safe_to_stop() {
 fn with_one_node_down_no_other_is_safe_to_stop() {
     for name in ["node-status-all-csv-one-down", "node-status-all-csv-one-down-short-booleans"] {
         let topology = read_all(name);
-        assert_eq!(role_words(&topology), ["peer", "peer", "detached"], "{name}");
-        let said = against(&topology, "ledger-crdb-0");
-        assert!(said[0].starts_with("memberDown: ledger-crdb-2"), "{said:?}");
+        assert_eq!(role_names(&topology), ["peer", "peer", "detached"], "{name}");
+        let messages = blockers_of(&topology, "ledger-crdb-0");
+        assert!(messages[0].starts_with("memberDown: ledger-crdb-2"), "{messages:?}");
         assert_eq!(
-            said[1..],
+            messages[1..],
             ["quorum: 1 of 3 nodes would remain; a quorum needs 2", "ranges: 122 ranges under-replicated"]
         );
     }
 }
 
 /// Four nodes; in some scenes, the third is being decommissioned.
-fn four(name: &str) -> (Vec<Pod>, Vec<ProbeOutput>) {
+fn four_nodes(name: &str) -> (Vec<Pod>, Vec<ProbeOutput>) {
     let pods = pods_of_bank(4);
     let text = scene("cockroachdb/documented", &[("nodes", name)]);
-    let outputs = pods.iter().map(|pod| printed(&pod.meta.name, "cockroachdb", &text)).collect();
+    let outputs = pods.iter().map(|pod| probe_stdout(&pod.meta.name, "cockroachdb", &text)).collect();
     (pods, outputs)
 }
 
 #[test]
 fn ranges_move_before_the_pod_is_deleted_and_the_decommission_completes_after() {
-    let (pods, outputs) = four("node-status-all-csv-during-decommission");
-    let outputs = changed(&outputs, ",true,decommissioning,", ",false,active,");
-    let stay = ["ledger-crdb-0", "ledger-crdb-1", "ledger-crdb-3"];
-    let removal = removal(&ENGINE, &pods, &outputs, "ledger-crdb-2", &stay);
+    let (pods, outputs) = four_nodes("node-status-all-csv-during-decommission");
+    let outputs = replace_in_outputs(&outputs, ",true,decommissioning,", ",false,active,");
+    let remaining = ["ledger-crdb-0", "ledger-crdb-1", "ledger-crdb-3"];
+    let removal = removal(&ENGINE, &pods, &outputs, "ledger-crdb-2", &remaining);
     assert_eq!(
         (removal.objections.as_slice(), removal.bytes_to_move),
         ([].as_slice(), Some(Known::Value(301_451_752)))
     );
-    let orders = removal.before.iter().chain(&removal.after).map(|step| {
+    let commands = removal.before.iter().chain(&removal.after).map(|step| {
         let Effect::Command { pod, argv, .. } = &step.effect else { panic!("{}", step.effect) };
         (pod.name.as_str(), argv[4..].join(" "))
     });
-    let orders: Vec<_> = orders.collect();
-    let told = |words: &str| ("ledger-crdb-0", words.to_owned());
-    assert_eq!(orders, [told("decommission 3 --wait=none"), told("decommission 3 --wait=all")]);
+    let commands: Vec<_> = commands.collect();
+    let command = |text: &str| ("ledger-crdb-0", text.to_owned());
+    assert_eq!(commands, [command("decommission 3 --wait=none"), command("decommission 3 --wait=all")]);
     assert!(removal.stale_volume_reason.is_some() && matches!(removal.after[0].undo, Undo::Impossible { .. }));
 }
 
 #[test]
 fn a_removal_needs_three_remaining_nodes_and_no_other_decommission() {
-    let held = holding(&ENGINE, &pods(), &told("node-status-all-csv-healthy"), "ledger-crdb-2");
-    assert_eq!(held, ["copies: 2 nodes would remain"]);
-    let (pods, outputs) = four("node-status-all-csv-during-decommission");
-    let held = holding(&ENGINE, &pods, &outputs, "ledger-crdb-3");
-    assert_eq!(held, ["copies: 2 nodes would remain", "leaving: 1 other node already being decommissioned"]);
+    let refusals = removal_refusals(&ENGINE, &pods(), &outputs_of("node-status-all-csv-healthy"), "ledger-crdb-2");
+    assert_eq!(refusals, ["copies: 2 nodes would remain"]);
+    let (pods, outputs) = four_nodes("node-status-all-csv-during-decommission");
+    let refusals = removal_refusals(&ENGINE, &pods, &outputs, "ledger-crdb-3");
+    assert_eq!(refusals, ["copies: 2 nodes would remain", "leaving: 1 other node already being decommissioned"]);
     // A decommissioned node needs no steps.
-    let outputs = four("node-status-all-csv-after-decommission").1;
-    let stay = ["ledger-crdb-0", "ledger-crdb-1", "ledger-crdb-3"];
-    let out = removal(&ENGINE, &pods, &outputs, "ledger-crdb-2", &stay);
+    let outputs = four_nodes("node-status-all-csv-after-decommission").1;
+    let remaining = ["ledger-crdb-0", "ledger-crdb-1", "ledger-crdb-3"];
+    let out = removal(&ENGINE, &pods, &outputs, "ledger-crdb-2", &remaining);
     assert_eq!((out.objections, out.before, out.after), (vec![], vec![], vec![]));
 }
 
 #[test]
 fn removal_checks_are_judged_by_the_node_list_of_the_others() {
-    let judged = |code: &str, scene: &str| {
-        let (pods, outputs) = four(scene);
+    let evaluate = |code: &str, scene: &str| {
+        let (pods, outputs) = four_nodes(scene);
         let check = EngineCheck::new(code, &[("pod", "ledger-crdb-2"), ("id", "3")], "");
         why(judge(&ENGINE, &pods, &outputs, &check))
     };
     let (during, after) = ("node-status-all-csv-during-decommission", "node-status-all-csv-after-decommission");
-    assert_eq!(judged("leaves", during), "");
-    assert_eq!(judged("empty", during), "38 ranges still on ledger-crdb-2");
-    assert_eq!(judged("stays", during), "ledger-crdb-2 is decommissioning");
-    assert_eq!(judged("out", during), "ledger-crdb-2 is decommissioning");
-    assert_eq!(judged("out", after), "");
+    assert_eq!(evaluate("decommissioning", during), "");
+    assert_eq!(evaluate("empty", during), "38 ranges still on ledger-crdb-2");
+    assert_eq!(evaluate("active", during), "ledger-crdb-2 is decommissioning");
+    assert_eq!(evaluate("decommissioned", during), "ledger-crdb-2 is decommissioning");
+    assert_eq!(evaluate("decommissioned", after), "");
     assert_eq!(read_all(during).members[2].shown_as.as_deref(), Some("decommissioning"));
 }

@@ -5,13 +5,13 @@ port=${port:-9200}
 if ! command -v curl >/dev/null 2>&1 && ! command -v python3 >/dev/null 2>&1; then
   failed "neither curl nor python3 found in the container"
 fi
-user=$(given ELASTIC_USERNAME ELASTICSEARCH_USERNAME)
+user=$(env_or_file ELASTIC_USERNAME ELASTICSEARCH_USERNAME)
 user=${user:-elastic}
-password=$(given ELASTIC_PASSWORD ELASTICSEARCH_PASSWORD)
+password=$(env_or_file ELASTIC_PASSWORD ELASTICSEARCH_PASSWORD)
 if [ -z "$password" ]; then
-  user=$(given OPENSEARCH_USERNAME)
+  user=$(env_or_file OPENSEARCH_USERNAME)
   user=${user:-admin}
-  password=$(given OPENSEARCH_PASSWORD OPENSEARCH_INITIAL_ADMIN_PASSWORD)
+  password=$(env_or_file OPENSEARCH_PASSWORD OPENSEARCH_INITIAL_ADMIN_PASSWORD)
 fi
 # ECK mounts the password of a read-only user for its readiness probe.
 if [ -z "$password" ] && [ -r "${PROBE_PASSWORD_PATH-}" ]; then
@@ -30,7 +30,7 @@ get() {
     if [ -z "$password" ]; then curl "$@"; return; fi
     printf '%s:%s' "$user" "$password" | sed 's/[\\"]/\\&/g; s/^/user = "/; s/$/"/' | curl -K - "$@"
   else
-    ASK_USER=$user ASK_PASSWORD=$password python3 -c '
+    CLIENT_USER=$user CLIENT_PASSWORD=$password python3 -c '
 import base64, os, ssl, sys, urllib.error, urllib.request as web
 lax = ssl._create_unverified_context()
 request = web.Request(sys.argv[1])
@@ -38,7 +38,7 @@ wait = 2
 if len(sys.argv) > 2:
     request = web.Request(sys.argv[1], sys.argv[3].encode(), {"Content-Type": "application/json"}, method=sys.argv[2])
     wait = 40
-user, password = os.environ["ASK_USER"], os.environ["ASK_PASSWORD"]
+user, password = os.environ["CLIENT_USER"], os.environ["CLIENT_PASSWORD"]
 if password:
     request.add_header("Authorization", "Basic " + base64.b64encode((user + ":" + password).encode()).decode())
 opener = web.build_opener(web.ProxyHandler({}), web.HTTPSHandler(context=lax))
@@ -55,7 +55,7 @@ if len(sys.argv) > 2:
   fi
 }
 # Some servers listen on the pod's address only, some with TLS only. The wrong scheme returns no JSON.
-reach() {
+find_base_url() {
   for host in 127.0.0.1 "${POD_IP-}" $(hostname -i 2>/dev/null); do
     case "$host" in '') continue ;; *:*) host="[$host]" ;; esac
     for scheme in http https; do
@@ -66,4 +66,4 @@ reach() {
   done
   again "no response on port $port"
 }
-reach
+find_base_url

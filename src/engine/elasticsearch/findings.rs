@@ -3,12 +3,12 @@
 use super::node::Settings;
 use super::topology::{ClusterView, ProbedPod, Product};
 use crate::engine::answer::one_line;
-use crate::engine::voting_group::leaderless;
+use crate::engine::voting_group::leaderless_findings;
 use crate::model::{Code, Finding, Known, Severity, Workload};
 use crate::phrase::{count, few};
 
 /// Value that the ECK operator writes when no node is excluded.
-const NOBODY: &str = "none_excluded";
+const NONE_EXCLUDED: &str = "none_excluded";
 
 /// Prefix of the settings that exclude nodes from shard allocation.
 const EXCLUDE: &str = "cluster.routing.allocation.exclude.";
@@ -17,33 +17,33 @@ const EXCLUDE: &str = "cluster.routing.allocation.exclude.";
 const ENABLE: &str = "cluster.routing.allocation.enable";
 
 /// Returns all findings of the cluster.
-pub(super) fn of(
+pub(super) fn collect(
     workload: &Workload,
     probed_pods: &[ProbedPod<'_>],
     view: &ClusterView,
     product: Product,
 ) -> Vec<Finding> {
     let mut found = Vec::new();
-    let sees: Vec<_> =
-        probed_pods.iter().filter(|one| one.node.is_ok()).map(|one| (one.pod, !one.is_cut_off())).collect();
-    found.extend(leaderless(workload, "node", &format!("elected {}", product.master()), &sees));
-    found.extend(unassigned(workload, view));
-    found.extend(single(workload, view));
-    found.extend(view.settings.value().into_iter().flat_map(|settings| restricted(workload, settings)));
-    found.extend(not_voting(workload, view));
+    let responders: Vec<_> =
+        probed_pods.iter().filter(|one| one.node.is_ok()).map(|one| (one.pod, !one.has_no_master())).collect();
+    found.extend(leaderless_findings(workload, "node", &format!("elected {}", product.master()), &responders));
+    found.extend(check_health(workload, view));
+    found.extend(check_single_copies(workload, view));
+    found.extend(view.settings.value().into_iter().flat_map(|settings| check_allocation_settings(workload, settings)));
+    found.extend(check_voting_exclusions(workload, view));
     found
 }
 
-fn of_set(workload: &Workload, severity: Severity, code: Code, message: String, why: &str) -> Finding {
+fn workload_finding(workload: &Workload, severity: Severity, code: Code, message: String, why: &str) -> Finding {
     Finding { severity, code, subject: workload.display(), message, why: why.to_owned(), next: None }
 }
 
-fn unassigned(workload: &Workload, view: &ClusterView) -> Option<Finding> {
+fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
     let health = view.health.value().filter(|health| health.status != "green")?;
     let severity = if health.status == "red" { Severity::Critical } else { Severity::Warning };
     let all = health.active_shards.saturating_add(health.unassigned_shards).saturating_add(health.initializing_shards);
     let all = count(all, "shard");
-    let lost = view.shards.value().map(super::shards::Shards::lost_in_words).unwrap_or_default();
+    let lost = view.shards.value().map(super::shards::Shards::describe_unavailable).unwrap_or_default();
     let message = format!(
         "cluster health of {} is {}: {} of {all} unassigned, {} initializing{lost}",
         workload.display(),
@@ -57,50 +57,52 @@ fn unassigned(workload: &Workload, view: &ClusterView) -> Option<Finding> {
             "shards have fewer copies than configured: losing another node can lose data"
         }
     };
-    Some(of_set(workload, severity, Code::ShardsUnassigned, message, why))
+    Some(workload_finding(workload, severity, Code::ShardsUnassigned, message, why))
 }
 
-fn single(workload: &Workload, view: &ClusterView) -> Option<Finding> {
+fn check_single_copies(workload: &Workload, view: &ClusterView) -> Option<Finding> {
     let several = view.nodes.value().is_some_and(|rows| rows.len() > 1);
-    let single = view.shards.value()?.single();
+    let single = view.shards.value()?.unreplicated_indices();
     (several && !single.is_empty()).then(|| {
         let (noun, has) = if single.len() == 1 { ("index", "has") } else { ("indices", "have") };
         let message =
             format!("{noun} {} of {} {has} no replica shards (number_of_replicas 0)", few(&single), workload.display());
         let why = "shards are unavailable while their node is down, and lost if its volume is lost";
-        of_set(workload, Severity::Warning, Code::SingleCopy, message, why)
+        workload_finding(workload, Severity::Warning, Code::SingleCopy, message, why)
     })
 }
 
 /// Settings that exclude nodes from shard allocation, or restrict allocation as a whole.
-fn restricted(workload: &Workload, settings: &Settings) -> Vec<Finding> {
+fn check_allocation_settings(workload: &Workload, settings: &Settings) -> Vec<Finding> {
     let kinds = [("transient", &settings.transient), ("persistent", &settings.persistent)];
     let mut found = Vec::new();
     for (kind, values) in kinds {
         for (key, value) in values {
-            let Some(value) = value.as_str().filter(|value| !value.is_empty() && *value != NOBODY) else { continue };
-            let what = if key.starts_with(EXCLUDE) {
+            let Some(value) = value.as_str().filter(|value| !value.is_empty() && *value != NONE_EXCLUDED) else {
+                continue;
+            };
+            let restriction = if key.starts_with(EXCLUDE) {
                 format!("excludes {} from shard allocation", one_line(value))
             } else if key == ENABLE && value != "all" {
                 format!("restricts shard allocation to {}", one_line(value))
             } else {
                 continue;
             };
-            let message = format!("{} {what} ({kind} {})", workload.display(), one_line(key));
+            let message = format!("{} {restriction} ({kind} {})", workload.display(), one_line(key));
             let why = "expected during maintenance; if forgotten, nodes stay empty and missing copies are not rebuilt";
-            found.push(of_set(workload, Severity::Warning, Code::ExclusionLeft, message, why));
+            found.push(workload_finding(workload, Severity::Warning, Code::ExclusionLeft, message, why));
         }
     }
     found
 }
 
-fn not_voting(workload: &Workload, view: &ClusterView) -> Option<Finding> {
+fn check_voting_exclusions(workload: &Workload, view: &ClusterView) -> Option<Finding> {
     let Known::Value(coordination) = &view.coordination else { return None };
     let names: Vec<&str> =
         coordination.voting_config_exclusions.iter().map(|exclusion| exclusion.node_name.as_str()).collect();
     (!names.is_empty()).then(|| {
         let message = format!("{} excludes {} from voting (voting_config_exclusions)", workload.display(), few(&names));
         let why = "expected while a node is being removed; if forgotten, the cluster loses its quorum earlier";
-        of_set(workload, Severity::Warning, Code::ExclusionLeft, message, why)
+        workload_finding(workload, Severity::Warning, Code::ExclusionLeft, message, why)
     })
 }

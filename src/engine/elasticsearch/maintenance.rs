@@ -8,7 +8,7 @@
 use serde_json::{Value, json};
 
 use super::node::{self, Settings};
-use super::removal::{ENABLE, MOVE_LIMIT, restricted, unknown};
+use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, unknown};
 use super::topology::{ClusterView, ProbedPod};
 use crate::engine::removal::holds_if;
 use crate::engine::{Maintenance, ProbeAnswers, RemovalRequest};
@@ -23,9 +23,11 @@ pub(super) fn prepare_maintenance(answers: &ProbeAnswers<'_>, request: &RemovalR
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let view = ClusterView::of(&probed_pods);
     let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0);
-    let number = own.and_then(|own| Some(view.shards.value()?.number_on(own.name())));
+    let shard_count = own.and_then(|own| Some(view.shards.value()?.count_on(own.name())));
     // Without shards on this node or without another node there is nothing to copy.
-    let (Some(at), false) = (request.any_remaining_pod(), number == Some(0)) else { return Maintenance::default() };
+    let (Some(exec_target), false) = (request.any_remaining_pod(), shard_count == Some(0)) else {
+        return Maintenance::default();
+    };
     let settings = match &view.settings {
         Known::Value(settings) => settings,
         Known::Unknown(why) => {
@@ -33,62 +35,63 @@ pub(super) fn prepare_maintenance(answers: &ProbeAnswers<'_>, request: &RemovalR
             return Maintenance { objections, ..Maintenance::default() };
         }
     };
-    let objections = restricted(settings).or_else(|| hidden(settings)).into_iter().collect();
+    let objections =
+        check_allocation_enabled(settings).or_else(|| check_transient_override(settings)).into_iter().collect();
     let before = settings.persistent.get(ENABLE).cloned().unwrap_or_default();
-    let set = |words: String, value: &Value| {
+    let set = |description: String, value: &Value| {
         let body = json!({"persistent": {ENABLE: value}}).to_string();
-        node::change(at.clone(), words, ["PUT", "/_cluster/settings", &body])
+        node::change(exec_target.clone(), description, ["PUT", "/_cluster/settings", &body])
     };
-    let off = set(
+    let disable = set(
         format!("disable allocation of replicas while {} is down", request.name),
         &json!(ALLOCATION_DURING_RESTART),
     );
-    let on = set("enable allocation of replicas again".to_owned(), &before);
+    let enable = set("enable allocation of replicas again".to_owned(), &before);
     Maintenance {
         objections,
-        before: vec![restrict(off, on.clone(), &before)],
+        before: vec![restrict(disable, enable.clone(), &before)],
         rejoined_when: vec![node_rejoined(&request.name)],
-        after: vec![restore(on, &before)],
+        after: vec![restore(enable, &before)],
     }
 }
 
 /// A transient setting overrides the persistent one that the plan changes.
-fn hidden(settings: &Settings) -> Option<Objection> {
+fn check_transient_override(settings: &Settings) -> Option<Objection> {
     settings.transient.contains_key(ENABLE).then(|| {
         let measured = format!("{ENABLE} is set as a transient setting");
         let limit = "a transient setting overrides the one that is set while the node is down";
         Objection::new("allocation", ObjectionKind::Permanent, measured, limit)
-            .way_out("remove the transient setting first")
+            .hint("remove the transient setting first")
     })
 }
 
-fn restrict(off: Effect, on: Effect, before: &Value) -> Step {
-    let is_off = allocation(&json!(ALLOCATION_DURING_RESTART), "allocation of replicas is disabled");
-    let is_on = allocation(before, "allocation of replicas is enabled");
+fn restrict(disable: Effect, enable: Effect, before: &Value) -> Step {
+    let is_disabled = allocation(&json!(ALLOCATION_DURING_RESTART), "allocation of replicas is disabled");
+    let is_enabled = allocation(before, "allocation of replicas is enabled");
     Step::observed(
-        off,
-        is_off,
-        Undo::by(on, AppliedWhen::Observed(is_on.clone()), vec![is_on, cluster_green()]),
-        MOVE_LIMIT,
+        disable,
+        is_disabled,
+        Undo::by(enable, AppliedWhen::Observed(is_enabled.clone()), vec![is_enabled, cluster_green()]),
+        DRAIN_TIMEOUT,
     )
 }
 
 /// Restores the previous value once the node has rejoined. Sends nothing when it is restored already.
-fn restore(on: Effect, before: &Value) -> Step {
-    let is_on = allocation(before, "allocation of replicas is enabled");
+fn restore(enable: Effect, before: &Value) -> Step {
+    let is_enabled = allocation(before, "allocation of replicas is enabled");
     Step {
         when: When::UnlessApplied,
         requires: Vec::new(),
-        effect: on,
-        applied_when: AppliedWhen::Observed(is_on.clone()),
-        ensures: vec![is_on, cluster_green()],
+        effect: enable,
+        applied_when: AppliedWhen::Observed(is_enabled.clone()),
+        ensures: vec![is_enabled, cluster_green()],
         undo: Undo::NotNeeded { why: "it is only needed while the node is down".to_owned() },
-        limit: MOVE_LIMIT,
+        limit: DRAIN_TIMEOUT,
     }
 }
 
-fn allocation(value: &Value, words: &str) -> Check {
-    Check::Engine(EngineCheck::new("allocation", &[("enable", value.as_str().unwrap_or_default())], words))
+fn allocation(value: &Value, description: &str) -> Check {
+    Check::Engine(EngineCheck::new("allocation", &[("enable", value.as_str().unwrap_or_default())], description))
 }
 
 fn cluster_green() -> Check {
@@ -96,20 +99,20 @@ fn cluster_green() -> Check {
 }
 
 fn node_rejoined(pod: &PodName) -> Check {
-    Check::Engine(EngineCheck::new("back", &[("pod", pod.as_str())], format!("{pod} has rejoined the cluster")))
+    Check::Engine(EngineCheck::new("rejoined", &[("pod", pod.as_str())], format!("{pod} has rejoined the cluster")))
 }
 
-/// Checks that the setting has the wanted value.
-pub(super) fn allocates(settings: &Settings, check: &EngineCheck) -> Verdict {
+/// Checks that the setting has the desired value.
+pub(super) fn check_allocation(settings: &Settings, check: &EngineCheck) -> Verdict {
     let found = settings.persistent.get(ENABLE).and_then(Value::as_str).unwrap_or_default();
-    holds_if(found == check.name("enable"), || {
+    holds_if(found == check.param("enable"), || {
         format!("{ENABLE} is {}", if found.is_empty() { "not set" } else { found })
     })
 }
 
 /// Checks that a node is in the cluster, both by its own response and by the node list. A terminating pod does not count.
 pub(super) fn has_rejoined(check: &EngineCheck, probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Verdict {
-    let name = check.name("pod");
+    let name = check.param("pod");
     let Some(own) =
         probed_pods.iter().find(|probed| probed.pod.meta.name == name && probed.pod.meta.deleting.is_none())
     else {

@@ -1,6 +1,6 @@
 //! Elasticsearch and OpenSearch. Their APIs are nearly the same; `GET /` returns which one it is.
 //!
-//! `ask.sh` queries the local node of every pod with `curl`: its local state and, when it has an elected master, the state
+//! `probe.sh` queries the local node of every pod with `curl`: its local state and, when it has an elected master, the state
 //! of the cluster. All nodes are queried because an isolated node reports another state. The recordings in
 //! `tests/data/elasticsearch` are from OpenSearch 2.19.1; Elasticsearch itself has not been tested.
 
@@ -56,7 +56,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     ],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: Elasticsearch = Elasticsearch;
 
 /// Elasticsearch and OpenSearch.
@@ -87,7 +87,7 @@ impl Engine for Elasticsearch {
         topology::topology(workload, pods, outputs)
     }
 
-    fn resynced_when(&self, _asked: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
+    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
         Err(no_resync("shards without a copy on another node would be lost with its volume"))
     }
 

@@ -10,7 +10,7 @@ use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
 use crate::plan::{Effect, Pin};
 
-/// Id of the probe.
+/// ID of the probe.
 const ID: &str = "elasticsearch";
 
 /// Queries the local node over HTTP.
@@ -28,8 +28,8 @@ pub(super) fn probe(container: &ContainerName) -> Probe {
 }
 
 /// Sends a change to a node: method, path and body.
-pub(super) fn change((pod, container): (Pin, ContainerName), words: String, request: [&str; 3]) -> Effect {
-    Effect::Command { pod, container, words, argv: change_argv(CHANGE, &request) }
+pub(super) fn change((pod, container): (Pin, ContainerName), description: String, request: [&str; 3]) -> Effect {
+    Effect::Command { pod, container, description, argv: change_argv(CHANGE, &request) }
 }
 
 /// Response of one node. A part that is missing or was refused is unknown, with the reason.
@@ -77,7 +77,7 @@ pub(super) struct Version {
 /// Local cluster state of a node, from `GET /_cluster/state?local=true`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct State {
-    /// Id of the elected master, `null` without one. A missing field is an error, not "no master".
+    /// ID of the elected master, `null` without one. A missing field is an error, not "no master".
     #[serde(deserialize_with = "Option::deserialize")]
     pub(super) master_node: Option<String>,
     metadata: Option<Metadata>,
@@ -91,9 +91,9 @@ struct Metadata {
 /// The voting configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Coordination {
-    /// Ids of the current voting nodes.
+    /// IDs of the current voting nodes.
     pub(super) last_committed_config: Vec<String>,
-    /// Ids of the voting nodes of the next configuration. Until it is committed, a majority of both is needed.
+    /// IDs of the voting nodes of the next configuration. Until it is committed, a majority of both is needed.
     pub(super) last_accepted_config: Vec<String>,
     /// Nodes that are excluded from voting.
     #[serde(default)]
@@ -108,11 +108,11 @@ pub(super) struct Exclusion {
 /// Response of `GET /_nodes/_local/stats/http`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Stats {
-    nodes: BTreeMap<String, Own>,
+    nodes: BTreeMap<String, NodeStats>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-struct Own {
+struct NodeStats {
     http: Option<Http>,
 }
 
@@ -181,7 +181,7 @@ fn number<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<u6
 
 /// Error document of the API.
 #[derive(Deserialize)]
-struct Refusal {
+struct ErrorResponse {
     status: u16,
     error: serde_json::Value,
 }
@@ -195,8 +195,8 @@ impl Node {
             let why = if text.is_empty() { "empty output" } else { "incomplete output" };
             return Err(why.to_owned());
         }
-        let parts: BTreeMap<&str, &str> = lines.iter().filter_map(|line| line.split_once(' ')).collect();
-        let part = |word: &str| parts.get(word).copied();
+        let sections: BTreeMap<&str, &str> = lines.iter().filter_map(|line| line.split_once(' ')).collect();
+        let part = |key: &str| sections.get(key).copied();
         Ok(Self {
             root: document(part("root"))?,
             state: known(part("state")),
@@ -210,7 +210,7 @@ impl Node {
         })
     }
 
-    /// Id of the elected master; `None` when there is none or it is unknown.
+    /// ID of the elected master; `None` when there is none or it is unknown.
     pub(super) fn master(&self) -> Option<&str> {
         self.state.value()?.master_node.as_deref()
     }
@@ -247,7 +247,7 @@ fn known<T: DeserializeOwned>(text: Option<&str>) -> Known<T> {
 /// Parses one document. For an error document, returns its status and type.
 pub(super) fn document<T: DeserializeOwned>(text: Option<&str>) -> Result<T, String> {
     let text = text.ok_or("no response")?;
-    if let Ok(Refusal { status, error }) = serde_json::from_str(text) {
+    if let Ok(ErrorResponse { status, error }) = serde_json::from_str(text) {
         let kind = error.get("type").and_then(serde_json::Value::as_str).or(error.as_str()).unwrap_or("no error type");
         return Err(one_line(&format!("HTTP {status}: {kind}")));
     }

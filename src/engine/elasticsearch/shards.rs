@@ -9,7 +9,7 @@ use crate::phrase::{count, few};
 
 /// A row of `_cat/shards`: one copy of one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-struct Copy {
+struct ShardCopy {
     index: String,
     shard: String,
     state: String,
@@ -17,7 +17,7 @@ struct Copy {
     node: Option<String>,
 }
 
-impl Copy {
+impl ShardCopy {
     /// Node of the copy; while it relocates, the source.
     fn node(&self) -> Option<&str> {
         let node = self.node.as_deref()?;
@@ -25,14 +25,14 @@ impl Copy {
     }
 
     /// Whether the copy is active. While it relocates, the source still serves.
-    fn serves(&self) -> bool {
+    fn is_active(&self) -> bool {
         matches!(self.state.as_str(), "STARTED" | "RELOCATING")
     }
 }
 
 /// The copies of all shards.
 pub(super) struct Shards {
-    copies: Vec<Copy>,
+    copies: Vec<ShardCopy>,
 }
 
 impl Shards {
@@ -42,18 +42,18 @@ impl Shards {
 
     /// Describes the shards of a node: "4 shards, 2 relocating".
     pub(super) fn share(&self, node: &str) -> String {
-        let here = || self.copies.iter().filter(|copy| copy.node() == Some(node));
-        let leaving = here().filter(|copy| copy.state == "RELOCATING").count();
-        let leaving = if leaving == 0 { String::new() } else { format!(", {leaving} relocating") };
-        format!("{}{leaving}", count(here().count(), "shard"))
+        let on_node = || self.copies.iter().filter(|copy| copy.node() == Some(node));
+        let relocating = on_node().filter(|copy| copy.state == "RELOCATING").count();
+        let relocating = if relocating == 0 { String::new() } else { format!(", {relocating} relocating") };
+        format!("{}{relocating}", count(on_node().count(), "shard"))
     }
 
-    pub(super) fn number_on(&self, node: &str) -> usize {
+    pub(super) fn count_on(&self, node: &str) -> usize {
         self.copies.iter().filter(|copy| copy.node() == Some(node)).count()
     }
 
     /// Indices with more copies of a shard than `nodes`, and their number. Unassigned copies count: they need a node, too.
-    pub(super) fn copied_more_than(&self, nodes: usize) -> BTreeMap<&str, usize> {
+    pub(super) fn indices_with_more_copies_than(&self, nodes: usize) -> BTreeMap<&str, usize> {
         let mut copies: BTreeMap<(&str, &str), usize> = BTreeMap::new();
         for copy in &self.copies {
             *copies.entry((copy.index.as_str(), copy.shard.as_str())).or_default() += 1;
@@ -63,20 +63,21 @@ impl Shards {
     }
 
     /// Shards without an active copy on any other node: `index[0]`.
-    pub(super) fn only_on(&self, node: &str) -> Vec<String> {
+    pub(super) fn only_active_on(&self, node: &str) -> Vec<String> {
         let mut serving: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
-        let mut here: BTreeSet<(&str, &str)> = BTreeSet::new();
+        let mut on_node: BTreeSet<(&str, &str)> = BTreeSet::new();
         for copy in &self.copies {
             let shard = (copy.index.as_str(), copy.shard.as_str());
-            here.extend((copy.node() == Some(node)).then_some(shard));
-            serving.entry(shard).or_default().extend(copy.node().filter(|_| copy.serves()));
+            on_node.extend((copy.node() == Some(node)).then_some(shard));
+            serving.entry(shard).or_default().extend(copy.node().filter(|_| copy.is_active()));
         }
-        let alone = |shard: &&(&str, &str)| serving.get(*shard).is_none_or(|nodes| nodes.iter().all(|on| *on == node));
-        here.iter().filter(alone).map(|(index, shard)| format!("{index}[{shard}]")).collect()
+        let is_only_copy =
+            |shard: &&(&str, &str)| serving.get(*shard).is_none_or(|nodes| nodes.iter().all(|on| *on == node));
+        on_node.iter().filter(is_only_copy).map(|(index, shard)| format!("{index}[{shard}]")).collect()
     }
 
     /// Indices that have a shard without replicas.
-    pub(super) fn single(&self) -> Vec<&str> {
+    pub(super) fn unreplicated_indices(&self) -> Vec<&str> {
         let mut copies: BTreeMap<(&str, &str), usize> = BTreeMap::new();
         for copy in &self.copies {
             *copies.entry((copy.index.as_str(), copy.shard.as_str())).or_default() += 1;
@@ -86,17 +87,21 @@ impl Shards {
     }
 
     /// Shards without an active copy.
-    pub(super) fn lost(&self) -> Vec<String> {
-        let mut serves: BTreeMap<(&str, &str), bool> = BTreeMap::new();
+    pub(super) fn unavailable(&self) -> Vec<String> {
+        let mut is_active: BTreeMap<(&str, &str), bool> = BTreeMap::new();
         for copy in &self.copies {
-            *serves.entry((copy.index.as_str(), copy.shard.as_str())).or_default() |= copy.serves();
+            *is_active.entry((copy.index.as_str(), copy.shard.as_str())).or_default() |= copy.is_active();
         }
-        serves.iter().filter(|(_, serves)| !**serves).map(|((index, shard), _)| format!("{index}[{shard}]")).collect()
+        is_active
+            .iter()
+            .filter(|(_, is_active)| !**is_active)
+            .map(|((index, shard), _)| format!("{index}[{shard}]"))
+            .collect()
     }
 
     /// Returns "; no active copy of a[0]", or an empty string.
-    pub(super) fn lost_in_words(&self) -> String {
-        let lost = self.lost();
+    pub(super) fn describe_unavailable(&self) -> String {
+        let lost = self.unavailable();
         if lost.is_empty() { String::new() } else { format!("; no active copy of {}", few(&lost)) }
     }
 }

@@ -1,6 +1,7 @@
 use super::{ENGINE, node};
 use crate::engine::tests::{
-    absence, against, found, judge, pod, printed, read, recorded, removal, said_against, shown, without_pod,
+    blockers_of, findings_of, judge, objection_texts, plan_maintenance, pod, probe_stdout, read, recorded, removal,
+    shown_states, without_pod,
 };
 use crate::engine::{Engine, Maintenance, recognise};
 use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
@@ -15,9 +16,9 @@ fn text(scene: &str, node: &str) -> String {
 }
 
 /// Reads recorded responses of a real cluster.
-fn scene(name: &str, answering: &[&str]) -> Topology {
+fn scene(name: &str, responding: &[&str]) -> Topology {
     let outputs: Vec<ProbeOutput> =
-        answering.iter().map(|node| printed(node, "elasticsearch", &text(name, node))).collect();
+        responding.iter().map(|node| probe_stdout(node, "elasticsearch", &text(name, node))).collect();
     read(&ENGINE, &pods(), &outputs)
 }
 
@@ -32,13 +33,13 @@ fn in_a_healthy_cluster_every_node_is_safe_to_stop() {
     assert_eq!(topology.title.as_deref(), Some("OpenSearch"));
     assert_eq!(topology.cluster.as_deref(), Some("cluster t green, elected cluster manager os-1, 3 nodes, 12 shards"));
     assert!(topology.members.iter().all(|member| member.role == Known::Value(Role::Peer)));
-    assert_eq!(shown(&topology), [Some("dimr*"), Some("dimr"), Some("dimr")]);
+    assert_eq!(shown_states(&topology), [Some("dimr*"), Some("dimr"), Some("dimr")]);
     assert_eq!(shares(&topology), [Some("4 shards"), Some("4 shards"), Some("4 shards")]);
     // The connection of the probe is not counted.
     let sessions: Vec<_> =
         topology.members.iter().map(|member| member.sessions.value().map(|all| all.total())).collect();
     assert_eq!(sessions, [Some(0), Some(0), Some(0)]);
-    assert_eq!((found(&topology), &topology.objections), (vec![], &vec![]));
+    assert_eq!((findings_of(&topology), &topology.objections), (vec![], &vec![]));
 }
 
 #[test]
@@ -46,26 +47,26 @@ fn while_shards_relocate_no_node_is_safe_to_stop() {
     let topology = scene("draining", &["os-1", "os-3"]);
     assert_eq!(shares(&topology), [Some("4 shards"), Some("4 shards"), Some("4 shards, 2 relocating")]);
     for pod in ["os-1", "os-3"] {
-        assert_eq!(against(&topology, pod), ["relocating: 2 shards are relocating to other nodes"]);
+        assert_eq!(blockers_of(&topology, pod), ["relocating: 2 shards are relocating to other nodes"]);
     }
     let message =
         "statefulset/db excludes os-3 from shard allocation (transient cluster.routing.allocation.exclude._name)";
-    assert_eq!(found(&topology), [(Severity::Warning, Code::ExclusionLeft, message)]);
+    assert_eq!(findings_of(&topology), [(Severity::Warning, Code::ExclusionLeft, message)]);
     // os-2 was not queried: the node list of the master does not make its role known.
-    assert_eq!((topology.members[1].role.why(), shown(&topology)[1]), (Some("not queried"), None));
+    assert_eq!((topology.members[1].role.why(), shown_states(&topology)[1]), (Some("not queried"), None));
 }
 
 #[test]
 fn shards_that_cannot_relocate_stay_in_the_share_of_an_excluded_node() {
     let topology = scene("stuck", &["os-1"]);
     assert_eq!(shares(&topology), [Some("5 shards"), Some("5 shards"), Some("2 shards")]);
-    assert_eq!(found(&topology).len(), 1);
+    assert_eq!(findings_of(&topology).len(), 1);
 }
 
 #[test]
 fn forgotten_exclusions_and_single_copies_are_found() {
     let topology = scene("left-behind", &["os-1"]);
-    let messages: Vec<_> = found(&topology).into_iter().map(|(_, code, message)| (code, message)).collect();
+    let messages: Vec<_> = findings_of(&topology).into_iter().map(|(_, code, message)| (code, message)).collect();
     assert_eq!(
         messages,
         [
@@ -74,7 +75,7 @@ fn forgotten_exclusions_and_single_copies_are_found() {
         ]
     );
     // With one of three nodes excluded, the voting configuration has only one node.
-    assert_eq!(against(&topology, "os-1"), ["quorum: 0 of 1 voter would remain; a quorum needs 1"]);
+    assert_eq!(blockers_of(&topology, "os-1"), ["quorum: 0 of 1 voter would remain; a quorum needs 1"]);
 }
 
 #[test]
@@ -83,18 +84,19 @@ fn a_node_with_the_only_copy_of_a_shard_is_not_safe_to_stop() {
         r#""index":"single","shard":"0","prirep":"p","state":"STARTED","node":"os-3""#,
         r#""index":"single","shard":"0","prirep":"p","state":"STARTED","node":"os-1""#,
     );
-    let topology = read(&ENGINE, &pods(), &[printed("os-1", "elasticsearch", &moved)]);
+    let topology = read(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", &moved)]);
     assert!(
-        against(&topology, "os-1").contains(&"lastCopy: single[0] has its only active copy on this node".to_owned())
+        blockers_of(&topology, "os-1")
+            .contains(&"lastCopy: single[0] has its only active copy on this node".to_owned())
     );
 }
 
 #[test]
 fn with_one_node_down_no_other_is_safe_to_stop() {
     let topology = scene("one-down", &["os-1", "os-2"]);
-    assert_eq!(shown(&topology), [Some("dimr*"), Some("dimr"), None]);
+    assert_eq!(shown_states(&topology), [Some("dimr*"), Some("dimr"), None]);
     assert_eq!(
-        against(&topology, "os-2"),
+        blockers_of(&topology, "os-2"),
         [
             "health: cluster health is yellow: 4 shards unassigned",
             "lastCopy: idx[2] has its only active copy on this node",
@@ -102,7 +104,7 @@ fn with_one_node_down_no_other_is_safe_to_stop() {
         ]
     );
     let message = "cluster health of statefulset/db is yellow: 4 of 12 shards unassigned, 0 initializing";
-    assert_eq!(found(&topology), [(Severity::Warning, Code::ShardsUnassigned, message)]);
+    assert_eq!(findings_of(&topology), [(Severity::Warning, Code::ShardsUnassigned, message)]);
 }
 
 #[test]
@@ -111,23 +113,23 @@ fn a_red_cluster_is_critical_and_names_the_unavailable_shards() {
     let red = |node| {
         let copy = r#""index":"idx","shard":"2","prirep":"p","state":"STARTED""#;
         let text = text("one-down", node).replace("yellow", "red");
-        printed(node, "elasticsearch", &text.replace(copy, &copy.replace("STARTED", "INITIALIZING")))
+        probe_stdout(node, "elasticsearch", &text.replace(copy, &copy.replace("STARTED", "INITIALIZING")))
     };
     let topology = read(&ENGINE, &pods(), &[red("os-1"), red("os-2")]);
     let message =
         "cluster health of statefulset/db is red: 4 of 12 shards unassigned, 0 initializing; no active copy of idx[2]";
-    assert_eq!(found(&topology), [(Severity::Critical, Code::ShardsUnassigned, message)]);
+    assert_eq!(findings_of(&topology), [(Severity::Critical, Code::ShardsUnassigned, message)]);
 }
 
 #[test]
 fn without_a_quorum_there_is_no_master() {
     let topology = scene("no-quorum", &["os-1"]);
     assert_eq!(topology.members[0].role, Known::Value(Role::Detached));
-    assert_eq!(shown(&topology)[0], Some("no master"));
+    assert_eq!(shown_states(&topology)[0], Some("no master"));
     let message = "the only node of statefulset/db that responded has no elected cluster manager";
-    assert_eq!(found(&topology), [(Severity::Critical, Code::NoPrimary, message)]);
+    assert_eq!(findings_of(&topology), [(Severity::Critical, Code::NoPrimary, message)]);
     assert_eq!(
-        against(&topology, "os-1"),
+        blockers_of(&topology, "os-1"),
         ["noMaster: it has no elected master: its data may differ from that of the other nodes"]
     );
 }
@@ -135,23 +137,23 @@ fn without_a_quorum_there_is_no_master() {
 #[test]
 fn an_isolated_node_is_not_a_member() {
     let mut outputs: Vec<_> =
-        ["os-2", "os-3"].iter().map(|node| printed(node, "elasticsearch", &text("healthy", node))).collect();
-    outputs.push(printed("os-1", "elasticsearch", &text("no-quorum", "os-1")));
+        ["os-2", "os-3"].iter().map(|node| probe_stdout(node, "elasticsearch", &text("healthy", node))).collect();
+    outputs.push(probe_stdout("os-1", "elasticsearch", &text("no-quorum", "os-1")));
     let topology = read(&ENGINE, &pods(), &outputs);
     let message = "pod/os-1 is running but not in the cluster: it has no elected cluster manager";
-    assert_eq!(found(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
+    assert_eq!(findings_of(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
     assert_eq!(topology.members[0].role, Known::Value(Role::Detached));
 }
 
 #[test]
 fn nodes_with_other_names_than_their_pods_are_matched_by_the_name_they_report() {
-    let outputs = [printed("db-0", "elasticsearch", &text("healthy", "os-2"))];
+    let outputs = [probe_stdout("db-0", "elasticsearch", &text("healthy", "os-2"))];
     let topology = read(&ENGINE, &[pod("db-0")], &outputs);
     assert_eq!(topology.members[0].name.as_deref(), Some("os-2"));
-    assert_eq!(shown(&topology), [Some("dimr")]);
-    // Nodes of other StatefulSets are members, not strangers: the node list has no dead nodes.
+    assert_eq!(shown_states(&topology), [Some("dimr")]);
+    // Nodes of other StatefulSets are not reported as lacking a pod: the node list has no dead nodes.
     assert!(
-        topology.cluster.as_ref().is_some_and(|words| words.ends_with("3 nodes (2 of other StatefulSets), 12 shards"))
+        topology.cluster.as_ref().is_some_and(|text| text.ends_with("3 nodes (2 of other StatefulSets), 12 shards"))
     );
     assert_eq!(without_pod(&topology), None);
 }
@@ -161,12 +163,12 @@ fn an_http_error_is_reported_with_status_and_type() {
     let denied =
         r#"{"error":{"root_cause":[],"type":"security_exception","reason":"missing credentials"},"status":401}"#;
     let text = format!("root {denied}\nend\n");
-    let topology = read(&ENGINE, &pods(), &[printed("os-1", "elasticsearch", &text)]);
+    let topology = read(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", &text)]);
     assert_eq!(topology.members[0].role, Known::unknown("HTTP 401: security_exception"));
     // A user that may read `GET /` only.
     let root = self::text("healthy", "os-1").lines().next().unwrap().to_owned();
     let text = format!("{root}\nstate {denied}\nend\n");
-    let topology = read(&ENGINE, &pods(), &[printed("os-1", "elasticsearch", &text)]);
+    let topology = read(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", &text)]);
     assert_eq!(topology.members[0].role, Known::unknown("HTTP 401: security_exception"));
     assert_eq!(topology.version, Known::Value("2.19.1".to_owned()));
 }
@@ -181,11 +183,11 @@ fn a_node_is_not_safe_to_stop_when_any_part_of_the_response_is_missing() {
         ("state ", vec!["health?", "lastCopy?", "quorum?"]),
     ] {
         let kept: Vec<_> = whole.lines().filter(|line| !line.starts_with(word)).collect();
-        let outputs = [printed("os-1", "elasticsearch", &format!("{}\n", kept.join("\n")))];
+        let outputs = [probe_stdout("os-1", "elasticsearch", &format!("{}\n", kept.join("\n")))];
         let topology = read(&ENGINE, &pods(), &outputs);
-        let said = against(&topology, "os-1");
-        let said: Vec<_> = said.iter().map(|words| words.split(' ').next().unwrap()).collect();
-        assert_eq!(said, codes, "without {word}");
+        let messages = blockers_of(&topology, "os-1");
+        let messages: Vec<_> = messages.iter().map(|text| text.split(' ').next().unwrap()).collect();
+        assert_eq!(messages, codes, "without {word}");
     }
 }
 
@@ -194,10 +196,10 @@ fn a_truncated_response_is_unknown() {
     for name in ["healthy", "no-quorum", "one-down"] {
         let whole = text(name, "os-1");
         for end in (0..whole.trim_end().len()).filter(|end| whole.is_char_boundary(*end)) {
-            let topology = read(&ENGINE, &[pod("os-1")], &[printed("os-1", "elasticsearch", &whole[..end])]);
+            let topology = read(&ENGINE, &[pod("os-1")], &[probe_stdout("os-1", "elasticsearch", &whole[..end])]);
             assert_eq!(topology.members[0].role.value(), None, "{name} cut at {end}");
             assert_eq!(topology.members[0].sessions.value(), None, "{name} cut at {end}");
-            assert_eq!((found(&topology), &topology.objections), (vec![], &vec![]), "{name} cut at {end}");
+            assert_eq!((findings_of(&topology), &topology.objections), (vec![], &vec![]), "{name} cut at {end}");
         }
     }
 }
@@ -249,56 +251,62 @@ fn the_server_container_is_chosen() {
     assert_eq!(ENGINE.container(&pod), Some("elasticsearch".into()));
 }
 
-/// Watermark objections against removing os-2, with some words of the recorded responses replaced.
-fn disks_against(changes: &[(&str, &str)], staying: &[&str]) -> Vec<String> {
+/// Watermark objections against removing os-2, with some text of the recorded responses replaced.
+fn watermark_objections(changes: &[(&str, &str)], remaining: &[&str]) -> Vec<String> {
     let pods = ["os-0", "os-1", "os-2"].map(pod);
     let change = |pod: &str| changes.iter().fold(text("disks", pod), |text, (from, to)| text.replace(from, to));
     let outputs: Vec<_> =
-        pods.iter().map(|pod| printed(&pod.meta.name, "elasticsearch", &change(&pod.meta.name))).collect();
-    let said = said_against(&removal(&ENGINE, &pods, &outputs, "os-2", staying)).into_iter();
-    said.filter_map(|line| line.strip_prefix("watermark: ").map(str::to_owned)).collect()
+        pods.iter().map(|pod| probe_stdout(&pod.meta.name, "elasticsearch", &change(&pod.meta.name))).collect();
+    let messages = objection_texts(&removal(&ENGINE, &pods, &outputs, "os-2", remaining)).into_iter();
+    messages.filter_map(|line| line.strip_prefix("watermark: ").map(str::to_owned)).collect()
 }
 
 #[test]
 fn nodes_above_their_disk_watermark_accept_no_shards() {
     let both = ["os-0", "os-1"];
-    let rule = "(the remaining nodes must have space below their disk watermarks (low 1%, high 99%))";
+    let requirement = "(the remaining nodes must have space below their disk watermarks (low 1%, high 99%))";
     let full = "17.5Ki of shards must move; free space: os-0 none (disk 91% full) and os-1 none (disk 91% full)";
-    assert_eq!(disks_against(&[], &both), [format!("{full} {rule}")]);
+    assert_eq!(watermark_objections(&[], &both), [format!("{full} {requirement}")]);
     let none: [&str; 0] = [];
-    assert_eq!(disks_against(&[("low\":\"1%", "low\":\"95%")], &both), none);
-    assert_eq!(disks_against(&[("threshold_enabled\":\"true", "threshold_enabled\":\"false")], &both), none);
+    assert_eq!(watermark_objections(&[("low\":\"1%", "low\":\"95%")], &both), none);
+    assert_eq!(watermark_objections(&[("threshold_enabled\":\"true", "threshold_enabled\":\"false")], &both), none);
     // A watermark in bytes is free space: os-1 accepts 16.8Ki of the 17.5Ki.
     let free = [("low\":\"1%", "low\":\"1gb"), ("high\":\"99%", "high\":\"23998483564b")];
-    assert_eq!(disks_against(&free, &both), none);
-    let said = disks_against(&free, &["os-1"]);
+    assert_eq!(watermark_objections(&free, &both), none);
+    let messages = watermark_objections(&free, &["os-1"]);
     assert!(
-        said.len() == 1 && said[0].starts_with("17.5Ki of shards must move; free space: os-1 16.8Ki ("),
-        "{said:?}"
+        messages.len() == 1 && messages[0].starts_with("17.5Ki of shards must move; free space: os-1 16.8Ki ("),
+        "{messages:?}"
     );
 }
 
 #[test]
 fn unknown_disk_usage_or_watermarks_refuse_a_removal() {
     let both = ["os-0", "os-1"];
-    let rule = "(the remaining nodes must have space below their high disk watermark)";
-    let unknown = disks_against(&[("\ndisks ", "\nother ")], &both);
-    assert_eq!(unknown, [format!("disk usage of the nodes is unknown (no response) {rule}")]);
+    let requirement = "(the remaining nodes must have space below their high disk watermark)";
+    let unknown = watermark_objections(&[("\ndisks ", "\nother ")], &both);
+    assert_eq!(unknown, [format!("disk usage of the nodes is unknown (no response) {requirement}")]);
     let high = "cluster.routing.allocation.disk.watermark.high";
-    let unknown = disks_against(&[(high, "x"), ("\ndefaults ", "\nother ")], &both);
-    assert_eq!(unknown, [format!("{high} is unknown (no response) {rule}")]);
-    let unknown = disks_against(&[("high\":\"99%", "high\":\"most")], &both);
-    assert_eq!(unknown, [format!("unexpected value of {high}: most {rule}")]);
-    let unknown = disks_against(&[("\"disk.used\":\"246554660864\"", "\"disk.used\":null")], &both);
-    assert_eq!(unknown, [format!("disk usage of os-0 is unknown {rule}")]);
+    let unknown = watermark_objections(&[(high, "x"), ("\ndefaults ", "\nother ")], &both);
+    assert_eq!(unknown, [format!("{high} is unknown (no response) {requirement}")]);
+    let unknown = watermark_objections(&[("high\":\"99%", "high\":\"most")], &both);
+    assert_eq!(unknown, [format!("unexpected value of {high}: most {requirement}")]);
+    let unknown = watermark_objections(&[("\"disk.used\":\"246554660864\"", "\"disk.used\":null")], &both);
+    assert_eq!(unknown, [format!("disk usage of os-0 is unknown {requirement}")]);
 }
 
-/// Steps and checks while a node is down, with some words of the recorded responses replaced.
-fn away(pod: &str, changes: &[(&str, &str)]) -> Maintenance {
+/// Steps and checks while a node is down, with some text of the recorded responses replaced.
+fn maintenance_plan(pod: &str, changes: &[(&str, &str)]) -> Maintenance {
     let change = |node: &str| changes.iter().fold(text("healthy", node), |text, (from, to)| text.replace(from, to));
     let names = ["os-1", "os-2", "os-3"];
-    let outputs = names.map(|node| printed(node, "elasticsearch", &change(node)));
-    absence(&ENGINE, &pods(), &outputs, pod, &names.into_iter().filter(|name| *name != pod).collect::<Vec<_>>())
+    let outputs = names.map(|node| probe_stdout(node, "elasticsearch", &change(node)));
+    plan_maintenance(
+        &ENGINE,
+        &pods(),
+        &outputs,
+        pod,
+        &names.into_iter().filter(|name| *name != pod).collect::<Vec<_>>(),
+    )
 }
 
 /// Request bodies of the steps.
@@ -313,78 +321,80 @@ fn bodies(steps: &[Step]) -> Vec<&str> {
 
 #[test]
 fn allocation_of_replicas_is_disabled_while_a_node_is_down() {
-    let absence = away("os-2", &[]);
-    assert_eq!(absence.objections, []);
+    let plan = maintenance_plan("os-2", &[]);
+    assert_eq!(plan.objections, []);
     let key = "cluster.routing.allocation.enable";
-    assert_eq!(bodies(&absence.before), [format!(r#"{{"persistent":{{"{key}":"primaries"}}}}"#)]);
+    assert_eq!(bodies(&plan.before), [format!(r#"{{"persistent":{{"{key}":"primaries"}}}}"#)]);
     let unset = format!(r#"{{"persistent":{{"{key}":null}}}}"#);
-    assert_eq!(bodies(&absence.after), [unset.as_str()]);
-    let Undo::Reverse(undo) = &absence.before[0].undo else { panic!("{:?}", absence.before[0].undo) };
-    assert_eq!(undo.effect, absence.after[0].effect, "undo restores the setting as the last step does");
-    let explicit = away("os-2", &[(r#"{"persistent":{}"#, &format!(r#"{{"persistent":{{"{key}":"all"}}"#))]);
+    assert_eq!(bodies(&plan.after), [unset.as_str()]);
+    let Undo::Reverse(undo) = &plan.before[0].undo else { panic!("{:?}", plan.before[0].undo) };
+    assert_eq!(undo.effect, plan.after[0].effect, "undo restores the setting as the last step does");
+    let explicit =
+        maintenance_plan("os-2", &[(r#"{"persistent":{}"#, &format!(r#"{{"persistent":{{"{key}":"all"}}"#))]);
     assert_eq!(
         bodies(&explicit.after),
         [format!(r#"{{"persistent":{{"{key}":"all"}}}}"#)],
         "the previous value is restored"
     );
     // A node without shards needs no change.
-    let bare = away("os-2", &[(r#""node":"os-2""#, r#""node":"os-1""#)]);
+    let bare = maintenance_plan("os-2", &[(r#""node":"os-2""#, r#""node":"os-1""#)]);
     assert!(bare.before.is_empty() && bare.rejoined_when.is_empty() && bare.after.is_empty(), "{bare:?}");
 }
 
 #[test]
 fn a_node_is_not_taken_down_while_shard_allocation_is_restricted() {
     let key = "cluster.routing.allocation.enable";
-    let said = |changes: &[(&str, &str)]| {
-        let objections = away("os-2", changes).objections;
+    let messages = |changes: &[(&str, &str)]| {
+        let objections = maintenance_plan("os-2", changes).objections;
         objections.iter().map(|one| one.measured.clone()).collect::<Vec<_>>().join("; ")
     };
-    let set =
-        |kind: &str, word: &str| said(&[(&format!(r#""{kind}":{{}}"#), &format!(r#""{kind}":{{"{key}":"{word}"}}"#))]);
+    let set = |kind: &str, word: &str| {
+        messages(&[(&format!(r#""{kind}":{{}}"#), &format!(r#""{kind}":{{"{key}":"{word}"}}"#))])
+    };
     assert_eq!(set("persistent", "none"), format!("{key} is none"));
     assert_eq!(set("transient", "all"), format!("{key} is set as a transient setting"));
     assert_eq!(set("persistent", "all"), "");
-    assert_eq!(said(&[("\nsettings ", "\nother ")]), "cluster settings are unknown (no response)");
+    assert_eq!(messages(&[("\nsettings ", "\nother ")]), "cluster settings are unknown (no response)");
 }
 
 #[test]
 fn a_node_has_rejoined_when_it_responds_and_the_master_lists_it() {
-    let absence = away("os-2", &[]);
-    let [Check::Engine(back)] = &absence.rejoined_when[..] else { panic!("{:?}", absence.rejoined_when) };
-    let judged = |outputs: &[ProbeOutput], going: bool| {
+    let plan = maintenance_plan("os-2", &[]);
+    let [Check::Engine(reversal)] = &plan.rejoined_when[..] else { panic!("{:?}", plan.rejoined_when) };
+    let evaluate = |outputs: &[ProbeOutput], is_terminating: bool| {
         let mut pods = pods();
-        pods[1].meta.deleting = going.then_some(jiff::Timestamp::UNIX_EPOCH);
-        judge(&ENGINE, &pods, outputs, back)
+        pods[1].meta.deleting = is_terminating.then_some(jiff::Timestamp::UNIX_EPOCH);
+        judge(&ENGINE, &pods, outputs, reversal)
     };
-    let heard =
-        |nodes: &[&str]| nodes.iter().map(|node| printed(node, "elasticsearch", &text("healthy", node))).collect();
-    let all: Vec<ProbeOutput> = heard(&["os-1", "os-2", "os-3"]);
-    assert_eq!(judged(&all, false), Verdict::Holds);
+    let outputs_of =
+        |nodes: &[&str]| nodes.iter().map(|node| probe_stdout(node, "elasticsearch", &text("healthy", node))).collect();
+    let all: Vec<ProbeOutput> = outputs_of(&["os-1", "os-2", "os-3"]);
+    assert_eq!(evaluate(&all, false), Verdict::Holds);
     assert_eq!(
-        judged(&all, true),
+        evaluate(&all, true),
         Verdict::not_yet("os-2 is missing or terminating"),
         "the terminating pod does not count"
     );
-    let others: Vec<ProbeOutput> = heard(&["os-1", "os-3"]);
-    assert_eq!(judged(&others, false), Verdict::unknown("os-2 does not respond yet (not queried)"));
-    let mut apart = others;
-    apart.push(printed(
+    let others: Vec<ProbeOutput> = outputs_of(&["os-1", "os-3"]);
+    assert_eq!(evaluate(&others, false), Verdict::unknown("os-2 does not respond yet (not queried)"));
+    let mut isolated = others;
+    isolated.push(probe_stdout(
         "os-2",
         "elasticsearch",
         &text("healthy", "os-2").replace(r#""name":"os-2","node.role""#, r#""name":"x","node.role""#),
     ));
-    apart.retain(|output| output.pod.as_str() == "os-2");
-    assert_eq!(judged(&apart, false), Verdict::not_yet("os-2 has not joined the cluster yet"));
+    isolated.retain(|output| output.pod.as_str() == "os-2");
+    assert_eq!(evaluate(&isolated, false), Verdict::not_yet("os-2 has not joined the cluster yet"));
 }
 
 #[test]
-fn the_checks_compare_the_setting_with_the_wanted_value() {
-    let absence = away("os-2", &[]);
+fn the_checks_compare_the_setting_with_the_desired_value() {
+    let plan = maintenance_plan("os-2", &[]);
     let key = "cluster.routing.allocation.enable";
     let verdicts = |changed: &str| {
         let text = text("healthy", "os-1").replace(r#""persistent":{}"#, &format!(r#""persistent":{{{changed}}}"#));
-        let outputs = [printed("os-1", "elasticsearch", &text)];
-        [&absence.before, &absence.after].map(|steps| {
+        let outputs = [probe_stdout("os-1", "elasticsearch", &text)];
+        [&plan.before, &plan.after].map(|steps| {
             let Check::Engine(check) = &steps[0].ensures[0] else { panic!("{:?}", steps[0].ensures) };
             judge(&ENGINE, &pods(), &outputs, check) == Verdict::Holds
         })
@@ -399,8 +409,8 @@ fn a_change_is_done_only_if_the_server_confirms_it() {
     use crate::engine::tests::programs::run;
     use crate::model::Outcome;
     let change = |response: &str| {
-        let place = (Pin { name: "os-1".to_owned(), uid: "os-1".into() }, "main".into());
-        let effect = node::change(place, String::new(), ["PUT", "/_cluster/settings", "{}"]);
+        let exec_target = (Pin { name: "os-1".to_owned(), uid: "os-1".into() }, "main".into());
+        let effect = node::change(exec_target, String::new(), ["PUT", "/_cluster/settings", "{}"]);
         let Effect::Command { argv, .. } = effect else { panic!("{effect}") };
         let server = format!("case $* in *:9200/) echo '{{\"name\":\"os-1\"}}' ;; *) {response} ;; esac");
         run(&argv, &[("curl", &server)])

@@ -27,7 +27,7 @@ impl<'a> ProbedPod<'a> {
     }
 
     /// Whether the node responded and has no elected master.
-    pub(super) fn is_cut_off(&self) -> bool {
+    pub(super) fn has_no_master(&self) -> bool {
         let state = self.node.as_ref().ok().and_then(|node| node.state.value());
         state.is_some_and(|state| state.master_node.is_none())
     }
@@ -35,7 +35,7 @@ impl<'a> ProbedPod<'a> {
 
 /// The cluster as a node with an elected master reports it. Each part can be unknown.
 pub(super) struct ClusterView {
-    /// Id of the elected master.
+    /// ID of the elected master.
     pub(super) master: Known<String>,
     pub(super) nodes: Known<Vec<Row>>,
     pub(super) health: Known<Health>,
@@ -53,25 +53,27 @@ pub(super) struct ClusterView {
 impl ClusterView {
     /// Prefers the response of the elected master, then of any node that has one; for each part, the first node that has it.
     pub(super) fn of(probed_pods: &[ProbedPod<'_>]) -> Self {
-        let mut nodes: Vec<&Node> = answers(probed_pods).filter(|node| node.master().is_some()).collect();
+        let mut nodes: Vec<&Node> = responding_nodes(probed_pods).filter(|node| node.master().is_some()).collect();
         nodes.sort_by_key(|node| node.id() != node.master());
         let reason = probed_pods.iter().find_map(|probed| probed.node.as_ref().err());
-        let nobody = reason.map_or("no node has an elected master", String::as_str);
+        let fallback_reason = reason.map_or("no node has an elected master", String::as_str);
         let shards = |node: &&Node| match &node.shards {
             Known::Value(text) => Shards::read(text).map_or_else(Known::Unknown, Known::Value),
             Known::Unknown(why) => Known::unknown(why),
         };
         Self {
-            master: first(&nodes, nobody, |node| Known::or_unknown(node.master().map(str::to_owned), nobody)),
-            nodes: first(&nodes, nobody, |node| node.nodes.clone()),
-            health: first(&nodes, nobody, |node| node.health.clone()),
-            shards: first(&nodes, nobody, shards),
-            coordination: first(&nodes, nobody, |node| {
+            master: first_known(&nodes, fallback_reason, |node| {
+                Known::or_unknown(node.master().map(str::to_owned), fallback_reason)
+            }),
+            nodes: first_known(&nodes, fallback_reason, |node| node.nodes.clone()),
+            health: first_known(&nodes, fallback_reason, |node| node.health.clone()),
+            shards: first_known(&nodes, fallback_reason, shards),
+            coordination: first_known(&nodes, fallback_reason, |node| {
                 Known::or_unknown(node.coordination().cloned(), "the voting configuration was not returned")
             }),
-            settings: first(&nodes, nobody, |node| node.settings.clone()),
-            defaults: first(&nodes, nobody, |node| node.defaults.clone()),
-            disks: first(&nodes, nobody, |node| node.disks.clone()),
+            settings: first_known(&nodes, fallback_reason, |node| node.settings.clone()),
+            defaults: first_known(&nodes, fallback_reason, |node| node.defaults.clone()),
+            disks: first_known(&nodes, fallback_reason, |node| node.disks.clone()),
         }
     }
 
@@ -80,13 +82,13 @@ impl ClusterView {
     }
 
     /// Whether a node is the elected master.
-    fn leads(&self, row: &Row) -> bool {
+    fn is_master(&self, row: &Row) -> bool {
         self.master.value().is_some_and(|master| *master == row.id)
     }
 }
 
 /// Returns the first known value, otherwise the first reason.
-fn first<'n, T>(nodes: &[&'n Node], nobody: &str, part: impl Fn(&&'n Node) -> Known<T>) -> Known<T> {
+fn first_known<'n, T>(nodes: &[&'n Node], fallback_reason: &str, part: impl Fn(&&'n Node) -> Known<T>) -> Known<T> {
     let mut why = None;
     for known in nodes.iter().map(part) {
         match known {
@@ -94,11 +96,11 @@ fn first<'n, T>(nodes: &[&'n Node], nobody: &str, part: impl Fn(&&'n Node) -> Kn
             Known::Unknown(reason) => why = why.or(Some(reason)),
         }
     }
-    Known::Unknown(why.unwrap_or_else(|| nobody.to_owned()))
+    Known::Unknown(why.unwrap_or_else(|| fallback_reason.to_owned()))
 }
 
 /// Returns the nodes that responded.
-pub(super) fn answers<'s>(probed_pods: &'s [ProbedPod<'_>]) -> impl Iterator<Item = &'s Node> {
+pub(super) fn responding_nodes<'s>(probed_pods: &'s [ProbedPod<'_>]) -> impl Iterator<Item = &'s Node> {
     probed_pods.iter().filter_map(|probed| probed.node.as_ref().ok())
 }
 
@@ -109,10 +111,10 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let mut topology = Topology {
         version: version(&probed_pods),
         members: probed_pods.iter().map(|probed| member(probed, &view)).collect(),
-        cluster: answers(&probed_pods).next().map(|node| summary(node, &probed_pods, &view, product)),
+        cluster: responding_nodes(&probed_pods).next().map(|node| summary(node, &probed_pods, &view, product)),
         title: Some(product.title().to_owned()),
-        objections: probed_pods.iter().flat_map(|subject| objections::of(subject, &probed_pods, &view)).collect(),
-        findings: findings::of(workload, &probed_pods, &view, product),
+        objections: probed_pods.iter().flat_map(|probed| objections::collect(probed, &probed_pods, &view)).collect(),
+        findings: findings::collect(workload, &probed_pods, &view, product),
         ..Topology::unknown([], "the cluster lists only nodes that are up")
     };
     topology.objections.extend(unresponsive_peers(&topology.members, outputs));
@@ -121,9 +123,9 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 
 fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
     let pod = probed.pod.name();
-    let seen = view.row(probed.name());
-    let letters = |row: &Row| format!("{}{}", row.roles, if view.leads(row) { "*" } else { "" });
-    let share = || Some(view.shards.value()?.share(&seen?.name));
+    let listed = view.row(probed.name());
+    let letters = |row: &Row| format!("{}{}", row.roles, if view.is_master(row) { "*" } else { "" });
+    let share = || Some(view.shards.value()?.share(&listed?.name));
     let node = match &probed.node {
         Ok(node) => node,
         // The master's shard list is shown, but the role stays unknown without a response of the node.
@@ -134,7 +136,7 @@ fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
         Known::Value(_) => Known::Value(Role::Peer),
         Known::Unknown(why) => Known::unknown(why),
     };
-    let shown_as = if probed.is_cut_off() { Some("no master".to_owned()) } else { seen.map(letters) };
+    let shown_as = if probed.has_no_master() { Some("no master".to_owned()) } else { listed.map(letters) };
     let unclassified = node.connections();
     Member {
         name: Some(node.root.name.clone()).filter(|name| *name != probed.pod.meta.name),
@@ -175,16 +177,21 @@ impl Product {
 
 /// Determines the product from a response; before any node responds, from the image.
 fn product(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Product {
-    let said = answers(probed_pods).next().map(|node| node.root.version.distribution.as_deref() == Some("opensearch"));
+    let reported = responding_nodes(probed_pods)
+        .next()
+        .map(|node| node.root.version.distribution.as_deref() == Some("opensearch"));
     let named = |container: &ContainerSpec| container.image_base().contains("opensearch");
-    let is_opensearch = said.unwrap_or_else(|| workload.template.containers.iter().any(named));
+    let is_opensearch = reported.unwrap_or_else(|| workload.template.containers.iter().any(named));
     if is_opensearch { Product::OpenSearch } else { Product::Elasticsearch }
 }
 
 /// The version, if all nodes have the same one.
 fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
-    let silent = probed_pods.iter().find_map(|probed| probed.node.as_ref().err());
-    common_value(answers(probed_pods).map(|node| node.root.version.number.as_str()), silent.map(String::as_str))
+    let probe_error = probed_pods.iter().find_map(|probed| probed.node.as_ref().err());
+    common_value(
+        responding_nodes(probed_pods).map(|node| node.root.version.number.as_str()),
+        probe_error.map(String::as_str),
+    )
 }
 
 /// Summarizes the cluster: "cluster logs green, elected master es-1, 3 nodes, 12 shards".
@@ -193,7 +200,7 @@ fn summary(node: &Node, probed_pods: &[ProbedPod<'_>], view: &ClusterView, produ
         Some(health) => format!("cluster {} {}", node.root.cluster_name, health.status),
         None => format!("cluster {}", node.root.cluster_name),
     }];
-    let leader = view.nodes.value().and_then(|rows| rows.iter().find(|row| view.leads(row)));
+    let leader = view.nodes.value().and_then(|rows| rows.iter().find(|row| view.is_master(row)));
     parts.extend(leader.map(|row| format!("elected {} {}", product.master(), row.name)));
     if let Some(rows) = view.nodes.value() {
         let elsewhere = rows.iter().filter(|row| !probed_pods.iter().any(|probed| probed.name() == row.name)).count();

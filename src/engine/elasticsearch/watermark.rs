@@ -11,9 +11,9 @@ const ENABLED: &str = "cluster.routing.allocation.disk.threshold_enabled";
 const LOW: &str = "cluster.routing.allocation.disk.watermark.low";
 const HIGH: &str = "cluster.routing.allocation.disk.watermark.high";
 
-/// Objects when the shards do not fit below the watermarks of the remaining nodes; `going` are all nodes to be removed.
-pub(super) fn objection(node: &str, going: &[&str], view: &ClusterView) -> Option<Objection> {
-    match judge(node, going, view) {
+/// Returns an objection if the shards do not fit below the watermarks of the remaining nodes; `removed` are all nodes to be removed.
+pub(super) fn objection(node: &str, removed: &[&str], view: &ClusterView) -> Option<Objection> {
+    match judge(node, removed, view) {
         Ok(found) => found,
         Err(why) => {
             let limit = "the remaining nodes must have space below their high disk watermark";
@@ -22,35 +22,35 @@ pub(super) fn objection(node: &str, going: &[&str], view: &ClusterView) -> Optio
     }
 }
 
-fn judge(node: &str, going: &[&str], view: &ClusterView) -> Result<Option<Objection>, String> {
-    let marks = Marks::of(view)?;
-    let Some(Marks { low, high, said }) = marks else { return Ok(None) };
+fn judge(node: &str, removed: &[&str], view: &ClusterView) -> Result<Option<Objection>, String> {
+    let watermarks = Watermarks::of(view)?;
+    let Some(Watermarks { low, high, description }) = watermarks else { return Ok(None) };
     let rows = known(&view.nodes, "the node list is unknown")?;
     if rows.iter().any(|row| row.name == node && !holds_data(row)) {
         return Ok(None);
     }
     let disks = known(&view.disks, "disk usage of the nodes is unknown")?;
-    let figure = |disk: Option<u64>, of: &str| disk.ok_or_else(|| format!("disk usage of {of} is unknown"));
+    let require = |disk: Option<u64>, name: &str| disk.ok_or_else(|| format!("disk usage of {name} is unknown"));
     let own = disks.iter().find(|disk| disk.node == node);
-    let moves = figure(own.and_then(|disk| disk.shards), node)?;
-    let (mut room, mut words) = (0_u64, Vec::new());
-    for row in rows.iter().filter(|row| !going.contains(&row.name.as_str()) && holds_data(row)) {
+    let to_move = require(own.and_then(|disk| disk.shards), node)?;
+    let (mut total_available, mut per_node) = (0_u64, Vec::new());
+    for row in rows.iter().filter(|row| !removed.contains(&row.name.as_str()) && holds_data(row)) {
         let disk = disks.iter().find(|disk| disk.node == row.name);
-        let used = figure(disk.and_then(|disk: &Disk| disk.used), &row.name)?;
-        let size = figure(disk.and_then(|disk| disk.size), &row.name)?;
-        let takes = if used > low.most(size) { 0 } else { high.most(size).saturating_sub(used) };
-        room = room.saturating_add(takes);
-        words.push(match takes {
+        let used = require(disk.and_then(|disk: &Disk| disk.used), &row.name)?;
+        let size = require(disk.and_then(|disk| disk.size), &row.name)?;
+        let available = if used > low.max_used(size) { 0 } else { high.max_used(size).saturating_sub(used) };
+        total_available = total_available.saturating_add(available);
+        per_node.push(match available {
             0 => format!("{} none (disk {}% full)", row.name, percent(used, size)),
             some => format!("{} {}", row.name, bytes(some)),
         });
     }
-    words.sort_unstable();
-    Ok((room < moves).then(|| {
-        let measured = format!("{} of shards must move; free space: {}", bytes(moves), few(&words));
-        let limit = format!("the remaining nodes must have space below their disk watermarks ({said})");
+    per_node.sort_unstable();
+    Ok((total_available < to_move).then(|| {
+        let measured = format!("{} of shards must move; free space: {}", bytes(to_move), few(&per_node));
+        let limit = format!("the remaining nodes must have space below their disk watermarks ({description})");
         Objection::new("watermark", ObjectionKind::Permanent, measured, limit)
-            .way_out("free disk space on the remaining nodes or expand their volumes first")
+            .hint("free disk space on the remaining nodes or expand their volumes first")
             .allow("room")
     }))
 }
@@ -63,14 +63,14 @@ fn known<'k, T>(part: &'k Known<T>, what: &str) -> Result<&'k T, String> {
 }
 
 /// Disk watermarks: above `low` a node gets no new shards, and no shard may fill it above `high`.
-struct Marks {
-    low: Mark,
-    high: Mark,
+struct Watermarks {
+    low: Watermark,
+    high: Watermark,
     /// Both values as configured.
-    said: String,
+    description: String,
 }
 
-impl Marks {
+impl Watermarks {
     /// Returns `None` when the disk threshold decider is disabled.
     fn of(view: &ClusterView) -> Result<Option<Self>, String> {
         let settings = known(&view.settings, "cluster settings are unknown")?;
@@ -86,10 +86,10 @@ impl Marks {
         let mark = |key: &str| {
             let text = read(key)?;
             let headroom = effective(settings, view, &format!("{key}.max_headroom"));
-            Mark::read(text, headroom).ok_or_else(|| format!("unexpected value of {key}: {text}"))
+            Watermark::read(text, headroom).ok_or_else(|| format!("unexpected value of {key}: {text}"))
         };
-        let said = format!("low {}, high {}", read(LOW)?, read(HIGH)?);
-        Ok(Some(Self { low: mark(LOW)?, high: mark(HIGH)?, said }))
+        let description = format!("low {}, high {}", read(LOW)?, read(HIGH)?);
+        Ok(Some(Self { low: mark(LOW)?, high: mark(HIGH)?, description }))
     }
 }
 
@@ -100,14 +100,14 @@ fn effective<'v>(settings: &'v Settings, view: &'v ClusterView, key: &str) -> Op
 
 /// One watermark: maximum use, or minimum free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mark {
+enum Watermark {
     /// Maximum use in millionths of the disk; with `headroom`, no more than so many bytes must stay free.
     Share { millionths: u64, headroom: Option<u64> },
     /// Minimum free space in bytes.
     Free(u64),
 }
 
-impl Mark {
+impl Watermark {
     /// Parses `85%`, `0.85`, or `500mb` (minimum free space).
     fn read(text: &str, headroom: Option<&str>) -> Option<Self> {
         let headroom = headroom.filter(|text| *text != "-1").and_then(size);
@@ -123,7 +123,7 @@ impl Mark {
     }
 
     /// Maximum use of a disk of this size, in bytes.
-    fn most(self, size: u64) -> u64 {
+    fn max_used(self, size: u64) -> u64 {
         match self {
             Self::Free(free) => size.saturating_sub(free),
             Self::Share { millionths, headroom } => {
@@ -165,25 +165,25 @@ mod tests {
 
     #[test]
     fn watermarks_are_parsed_in_every_form() {
-        let half = Mark::Share { millionths: 500_000, headroom: None };
-        assert_eq!(Mark::read("50%", None), Some(half));
-        assert_eq!(Mark::read("50%", Some("-1")), Some(half));
-        assert_eq!(Mark::read("0.5", None), Some(half));
-        assert_eq!(Mark::read("500mb", None), Some(Mark::Free(500 << 20)));
-        assert_eq!(Mark::read("1.5gb", None), Some(Mark::Free(3 << 29)));
+        let half = Watermark::Share { millionths: 500_000, headroom: None };
+        assert_eq!(Watermark::read("50%", None), Some(half));
+        assert_eq!(Watermark::read("50%", Some("-1")), Some(half));
+        assert_eq!(Watermark::read("0.5", None), Some(half));
+        assert_eq!(Watermark::read("500mb", None), Some(Watermark::Free(500 << 20)));
+        assert_eq!(Watermark::read("1.5gb", None), Some(Watermark::Free(3 << 29)));
         for bad in ["", "%", "much", "1.2.3", "12", "-5%"] {
-            assert_eq!(Mark::read(bad, None), None, "{bad}");
+            assert_eq!(Watermark::read(bad, None), None, "{bad}");
         }
     }
 
     #[test]
     fn a_watermark_limits_the_used_space() {
-        let most = |text, headroom, size| Mark::read(text, headroom).unwrap().most(size);
-        assert_eq!(most("90%", None, 1000), 900);
-        assert_eq!(most("100b", None, 1000), 900);
-        assert_eq!(most("2kb", None, 1000), 0);
+        let max_used = |text, headroom, size| Watermark::read(text, headroom).unwrap().max_used(size);
+        assert_eq!(max_used("90%", None, 1000), 900);
+        assert_eq!(max_used("100b", None, 1000), 900);
+        assert_eq!(max_used("2kb", None, 1000), 0);
         // On a large disk only the headroom must stay free.
-        assert_eq!(most("90%", Some("10b"), 1000), 990);
-        assert_eq!(most("90%", Some("500b"), 1000), 900);
+        assert_eq!(max_used("90%", Some("10b"), 1000), 990);
+        assert_eq!(max_used("90%", Some("500b"), 1000), 900);
     }
 }

@@ -12,7 +12,7 @@ const CHANGE: &str =
     concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), "attempt etcdctl \"$@\"\nok\n");
 
 /// Variables that need the script: etcdctl does not know those of the server, and refuses those that duplicate its flags.
-const UNFIT: &[&str] = &[
+const NEEDS_TRANSLATION: &[&str] = &[
     "ETCD_ROOT_PASSWORD",
     "ETCD_ROOT_PASSWORD_FILE",
     "ETCD_CERT_FILE",
@@ -30,7 +30,7 @@ pub(super) enum Query {
 }
 
 impl Query {
-    /// Id of the probe.
+    /// ID of the probe.
     fn id(self) -> &'static str {
         match self {
             Self::Status => "etcd-status",
@@ -38,7 +38,7 @@ impl Query {
         }
     }
 
-    fn words(self) -> [&'static str; 2] {
+    fn args(self) -> [&'static str; 2] {
         match self {
             Self::Status => ["endpoint", "status"],
             Self::Members => ["member", "list"],
@@ -48,17 +48,17 @@ impl Query {
 
 /// Creates the probes.
 pub(super) fn probes(workload: &Workload, container: &ContainerName) -> Vec<Probe> {
-    let probe = |question: Query| Probe {
-        id: question.id(),
+    let probe = |query: Query| Probe {
+        id: query.id(),
         container: container.clone(),
-        argv: argv(workload, container, &question.words(), |words| probe_argv(PROBE, words)),
+        argv: argv(workload, container, &query.args(), |args| probe_argv(PROBE, args)),
     };
     [Query::Status, Query::Members].map(probe).to_vec()
 }
 
 /// Builds the command of etcdctl that changes the cluster.
-pub(super) fn change(workload: &Workload, container: &ContainerName, words: &[&str]) -> Vec<String> {
-    argv(workload, container, words, |words| change_argv(CHANGE, words))
+pub(super) fn change(workload: &Workload, container: &ContainerName, args: &[&str]) -> Vec<String> {
+    argv(workload, container, args, |args| change_argv(CHANGE, args))
 }
 
 /// Command line of etcdctl, by a script only if necessary: the image may have no shell. The timeout matters: without a quorum, `member list`
@@ -66,24 +66,25 @@ pub(super) fn change(workload: &Workload, container: &ContainerName, words: &[&s
 fn argv(
     workload: &Workload,
     container: &ContainerName,
-    words: &[&str],
+    args: &[&str],
     by_script: fn(&[&str]) -> Vec<String>,
 ) -> Vec<String> {
     let spec = workload.template.containers.iter().find(|one| one.name == *container);
-    let needs_script = spec.is_some_and(|spec| spec.env_names.iter().any(|name| UNFIT.contains(&name.as_str())));
-    let words = [&["--write-out=json", "--command-timeout=3s"], words].concat();
+    let needs_script =
+        spec.is_some_and(|spec| spec.env_names.iter().any(|name| NEEDS_TRANSLATION.contains(&name.as_str())));
+    let args = [&["--write-out=json", "--command-timeout=3s"], args].concat();
     if needs_script {
-        return by_script(&words);
+        return by_script(&args);
     }
-    std::iter::once("etcdctl").chain(words).map(str::to_owned).collect()
+    std::iter::once("etcdctl").chain(args).map(str::to_owned).collect()
 }
 
 /// Returns the output of a probe. When `ETCDCTL_ENDPOINTS` lists several members and one is down, etcdctl fails but still prints the
 /// status of the others.
-pub(super) fn output_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, question: Query) -> Result<&'a str, String> {
-    let mine = |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == question.id();
-    answer::stdout_of(outputs, pod, question.id()).or_else(|why| {
-        match outputs.iter().find(mine).map(|one| &one.answer) {
+pub(super) fn output_of<'a>(outputs: &[&'a ProbeOutput], pod: &Pod, query: Query) -> Result<&'a str, String> {
+    let is_match = |output: &&&ProbeOutput| output.pod.0 == pod.meta.name && output.id == query.id();
+    answer::stdout_of(outputs, pod, query.id()).or_else(|why| {
+        match outputs.iter().find(is_match).map(|one| &one.answer) {
             Some(Answer::Ended { stdout, .. }) if stdout.starts_with("[{") => Ok(stdout),
             Some(Answer::Ended { .. } | Answer::Failed(_)) | None => Err(why),
         }

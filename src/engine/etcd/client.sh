@@ -1,6 +1,6 @@
 # Translates the container's variables for etcdctl.
 # Credentials are read inside the container and reach etcdctl through the environment only.
-password=$(given ETCD_ROOT_PASSWORD)
+password=$(env_or_file ETCD_ROOT_PASSWORD)
 if [ -n "$password" ]; then export ETCDCTL_USER=root ETCDCTL_PASSWORD="$password"; fi
 if [ -n "${ETCD_CERT_FILE-}" ]; then
   # The server certificate is issued for the advertised name; the first URL is the member's own.

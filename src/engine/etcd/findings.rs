@@ -8,8 +8,8 @@ use crate::engine::voting_group::{RaftRole, VotingGroup};
 use crate::model::{Code, Finding, Severity, Workload};
 
 /// Returns all findings of the cluster.
-pub(super) fn of(workload: &Workload, probed_pods: &[ProbedPod<'_>], ensemble: &VotingGroup<'_>) -> Vec<Finding> {
-    alarms(workload, probed_pods).into_iter().chain(learners(ensemble)).collect()
+pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], group: &VotingGroup<'_>) -> Vec<Finding> {
+    alarms(workload, probed_pods).into_iter().chain(learners(group)).collect()
 }
 
 /// Alarms apply to the whole cluster, and every member reports them.
@@ -36,8 +36,8 @@ fn alarms(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
 }
 
 /// Members that replicate but do not vote yet.
-fn learners(ensemble: &VotingGroup<'_>) -> Vec<Finding> {
-    let learners = ensemble.reports.iter().filter(|voice| voice.role == Ok(RaftRole::Learner));
+fn learners(group: &VotingGroup<'_>) -> Vec<Finding> {
+    let learners = group.reports.iter().filter(|report| report.role == Ok(RaftRole::Learner));
     let finding = |pod: String| Finding {
         severity: Severity::Note,
         code: Code::MembersChanging,
@@ -47,5 +47,5 @@ fn learners(ensemble: &VotingGroup<'_>) -> Vec<Finding> {
             .to_owned(),
         next: None,
     };
-    learners.map(|voice| finding(format!("pod/{}", voice.pod.meta.name))).collect()
+    learners.map(|report| finding(format!("pod/{}", report.pod.meta.name))).collect()
 }

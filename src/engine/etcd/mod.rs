@@ -1,7 +1,7 @@
 //! etcd.
 //!
 //! Two probes per pod, each one run of etcdctl: the member's status and the member list. The official images have no shell, so
-//! etcdctl runs directly, with the `ETCDCTL_*` variables of its container. `ask.sh` is used only when the container has variables
+//! etcdctl runs directly, with the `ETCDCTL_*` variables of its container. `client.sh` is used only when the container has variables
 //! that etcdctl does not understand. A learner returns no member list. The recordings in `tests/data/etcd` are from etcd 3.4.23 and
 //! 3.6.8.
 
@@ -29,7 +29,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_TOKEN", "ETCD_INITIAL_ADVERTISE_PEER_URLS"],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: "etcd",
     title: "etcd",

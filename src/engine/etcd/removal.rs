@@ -11,7 +11,7 @@ use crate::model::{Pod, is_at};
 use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Pin, Step, Undo, Verdict, When};
 
 /// After a membership change, etcd refuses to remove another member for some seconds.
-const LIMIT: Limit = Limit::seconds(60);
+const TIMEOUT: Limit = Limit::seconds(60);
 
 /// How a removed member rejoins. Its ID is derived from its initial configuration, so an empty volume alone does not change it.
 pub(super) const REJOIN_HINT: &str = "a removed member can rejoin only as a new member with an empty volume (`etcdctl member \
@@ -19,18 +19,18 @@ pub(super) const REJOIN_HINT: &str = "a removed member can rejoin only as a new 
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let ensemble = voting_group(&ProbedPod::all(answers.pods, answers.outputs));
-    let objections = ensemble.removal_objections(request);
-    let Some(pod) = ensemble.report(&request.name).map(|own| own.pod) else {
+    let group = voting_group(&ProbedPod::all(answers.pods, answers.outputs));
+    let objections = group.removal_objections(request);
+    let Some(pod) = group.report(&request.name).map(|own| own.pod) else {
         return Removal { objections, ..Removal::default() };
     };
-    let seat = ensemble.member_of(pod);
-    let steps = seat
-        .map(|seat| transfer_leadership(&ensemble, request, pod).into_iter().chain(remove_member(request, pod, seat)));
+    let member = group.member_of(pod);
+    let steps = member
+        .map(|member| transfer_leadership(&group, request, pod).into_iter().chain(remove_member(request, pod, member)));
     Removal {
         objections,
         before: steps.into_iter().flatten().collect(),
-        removed_when: vec![removed(pod, seat.map(|seat| seat.id.as_str()).unwrap_or_default())],
+        removed_when: vec![removed_check(pod, member.map(|member| member.id.as_str()).unwrap_or_default())],
         stale_volume_reason: Some(REJOIN_HINT.to_owned()),
         ..Removal::default()
     }
@@ -38,75 +38,78 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 
 /// Check that no member of the pod is listed: neither with this ID nor with its name, because some images add themselves again when
 /// they start.
-fn removed(pod: &Pod, id: &str) -> Check {
+fn removed_check(pod: &Pod, id: &str) -> Check {
     let name = &pod.meta.name;
-    let words = format!("{name} is no longer in the member list");
-    Check::Engine(EngineCheck::new("left", &[("pod", name), ("id", id)], words))
+    let description = format!("{name} is no longer in the member list");
+    Check::Engine(EngineCheck::new("removed", &[("pod", name), ("id", id)], description))
 }
 
 /// Moves the leader to a remaining member. Only the leader itself accepts this command.
-fn transfer_leadership(ensemble: &VotingGroup<'_>, request: &RemovalRequest<'_>, pod: &Pod) -> Option<Step> {
-    if !ensemble.is_leader(&pod.meta.name) {
+fn transfer_leadership(group: &VotingGroup<'_>, request: &RemovalRequest<'_>, pod: &Pod) -> Option<Step> {
+    if !group.is_leader(&pod.meta.name) {
         return None;
     }
     let next =
-        ensemble.reports.iter().find(|voice| voice.role == Ok(RaftRole::Follower) && request.remains(voice.pod))?;
+        group.reports.iter().find(|report| report.role == Ok(RaftRole::Follower) && request.remains(report.pod))?;
     let (from, to) = (&pod.meta.name, &next.pod.meta.name);
-    let led = EngineCheck::new("led", &[("pod", from)], format!("{from} is not the leader"));
+    let not_leader = EngineCheck::new("not-leader", &[("pod", from)], format!("{from} is not the leader"));
     let container = request.container.clone()?;
     Some(Step {
         when: When::UnlessApplied,
         requires: vec![Check::SafeToRemove { pod: pod.name() }],
         effect: Effect::Command {
             pod: Pin::of(&pod.meta),
-            words: format!("move the leader from {from} to {to} (move-leader)"),
+            description: format!("move the leader from {from} to {to} (move-leader)"),
             argv: client::change(request.workload, &container, &["move-leader", next.id.as_deref()?]),
             container,
         },
-        applied_when: AppliedWhen::Observed(Check::Engine(led.clone())),
-        ensures: vec![Check::Engine(led)],
+        applied_when: AppliedWhen::Observed(Check::Engine(not_leader.clone())),
+        ensures: vec![Check::Engine(not_leader)],
         undo: Undo::NotNeeded { why: "clients do not depend on the leader".to_owned() },
-        limit: LIMIT,
+        limit: TIMEOUT,
     })
 }
 
 /// Removes the member through a remaining one.
-fn remove_member(request: &RemovalRequest<'_>, pod: &Pod, seat: &VotingMember) -> Option<Step> {
-    let (courier, container) = request.any_remaining_pod()?;
+fn remove_member(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMember) -> Option<Step> {
+    let (exec_pod, container) = request.any_remaining_pod()?;
     Some(Step {
         when: When::Always,
         requires: vec![Check::SafeToRemove { pod: pod.name() }],
         effect: Effect::Poll {
-            pod: courier,
-            words: format!("remove {} from the cluster (member remove {})", pod.meta.name, seat.id),
-            argv: client::change(request.workload, &container, &["member", "remove", &seat.id]),
+            pod: exec_pod,
+            description: format!("remove {} from the cluster (member remove {})", pod.meta.name, member.id),
+            argv: client::change(request.workload, &container, &["member", "remove", &member.id]),
             container,
         },
-        applied_when: AppliedWhen::Observed(removed(pod, &seat.id)),
-        ensures: vec![removed(pod, &seat.id)],
+        applied_when: AppliedWhen::Observed(removed_check(pod, &member.id)),
+        ensures: vec![removed_check(pod, &member.id)],
         undo: Undo::Impossible { why: "it can rejoin only as a new, empty member".to_owned() },
-        limit: LIMIT,
+        limit: TIMEOUT,
     })
 }
 
 /// Whether a member has the host name of a pod, which may no longer exist.
-fn is_of(seat: &VotingMember, pod: &str, answers: &ProbeAnswers<'_>) -> bool {
+fn belongs_to(member: &VotingMember, pod: &str, answers: &ProbeAnswers<'_>) -> bool {
     let namespace = answers.pods.first().map(|other| &other.meta.namespace);
-    namespace.is_some_and(|namespace| seat.hosts.iter().any(|host| is_at(namespace, pod, None, host)))
+    namespace.is_some_and(|namespace| member.hosts.iter().any(|host| is_at(namespace, pod, None, host)))
 }
 
-/// Judges the checks of a removal. Without a leader the member list may be stale.
+/// Evaluates the checks of a removal. Without a leader the member list may be stale.
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let ensemble = voting_group(&ProbedPod::all(answers.pods, answers.outputs));
-    let name = check.name("pod");
-    let led = ensemble.reports.iter().any(|voice| matches!(voice.role, Ok(RaftRole::Leader | RaftRole::Follower)));
+    let group = voting_group(&ProbedPod::all(answers.pods, answers.outputs));
+    let name = check.param("pod");
+    let has_leader =
+        group.reports.iter().any(|report| matches!(report.role, Ok(RaftRole::Leader | RaftRole::Follower)));
     match check.code.as_str() {
-        _ if !led => Verdict::unknown("no member reports a leader"),
-        "led" if ensemble.is_leader(name) => Verdict::not_yet(format!("{name} is still the leader")),
-        "led" => Verdict::Holds,
-        "left" => match ensemble.members.value() {
+        _ if !has_leader => Verdict::unknown("no member reports a leader"),
+        "not-leader" if group.is_leader(name) => Verdict::not_yet(format!("{name} is still the leader")),
+        "not-leader" => Verdict::Holds,
+        "removed" => match group.members.value() {
             None => Verdict::unknown("no member returns the member list"),
-            Some(seats) if seats.iter().any(|seat| seat.id == check.name("id") || is_of(seat, name, answers)) => {
+            Some(members)
+                if members.iter().any(|member| member.id == check.param("id") || belongs_to(member, name, answers)) =>
+            {
                 Verdict::not_yet(format!("the cluster still lists {name}"))
             }
             Some(_) => Verdict::Holds,

@@ -104,8 +104,8 @@ mod tests {
             ("https://[fd00::3]:2380", "fd00::3"),
             ("10.0.0.3", "10.0.0.3"),
         ];
-        for (url, wanted) in cases {
-            assert_eq!(host(url), wanted, "{url}");
+        for (url, expected) in cases {
+            assert_eq!(host(url), expected, "{url}");
         }
     }
 }

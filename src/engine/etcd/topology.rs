@@ -9,7 +9,7 @@ use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup
 use crate::model::{Known, Member, Pod, ProbeOutput, Topology, Workload};
 
 /// etcd's terms for the roles.
-const WORDS: RoleNames =
+const ROLE_NAMES: RoleNames =
     RoleNames { leader: "leader", follower: "follower", learner: "learner", unlisted_hint: REJOIN_HINT };
 
 /// A pod and the output of its member.
@@ -53,21 +53,23 @@ impl<'a> ProbedPod<'a> {
 
 /// Determines the voting members from the most current member list.
 pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a> {
-    let mut believed: Vec<&ProbedPod<'_>> = probed_pods.iter().collect();
-    believed.sort_by_key(|probed| probed.rank());
-    let rows = believed.iter().find_map(|subject| subject.members.as_ref().ok());
-    let silent =
-        || believed.iter().find_map(|subject| subject.members.as_ref().err()).map_or("no pods", String::as_str);
-    let voice = |subject: &ProbedPod<'a>| MemberReport {
-        pod: subject.pod,
-        id: subject.status.as_ref().ok().map(|status| hex(status.header.member_id)),
-        role: subject.role(),
+    let mut by_freshness: Vec<&ProbedPod<'_>> = probed_pods.iter().collect();
+    by_freshness.sort_by_key(|probed| probed.rank());
+    let rows = by_freshness.iter().find_map(|probed| probed.members.as_ref().ok());
+    let probe_error =
+        || by_freshness.iter().find_map(|probed| probed.members.as_ref().err()).map_or("no pods", String::as_str);
+    let report = |probed: &ProbedPod<'a>| MemberReport {
+        pod: probed.pod,
+        id: probed.status.as_ref().ok().map(|status| hex(status.header.member_id)),
+        role: probed.role(),
     };
     VotingGroup {
-        reports: probed_pods.iter().map(voice).collect(),
-        members: rows
-            .map_or_else(|| Known::unknown(silent()), |rows| Known::Value(rows.iter().map(voting_member).collect())),
-        role_names: &WORDS,
+        reports: probed_pods.iter().map(report).collect(),
+        members: rows.map_or_else(
+            || Known::unknown(probe_error()),
+            |rows| Known::Value(rows.iter().map(voting_member).collect()),
+        ),
+        role_names: &ROLE_NAMES,
     }
 }
 
@@ -87,24 +89,24 @@ fn voting_member(row: &Row) -> VotingMember {
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = ProbedPod::all(pods, outputs);
     let answers = || probed_pods.iter().filter_map(|probed| probed.status.as_ref().ok());
-    let silent = probed_pods.iter().find_map(|subject| subject.status.as_ref().err());
-    let version = common_value(answers().map(|status| status.version.as_str()), silent.map(String::as_str));
-    let ensemble = voting_group(&probed_pods);
-    let mut topology = ensemble.topology(workload, version);
-    for (member, subject) in topology.members.iter_mut().zip(&probed_pods) {
-        if let Ok(status) = &subject.status {
-            add(member, status);
+    let probe_error = probed_pods.iter().find_map(|probed| probed.status.as_ref().err());
+    let version = common_value(answers().map(|status| status.version.as_str()), probe_error.map(String::as_str));
+    let group = voting_group(&probed_pods);
+    let mut topology = group.topology(workload, version);
+    for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
+        if let Ok(status) = &probed.status {
+            add_details(member, status);
         }
     }
     let id = answers().next().map(|status| format!("cluster {}", hex(status.header.cluster_id)));
-    topology.cluster =
-        Some(id.into_iter().chain(topology.cluster).collect::<Vec<_>>().join(", ")).filter(|said| !said.is_empty());
-    topology.findings.extend(findings::of(workload, &probed_pods, &ensemble));
+    topology.cluster = Some(id.into_iter().chain(topology.cluster).collect::<Vec<_>>().join(", "))
+        .filter(|summary| !summary.is_empty());
+    topology.findings.extend(findings::collect(workload, &probed_pods, &group));
     topology
 }
 
 /// Adds the details that etcd itself reports about a member.
-fn add(member: &mut Member, status: &Status) {
+fn add_details(member: &mut Member, status: &Status) {
     member.position = Some(status.raft_applied_index.to_string());
     member.system_id = Some(hex(status.header.cluster_id));
     member.sessions = Known::unknown("etcdctl does not report connections");

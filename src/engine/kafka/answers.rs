@@ -5,10 +5,10 @@ use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
-/// Id of the probe for partitions.
+/// ID of the probe for partitions.
 const TOPICS: &str = "kafka";
 
-/// Id of the probe for the controller quorum.
+/// ID of the probe for the controller quorum.
 const VOTERS: &str = "kafka-voters";
 
 const SCRIPT: &str = concat!(
@@ -32,9 +32,9 @@ pub(super) struct Partition<'a> {
     pub(super) replicas: Vec<u32>,
     pub(super) in_sync: Vec<u32>,
     /// `min.insync.replicas` of its topic.
-    pub(super) needed: usize,
+    pub(super) min_in_sync: usize,
     /// Whether it is being reassigned.
-    pub(super) moves: bool,
+    pub(super) is_reassigning: bool,
 }
 
 impl Partition<'_> {
@@ -45,7 +45,7 @@ impl Partition<'_> {
     /// Whether it accepts writes with `acks=all`.
     pub(super) fn accepts_writes(&self) -> bool {
         // Newer versions cap min.insync.replicas at the number of replicas.
-        self.has_leader && self.in_sync.len() >= self.needed.min(self.replicas.len())
+        self.has_leader && self.in_sync.len() >= self.min_in_sync.min(self.replicas.len())
     }
 
     pub(super) fn is_on(&self, id: u32) -> bool {
@@ -59,15 +59,15 @@ pub(super) struct Voter<'a> {
     /// Its directory ID; with a static quorum, all have the same one.
     pub(super) directory: &'a str,
     /// Whether it fetches from the leader.
-    pub(super) follows: bool,
+    pub(super) is_fetching: bool,
 }
 
-/// A controller fetches from the leader several times per second. After so many milliseconds without a fetch, it is down.
-const FETCH_LIMIT: u64 = 10_000;
+/// A controller fetches from the leader several times per second. It counts as down after this long without a fetch.
+const FETCH_TIMEOUT_MS: u64 = 10_000;
 
 impl Voter<'_> {
     /// Whether the quorum is static: configured on every server in `controller.quorum.voters`.
-    pub(super) fn is_fixed(&self) -> bool {
+    pub(super) fn is_static(&self) -> bool {
         self.directory.bytes().all(|letter| letter == b'A')
     }
 }
@@ -83,9 +83,9 @@ pub(super) struct ProbedPod<'a> {
 impl<'a> ProbedPod<'a> {
     pub(super) fn all(pods: &[&'a Pod], outputs: &[&'a ProbeOutput]) -> Vec<Self> {
         let broker = |pod| {
-            let parts = Sections::read(outputs, pod, TOPICS)?;
-            let id = parts.text("id")?.trim().parse().map_err(|_| "its broker ID is unknown")?;
-            Ok((id, partitions(parts.text("topics")?)?))
+            let sections = Sections::read(outputs, pod, TOPICS)?;
+            let id = sections.text("id")?.trim().parse().map_err(|_| "its broker ID is unknown")?;
+            Ok((id, partitions(sections.text("topics")?)?))
         };
         let all_voters = |pod| voters(Sections::read(outputs, pod, VOTERS)?.text("voters")?);
         pods.iter().map(|pod| Self { pod, broker: broker(pod), voters: all_voters(pod) }).collect()
@@ -96,17 +96,17 @@ impl<'a> ProbedPod<'a> {
     }
 }
 
-/// Tells which brokers are up. After a broker has died, it is listed as in sync and as leader for some seconds. So while any pod does
+/// Returns a filter for live brokers. After a broker has died, it is listed as in sync and as leader for some seconds. So while any pod does
 /// not respond, only brokers that respond themselves count.
-pub(super) fn running_brokers(views: &[ProbedPod<'_>]) -> impl Fn(u32) -> bool {
-    let ids: Vec<u32> = views.iter().filter_map(ProbedPod::id).collect();
-    let all_speak = ids.len() == views.len();
-    move |id| all_speak || ids.contains(&id)
+pub(super) fn running_brokers(probed_pods: &[ProbedPod<'_>]) -> impl Fn(u32) -> bool {
+    let ids: Vec<u32> = probed_pods.iter().filter_map(ProbedPod::id).collect();
+    let all_responded = ids.len() == probed_pods.len();
+    move |id| all_responded || ids.contains(&id)
 }
 
 /// Value of a key in a line with tab-separated cells: `Isr: 2,3,1`.
-fn cell<'a>(line: &'a str, word: &str) -> Option<&'a str> {
-    line.split('\t').find_map(|cell| cell.trim().strip_prefix(word)?.strip_prefix(':').map(str::trim))
+fn cell<'a>(line: &'a str, key: &str) -> Option<&'a str> {
+    line.split('\t').find_map(|cell| cell.trim().strip_prefix(key)?.strip_prefix(':').map(str::trim))
 }
 
 fn ids(text: &str) -> Option<Vec<u32>> {
@@ -115,22 +115,22 @@ fn ids(text: &str) -> Option<Vec<u32>> {
 
 /// Parses the output: one line per topic, followed by one line per partition.
 fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
-    let mut needed = 1;
+    let mut min_in_sync = 1;
     let mut found = Vec::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
         if let Some(settings) = cell(line, "Configs") {
-            let least = settings.split(',').find_map(|setting| setting.strip_prefix("min.insync.replicas="));
-            needed = least.and_then(|number| number.parse().ok()).unwrap_or(1);
+            let configured = settings.split(',').find_map(|setting| setting.strip_prefix("min.insync.replicas="));
+            min_in_sync = configured.and_then(|number| number.parse().ok()).unwrap_or(1);
             continue;
         }
         let partition = || {
             let (topic, number) = (cell(line, "Topic")?, cell(line, "Partition")?.parse().ok()?);
             let (replicas, in_sync) = (ids(cell(line, "Replicas")?)?, ids(cell(line, "Isr")?)?);
             let has_leader = cell(line, "Leader")?.parse::<u32>().is_ok(); // else "none"
-            let moves = ["Adding Replicas", "Removing Replicas"]
+            let is_reassigning = ["Adding Replicas", "Removing Replicas"]
                 .iter()
-                .any(|word| cell(line, word).is_some_and(|ids| !ids.is_empty()));
-            Some(Partition { topic, number, has_leader, replicas, in_sync, needed, moves })
+                .any(|key| cell(line, key).is_some_and(|ids| !ids.is_empty()));
+            Some(Partition { topic, number, has_leader, replicas, in_sync, min_in_sync, is_reassigning })
         };
         found.push(partition().ok_or_else(|| format!("unexpected output: {}", one_line(line)))?);
     }
@@ -147,9 +147,9 @@ fn voters<'t>(text: &'t str) -> Result<Vec<Voter<'t>>, String> {
     let voter = |cells: &Vec<&'t str>| {
         let [id, directory, end, _, fetched, .., status] = cells.as_slice() else { return None };
         // A failed controller keeps its last offset; after an election it has -1.
-        let is_recent = now.zip(fetched.parse::<u64>().ok()).is_none_or(|(now, at)| at + FETCH_LIMIT > now);
-        let follows = end.parse::<i64>().ok()? >= 0 && is_recent;
-        Some((Voter { id: id.parse().ok()?, directory, follows }, matches!(*status, "Leader" | "Follower")))
+        let is_recent = now.zip(fetched.parse::<u64>().ok()).is_none_or(|(now, at)| at + FETCH_TIMEOUT_MS > now);
+        let is_fetching = end.parse::<i64>().ok()? >= 0 && is_recent;
+        Some((Voter { id: id.parse().ok()?, directory, is_fetching }, matches!(*status, "Leader" | "Follower")))
     };
     let all: Option<Vec<(Voter<'_>, bool)>> = rows.iter().map(voter).collect();
     let all = all.filter(|all| !all.is_empty()).ok_or("unexpected output: no voters")?;

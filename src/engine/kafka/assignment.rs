@@ -8,25 +8,25 @@ use super::answers::Partition;
 
 /// Assigns each partition of a broker to the remaining broker with the fewest partitions. Returns the partitions that cannot move
 /// because every remaining broker has a replica already.
-pub(super) fn without<'a>(
+pub(super) fn drain_broker<'a>(
     id: u32,
-    staying: &[u32],
+    remaining: &[u32],
     partitions: &'a [Partition<'a>],
 ) -> Result<Vec<(&'a Partition<'a>, Vec<u32>)>, Vec<String>> {
     let number = |id: u32| partitions.iter().filter(|partition| partition.is_on(id)).count();
-    let mut load: BTreeMap<u32, usize> = staying.iter().map(|id| (*id, number(*id))).collect();
-    let (mut moved, mut stuck) = (Vec::new(), Vec::new());
+    let mut load: BTreeMap<u32, usize> = remaining.iter().map(|id| (*id, number(*id))).collect();
+    let (mut moved, mut unmovable) = (Vec::new(), Vec::new());
     for partition in partitions.iter().filter(|partition| partition.is_on(id)) {
-        let free = load.iter_mut().filter(|(one, _)| !partition.is_on(**one));
-        let Some((taker, has)) = free.min_by_key(|(_, has)| **has) else {
-            stuck.push(partition.name());
+        let candidates = load.iter_mut().filter(|(one, _)| !partition.is_on(**one));
+        let Some((target, assigned)) = candidates.min_by_key(|(_, assigned)| **assigned) else {
+            unmovable.push(partition.name());
             continue;
         };
-        *has += 1;
-        let replicas = partition.replicas.iter().map(|one| if *one == id { *taker } else { *one });
+        *assigned += 1;
+        let replicas = partition.replicas.iter().map(|one| if *one == id { *target } else { *one });
         moved.push((partition, replicas.collect()));
     }
-    if stuck.is_empty() { Ok(moved) } else { Err(stuck) }
+    if unmovable.is_empty() { Ok(moved) } else { Err(unmovable) }
 }
 
 /// Formats an assignment for `kafka-reassign-partitions`.

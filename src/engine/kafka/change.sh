@@ -1,19 +1,19 @@
 # Changes what the cluster stores about broker ID: COMMAND ID [ARGUMENT]. Every command can be repeated.
-order=$1 id=$2
-votes() {
-  attempt tool kafka-metadata-quorum "$at" describe --replication
-  printf '%s\n' "$said" | grep -Eq "^${id}[[:space:]].*(Leader|Follower)"
+action=$1 id=$2
+is_voter() {
+  attempt tool kafka-metadata-quorum "$bootstrap" describe --replication
+  printf '%s\n' "$output" | grep -Eq "^${id}[[:space:]].*(Leader|Follower)"
 }
-case $order in
+case $action in
 reassign)
   plan=$(mktemp)
   trap 'rm -f "$plan"' EXIT
   printf %s "$3" >"$plan"
-  attempt tool kafka-reassign-partitions "$at" --reassignment-json-file "$plan" --additional --execute
+  attempt tool kafka-reassign-partitions "$bootstrap" --reassignment-json-file "$plan" --additional --execute
   ;;
 remove-controller)
-  if votes; then
-    attempt tool kafka-metadata-quorum "$at" remove-controller --controller-id "$id" --controller-directory-id "$3"
+  if is_voter; then
+    attempt tool kafka-metadata-quorum "$bootstrap" remove-controller --controller-id "$id" --controller-directory-id "$3"
   fi
   ;;
 add-controller)
@@ -21,12 +21,12 @@ add-controller)
   for file in /opt/kafka/config/server.properties /opt/bitnami/kafka/config/server.properties /etc/kafka/kafka.properties; do
     if [ -r "$file" ]; then break; fi
   done
-  if ! votes; then attempt tool kafka-metadata-quorum "$at" --command-config "$file" add-controller; fi
+  if ! is_voter; then attempt tool kafka-metadata-quorum "$bootstrap" --command-config "$file" add-controller; fi
   ;;
 unregister)
-  said=$(tool kafka-cluster unregister "$at" --id "$id" 2>&1) || case $said in
+  output=$(tool kafka-cluster unregister "$bootstrap" --id "$id" 2>&1) || case $output in
     *BrokerIdNotRegistered*) ;;
-    *) refused $? "$said" ;;
+    *) exit_on_error $? "$output" ;;
   esac
   ;;
 esac

@@ -1,6 +1,6 @@
 //! Kafka in KRaft mode: brokers hold replicas of partitions, controllers form the metadata quorum; many servers are both.
 //!
-//! Two probes per pod (`ask.sh`), in parallel because each starts a JVM. Changes are sent through a remaining broker (`change.sh`).
+//! Two probes per pod (`probe.sh`), in parallel because each starts a JVM. Changes are sent through a remaining broker (`change.sh`).
 //! The recordings in `tests/data/kafka` are from Kafka 3.9.1.
 
 mod answers;
@@ -38,7 +38,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["KAFKA_NODE_ID", "KAFKA_PROCESS_ROLES", "KAFKA_CFG_PROCESS_ROLES", "KAFKA_ADVERTISED_LISTENERS"],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: "kafka",
     title: "Kafka",

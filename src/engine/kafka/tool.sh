@@ -2,7 +2,7 @@ PATH=$PATH:/opt/kafka/bin:/opt/bitnami/kafka/bin
 # The server uses the JMX port already: a tool with the same settings would not start.
 unset JMX_PORT KAFKA_JMX_OPTS KAFKA_OPTS
 export KAFKA_HEAP_OPTS=-Xmx128m
-at=--bootstrap-server=127.0.0.1:${KAFKA_PORT_NUMBER:-9092}
+bootstrap=--bootstrap-server=127.0.0.1:${KAFKA_PORT_NUMBER:-9092}
 tool() {
   name=$1
   shift

@@ -7,28 +7,30 @@ use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
 use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let views = ProbedPod::all(pods, outputs);
-    let there = running_brokers(&views);
+    let probed_pods = ProbedPod::all(pods, outputs);
+    let is_up = running_brokers(&probed_pods);
     let mut topology = peers::topology(pods, |pod| {
-        let view = views.iter().find(|view| view.pod.meta.name == pod.meta.name).ok_or("not queried")?;
-        let (own, partitions) = view.broker.as_ref().map_err(Clone::clone)?;
-        let number = partitions.iter().filter(|partition| partition.is_on(*own)).count();
+        let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
+        let (broker_id, partitions) = probed.broker.as_ref().map_err(Clone::clone)?;
+        let number = partitions.iter().filter(|partition| partition.is_on(*broker_id)).count();
         Ok(Peer {
-            name: own.to_string(),
+            name: broker_id.to_string(),
             serves: true,
             shown_as: None,
             share: Some(count(number, "partition")),
             connections: Known::unknown("not counted"),
             version: Known::unknown("not reported"),
-            objections: objections(*own, partitions, &view.voters, &there),
+            objections: objections(*broker_id, partitions, &probed.voters, &is_up),
         })
     });
-    let seen = views.iter().find_map(|view| view.broker.as_ref().ok());
-    topology.cluster = seen.map(|(_, partitions)| {
-        let lacking = partitions.iter().filter(|one| in_sync(one, &there).count() < one.replicas.len()).count();
-        format!("{}, {lacking} of them under-replicated", count(partitions.len(), "partition"))
+    let reported = probed_pods.iter().find_map(|probed| probed.broker.as_ref().ok());
+    topology.cluster = reported.map(|(_, partitions)| {
+        let under_replicated =
+            partitions.iter().filter(|one| in_sync(one, &is_up).count() < one.replicas.len()).count();
+        format!("{}, {under_replicated} of them under-replicated", count(partitions.len(), "partition"))
     });
-    let partitions = views.iter().filter_map(|view| view.broker.as_ref().ok()).flat_map(|(_, partitions)| partitions);
+    let partitions =
+        probed_pods.iter().filter_map(|probed| probed.broker.as_ref().ok()).flat_map(|(_, partitions)| partitions);
     topology.findings.extend(data_without_writes(workload, partitions.map(|one| (one.name(), one.accepts_writes()))));
     topology
 }
@@ -36,23 +38,23 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 /// In-sync replicas of a partition on brokers that are up.
 pub(super) fn in_sync<'a>(
     partition: &'a Partition<'_>,
-    there: &'a impl Fn(u32) -> bool,
+    is_up: &'a impl Fn(u32) -> bool,
 ) -> impl Iterator<Item = u32> + 'a {
-    partition.in_sync.iter().copied().filter(|id| there(*id))
+    partition.in_sync.iter().copied().filter(|id| is_up(*id))
 }
 
 /// Objections against stopping a broker: partitions without an in-sync replica or below `min.insync.replicas`, and the controller quorum.
 fn objections(
-    own: u32,
+    broker_id: u32,
     partitions: &[Partition<'_>],
     voters: &Result<Vec<Voter<'_>>, String>,
-    there: &impl Fn(u32) -> bool,
+    is_up: &impl Fn(u32) -> bool,
 ) -> Vec<PeerObjection> {
-    let (mut lost, mut stopped) = (Vec::new(), Vec::new());
-    for partition in partitions.iter().filter(|partition| partition.is_on(own)) {
-        match in_sync(partition, there).filter(|id| *id != own).count() {
+    let (mut lost, mut unwritable) = (Vec::new(), Vec::new());
+    for partition in partitions.iter().filter(|partition| partition.is_on(broker_id)) {
+        match in_sync(partition, is_up).filter(|id| *id != broker_id).count() {
             0 => lost.push(partition.name()),
-            left if left < partition.needed => stopped.push(partition.name()),
+            remaining if remaining < partition.min_in_sync => unwritable.push(partition.name()),
             _ => {}
         }
     }
@@ -60,13 +62,13 @@ fn objections(
     if !lost.is_empty() {
         found.push(("lastCopy", Known::Value(format!("{} would have no in-sync replica", few(&lost)))));
     }
-    if !stopped.is_empty() {
-        let why = format!("{} would accept no writes (min.insync.replicas)", few(&stopped));
+    if !unwritable.is_empty() {
+        let why = format!("{} would accept no writes (min.insync.replicas)", few(&unwritable));
         found.push(("inSync", Known::Value(why)));
     }
     match voters {
-        Ok(voters) if voters.iter().any(|voter| voter.id == own) => {
-            let up = voters.iter().filter(|voter| voter.follows && there(voter.id)).count();
+        Ok(voters) if voters.iter().any(|voter| voter.id == broker_id) => {
+            let up = voters.iter().filter(|voter| voter.is_fetching && is_up(voter.id)).count();
             found.extend(peer_majority_lost(up, voters.len(), "controller").map(|why| ("quorum", Known::Value(why))));
         }
         Ok(_) => {}

@@ -26,13 +26,13 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["MONGO_INITDB_ROOT_USERNAME", "MONGODB_REPLICA_SET_MODE", "MONGODB_REPLICA_SET_NAME"],
 };
 
-/// Name of the engine and id of the probe.
+/// Name of the engine and ID of the probe.
 const ID: &str = "mongodb";
 
 /// Queries a member, or changes the members through the primary.
 const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("probe.sh"));
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: ID,
     title: "MongoDB",
@@ -62,18 +62,18 @@ struct Hello {
 #[serde(rename_all = "camelCase")]
 struct Status {
     set: String,
-    members: Vec<Seen>,
+    members: Vec<MemberStatus>,
     majority_vote_count: Option<usize>,
     voting_members_count: Option<usize>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Seen {
+struct MemberStatus {
     name: String,
     state_str: String,
     #[serde(rename = "self", default)]
-    own: bool,
+    is_self: bool,
     optime: Option<OpTime>,
     #[serde(default)]
     sync_source_host: String,
@@ -93,22 +93,22 @@ struct OpTime {
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 struct Timestamp {
     #[serde(rename = "$timestamp")]
-    at: Moment,
+    at: OplogPosition,
 }
 
 /// Timestamp of an oplog entry: seconds, and a counter within the second.
 #[derive(Clone, Copy, PartialEq, Deserialize)]
-struct Moment {
+struct OplogPosition {
     t: u64,
     i: u64,
 }
 
-impl Seen {
+impl MemberStatus {
     fn is_up(&self) -> bool {
         matches!(self.state_str.as_str(), "PRIMARY" | "SECONDARY" | "ARBITER")
     }
 
-    fn is_of(&self, pod: &Pod) -> bool {
+    fn belongs_to(&self, pod: &Pod) -> bool {
         let host = self.name.rsplit_once(':').map_or(self.name.as_str(), |(host, _)| host);
         pod.is_host(host)
     }
@@ -125,57 +125,62 @@ struct Answer {
 
 impl Answer {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        let parts = Sections::read(outputs, pod, ID)?;
+        let sections = Sections::read(outputs, pod, ID)?;
         Ok(Self {
-            hello: parts.json("hello")?,
-            status: parts.json("status"),
-            configuration: parts.json("configuration"),
-            connections: parts.json("connections").map_or_else(Known::Unknown, Known::Value),
-            version: parts.json::<String>("version").map_or_else(Known::Unknown, |text| Known::Value(one_line(&text))),
+            hello: sections.json("hello")?,
+            status: sections.json("status"),
+            configuration: sections.json("configuration"),
+            connections: sections.json("connections").map_or_else(Known::Unknown, Known::Value),
+            version: sections
+                .json::<String>("version")
+                .map_or_else(Known::Unknown, |text| Known::Value(one_line(&text))),
         })
     }
 
     /// The member's own position in the oplog.
-    fn position(&self) -> Option<Moment> {
-        let own = self.status.as_ref().ok()?.members.iter().find(|one| one.own)?;
+    fn position(&self) -> Option<OplogPosition> {
+        let own = self.status.as_ref().ok()?.members.iter().find(|one| one.is_self)?;
         Some(own.optime?.ts.at)
     }
 }
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let all: Vec<(&Pod, Result<Answer, String>)> = pods.iter().map(|pod| (*pod, Answer::read(outputs, pod))).collect();
-    let answers = || all.iter().filter_map(|(pod, said)| Some((*pod, said.as_ref().ok()?)));
-    let why = all.iter().find_map(|(_, said)| said.as_ref().err());
+    let answers = || all.iter().filter_map(|(pod, answer)| Some((*pod, answer.as_ref().ok()?)));
+    let why = all.iter().find_map(|(_, answer)| answer.as_ref().err());
     // The version of the primary stands for all: a rolling upgrade ends with it.
-    let first = answers().max_by_key(|(_, said)| said.hello.is_writable_primary);
+    let first = answers().max_by_key(|(_, answer)| answer.hello.is_writable_primary);
     // Only the primary's own position is current: the other members know a value that is seconds old.
-    let newest = answers().find(|(_, said)| said.hello.is_writable_primary).and_then(|(_, said)| said.position());
-    let seen = answers().find_map(|(_, said)| said.status.as_ref().ok());
-    let stands = |one: &Seen| pods.iter().any(|pod| one.is_of(pod));
-    let silent: Vec<&Pod> = all.iter().filter(|(_, said)| said.is_err()).map(|(pod, _)| *pod).collect();
+    let newest =
+        answers().find(|(_, answer)| answer.hello.is_writable_primary).and_then(|(_, answer)| answer.position());
+    let status = answers().find_map(|(_, answer)| answer.status.as_ref().ok());
+    let has_pod = |one: &MemberStatus| pods.iter().any(|pod| one.belongs_to(pod));
+    let unresponsive: Vec<&Pod> = all.iter().filter(|(_, answer)| answer.is_err()).map(|(pod, _)| *pod).collect();
     let dead = |status: &Status| {
-        let without_pod = status.members.iter().filter(|one| !one.is_up() && !stands(one));
+        let without_pod = status.members.iter().filter(|one| !one.is_up() && !has_pod(one));
         without_pod.map(|one| one_line(&one.name)).collect()
     };
     Topology {
-        version: first
-            .map_or_else(|| Known::unknown(why.map_or("no pods", String::as_str)), |(_, said)| said.version.clone()),
-        members: all.iter().map(|(pod, said)| member(pod, said, newest)).collect(),
-        members_without_pod: Known::or_unknown(seen.map(dead), "no member reports the replica set"),
-        cluster: seen
-            .map(|seen| format!("replica set {}, {}", one_line(&seen.set), count(seen.members.len(), "member"))),
-        objections: answers().filter_map(|(pod, said)| quorum(pod, said, &silent)).collect(),
+        version: first.map_or_else(
+            || Known::unknown(why.map_or("no pods", String::as_str)),
+            |(_, answer)| answer.version.clone(),
+        ),
+        members: all.iter().map(|(pod, answer)| member(pod, answer, newest)).collect(),
+        members_without_pod: Known::or_unknown(status.map(dead), "no member reports the replica set"),
+        cluster: status
+            .map(|status| format!("replica set {}, {}", one_line(&status.set), count(status.members.len(), "member"))),
+        objections: answers().filter_map(|(pod, answer)| check_quorum(pod, answer, &unresponsive)).collect(),
         ..Topology::unknown([], "")
     }
 }
 
-fn member(pod: &Pod, said: &Result<Answer, String>, newest: Option<Moment>) -> Member {
-    let said = match said {
-        Ok(said) => said,
+fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPosition>) -> Member {
+    let answer = match answer {
+        Ok(answer) => answer,
         Err(why) => return Member::unknown(pod.name(), why),
     };
-    let Hello { is_writable_primary, secondary, arbiter_only, set_name } = &said.hello;
-    let own = said.status.as_ref().map(|status| status.members.iter().find(|one| one.own));
+    let Hello { is_writable_primary, secondary, arbiter_only, set_name } = &answer.hello;
+    let own = answer.status.as_ref().map(|status| status.members.iter().find(|one| one.is_self));
     let state = own.as_ref().ok().copied().flatten().map(|own| one_line(&own.state_str));
     let role = match (is_writable_primary, secondary) {
         (true, _) => Role::Primary,
@@ -192,18 +197,18 @@ fn member(pod: &Pod, said: &Result<Answer, String>, newest: Option<Moment>) -> M
             Role::Detached => Some(state.unwrap_or_else(idle)),
             Role::Primary | Role::Replica | Role::StandbyLeader | Role::Peer => None,
         },
-        lag: (role == Role::Replica).then(|| lag(said, newest)),
+        lag: (role == Role::Replica).then(|| lag(answer, newest)),
         receiving: (role == Role::Replica)
             .then(|| receiving.map_or_else(|why| Known::unknown(why.as_str()), Known::Value)),
-        sessions: said.connections.clone().map(|unclassified| Sessions { unclassified, ..Sessions::default() }),
+        sessions: answer.connections.clone().map(|unclassified| Sessions { unclassified, ..Sessions::default() }),
         ..Member::unknown(pod.name(), "")
     }
 }
 
 /// Replication lag. Oplog positions are timestamps, so the lag in bytes is known only when it is zero.
-fn lag(said: &Answer, newest: Option<Moment>) -> Lag {
-    let (Some(primary), Some(own)) = (newest, said.position()) else {
-        let why = said.status.as_ref().err().map_or("no response from the primary to compare with", String::as_str);
+fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
+    let (Some(primary), Some(own)) = (newest, answer.position()) else {
+        let why = answer.status.as_ref().err().map_or("no response from the primary to compare with", String::as_str);
         return Lag { bytes: Known::unknown(why), delay_ms: Known::unknown(why) };
     };
     if primary == own {
@@ -215,11 +220,11 @@ fn lag(said: &Answer, newest: Option<Moment>) -> Lag {
     }
 }
 
-/// Objects when too few votes to elect a primary would remain. Other members notice an unresponsive one only after some seconds, so
+/// Returns an objection if too few votes to elect a primary would remain. Other members notice an unresponsive one only after some seconds, so
 /// members without a response do not count.
-fn quorum(pod: &Pod, said: &Answer, silent: &[&Pod]) -> Option<MemberBlocker> {
+fn check_quorum(pod: &Pod, answer: &Answer, unresponsive: &[&Pod]) -> Option<MemberBlocker> {
     let objection = |why| Some(MemberBlocker { pod: pod.name(), code: "quorum", why });
-    let status = match &said.status {
+    let status = match &answer.status {
         Ok(status) => status,
         Err(why) => return objection(Known::unknown(format!("the voting members are unknown ({why})"))),
     };
@@ -229,8 +234,9 @@ fn quorum(pod: &Pod, said: &Answer, silent: &[&Pod]) -> Option<MemberBlocker> {
     if voting != status.members.len() {
         return objection(Known::unknown("some members have no vote, and it is unknown which"));
     }
-    let is_there = |one: &&Seen| one.is_up() && !silent.iter().any(|pod| one.is_of(pod));
-    let left = status.members.iter().filter(|one| !one.own).filter(is_there).count();
-    let why = format!("{left} of {} would remain, and {needed} are needed to elect a primary", count(voting, "vote"));
-    (left < needed).then_some(why).and_then(|why| objection(Known::Value(why)))
+    let is_up = |one: &&MemberStatus| one.is_up() && !unresponsive.iter().any(|pod| one.belongs_to(pod));
+    let remaining = status.members.iter().filter(|one| !one.is_self).filter(is_up).count();
+    let why =
+        format!("{remaining} of {} would remain, and {needed} are needed to elect a primary", count(voting, "vote"));
+    (remaining < needed).then_some(why).and_then(|why| objection(Known::Value(why)))
 }

@@ -1,27 +1,27 @@
 # Queries the local member. With arguments, adds or removes a member through the primary: COMMAND SET HOST [MEMBER].
 command -v mongosh >/dev/null 2>&1 || failed "mongosh not found in the container"
-user=$(given MONGO_INITDB_ROOT_USERNAME MONGODB_ROOT_USER)
-ASK_USER=${user:-root} ASK_PASSWORD=$(given MONGO_INITDB_ROOT_PASSWORD MONGODB_ROOT_PASSWORD) HOME=/tmp
-ASK_ORDER=${1-} ASK_HOST=${3-} ASK_MEMBER=${4-}
-export ASK_USER ASK_PASSWORD ASK_ORDER ASK_HOST ASK_MEMBER HOME
+user=$(env_or_file MONGO_INITDB_ROOT_USERNAME MONGODB_ROOT_USER)
+CLIENT_USER=${user:-root} CLIENT_PASSWORD=$(env_or_file MONGO_INITDB_ROOT_PASSWORD MONGODB_ROOT_PASSWORD) HOME=/tmp
+CLIENT_COMMAND=${1-} CLIENT_HOST=${3-} CLIENT_MEMBER=${4-}
+export CLIENT_USER CLIENT_PASSWORD CLIENT_COMMAND CLIENT_HOST CLIENT_MEMBER HOME
 # With the name of the replica set, mongosh connects to the primary.
-at=mongodb://127.0.0.1:${MONGODB_PORT_NUMBER:-27017}/
-if [ $# -gt 0 ]; then at="$at?replicaSet=$2"; else at="$at?directConnection=true"; fi
+uri=mongodb://127.0.0.1:${MONGODB_PORT_NUMBER:-27017}/
+if [ $# -gt 0 ]; then uri="$uri?replicaSet=$2"; else uri="$uri?directConnection=true"; fi
 query() {
-  mongosh --quiet --norc "$at" --eval '
+  mongosh --quiet --norc "$uri" --eval '
 // An arbiter has no users, but the hello command needs no login.
-if (process.env.ASK_PASSWORD) try { db.getSiblingDB("admin").auth(process.env.ASK_USER, process.env.ASK_PASSWORD) } catch (refused) {}
-if (process.env.ASK_ORDER) {
-  const listed = rs.conf().members.some(member => member.host === process.env.ASK_HOST);
-  if (process.env.ASK_ORDER === "remove" && listed) rs.remove(process.env.ASK_HOST);
-  if (process.env.ASK_ORDER === "add" && !listed) rs.add(EJSON.parse(process.env.ASK_MEMBER));
+if (process.env.CLIENT_PASSWORD) try { db.getSiblingDB("admin").auth(process.env.CLIENT_USER, process.env.CLIENT_PASSWORD) } catch (error) {}
+if (process.env.CLIENT_COMMAND) {
+  const listed = rs.conf().members.some(member => member.host === process.env.CLIENT_HOST);
+  if (process.env.CLIENT_COMMAND === "remove" && listed) rs.remove(process.env.CLIENT_HOST);
+  if (process.env.CLIENT_COMMAND === "add" && !listed) rs.add(EJSON.parse(process.env.CLIENT_MEMBER));
 } else {
-  const tell = (word, ask) => { try { const said = EJSON.stringify(ask()); print("# " + word + "\n" + said) } catch (refused) {} };
-  tell("hello", () => db.hello());
-  tell("status", () => rs.status());
-  tell("configuration", () => rs.conf());
-  tell("version", () => db.version());
-  tell("connections", () => db.serverStatus().connections.current);
+  const printSection = (name, read) => { try { const output = EJSON.stringify(read()); print("# " + name + "\n" + output) } catch (error) {} };
+  printSection("hello", () => db.hello());
+  printSection("status", () => rs.status());
+  printSection("configuration", () => rs.conf());
+  printSection("version", () => db.version());
+  printSection("connections", () => db.serverStatus().connections.current);
   print("# end");
 }'
 }

@@ -13,7 +13,7 @@ use crate::phrase::count;
 use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo, Verdict};
 
 /// A majority commits a new configuration within seconds, unless the primary changes meanwhile.
-const LIMIT: Limit = Limit::seconds(180);
+const TIMEOUT: Limit = Limit::seconds(180);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -21,61 +21,61 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return unknown("pod not found");
     };
-    let told = |pod: &Pod| {
-        let said = Answer::read(answers.outputs, pod)?;
-        Ok((said.status?, said.configuration?))
+    let read_state = |pod: &Pod| {
+        let answer = Answer::read(answers.outputs, pod)?;
+        Ok((answer.status?, answer.configuration?))
     };
-    let (status, configuration) = match answers.first_answer(|pod| request.remains(pod), told) {
-        Ok(told) => told,
+    let (status, configuration) = match answers.first_answer(|pod| request.remains(pod), read_state) {
+        Ok(state) => state,
         Err(why) => return unknown(&why),
     };
-    let seats = match listed_members(&status, &configuration) {
-        Ok(seats) => seats,
+    let members = match listed_members(&status, &configuration) {
+        Ok(members) => members,
         Err(why) => return unknown(&why),
     };
-    let Some(own) = seats.iter().find(|seat| is_of(seat.host, pod, answers)) else {
+    let Some(own) = members.iter().find(|member| belongs_to(member.host, pod, answers)) else {
         // A removed member reports it itself. Without a response it counts as removed if all listed members belong to other pods.
-        let of_others = |seat: &ListedMember<'_>| answers.pods.iter().any(|pod| is_of(seat.host, pod, answers));
+        let has_pod = |member: &ListedMember<'_>| answers.pods.iter().any(|pod| belongs_to(member.host, pod, answers));
         return match Answer::read(answers.outputs, pod) {
-            Ok(said) if said.hello.is_writable_primary || said.hello.set_name.is_some() => {
+            Ok(answer) if answer.hello.is_writable_primary || answer.hello.set_name.is_some() => {
                 Removal { objections: vec![other_cluster(&request.name)], ..Removal::default() }
             }
-            Err(_) if !seats.iter().all(of_others) => unknown("it may be one of the listed members"),
+            Err(_) if !members.iter().all(has_pod) => unknown("it may be one of the listed members"),
             Ok(_) | Err(_) => Removal::default(),
         };
     };
-    let goes = |seat: &ListedMember<'_>| {
-        answers.pods.iter().any(|pod| !request.remains(pod) && is_of(seat.host, pod, answers))
+    let is_being_removed = |member: &ListedMember<'_>| {
+        answers.pods.iter().any(|pod| !request.remains(pod) && belongs_to(member.host, pod, answers))
     };
-    let objections = votes(seats.iter().filter(|seat| seat.votes && !goes(seat)));
+    let objections = check_votes(members.iter().filter(|member| member.votes && !is_being_removed(member)));
     let Some((pin, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
     let name = request.name.as_str();
-    let tell = |words: String, order: &str| Effect::Poll {
+    let reconfigure = |description: String, command: &str| Effect::Poll {
         pod: pin.clone(),
         container: container.clone(),
-        words,
-        argv: change_argv(SCRIPT, &[order, &status.set, own.host, &own.member.to_string()]),
+        description,
+        argv: change_argv(SCRIPT, &[command, &status.set, own.host, &own.settings.to_string()]),
     };
-    let check = |code, words: &str| {
-        Check::Engine(EngineCheck::new(code, &[("pod", name), ("host", own.host)], format!("{name} {words}")))
+    let check = |code, description: &str| {
+        Check::Engine(EngineCheck::new(code, &[("pod", name), ("host", own.host)], format!("{name} {description}")))
     };
-    let back = check("follows", "is in the replica set and replicates");
+    let replicating = check("replicating", "is in the replica set and replicates");
     let undo = Undo::by(
-        tell(format!("add {name} to the replica set again (rs.add)"), "add"),
-        AppliedWhen::Observed(check("in", "is in the replica set")),
-        vec![back],
+        reconfigure(format!("add {name} to the replica set again (rs.add)"), "add"),
+        AppliedWhen::Observed(check("listed", "is in the replica set")),
+        vec![replicating],
     );
-    let out = Step::observed(
-        tell(format!("remove {name} from the replica set (rs.remove)"), "remove"),
-        check("out", "is not in the replica set"),
+    let remove = Step::observed(
+        reconfigure(format!("remove {name} from the replica set (rs.remove)"), "remove"),
+        check("unlisted", "is not in the replica set"),
         undo,
-        LIMIT,
+        TIMEOUT,
     );
     Removal {
         objections,
-        before: vec![Step { requires: vec![Check::SafeToRemove { pod: name.into() }], ..out }],
+        before: vec![Step { requires: vec![Check::SafeToRemove { pod: name.into() }], ..remove }],
         ..Removal::default()
     }
 }
@@ -86,24 +86,25 @@ struct ListedMember<'a> {
     votes: bool,
     healthy: bool,
     /// All its settings.
-    member: &'a Value,
+    settings: &'a Value,
 }
 
 fn listed_members<'a>(status: &Status, configuration: &'a Configuration) -> Result<Vec<ListedMember<'a>>, String> {
-    let seat = |member: &'a Value| {
-        let host = member.get("host").and_then(Value::as_str).ok_or("a member of the configuration has no host")?;
+    let parse = |settings: &'a Value| {
+        let host = settings.get("host").and_then(Value::as_str).ok_or("a member of the configuration has no host")?;
         let votes =
-            member.get("votes").and_then(Value::as_u64).ok_or("a member of the configuration has no votes field")? > 0;
-        let healthy = status.members.iter().any(|seen| seen.name == host && seen.is_up());
-        Ok(ListedMember { host, votes, healthy, member })
+            settings.get("votes").and_then(Value::as_u64).ok_or("a member of the configuration has no votes field")?
+                > 0;
+        let healthy = status.members.iter().any(|reported| reported.name == host && reported.is_up());
+        Ok(ListedMember { host, votes, healthy, settings })
     };
-    configuration.members.iter().map(seat).collect()
+    configuration.members.iter().map(parse).collect()
 }
 
 /// Whether a host of the configuration is the member of a pod: by the member's own status, otherwise by the host name.
-fn is_of(host: &str, pod: &Pod, answers: &ProbeAnswers<'_>) -> bool {
-    let status = Answer::read(answers.outputs, pod).and_then(|said| said.status);
-    let own = status.ok().and_then(|status| status.members.into_iter().find(|one| one.own));
+fn belongs_to(host: &str, pod: &Pod, answers: &ProbeAnswers<'_>) -> bool {
+    let status = Answer::read(answers.outputs, pod).and_then(|answer| answer.status);
+    let own = status.ok().and_then(|status| status.members.into_iter().find(|one| one.is_self));
     match own {
         Some(own) => own.name == host,
         None => pod.is_host(host.rsplit_once(':').map_or(host, |(host, _)| host)),
@@ -111,11 +112,11 @@ fn is_of(host: &str, pod: &Pod, answers: &ProbeAnswers<'_>) -> bool {
 }
 
 /// Checks that the remaining members can elect a primary.
-fn votes<'s>(staying: impl Iterator<Item = &'s ListedMember<'s>>) -> Vec<Objection> {
-    let staying: Vec<&ListedMember<'_>> = staying.collect();
-    let there = staying.iter().filter(|seat| seat.healthy).count();
-    let lack = (!is_majority(there, staying.len())).then(|| {
-        let measured = format!("{there} of {} available", count(staying.len(), "remaining vote"));
+fn check_votes<'s>(remaining: impl Iterator<Item = &'s ListedMember<'s>>) -> Vec<Objection> {
+    let remaining: Vec<&ListedMember<'_>> = remaining.collect();
+    let healthy = remaining.iter().filter(|member| member.healthy).count();
+    let quorum_loss = (!is_majority(healthy, remaining.len())).then(|| {
+        let measured = format!("{healthy} of {} available", count(remaining.len(), "remaining vote"));
         Objection::new(
             "votes",
             ObjectionKind::Transient,
@@ -123,15 +124,15 @@ fn votes<'s>(staying: impl Iterator<Item = &'s ListedMember<'s>>) -> Vec<Objecti
             "a majority of the remaining members must elect a primary",
         )
     });
-    lack.into_iter().chain(quorum_at_risk(staying.len())).collect()
+    quorum_loss.into_iter().chain(quorum_at_risk(remaining.len())).collect()
 }
 
-/// Judges the checks of a removal. All other members must agree: a new configuration does not reach them at the same time.
+/// Evaluates the checks of a removal. All other members must agree: a new configuration does not reach them at the same time.
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let (pod, host) = (check.name("pod"), check.name("host"));
-    let wanted = match check.code.as_str() {
-        "out" => false,
-        "in" | "follows" => true,
+    let (pod, host) = (check.param("pod"), check.param("host"));
+    let should_be_listed = match check.code.as_str() {
+        "unlisted" => false,
+        "listed" | "replicating" => true,
         other => return Verdict::broken(format!("MongoDB has no check named {other}")),
     };
     let others: Vec<&&Pod> = answers.pods.iter().filter(|one| one.meta.name != pod).collect();
@@ -140,17 +141,17 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
     }
     let mut verdict = others.into_iter().fold(Verdict::Holds, |sum, other| {
         let name = &other.meta.name;
-        sum.and(match Answer::read(answers.outputs, other).and_then(|said| said.status) {
-            Ok(status) if status.members.iter().any(|one| one.name == host) == wanted => Verdict::Holds,
-            Ok(_) if wanted => Verdict::not_yet(format!("{name} does not list {pod} yet")),
+        sum.and(match Answer::read(answers.outputs, other).and_then(|answer| answer.status) {
+            Ok(status) if status.members.iter().any(|one| one.name == host) == should_be_listed => Verdict::Holds,
+            Ok(_) if should_be_listed => Verdict::not_yet(format!("{name} does not list {pod} yet")),
             Ok(_) => Verdict::not_yet(format!("{name} still lists {pod}")),
             Err(why) => Verdict::unknown(format!("{name} does not report its member list ({})", one_line(&why))),
         })
     });
-    if check.code == "follows" {
+    if check.code == "replicating" {
         let own = answers.pods.iter().find(|one| one.meta.name == pod).map(|pod| Answer::read(answers.outputs, pod));
-        let follows = matches!(own, Some(Ok(said)) if said.hello.secondary || said.hello.is_writable_primary || said.hello.arbiter_only);
-        verdict = verdict.and(if follows {
+        let is_replicating = matches!(own, Some(Ok(answer)) if answer.hello.secondary || answer.hello.is_writable_primary || answer.hello.arbiter_only);
+        verdict = verdict.and(if is_replicating {
             Verdict::Holds
         } else {
             Verdict::not_yet(format!("{pod} does not replicate yet"))

@@ -1,6 +1,7 @@
 use super::ENGINE;
 use crate::engine::tests::{
-    against, changed, holding, judge, pod, printed, read, recorded, removal, role_words, said_against, scene, why,
+    blockers_of, judge, objection_texts, pod, probe_stdout, read, recorded, removal, removal_refusals,
+    replace_in_outputs, role_names, scene, why,
 };
 use crate::model::{Known, Lag, Pod, ProbeOutput};
 use crate::plan::{Effect, EngineCheck, Undo};
@@ -12,20 +13,20 @@ fn pods() -> Vec<Pod> {
 /// Output of a primary and a secondary, made from the same documents with another `self`.
 fn answers(status: &str) -> Vec<ProbeOutput> {
     let text = |hello| {
-        let said = scene("mongodb/documented", &[("hello", hello), ("status", status)]);
-        said.replace("# end", "# version\n\"7.0.14\"\n# connections\n12\n# end")
+        let output = scene("mongodb/documented", &[("hello", hello), ("status", status)]);
+        output.replace("# end", "# version\n\"7.0.14\"\n# connections\n12\n# end")
     };
     let primary = text("hello-primary");
     let own = "\"self\":true,";
     let other = text("hello-secondary").replace(own, "").replace("{\"_id\":1,", "{\"self\":true,\"_id\":1,");
-    vec![printed("orders-mongo-0", "mongodb", &primary), printed("orders-mongo-1", "mongodb", &other)]
+    vec![probe_stdout("orders-mongo-0", "mongodb", &primary), probe_stdout("orders-mongo-1", "mongodb", &other)]
 }
 
 #[test]
 fn roles_lag_and_sessions_are_read() {
     let topology = read(&ENGINE, &pods(), &answers("rs-status-healthy"));
     assert_eq!(topology.version, Known::Value("7.0.14".to_owned()));
-    assert_eq!(role_words(&topology), ["primary", "replica", "?"]);
+    assert_eq!(role_names(&topology), ["primary", "replica", "?"]);
     let replica = &topology.members[1];
     assert_eq!(replica.lag, Some(Lag { bytes: Known::Value(0), delay_ms: Known::Value(0) }));
     assert_eq!(replica.receiving, Some(Known::Value(true)));
@@ -33,7 +34,7 @@ fn roles_lag_and_sessions_are_read() {
     assert_eq!(topology.cluster.as_deref(), Some("replica set orders, 3 members"));
     // The third member is healthy for the others, but did not respond.
     assert_eq!(
-        against(&topology, "orders-mongo-0"),
+        blockers_of(&topology, "orders-mongo-0"),
         ["quorum: 1 of 3 votes would remain, and 2 are needed to elect a primary"]
     );
 }
@@ -41,8 +42,8 @@ fn roles_lag_and_sessions_are_read() {
 #[test]
 fn the_lag_of_a_secondary_is_measured_as_time() {
     let mut outputs = answers("rs-status-one-lagging");
-    let behind = changed(&outputs[1..], "\"self\":true,", "");
-    outputs.splice(1.., changed(&behind, "{\"_id\":2,", "{\"self\":true,\"_id\":2,"));
+    let behind = replace_in_outputs(&outputs[1..], "\"self\":true,", "");
+    outputs.splice(1.., replace_in_outputs(&behind, "{\"_id\":2,", "{\"self\":true,\"_id\":2,"));
     let topology = read(&ENGINE, &pods(), &outputs);
     let lag = topology.members[1].lag.clone().expect("a lag");
     assert_eq!((lag.bytes, lag.delay_ms), (Known::unknown("MongoDB reports lag only as time"), Known::Value(742_000)));
@@ -51,10 +52,10 @@ fn the_lag_of_a_secondary_is_measured_as_time() {
 #[test]
 fn with_one_member_down_no_other_is_safe_to_stop() {
     let topology = read(&ENGINE, &pods(), &answers("rs-status-one-down"));
-    let said = "quorum: 1 of 3 votes would remain, and 2 are needed to elect a primary";
+    let expected = "quorum: 1 of 3 votes would remain, and 2 are needed to elect a primary";
     assert_eq!(
-        (against(&topology, "orders-mongo-0"), against(&topology, "orders-mongo-1")),
-        (vec![said.to_owned()], vec![said.to_owned()])
+        (blockers_of(&topology, "orders-mongo-0"), blockers_of(&topology, "orders-mongo-1")),
+        (vec![expected.to_owned()], vec![expected.to_owned()])
     );
 }
 
@@ -62,8 +63,8 @@ fn with_one_member_down_no_other_is_safe_to_stop() {
 fn members_that_are_neither_primary_nor_secondary_are_detached() {
     let one = |hello| {
         let text = scene("mongodb/documented", &[("hello", hello)]);
-        let topology = read(&ENGINE, &pods()[..1], &[printed("orders-mongo-0", "mongodb", &text)]);
-        (role_words(&topology)[0].to_owned(), topology.members[0].shown_as.clone().unwrap_or_default())
+        let topology = read(&ENGINE, &pods()[..1], &[probe_stdout("orders-mongo-0", "mongodb", &text)]);
+        (role_names(&topology)[0].to_owned(), topology.members[0].shown_as.clone().unwrap_or_default())
     };
     assert_eq!(one("hello-arbiter"), ("detached".to_owned(), "arbiter".to_owned()));
     assert_eq!(one("hello-not-initiated"), ("detached".to_owned(), "not in a replica set".to_owned()));
@@ -72,30 +73,30 @@ fn members_that_are_neither_primary_nor_secondary_are_detached() {
 /// The same with the configuration of the replica set.
 fn listed(status: &str) -> Vec<ProbeOutput> {
     let list = format!("# configuration\n{}", recorded("mongodb/documented/rs-conf-healthy.txt"));
-    changed(&answers(status), "# end", &format!("{}\n# end", list.trim_end()))
+    replace_in_outputs(&answers(status), "# end", &format!("{}\n# end", list.trim_end()))
 }
 
 #[test]
 fn a_member_is_removed_from_the_replica_set_before_its_pod() {
     let outputs = listed("rs-status-healthy");
-    let leave = removal(&ENGINE, &pods(), &outputs, "orders-mongo-2", &["orders-mongo-0", "orders-mongo-1"]);
-    let small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
-    assert_eq!(said_against(&leave), [small]);
-    let Effect::Poll { pod, argv, .. } = &leave.before[0].effect else { panic!("a command") };
+    let plan = removal(&ENGINE, &pods(), &outputs, "orders-mongo-2", &["orders-mongo-0", "orders-mongo-1"]);
+    let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
+    assert_eq!(objection_texts(&plan), [too_small]);
+    let Effect::Poll { pod, argv, .. } = &plan.before[0].effect else { panic!("a command") };
     let host = "orders-mongo-2.orders-mongo.shop.svc.cluster.local:27017";
     assert_eq!(
         (pod.name.as_str(), &argv[4..7]),
         ("orders-mongo-0", ["remove", "orders", host].map(str::to_owned).as_slice())
     );
     // Undo adds it with its previous settings.
-    let Undo::Reverse(back) = &leave.before[0].undo else { panic!("a way back") };
-    let Effect::Poll { argv, .. } = &back.effect else { panic!("a command") };
+    let Undo::Reverse(reversal) = &plan.before[0].undo else { panic!("a reversible step") };
+    let Effect::Poll { argv, .. } = &reversal.effect else { panic!("a command") };
     assert!(argv[4] == "add" && argv[7].contains("\"priority\":1"), "{argv:?}");
 }
 
 #[test]
 fn a_member_is_not_removed_when_the_others_could_not_elect_a_primary() {
-    let leave = removal(
+    let plan = removal(
         &ENGINE,
         &pods(),
         &listed("rs-status-one-down"),
@@ -103,10 +104,10 @@ fn a_member_is_not_removed_when_the_others_could_not_elect_a_primary() {
         &["orders-mongo-0", "orders-mongo-2"],
     );
     assert_eq!(
-        said_against(&leave)[0],
+        objection_texts(&plan)[0],
         "votes: 1 of 2 remaining votes available (a majority of the remaining members must elect a primary)"
     );
-    let unknown = holding(&ENGINE, &pods(), &answers("rs-status-healthy"), "orders-mongo-2");
+    let unknown = removal_refusals(&ENGINE, &pods(), &answers("rs-status-healthy"), "orders-mongo-2");
     let why = "votes: the state of orders-mongo-2 in the cluster is unknown (no response for configuration)";
     assert_eq!(unknown, [why]);
 }
@@ -114,31 +115,32 @@ fn a_member_is_not_removed_when_the_others_could_not_elect_a_primary() {
 #[test]
 fn a_removed_member_is_not_confused_with_a_listed_member_of_another_statefulset() {
     // The configuration lists an arbiter of another StatefulSet instead of the member.
-    let outputs = changed(&listed("rs-status-healthy"), "orders-mongo-2.orders-mongo", "arbiter-0.arbiter");
-    let held = |outputs: &[ProbeOutput]| holding(&ENGINE, &pods(), outputs, "orders-mongo-2");
+    let outputs = replace_in_outputs(&listed("rs-status-healthy"), "orders-mongo-2.orders-mongo", "arbiter-0.arbiter");
+    let refusals = |outputs: &[ProbeOutput]| removal_refusals(&ENGINE, &pods(), outputs, "orders-mongo-2");
     let why = "votes: the state of orders-mongo-2 in the cluster is unknown (it may be one of the listed members)";
-    assert_eq!(held(&outputs), [why]);
-    let own = printed("orders-mongo-2", "mongodb", &scene("mongodb/documented", &[("hello", "hello-not-initiated")]));
-    assert_eq!(held(&[outputs.clone(), vec![own]].concat()), [] as [&str; 0]);
-    let own = printed("orders-mongo-2", "mongodb", &scene("mongodb/documented", &[("hello", "hello-primary")]));
+    assert_eq!(refusals(&outputs), [why]);
+    let own =
+        probe_stdout("orders-mongo-2", "mongodb", &scene("mongodb/documented", &[("hello", "hello-not-initiated")]));
+    assert_eq!(refusals(&[outputs.clone(), vec![own]].concat()), [] as [&str; 0]);
+    let own = probe_stdout("orders-mongo-2", "mongodb", &scene("mongodb/documented", &[("hello", "hello-primary")]));
     let why = "lastCopy: orders-mongo-2 is not in the cluster of the remaining members, but serves data of its own";
-    assert_eq!(held(&[outputs, vec![own]].concat()), [why]);
+    assert_eq!(refusals(&[outputs, vec![own]].concat()), [why]);
 }
 
 #[test]
 fn a_member_is_removed_only_when_all_others_report_it() {
     let host = "orders-mongo-2.orders-mongo.shop.svc.cluster.local:27017";
-    let judged = |code: &str, outputs: &[ProbeOutput]| {
+    let evaluate = |code: &str, outputs: &[ProbeOutput]| {
         let check = EngineCheck::new(code, &[("pod", "orders-mongo-2"), ("host", host)], "");
         why(judge(&ENGINE, &pods(), outputs, &check))
     };
     let outputs = listed("rs-status-healthy");
     assert_eq!(
-        (judged("in", &outputs), judged("follows", &outputs)),
+        (evaluate("listed", &outputs), evaluate("replicating", &outputs)),
         (String::new(), "orders-mongo-2 does not replicate yet".to_owned())
     );
-    assert_eq!(judged("out", &outputs), "orders-mongo-0 still lists orders-mongo-2");
-    let without = changed(&outputs, "\"name\":\"orders-mongo-2.", "\"name\":\"other.");
-    assert_eq!(judged("out", &without), "");
-    assert_eq!(judged("out", &without[..1]), "orders-mongo-1 does not report its member list (not queried)");
+    assert_eq!(evaluate("unlisted", &outputs), "orders-mongo-0 still lists orders-mongo-2");
+    let without = replace_in_outputs(&outputs, "\"name\":\"orders-mongo-2.", "\"name\":\"other.");
+    assert_eq!(evaluate("unlisted", &without), "");
+    assert_eq!(evaluate("unlisted", &without[..1]), "orders-mongo-1 does not report its member list (not queried)");
 }

@@ -4,7 +4,7 @@ use super::result_tables::{Row, cell};
 use crate::engine::answer::one_line;
 
 /// Prefix of the channels that Group Replication uses internally.
-const OF_THE_GROUP: &str = "group_replication_";
+const GROUP_CHANNEL_PREFIX: &str = "group_replication_";
 
 /// A replication channel of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,9 +18,9 @@ pub(super) struct Channel {
     /// The source's `server_id`, known after the first connection.
     pub(super) source_id: Option<u32>,
     /// State of the receiver (I/O) thread: `Yes`, `No`, `Connecting` or `Preparing`.
-    receives: String,
+    receiver_state: String,
     /// State of the applier (SQL) thread: `Yes` or `No`.
-    applies: String,
+    applier_state: String,
     /// Last error of the receiver thread, number and text.
     receiver_error: Option<String>,
     /// Last error of the applier thread, number and text.
@@ -41,10 +41,10 @@ impl Channel {
     /// Reads a row; `None` for an internal channel of Group Replication.
     pub(super) fn read(row: &Row) -> Option<Result<Self, String>> {
         let name = cell(row, &["Channel_Name", "Connection_name"]);
-        if name.is_some_and(|name| name.starts_with(OF_THE_GROUP)) {
+        if name.is_some_and(|name| name.starts_with(GROUP_CHANNEL_PREFIX)) {
             return None;
         }
-        let word = |names: &[&str]| {
+        let required = |names: &[&str]| {
             let missing = || format!("unexpected output: no {} in the replication status", names[0]);
             cell(row, names).map(str::to_owned).ok_or_else(missing)
         };
@@ -62,8 +62,8 @@ impl Channel {
                 source_id: number(&["Source_Server_Id", "Master_Server_Id"])
                     .and_then(|id| u32::try_from(id).ok())
                     .filter(|id| *id != 0),
-                receives: word(&["Replica_IO_Running", "Slave_IO_Running"])?,
-                applies: word(&["Replica_SQL_Running", "Slave_SQL_Running"])?,
+                receiver_state: required(&["Replica_IO_Running", "Slave_IO_Running"])?,
+                applier_state: required(&["Replica_SQL_Running", "Slave_SQL_Running"])?,
                 receiver_error: error("Last_IO_Errno", "Last_IO_Error"),
                 applier_error: error("Last_SQL_Errno", "Last_SQL_Error"),
                 applied: file.zip(number(&["Exec_Source_Log_Pos", "Exec_Master_Log_Pos"])),
@@ -79,17 +79,17 @@ impl Channel {
 
     /// Whether the receiver thread is connected to the source.
     pub(super) fn is_receiving(&self) -> bool {
-        self.receives == "Yes"
+        self.receiver_state == "Yes"
     }
 
     /// Whether the applier thread is running.
     pub(super) fn is_applying(&self) -> bool {
-        self.applies == "Yes"
+        self.applier_state == "Yes"
     }
 
     /// Describes the state. The receiver comes first: without it the applier soon has nothing to do.
     pub(super) fn state(&self) -> String {
-        let state = match (self.receives.as_str(), self.is_applying()) {
+        let state = match (self.receiver_state.as_str(), self.is_applying()) {
             ("Yes", true) => return "receiving".to_owned(),
             ("Yes", false) => "receiving, applier stopped".to_owned(),
             ("No", _) => "receiver stopped".to_owned(),

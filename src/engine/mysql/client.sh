@@ -2,8 +2,8 @@
 # Connect only to the server of this container, whatever host an option file or a variable names.
 unset MYSQL_HOST
 client=$(command -v mariadb || command -v mysql) || failed "no mariadb or mysql client found"
-user=$(given MARIADB_ROOT_USER MYSQL_ROOT_USER)
-password=$(given MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD MARIADB_MASTER_ROOT_PASSWORD MYSQL_MASTER_ROOT_PASSWORD)
+user=$(env_or_file MARIADB_ROOT_USER MYSQL_ROOT_USER)
+password=$(env_or_file MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD MARIADB_MASTER_ROOT_PASSWORD MYSQL_MASTER_ROOT_PASSWORD)
 if [ -n "$password" ]; then export MYSQL_PWD="$password"; fi
-at=localhost
-ask() { "$client" --connect-timeout=2 --batch -h "$at" -u "${user:-root}" "$@"; }
+server_host=localhost
+run_client() { "$client" --connect-timeout=2 --batch -h "$server_host" -u "${user:-root}" "$@"; }

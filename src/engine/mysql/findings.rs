@@ -1,38 +1,38 @@
 //! Findings specific to MySQL and MariaDB.
 
 use super::channel::Channel;
-use super::history::History;
-use super::probed_pod::{ProbedPod, answers};
+use super::history::Gtids;
+use super::probed_pod::{ProbedPod, responding};
 use super::semi_sync;
 use super::server::Server;
 use super::topology::{main_channel, role};
 use crate::model::{Code, Finding, Role, Severity};
 
 /// Returns the findings of servers that use asynchronous or semi-synchronous replication.
-pub(super) fn of_replication(probed_pods: &[ProbedPod<'_>], primary: Option<&Server>) -> Vec<Finding> {
-    let of_one = |(probed, server): (&ProbedPod<'_>, &Server)| {
+pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Option<&Server>) -> Vec<Finding> {
+    let pod_findings = |(probed, server): (&ProbedPod<'_>, &Server)| {
         let pod = format!("pod/{}", probed.name());
         let role = role(probed_pods, server);
         let replica = matches!(role, Role::Replica | Role::StandbyLeader);
-        let parted = primary.filter(|_| role == Role::Detached);
+        let detached_from = primary.filter(|_| role == Role::Detached);
         let primary = primary.filter(|_| replica);
         let found = [
-            primary.and_then(|primary| errant(&pod, primary, server)),
-            parted.and_then(|primary| diverged_without_source(&pod, primary, server)),
-            main_channel(probed_pods, server).and_then(|channel| broken(&pod, channel)),
-            main_channel(probed_pods, server).and_then(|channel| delayed(&pod, channel.delay_seconds)),
-            (replica && server.is_writable).then(|| writable(&pod)),
+            primary.and_then(|primary| errant_replica(&pod, primary, server)),
+            detached_from.and_then(|primary| diverged_without_source(&pod, primary, server)),
+            main_channel(probed_pods, server).and_then(|channel| replication_broken(&pod, channel)),
+            main_channel(probed_pods, server).and_then(|channel| replay_delayed(&pod, channel.delay_seconds)),
+            (replica && server.is_writable).then(|| writable_replica(&pod)),
             (!replica).then(|| semi_sync_off(&pod, server)).flatten(),
         ];
         found.into_iter().flatten()
     };
-    answers(probed_pods).flat_map(of_one).chain(of_servers(probed_pods)).collect()
+    responding(probed_pods).flat_map(pod_findings).chain(server_findings(probed_pods)).collect()
 }
 
 /// Returns the findings that do not depend on the kind of replication.
-pub(super) fn of_servers(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
-    let twins = answers(probed_pods).filter_map(|(probed, server)| {
-        let other = answers(probed_pods).find(|(one, other)| one.name() < probed.name() && other.id == server.id)?;
+pub(super) fn server_findings(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+    let duplicates = responding(probed_pods).filter_map(|(probed, server)| {
+        let other = responding(probed_pods).find(|(one, other)| one.name() < probed.name() && other.id == server.id)?;
         (!server.is_galera()).then(|| Finding {
             severity: Severity::Warning,
             code: Code::ServerIdShared,
@@ -42,23 +42,23 @@ pub(super) fn of_servers(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
             next: None,
         })
     });
-    twins.collect()
+    duplicates.collect()
 }
 
-/// Returns the errant transactions of a replica. What the primary wrote is left out: it was probed earlier, so the replica
+/// Returns the errant transactions of a replica. The primary's transactions are excluded: it was probed earlier, so the replica
 /// may be ahead.
-pub(super) fn errant_of(primary: &Server, replica: &Server) -> Option<History> {
-    let beyond = replica.history()?.beyond(&primary.history()?)?;
-    Some(beyond.not_of(primary.uuid(), primary.id)).filter(|rest| !rest.is_empty())
+pub(super) fn errant_transactions(primary: &Server, replica: &Server) -> Option<Gtids> {
+    let extra = replica.executed_gtids()?.difference(&primary.executed_gtids()?)?;
+    Some(extra.without_origin(primary.uuid(), primary.id)).filter(|gtids| !gtids.is_empty())
 }
 
-fn errant(pod: &str, primary: &Server, replica: &Server) -> Option<Finding> {
-    let rest = errant_of(primary, replica)?;
+fn errant_replica(pod: &str, primary: &Server, replica: &Server) -> Option<Finding> {
+    let gtids = errant_transactions(primary, replica)?;
     Some(Finding {
         severity: Severity::Warning,
         code: Code::ErrantTransactions,
         subject: pod.to_owned(),
-        message: format!("{pod} has errant transactions that the primary does not have: {rest}"),
+        message: format!("{pod} has errant transactions that the primary does not have: {gtids}"),
         why: "they exist only there; promoting this replica would replicate them to all others".to_owned(),
         next: None,
     })
@@ -66,8 +66,8 @@ fn errant(pod: &str, primary: &Server, replica: &Server) -> Option<Finding> {
 
 /// A detached server, such as a failed primary after a failover, cannot replicate if it has errant transactions.
 fn diverged_without_source(pod: &str, primary: &Server, server: &Server) -> Option<Finding> {
-    let rest = server.beyond(primary).filter(|rest| !rest.is_empty())?;
-    let number = match rest.count() {
+    let gtids = server.difference(primary).filter(|gtids| !gtids.is_empty())?;
+    let number = match gtids.count() {
         None => "transactions".to_owned(),
         Some(1) => "1 transaction".to_owned(),
         Some(number) => format!("{number} transactions"),
@@ -76,13 +76,13 @@ fn diverged_without_source(pod: &str, primary: &Server, server: &Server) -> Opti
         severity: Severity::Warning,
         code: Code::ErrantTransactions,
         subject: pod.to_owned(),
-        message: format!("{pod} does not replicate and has {number} that the primary does not have: {rest}"),
+        message: format!("{pod} does not replicate and has {number} that the primary does not have: {gtids}"),
         why: "it cannot rejoin: it must be re-cloned, which discards these transactions".to_owned(),
         next: None,
     })
 }
 
-fn broken(pod: &str, channel: &Channel) -> Option<Finding> {
+fn replication_broken(pod: &str, channel: &Channel) -> Option<Finding> {
     let error = channel.applier_error.as_ref().filter(|_| !channel.is_applying())?;
     Some(Finding {
         severity: Severity::Critical,
@@ -94,7 +94,7 @@ fn broken(pod: &str, channel: &Channel) -> Option<Finding> {
     })
 }
 
-fn delayed(pod: &str, seconds: u64) -> Option<Finding> {
+fn replay_delayed(pod: &str, seconds: u64) -> Option<Finding> {
     (seconds > 0).then(|| Finding {
         severity: Severity::Note,
         code: Code::ReplayDelayed,
@@ -105,7 +105,7 @@ fn delayed(pod: &str, seconds: u64) -> Option<Finding> {
     })
 }
 
-fn writable(pod: &str) -> Finding {
+fn writable_replica(pod: &str) -> Finding {
     Finding {
         severity: Severity::Warning,
         code: Code::ReplicaWritable,
@@ -119,8 +119,8 @@ fn writable(pod: &str) -> Finding {
 /// Semi-synchronous replication that fell back to asynchronous. Replicas are skipped: they may have it enabled for a later
 /// promotion, and have no replicas of their own.
 fn semi_sync_off(pod: &str, server: &Server) -> Option<Finding> {
-    let gave_up = !semi_sync::waits_now(server)?;
-    (semi_sync::is_on(semi_sync::waits(server)) && gave_up).then(|| Finding {
+    let fell_back = !semi_sync::is_source_active(server)?;
+    (semi_sync::is_on(semi_sync::source_flag(server)) && fell_back).then(|| Finding {
         severity: Severity::Warning,
         code: Code::SemiSyncOff,
         subject: pod.to_owned(),

@@ -1,7 +1,7 @@
 //! Galera Cluster: every member is writable as long as it belongs to the Primary Component, which has quorum.
 
 use super::findings;
-use super::probed_pod::{ProbedPod, answers, version};
+use super::probed_pod::{ProbedPod, responding, version};
 use super::server::Server;
 use crate::engine::answer::one_line;
 use crate::model::{Code, Finding, Known, Member, MemberBlocker, Role, Severity, Topology, Workload};
@@ -15,7 +15,7 @@ pub(super) const PRIMARY: &str = "Primary";
 /// Builds the topology from the members' answers.
 pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
     let sizes: Vec<_> =
-        answers(probed_pods).filter(|(_, server)| serves(server)).map(|(_, server)| size(server)).collect();
+        responding(probed_pods).filter(|(_, server)| is_serving(server)).map(|(_, server)| size(server)).collect();
     let members = probed_pods.iter().map(|probed| match &probed.server {
         Ok(server) => member(probed, server),
         Err(why) => Member::unknown(probed.pod.name(), why),
@@ -29,16 +29,19 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         upstream: None,
         title: Some(title(probed_pods).to_owned()),
         cluster: sizes.first().and_then(|size| Some(format!("cluster of {}, {PRIMARY}", (*size)?))),
-        objections: probed_pods.iter().flat_map(|leaving| objections(probed_pods, leaving)).collect(),
-        findings: problems(workload, probed_pods).into_iter().chain(findings::of_servers(probed_pods)).collect(),
+        objections: probed_pods.iter().flat_map(|target| objections(probed_pods, target)).collect(),
+        findings: cluster_findings(workload, probed_pods)
+            .into_iter()
+            .chain(findings::server_findings(probed_pods))
+            .collect(),
     }
 }
 
 /// Returns the name of the product.
 fn title(probed_pods: &[ProbedPod<'_>]) -> &'static str {
     let percona =
-        |server: &Server| server.variable("version_comment").is_some_and(|words| words.contains("XtraDB Cluster"));
-    let is_percona = answers(probed_pods).any(|(_, server)| percona(server));
+        |server: &Server| server.variable("version_comment").is_some_and(|comment| comment.contains("XtraDB Cluster"));
+    let is_percona = responding(probed_pods).any(|(_, server)| percona(server));
     if is_percona { "Percona XtraDB Cluster" } else { "MariaDB Galera" }
 }
 
@@ -53,12 +56,12 @@ pub(super) fn state(server: &Server) -> Option<&str> {
 }
 
 /// Whether a member belongs to the Primary Component and accepts queries.
-pub(super) fn serves(server: &Server) -> bool {
+pub(super) fn is_serving(server: &Server) -> bool {
     server.status("wsrep_cluster_status") == Some(PRIMARY) && server.status("wsrep_ready") == Some("ON")
 }
 
 fn member(probed: &ProbedPod<'_>, server: &Server) -> Member {
-    let takes_part = server.is_galera() && serves(server);
+    let takes_part = server.is_galera() && is_serving(server);
     Member {
         name: server.variable("wsrep_node_name").filter(|name| *name != probed.name()).map(one_line),
         role: Known::Value(if takes_part { Role::Peer } else { Role::Detached }),
@@ -71,40 +74,42 @@ fn member(probed: &ProbedPod<'_>, server: &Server) -> Member {
     }
 }
 
-/// Returns the reasons against stopping a member: all others must respond, belong to the Primary Component and be in sync.
-pub(super) fn objections(probed_pods: &[ProbedPod<'_>], leaving: &ProbedPod<'_>) -> Vec<MemberBlocker> {
-    let staying = || probed_pods.iter().filter(|one| one.name() != leaving.name());
-    let object = |code: &'static str, why: Known<String>| MemberBlocker { pod: leaving.pod.name(), code, why };
+/// Returns the blockers for stopping a member: all others must respond, belong to the Primary Component and be in sync.
+pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) -> Vec<MemberBlocker> {
+    let remaining = || probed_pods.iter().filter(|one| one.name() != target.name());
+    let blocker = |code: &'static str, why: Known<String>| MemberBlocker { pod: target.pod.name(), code, why };
     let mut found = Vec::new();
-    for one in staying() {
+    for one in remaining() {
         match &one.server {
-            Err(why) => found.push(object("quorum", Known::unknown(format!("{} does not respond: {why}", one.name())))),
-            Ok(server) if !serves(server) => {
-                found.push(object("quorum", Known::Value(format!("{} does not accept queries", one.name()))));
+            Err(why) => {
+                found.push(blocker("quorum", Known::unknown(format!("{} does not respond: {why}", one.name()))))
+            }
+            Ok(server) if !is_serving(server) => {
+                found.push(blocker("quorum", Known::Value(format!("{} does not accept queries", one.name()))));
             }
             Ok(server) if state(server) != Some(SYNCED) => {
                 let state = state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);
-                found.push(object("quorum", Known::Value(format!("{} is {state}", one.name()))));
+                found.push(blocker("quorum", Known::Value(format!("{} is {state}", one.name()))));
             }
             Ok(_) => {}
         }
     }
-    if staying().next().is_none() {
-        found.push(object("lastCopy", Known::Value("it is the only member".to_owned())));
+    if remaining().next().is_none() {
+        found.push(blocker("lastCopy", Known::Value("it is the only member".to_owned())));
     }
-    let serving = answers(probed_pods).filter(|(_, server)| serves(server)).count();
-    let own = leaving.server.as_ref().ok().filter(|server| serves(server)).and_then(size);
+    let serving = responding(probed_pods).filter(|(_, server)| is_serving(server)).count();
+    let own = target.server.as_ref().ok().filter(|server| is_serving(server)).and_then(size);
     if let Some(size) = own.filter(|size| *size < serving) {
         let why = format!("its cluster has only {size} of the {serving} members: there are several clusters");
-        found.push(object("lastCopy", Known::Value(why)));
+        found.push(blocker("lastCopy", Known::Value(why)));
     }
     found
 }
 
 /// Returns the findings about the cluster.
-fn problems(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let mut found = Vec::new();
-    let serving: Vec<_> = answers(probed_pods).filter(|(_, server)| serves(server)).collect();
+    let serving: Vec<_> = responding(probed_pods).filter(|(_, server)| is_serving(server)).collect();
     let finding = |severity, code, subject: String, message: String, why: &str| Finding {
         severity,
         code,
@@ -113,20 +118,20 @@ fn problems(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> 
         why: why.to_owned(),
         next: None,
     };
-    if serving.is_empty() && answers(probed_pods).next().is_some() {
-        let silent = probed_pods.iter().any(|probed| probed.server.is_err());
-        let which = if silent { " that responds" } else { "" };
+    if serving.is_empty() && responding(probed_pods).next().is_some() {
+        let unresponsive = probed_pods.iter().any(|probed| probed.server.is_err());
+        let which = if unresponsive { " that responds" } else { "" };
         let message = format!("no member of {}{which} is in the Primary Component", workload.display());
         let why = "queries fail until a majority of members is back or the most advanced member is bootstrapped";
         found.push(finding(Severity::Critical, Code::MemberNotServing, workload.display(), message, why));
     }
-    for (subject, server) in answers(probed_pods) {
-        let pod = format!("pod/{}", subject.name());
+    for (probed, server) in responding(probed_pods) {
+        let pod = format!("pod/{}", probed.name());
         let state = state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);
-        if !serves(server) && !serving.is_empty() {
+        if !is_serving(server) && !serving.is_empty() {
             let message = format!("{pod} does not accept queries: it is {state}, outside the Primary Component");
             found.push(finding(Severity::Warning, Code::MemberNotServing, pod, message, "its clients get errors"));
-        } else if serves(server) && state != SYNCED {
+        } else if is_serving(server) && state != SYNCED {
             let message = format!("{pod} is {state}");
             let why = "it is a state transfer donor or is catching up: no other member is safe to stop";
             found.push(finding(Severity::Note, Code::MembersChanging, pod, message, why));

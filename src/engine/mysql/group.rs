@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::findings;
-use super::probed_pod::{ProbedPod, answers, version};
+use super::probed_pod::{ProbedPod, responding, version};
 use super::server::{GroupRow, Server};
-use super::topology::has_all;
+use super::topology::is_caught_up;
 use crate::engine::answer::one_line;
 use crate::engine::voting_group::is_majority;
 use crate::model::{Code, Finding, Known, Lag, Member, MemberBlocker, Role, Severity, Topology, Workload};
@@ -18,12 +18,12 @@ const ONLINE: &str = "ONLINE";
 const UNREACHABLE: &str = "UNREACHABLE";
 
 /// Why the members of the group are unknown.
-const WITHOUT_VIEW: &str = "no member reaches a majority of the group";
+const NO_MAJORITY: &str = "no member reaches a majority of the group";
 
 /// Builds the topology from the members' views.
 pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
-    let leading: Vec<_> = answers(probed_pods).filter(|(_, server)| role(server) == Role::Primary).collect();
-    let primary = match leading.as_slice() {
+    let primaries: Vec<_> = responding(probed_pods).filter(|(_, server)| role(server) == Role::Primary).collect();
+    let primary = match primaries.as_slice() {
         [(_, server)] => Some(*server),
         [] | [_, ..] => None,
     };
@@ -39,16 +39,19 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         members_without_pod: members_without_pod(probed_pods),
         upstream: None,
         title: Some("MySQL, Group Replication".to_owned()),
-        cluster: view(probed_pods).map(|rows| format!("group of {}", count(rows.len(), "member"))),
+        cluster: best_view(probed_pods).map(|rows| format!("group of {}", count(rows.len(), "member"))),
         objections: probed_pods.iter().flat_map(|one| objections(probed_pods, one)).collect(),
-        findings: problems(workload, probed_pods).into_iter().chain(findings::of_servers(probed_pods)).collect(),
+        findings: cluster_findings(workload, probed_pods)
+            .into_iter()
+            .chain(findings::server_findings(probed_pods))
+            .collect(),
     }
 }
 
 /// Returns the role of a member, as it reports it. Without a majority nothing commits, whatever role it reports.
 pub(super) fn role(server: &Server) -> Role {
-    let alone = if server.is_writable { Role::Primary } else { Role::Detached };
-    let Some(row) = server.own_row() else { return alone };
+    let standalone = if server.is_writable { Role::Primary } else { Role::Detached };
+    let Some(row) = server.own_row() else { return standalone };
     if !has_majority(server) {
         return Role::Detached;
     }
@@ -57,7 +60,7 @@ pub(super) fn role(server: &Server) -> Role {
         (ONLINE, "PRIMARY") => Role::Primary,
         (ONLINE | "RECOVERING", _) => Role::Replica,
         // A writable server outside its group is a standalone primary.
-        _ => alone,
+        _ => standalone,
     }
 }
 
@@ -68,17 +71,17 @@ pub(super) fn is_online(row: &GroupRow) -> bool {
 
 /// Whether a member reaches the majority of its group.
 fn has_majority(server: &Server) -> bool {
-    let seen = server.group.iter().filter(|row| row.state != UNREACHABLE).count();
-    is_majority(seen, server.group.len())
+    let reachable = server.group.iter().filter(|row| row.state != UNREACHABLE).count();
+    is_majority(reachable, server.group.len())
 }
 
 fn member(probed: &ProbedPod<'_>, server: &Server, primary: Option<&Server>) -> Member {
     let role = role(server);
     let state = server.own_row().map(|row| row.state.to_lowercase());
-    let state = if has_majority(server) { state } else { Some(without_majority(server)) };
+    let state = if has_majority(server) { state } else { Some(describe_minority(server)) };
     let mut member = Member {
         role: Known::Value(role),
-        position: server.history().map(|history| history.to_string()).filter(|position| !position.is_empty()),
+        position: server.executed_gtids().map(|history| history.to_string()).filter(|position| !position.is_empty()),
         sessions: server.count_sessions(),
         system_id: server.variable("group_replication_group_name").map(str::to_owned),
         replication: state,
@@ -92,14 +95,14 @@ fn member(probed: &ProbedPod<'_>, server: &Server, primary: Option<&Server>) -> 
     member
 }
 
-fn without_majority(server: &Server) -> String {
-    let seen = server.group.iter().filter(|row| row.state != UNREACHABLE).count();
-    format!("sees {seen} of {}", server.group.len())
+fn describe_minority(server: &Server) -> String {
+    let reachable = server.group.iter().filter(|row| row.state != UNREACHABLE).count();
+    format!("sees {reachable} of {}", server.group.len())
 }
 
 /// Returns the lag. Members have separate binary logs, so bytes are known only when nothing is missing.
 fn lag(server: &Server, primary: Option<&Server>, online: bool) -> Lag {
-    let all = primary.map(|primary| has_all(primary, server));
+    let all = primary.map(|primary| is_caught_up(primary, server));
     let why = match all {
         Some(Some(true)) => return Lag { bytes: Known::Value(0), delay_ms: Known::Value(0) },
         Some(Some(false)) if online => "transactions are queued; Group Replication does not report their size",
@@ -111,10 +114,10 @@ fn lag(server: &Server, primary: Option<&Server>, online: bool) -> Lag {
 }
 
 /// Chooses the view to use: the largest one of a participating member that reaches a majority.
-fn view<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Option<&'s [GroupRow]> {
-    let views = answers(probed_pods).map(|(_, server)| server);
-    let taking = views.filter(|server| role(server) != Role::Detached);
-    taking.map(|server| server.group.as_slice()).max_by_key(|rows| rows.len())
+fn best_view<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Option<&'s [GroupRow]> {
+    let views = responding(probed_pods).map(|(_, server)| server);
+    let participating = views.filter(|server| role(server) != Role::Detached);
+    participating.map(|server| server.group.as_slice()).max_by_key(|rows| rows.len())
 }
 
 /// Finds the row of a pod in a view, by its UUID or, if that is unknown, by its host.
@@ -128,37 +131,37 @@ fn row_of<'r>(rows: &'r [GroupRow], probed: &ProbedPod<'_>) -> Option<&'r GroupR
 }
 
 fn members_without_pod(probed_pods: &[ProbedPod<'_>]) -> Known<Vec<String>> {
-    let Some(rows) = view(probed_pods) else { return Known::unknown(WITHOUT_VIEW) };
+    let Some(rows) = best_view(probed_pods) else { return Known::unknown(NO_MAJORITY) };
     let unknown = rows.iter().filter(|row| !probed_pods.iter().any(|one| row_of(rows, one) == Some(row)));
     let hosts: BTreeSet<String> = unknown.map(|row| one_line(&row.host)).collect();
     Known::Value(hosts.into_iter().collect())
 }
 
-/// Returns the reasons against stopping a member: the others must be a majority of the group, and all online.
-pub(super) fn objections(probed_pods: &[ProbedPod<'_>], leaving: &ProbedPod<'_>) -> Vec<MemberBlocker> {
-    let object = |code: &'static str, why: Known<String>| MemberBlocker { pod: leaving.pod.name(), code, why };
-    let Some(rows) = view(probed_pods) else {
-        return vec![object("quorum", Known::unknown(WITHOUT_VIEW))];
+/// Returns the blockers for stopping a member: the others must be a majority of the group, and all online.
+pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) -> Vec<MemberBlocker> {
+    let blocker = |code: &'static str, why: Known<String>| MemberBlocker { pod: target.pod.name(), code, why };
+    let Some(rows) = best_view(probed_pods) else {
+        return vec![blocker("quorum", Known::unknown(NO_MAJORITY))];
     };
-    let own = row_of(rows, leaving);
-    let staying = || rows.iter().filter(|row| Some(*row) != own);
-    let unwell: Vec<_> = staying().filter(|row| row.state != ONLINE).collect();
-    let online = staying().count() - unwell.len();
+    let own = row_of(rows, target);
+    let remaining = || rows.iter().filter(|row| Some(*row) != own);
+    let not_online: Vec<_> = remaining().filter(|row| row.state != ONLINE).collect();
+    let online = remaining().count() - not_online.len();
     let mut found = Vec::new();
-    if let Some(row) = unwell.first() {
+    if let Some(row) = not_online.first() {
         let why = format!("{} is {}", one_line(&row.host), row.state.to_lowercase());
-        found.push(object("quorum", Known::Value(why)));
+        found.push(blocker("quorum", Known::Value(why)));
     }
     if own.is_some() && !is_majority(online, rows.len() - 1) {
         let why = format!("{online} of {} would remain online, which is no majority", rows.len() - 1);
-        found.push(object("quorum", Known::Value(why)));
+        found.push(blocker("quorum", Known::Value(why)));
     }
     found
 }
 
 /// Returns the findings about the group.
-fn problems(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
-    let rows = view(probed_pods).unwrap_or_default();
+fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+    let rows = best_view(probed_pods).unwrap_or_default();
     let down = rows.iter().filter(|row| row.state != ONLINE).map(|row| {
         let named = probed_pods.iter().find(|one| row_of(rows, one) == Some(row));
         let name = named.map_or_else(|| one_line(&row.host), |one| one.name().to_owned());
@@ -175,9 +178,9 @@ fn problems(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> 
             next: None,
         }
     });
-    let lost: Vec<_> = answers(probed_pods)
+    let lost: Vec<_> = responding(probed_pods)
         .filter(|(_, server)| !server.group.is_empty() && !has_majority(server))
-        .map(|(probed, server)| format!("{} {}", probed.name(), without_majority(server)))
+        .map(|(probed, server)| format!("{} {}", probed.name(), describe_minority(server)))
         .collect();
     let lost = (!lost.is_empty() && rows.is_empty()).then(|| Finding {
         severity: Severity::Critical,

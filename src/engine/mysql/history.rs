@@ -5,7 +5,7 @@ use std::fmt;
 
 /// The transactions that a server has executed. GTIDs of MySQL and of MariaDB cannot be compared.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum History {
+pub(super) enum Gtids {
     /// MySQL: for each source (its UUID, with a tag if there is one) the intervals of transaction numbers, both ends included.
     Sets(BTreeMap<String, Vec<(u64, u64)>>),
     /// MariaDB: the last transaction of each replication domain.
@@ -21,20 +21,20 @@ pub(super) struct Position {
     number: u64,
 }
 
-impl History {
+impl Gtids {
     /// Parses `gtid_executed`; `None` if it is not a GTID set.
-    pub(super) fn set(text: &str) -> Option<Self> {
+    pub(super) fn parse_set(text: &str) -> Option<Self> {
         let mut sets = BTreeMap::<String, Vec<(u64, u64)>>::new();
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         for part in parts {
-            let mut words = part.split(':').map(str::trim);
-            let source = words.next().filter(|word| word.len() == 36)?.to_lowercase();
+            let mut fields = part.split(':').map(str::trim);
+            let source = fields.next().filter(|field| field.len() == 36)?.to_lowercase();
             let mut key = source.clone();
-            for word in words {
-                if word.starts_with(|first: char| first.is_ascii_digit()) {
-                    sets.entry(key.clone()).or_default().push(range(word)?);
+            for field in fields {
+                if field.starts_with(|first: char| first.is_ascii_digit()) {
+                    sets.entry(key.clone()).or_default().push(parse_range(field)?);
                 } else {
-                    key = format!("{source}:{word}");
+                    key = format!("{source}:{field}");
                 }
             }
         }
@@ -45,28 +45,30 @@ impl History {
     }
 
     /// Parses `gtid_current_pos`; `None` if it is not a GTID position.
-    pub(super) fn positions(text: &str) -> Option<Self> {
+    pub(super) fn parse_positions(text: &str) -> Option<Self> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-        parts.map(position).collect::<Option<_>>().map(Self::Positions)
+        parts.map(parse_position).collect::<Option<_>>().map(Self::Positions)
     }
 
     /// Returns the transactions that `other` does not have; `None` if the two cannot be compared.
-    pub(super) fn beyond(&self, other: &Self) -> Option<Self> {
+    pub(super) fn difference(&self, other: &Self) -> Option<Self> {
         match (self, other) {
-            (Self::Sets(own), Self::Sets(other)) => {
+            (Self::Sets(ours), Self::Sets(other)) => {
                 let rest = |(source, ranges): (&String, &Vec<(u64, u64)>)| {
-                    let rest = minus(ranges, other.get(source).map_or(&[], Vec::as_slice));
+                    let rest = subtract(ranges, other.get(source).map_or(&[], Vec::as_slice));
                     (!rest.is_empty()).then(|| (source.clone(), rest))
                 };
-                Some(Self::Sets(own.iter().filter_map(rest).collect()))
+                Some(Self::Sets(ours.iter().filter_map(rest).collect()))
             }
-            (Self::Positions(own), Self::Positions(other)) => {
+            (Self::Positions(ours), Self::Positions(other)) => {
                 // The same number written by two servers means two transactions: the members have diverged.
                 let ahead = |(domain, position): &(&u32, &Position)| {
-                    let same = |seen: &Position| seen.number == position.number && seen.server == position.server;
-                    other.get(domain).is_none_or(|seen| seen.number <= position.number && !same(seen))
+                    let same = |theirs: &Position| theirs.number == position.number && theirs.server == position.server;
+                    other.get(domain).is_none_or(|theirs| theirs.number <= position.number && !same(theirs))
                 };
-                Some(Self::Positions(own.iter().filter(ahead).map(|(domain, position)| (*domain, *position)).collect()))
+                Some(Self::Positions(
+                    ours.iter().filter(ahead).map(|(domain, position)| (*domain, *position)).collect(),
+                ))
             }
             (Self::Sets(_), Self::Positions(_)) | (Self::Positions(_), Self::Sets(_)) => None,
         }
@@ -75,39 +77,39 @@ impl History {
     /// Returns the last transactions that a binary log does not have. `state` is `gtid_binlog_state`: the last number of every
     /// server in every domain; `None` for anything else. A higher number of another server proves nothing: the members may
     /// have diverged before it.
-    pub(super) fn beyond_log(&self, state: &str) -> Option<Self> {
-        let Self::Positions(own) = self else { return None };
-        let words = state.split(',').map(str::trim).filter(|word| !word.is_empty());
-        let log: Vec<_> = words.map(position).collect::<Option<_>>()?;
-        let lacks = |(domain, position): &(&u32, &Position)| {
-            let has = |(of, seen): &(u32, Position)| {
-                of == *domain && seen.server == position.server && seen.number >= position.number
+    pub(super) fn missing_from_binlog(&self, state: &str) -> Option<Self> {
+        let Self::Positions(ours) = self else { return None };
+        let fields = state.split(',').map(str::trim).filter(|field| !field.is_empty());
+        let log: Vec<_> = fields.map(parse_position).collect::<Option<_>>()?;
+        let is_missing = |(domain, position): &(&u32, &Position)| {
+            let has = |(of, theirs): &(u32, Position)| {
+                of == *domain && theirs.server == position.server && theirs.number >= position.number
             };
             !log.iter().any(has)
         };
-        Some(Self::Positions(own.iter().filter(lacks).map(|(domain, position)| (*domain, *position)).collect()))
+        Some(Self::Positions(ours.iter().filter(is_missing).map(|(domain, position)| (*domain, *position)).collect()))
     }
 
     /// Returns the union with another history; `None` if the two cannot be compared.
-    pub(super) fn with(&self, other: &Self) -> Option<Self> {
+    pub(super) fn union(&self, other: &Self) -> Option<Self> {
         match (self, other) {
-            (Self::Sets(own), Self::Sets(other)) => {
-                let mut sets = own.clone();
+            (Self::Sets(ours), Self::Sets(other)) => {
+                let mut sets = ours.clone();
                 for (source, ranges) in other {
-                    let own = sets.entry(source.clone()).or_default();
+                    let ours = sets.entry(source.clone()).or_default();
                     // Do not add transactions twice.
-                    let more = minus(ranges, own);
-                    own.extend(more);
-                    own.sort_unstable();
+                    let more = subtract(ranges, ours);
+                    ours.extend(more);
+                    ours.sort_unstable();
                 }
                 Some(Self::Sets(sets))
             }
-            (Self::Positions(own), Self::Positions(other)) => {
-                let mut positions = own.clone();
+            (Self::Positions(ours), Self::Positions(other)) => {
+                let mut positions = ours.clone();
                 for (domain, position) in other {
-                    let own = positions.entry(*domain).or_insert(*position);
-                    if own.number < position.number {
-                        *own = *position;
+                    let ours = positions.entry(*domain).or_insert(*position);
+                    if ours.number < position.number {
+                        *ours = *position;
                     }
                 }
                 Some(Self::Positions(positions))
@@ -117,14 +119,14 @@ impl History {
     }
 
     /// Counts the transactions of `list` that are missing here; `None` if it is not a list of GTIDs.
-    pub(super) fn lacks(&self, list: &str) -> Option<u64> {
+    pub(super) fn count_missing(&self, list: &str) -> Option<u64> {
         if let Self::Sets(_) = self {
-            return Self::set(list)?.beyond(self)?.count();
+            return Self::parse_set(list)?.difference(self)?.count();
         }
         // Parse each one separately: a parsed position keeps only the last one of a domain.
-        let words = list.split(',').filter(|word| !word.is_empty());
-        let lacked = words.map(|word| Some(u64::from(!Self::positions(word)?.beyond(self)?.is_empty())));
-        lacked.sum()
+        let fields = list.split(',').filter(|field| !field.is_empty());
+        let missing = fields.map(|field| Some(u64::from(!Self::parse_positions(field)?.difference(self)?.is_empty())));
+        missing.sum()
     }
 
     /// Counts the transactions; `None` for MariaDB, where only the last ones are known.
@@ -134,7 +136,7 @@ impl History {
     }
 
     /// Removes the transactions that one server wrote, identified by UUID (MySQL) or `server_id` (MariaDB).
-    pub(super) fn not_of(mut self, uuid: Option<&str>, server: u32) -> Self {
+    pub(super) fn without_origin(mut self, uuid: Option<&str>, server: u32) -> Self {
         match &mut self {
             Self::Sets(sets) => sets.retain(|source, _| {
                 let source = source.split(':').next();
@@ -155,9 +157,9 @@ impl History {
 }
 
 /// Formats it as the server does, on one line.
-impl fmt::Display for History {
+impl fmt::Display for Gtids {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words: Vec<String> = match self {
+        let fields: Vec<String> = match self {
             Self::Sets(sets) => {
                 sets.iter()
                     .map(|(source, ranges)| {
@@ -173,30 +175,30 @@ impl fmt::Display for History {
                 .map(|(domain, position)| format!("{domain}-{}-{}", position.server, position.number))
                 .collect(),
         };
-        f.write_str(&words.join(","))
+        f.write_str(&fields.join(","))
     }
 }
 
-fn range(word: &str) -> Option<(u64, u64)> {
-    let (first, last) = word.split_once('-').unwrap_or((word, word));
+fn parse_range(field: &str) -> Option<(u64, u64)> {
+    let (first, last) = field.split_once('-').unwrap_or((field, field));
     let (first, last) = (first.parse().ok()?, last.parse().ok()?);
     (0 < first && first <= last).then_some((first, last))
 }
 
-fn position(part: &str) -> Option<(u32, Position)> {
-    let mut words = part.split('-');
-    let domain = words.next()?.parse().ok()?;
-    let server = words.next()?.parse().ok()?;
-    let number = words.next()?.parse().ok()?;
-    words.next().is_none().then_some((domain, Position { server, number }))
+fn parse_position(part: &str) -> Option<(u32, Position)> {
+    let mut fields = part.split('-');
+    let domain = fields.next()?.parse().ok()?;
+    let server = fields.next()?.parse().ok()?;
+    let number = fields.next()?.parse().ok()?;
+    fields.next().is_none().then_some((domain, Position { server, number }))
 }
 
 /// Subtracts sorted ranges from sorted ranges.
-fn minus(ranges: &[(u64, u64)], taken: &[(u64, u64)]) -> Vec<(u64, u64)> {
+fn subtract(ranges: &[(u64, u64)], excluded: &[(u64, u64)]) -> Vec<(u64, u64)> {
     let mut left = Vec::new();
     for &(first, last) in ranges {
         let mut next = first;
-        for &(from, to) in taken.iter().filter(|(from, to)| *to >= first && *from <= last) {
+        for &(from, to) in excluded.iter().filter(|(from, to)| *to >= first && *from <= last) {
             if from > next {
                 left.push((next, from - 1));
             }
@@ -216,18 +218,18 @@ mod tests {
     const ONE: &str = "a5265278-e5b3-11f1-a2bf-689dd8656f00";
     const TWO: &str = "b5265278-e5b3-11f1-a2bf-689dd8656f00";
 
-    fn set(text: &str) -> History {
-        History::set(&text.replace('A', ONE).replace('B', TWO)).unwrap_or_else(|| panic!("{text}"))
+    fn set(text: &str) -> Gtids {
+        Gtids::parse_set(&text.replace('A', ONE).replace('B', TWO)).unwrap_or_else(|| panic!("{text}"))
     }
 
-    fn beyond(own: &str, other: &str) -> String {
-        let rest = set(own).beyond(&set(other)).unwrap();
+    fn difference(ours: &str, other: &str) -> String {
+        let rest = set(ours).difference(&set(other)).unwrap();
         rest.to_string().replace(ONE, "A").replace(TWO, "B")
     }
 
     #[test]
     fn sets_are_subtracted_by_source_and_tag() {
-        for (own, other, rest) in [
+        for (ours, other, rest) in [
             ("A:1-5", "A:1-5", ""),
             ("A:1-5", "A:1-3", "A:4-5"),
             ("A:1-3", "A:1-5", ""),
@@ -238,63 +240,64 @@ mod tests {
             ("", "A:1", ""),
             ("A:1", "", "A:1"),
         ] {
-            assert_eq!(beyond(own, other), rest, "{own} without {other}");
+            assert_eq!(difference(ours, other), rest, "{ours} without {other}");
         }
-        assert!(set("A:1-5").not_of(Some(&ONE.to_uppercase()), 1).is_empty());
-        assert_eq!(set("A:t:1,B:2").not_of(Some(ONE), 1), set("B:2"));
+        assert!(set("A:1-5").without_origin(Some(&ONE.to_uppercase()), 1).is_empty());
+        assert_eq!(set("A:t:1,B:2").without_origin(Some(ONE), 1), set("B:2"));
     }
 
     #[test]
     fn sets_are_added_and_counted_once() {
-        for (own, other, both, count) in [
+        for (ours, other, both, count) in [
             ("A:1-5", "A:4-7", "A:1-5:6-7", 7),
             ("A:1", "B:2-3", "A:1,B:2-3", 3),
             ("", "A:3", "A:3", 1),
             ("A:3", "", "A:3", 1),
         ] {
-            let sum = set(own).with(&set(other)).unwrap();
-            assert_eq!(sum.to_string().replace(ONE, "A").replace(TWO, "B"), both, "{own} and {other}");
-            assert_eq!((sum.count(), set(both).beyond(&sum)), (Some(count), History::set("")));
+            let sum = set(ours).union(&set(other)).unwrap();
+            assert_eq!(sum.to_string().replace(ONE, "A").replace(TWO, "B"), both, "{ours} and {other}");
+            assert_eq!((sum.count(), set(both).difference(&sum)), (Some(count), Gtids::parse_set("")));
         }
-        let positions = |text| History::positions(text).unwrap();
+        let positions = |text| Gtids::parse_positions(text).unwrap();
         assert_eq!(
-            positions("0-1-2,1-1-5").with(&positions("0-1-4,1-1-3,2-1-1")),
+            positions("0-1-2,1-1-5").union(&positions("0-1-4,1-1-3,2-1-1")),
             Some(positions("0-1-4,1-1-5,2-1-1"))
         );
-        assert!(positions("0-1-2").with(&set("A:1")).is_none());
+        assert!(positions("0-1-2").union(&set("A:1")).is_none());
     }
 
     #[test]
     fn positions_compare_within_their_domain() {
-        let positions = |text: &str| History::positions(text).unwrap_or_else(|| panic!("{text}"));
-        let beyond = |own: &str, other: &str| positions(own).beyond(&positions(other)).unwrap().to_string();
-        assert_eq!(beyond("0-100-7", "0-100-7"), "");
-        assert_eq!(beyond("0-101-8", "0-100-7"), "0-101-8");
-        assert_eq!(beyond("0-100-7,1-100-2", "0-100-9"), "1-100-2");
-        assert_eq!(beyond("0-101-8", "0-100-8"), "0-101-8");
-        assert!(positions("0-100-7").not_of(None, 100).is_empty());
-        let beyond_log = |own: &str, log| positions(own).beyond_log(log).map(|rest| rest.to_string());
-        assert_eq!(beyond_log("0-100-7", "0-100-7,0-101-30"), Some(String::new()));
+        let positions = |text: &str| Gtids::parse_positions(text).unwrap_or_else(|| panic!("{text}"));
+        let difference = |ours: &str, other: &str| positions(ours).difference(&positions(other)).unwrap().to_string();
+        assert_eq!(difference("0-100-7", "0-100-7"), "");
+        assert_eq!(difference("0-101-8", "0-100-7"), "0-101-8");
+        assert_eq!(difference("0-100-7,1-100-2", "0-100-9"), "1-100-2");
+        assert_eq!(difference("0-101-8", "0-100-8"), "0-101-8");
+        assert!(positions("0-100-7").without_origin(None, 100).is_empty());
+        let missing_from_binlog =
+            |ours: &str, log| positions(ours).missing_from_binlog(log).map(|rest| rest.to_string());
+        assert_eq!(missing_from_binlog("0-100-7", "0-100-7,0-101-30"), Some(String::new()));
         assert_eq!(
-            beyond_log("0-100-7,1-100-2", "0-100-6, 0-101-30,1-100-2"),
+            missing_from_binlog("0-100-7,1-100-2", "0-100-6, 0-101-30,1-100-2"),
             Some("0-100-7".to_owned()),
             "the servers diverged"
         );
-        assert_eq!((beyond_log("0-100-7", "x"), set("A:1").beyond_log("0-100-7")), (None, None));
-        assert_eq!(positions("0-100-7").lacks("0-100-7,0-100-8,0-100-9,1-100-1,"), Some(3));
-        assert_eq!((positions("0-100-7").lacks(""), positions("0-100-7").lacks("x")), (Some(0), None));
-        assert_eq!(positions("0-1-2").beyond(&set("A:1")), None);
+        assert_eq!((missing_from_binlog("0-100-7", "x"), set("A:1").missing_from_binlog("0-100-7")), (None, None));
+        assert_eq!(positions("0-100-7").count_missing("0-100-7,0-100-8,0-100-9,1-100-1,"), Some(3));
+        assert_eq!((positions("0-100-7").count_missing(""), positions("0-100-7").count_missing("x")), (Some(0), None));
+        assert_eq!(positions("0-1-2").difference(&set("A:1")), None);
     }
 
     #[test]
     fn invalid_gtids_are_rejected() {
         for text in ["x", "A:", "A:0", "A:2-1", "A:1-", "a5265278:1"] {
             let text = text.replace('A', ONE);
-            let read = History::set(&text);
-            assert!(read.is_none() || read.as_ref().is_some_and(History::is_empty), "{text}: {read:?}");
+            let read = Gtids::parse_set(&text);
+            assert!(read.is_none() || read.as_ref().is_some_and(Gtids::is_empty), "{text}: {read:?}");
         }
         for text in ["0-1", "0-1-2-3", "a-1-2", "0-1-2,3"] {
-            assert_eq!(History::positions(text), None, "{text}");
+            assert_eq!(Gtids::parse_positions(text), None, "{text}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! MySQL and MariaDB: GTID replication, Group Replication and Galera Cluster.
 //!
-//! One probe per pod: the server's own client prints a few tables (`ask.sh`, `status.sh`). Both engines use it; the answer
+//! One probe per pod: the server's own client prints a few tables (`client.sh`, `probe.sh`). Both engines use it; the answer
 //! decides the product, and whether the server belongs to a group or to a Galera cluster. Otherwise a server with a
 //! replication channel is a replica, whatever its `read_only`, and a writable one without a channel is a primary.
 //! `tests/data/mysql` and `tests/data/mariadb` were recorded from MySQL 9.7.4 and MariaDB 10.11.18.
@@ -71,7 +71,7 @@ impl Engine for Family {
         let servers = || probed_pods.iter().filter_map(|probed| probed.server.as_ref().ok());
         let mut topology = if servers().any(Server::is_galera) {
             galera::topology(workload, &probed_pods)
-        } else if servers().any(Server::is_of_group) {
+        } else if servers().any(Server::is_group_member) {
             let mut topology = group::topology(workload, &probed_pods);
             topology.objections.extend(unresponsive_peers(&topology.members, outputs));
             topology
@@ -86,7 +86,7 @@ impl Engine for Family {
         topology
     }
 
-    fn resynced_when(&self, _asked: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
+    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
         Err(no_resync(format!(
             "{} initializes a new, empty server on an empty volume, unless its image clones one",
             self.title()

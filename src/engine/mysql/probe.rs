@@ -15,7 +15,7 @@ pub(super) fn probe(container: &ContainerName) -> Probe {
 }
 
 /// Builds the command of a script that changes something, or whose output another command reads.
-pub(super) fn change(script: &str, words: &[&str]) -> Vec<String> {
+pub(super) fn script_argv(script: &str, args: &[&str]) -> Vec<String> {
     let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("statements.sh"));
-    change_argv(&[client, script].concat(), words)
+    change_argv(&[client, script].concat(), args)
 }

@@ -1,12 +1,12 @@
 # Prints the home directory of the server process, where it reads option files, unless an argument disables that or overrides
 # read_only. The environment of a process is readable by its own user only.
-home() {
+server_home() {
   for process in /proc/[0-9]*; do
-    words=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
-    case "${words%%
+    cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
+    case "${cmdline%%
 *}" in mariadbd | */mariadbd | mysqld | */mysqld) ;; *) continue ;; esac
-    unlike='^--(no-defaults|defaults-file|(skip|disable)[-_]read[-_]only|read[-_]only=(0|off))'
-    if printf '%s\n' "$words" | grep -qiE "$unlike"; then return; fi
+    overrides='^--(no-defaults|defaults-file|(skip|disable)[-_]read[-_]only|read[-_]only=(0|off))'
+    if printf '%s\n' "$cmdline" | grep -qiE "$overrides"; then return; fi
     owner=$(stat -c '--reuid=%u --regid=%g' "$process") || continue
     # shellcheck disable=SC2086 # two words
     { cat "$process/environ" || setpriv $owner --clear-groups cat "$process/environ"; } 2>/dev/null |
@@ -16,29 +16,29 @@ home() {
 }
 # Prints tables in the client's batch format, each preceded by two lines with its name; the last table is called end.
 # The statements depend on the version and on whether the server has a binary log, so these are queried first.
-kind() { ask --skip-column-names -e "SELECT VERSION(); SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'wsrep_on')" 2>&1; }
-kind=$(kind)
+read_server_info() { run_client --skip-column-names -e "SELECT VERSION(); SHOW GLOBAL VARIABLES WHERE Variable_name IN ('log_bin', 'wsrep_on')" 2>&1; }
+server_info=$(read_server_info)
 code=$?
 # 2002: no server listens on the socket. Some servers have none.
-case $code$kind in 1*'ERROR 2002 '*) at=127.0.0.1; kind=$(kind); code=$? ;; esac
-if [ "$code" -ne 0 ]; then printf '%s\n' "$kind" >&2; exit "$code"; fi
+case $code$server_info in 1*'ERROR 2002 '*) server_host=127.0.0.1; server_info=$(read_server_info); code=$? ;; esac
+if [ "$code" -ne 0 ]; then printf '%s\n' "$server_info" >&2; exit "$code"; fi
 tab=$(printf '\t')
 group='SELECT * FROM performance_schema.replication_group_members;' options=
-patient='SET SESSION max_execution_time = 4000, lock_wait_timeout = 1;'
-case $kind in
+session_settings='SET SESSION max_execution_time = 4000, lock_wait_timeout = 1;'
+case $server_info in
 *MariaDB*)
   replication='SHOW ALL SLAVES STATUS' replicas='SHOW SLAVE HOSTS' group=
-  options="SELECT 'home' AS Variable_name, '$(home)' AS Value;"
-  patient='SET SESSION max_statement_time = 4, lock_wait_timeout = 1;' ;;
+  options="SELECT 'home' AS Variable_name, '$(server_home)' AS Value;"
+  session_settings='SET SESSION max_statement_time = 4, lock_wait_timeout = 1;' ;;
 5.* | 8.0.[0-9][!0-9]* | 8.0.1[0-9]* | 8.0.2[01]*) replication='SHOW SLAVE STATUS' replicas='SHOW SLAVE HOSTS' ;;
 *) replication='SHOW REPLICA STATUS' replicas='SHOW REPLICAS' ;;
 esac
 # Without these settings, a Galera member without quorum refuses the queries.
-case $kind in *"wsrep_on${tab}ON"*) patient="$patient SET SESSION wsrep_sync_wait = 0, wsrep_dirty_reads = ON;" ;; esac
-case $kind in *"log_bin${tab}ON"*) logs='SHOW BINARY LOGS;' ;; *) logs= ;; esac
+case $server_info in *"wsrep_on${tab}ON"*) session_settings="$session_settings SET SESSION wsrep_sync_wait = 0, wsrep_dirty_reads = ON;" ;; esac
+case $server_info in *"log_bin${tab}ON"*) logs='SHOW BINARY LOGS;' ;; *) logs= ;; esac
 # Internal threads of the server are not counted as sessions.
-ask <<SQL
-$patient
+run_client <<SQL
+$session_settings
 SELECT 'sessions' AS kubectl_stateful;
 SELECT CASE WHEN p.COMMAND <> 'Sleep' THEN 'active' WHEN t.trx_id IS NULL THEN 'idle' ELSE 'idle in transaction' END
   AS state, COUNT(*) AS number FROM information_schema.processlist AS p

@@ -1,7 +1,7 @@
 //! A pod with its server, and how the names that servers use for each other map to pods.
 
 use super::channel::Channel;
-use super::server::{Registered, Server};
+use super::server::{RegisteredReplica, Server};
 use crate::engine::answer::{common_value, one_line};
 use crate::model::{Known, Pod};
 
@@ -25,14 +25,17 @@ impl ProbedPod<'_> {
     }
 
     /// Whether the server has this `server_id`.
-    fn is_server(&self, id: u32) -> bool {
+    fn has_server_id(&self, id: u32) -> bool {
         self.server.as_ref().is_ok_and(|server| server.id == id)
     }
 }
 
 /// Returns the only match: a `server_id` or an address that several members share identifies none of them.
-fn only<'s, 'a>(probed_pods: &'s [ProbedPod<'a>], fits: impl Fn(&ProbedPod<'_>) -> bool) -> Option<&'s ProbedPod<'a>> {
-    let mut found = probed_pods.iter().filter(|probed| fits(probed));
+fn find_unique<'s, 'a>(
+    probed_pods: &'s [ProbedPod<'a>],
+    matches: impl Fn(&ProbedPod<'_>) -> bool,
+) -> Option<&'s ProbedPod<'a>> {
+    let mut found = probed_pods.iter().filter(|probed| matches(probed));
     found.next().filter(|_| found.next().is_none())
 }
 
@@ -40,19 +43,22 @@ fn only<'s, 'a>(probed_pods: &'s [ProbedPod<'a>], fits: impl Fn(&ProbedPod<'_>) 
 /// those of the server that answered there last.
 pub(super) fn source<'s, 'a>(probed_pods: &'s [ProbedPod<'a>], channel: &Channel) -> Option<&'s ProbedPod<'a>> {
     let uuid = channel.source_uuid.as_deref();
-    only(probed_pods, |probed| probed.is_host(&channel.host))
-        .or_else(|| only(probed_pods, |one| uuid.is_some() && one.server.as_ref().ok().and_then(Server::uuid) == uuid))
-        .or_else(|| only(probed_pods, |subject| channel.source_id.is_some_and(|id| subject.is_server(id))))
+    find_unique(probed_pods, |probed| probed.is_host(&channel.host))
+        .or_else(|| {
+            find_unique(probed_pods, |one| uuid.is_some() && one.server.as_ref().ok().and_then(Server::uuid) == uuid)
+        })
+        .or_else(|| find_unique(probed_pods, |probed| channel.source_id.is_some_and(|id| probed.has_server_id(id))))
 }
 
-/// Returns the member that a registered replica is.
-pub(super) fn member<'s, 'a>(probed_pods: &'s [ProbedPod<'a>], row: &Registered) -> Option<&'s ProbedPod<'a>> {
+/// Finds the pod of a registered replica.
+pub(super) fn member<'s, 'a>(probed_pods: &'s [ProbedPod<'a>], row: &RegisteredReplica) -> Option<&'s ProbedPod<'a>> {
     let host = row.host.as_deref().unwrap_or_default();
-    only(probed_pods, |probed| probed.is_server(row.id)).or_else(|| only(probed_pods, |subject| subject.is_host(host)))
+    find_unique(probed_pods, |probed| probed.has_server_id(row.id))
+        .or_else(|| find_unique(probed_pods, |probed| probed.is_host(host)))
 }
 
 /// Returns the name of a registered replica: the member, or its `server_id` and host.
-pub(super) fn called(probed_pods: &[ProbedPod<'_>], row: &Registered) -> String {
+pub(super) fn display_name(probed_pods: &[ProbedPod<'_>], row: &RegisteredReplica) -> String {
     match (member(probed_pods, row), row.host.as_deref()) {
         (Some(member), _) => member.name().to_owned(),
         (None, Some(host)) => format!("server {} ({})", row.id, one_line(host)),
@@ -61,7 +67,7 @@ pub(super) fn called(probed_pods: &[ProbedPod<'_>], row: &Registered) -> String 
 }
 
 /// Returns the members whose servers responded.
-pub(super) fn answers<'s, 'a>(
+pub(super) fn responding<'s, 'a>(
     probed_pods: &'s [ProbedPod<'a>],
 ) -> impl Iterator<Item = (&'s ProbedPod<'a>, &'s Server)> {
     probed_pods.iter().filter_map(|probed| Some((probed, probed.server.as_ref().ok()?)))
@@ -72,6 +78,6 @@ pub(super) fn version(probed_pods: &[ProbedPod<'_>], primary: Option<&Server>) -
     if let Some(server) = primary {
         return Known::Value(server.short_version().to_owned());
     }
-    let silent = probed_pods.iter().find_map(|probed| probed.server.as_ref().err());
-    common_value(answers(probed_pods).map(|(_, server)| server.short_version()), silent.map(String::as_str))
+    let unresponsive = probed_pods.iter().find_map(|probed| probed.server.as_ref().err());
+    common_value(responding(probed_pods).map(|(_, server)| server.short_version()), unresponsive.map(String::as_str))
 }

@@ -3,7 +3,7 @@
 use crate::engine::fingerprint::Fingerprint;
 
 /// Words in the names of images that accompany a server: exporters, proxies, operators, clients.
-const AROUND: &[&str] = &[
+const SIDECAR_WORDS: &[&str] = &[
     "exporter",
     "metrics",
     "router",
@@ -36,7 +36,7 @@ const AROUND: &[&str] = &[
     "postgres",
 ];
 
-/// The signs of MySQL and Percona Server. Port 3306 alone is not enough: proxies use it, too.
+/// The fingerprint of MySQL and Percona Server. Port 3306 alone is not enough: proxies use it, too.
 pub(super) const MYSQL: Fingerprint = Fingerprint {
     labels: &[
         ("mysql.oracle.com/cluster", None),
@@ -44,16 +44,16 @@ pub(super) const MYSQL: Fingerprint = Fingerprint {
         ("app.kubernetes.io/name", Some("percona-xtradb-cluster")),
     ],
     images: &["mysql", "percona"],
-    sidecars: AROUND,
+    sidecars: SIDECAR_WORDS,
     ports: &[[3306, 33060], [3306, 33061]],
     variables: &["MYSQL_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD_FILE", "MYSQL_RANDOM_ROOT_PASSWORD"],
 };
 
-/// The signs of MariaDB. With another image, the ports of Galera do not decide: the server's answer does.
+/// The fingerprint of MariaDB. With another image, the ports of Galera do not decide: the server's answer does.
 pub(super) const MARIADB: Fingerprint = Fingerprint {
     labels: &[("app.kubernetes.io/name", Some("mariadb")), ("app.kubernetes.io/name", Some("mariadb-galera"))],
     images: &["mariadb"],
-    sidecars: AROUND,
+    sidecars: SIDECAR_WORDS,
     ports: &[[3306, 4567]],
     variables: &["MARIADB_ROOT_PASSWORD", "MARIADB_ROOT_PASSWORD_FILE", "MARIADB_GALERA_CLUSTER_NAME"],
 };

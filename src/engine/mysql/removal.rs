@@ -1,7 +1,7 @@
 //! Removal of a member: nothing may replicate from it, and the remaining members must keep quorum and notice the removal.
 //!
 //! A server that is stopped cleanly leaves its group or cluster by itself, so there are no steps before its pod is deleted.
-//! The source of a removed replica may list it for a long time. There is no wait for that: the source retains no binary log
+//! The source of a removed replica may list it for a long time. The plan does not wait for that: the source retains no binary log
 //! for it, and accepts it again if it returns.
 
 use super::probed_pod::ProbedPod;
@@ -12,7 +12,7 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{self, Known, Member, Role};
 use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Verdict};
 
-/// Returns the objections against removing a member, and what must hold after its removal.
+/// Returns the objections against removing a member, and the checks after its removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     let Some(probed) = probed_pods.iter().find(|one| one.name() == request.name.as_str()) else {
@@ -20,80 +20,87 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     };
     let servers = || probed_pods.iter().filter_map(|one| one.server.as_ref().ok());
     if servers().any(Server::is_galera) {
-        of_galera(&probed_pods, probed, request)
-    } else if servers().any(Server::is_of_group) {
-        of_group(&probed_pods, probed, request)
+        galera_removal(&probed_pods, probed, request)
+    } else if servers().any(Server::is_group_member) {
+        group_removal(&probed_pods, probed, request)
     } else {
-        of_replica(answers, &probed_pods, probed)
+        replica_removal(answers, &probed_pods, probed)
     }
 }
 
 /// Removing a replica would stop its own replicas and discard its errant transactions.
-fn of_replica(answers: &ProbeAnswers<'_>, probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>) -> Removal {
+fn replica_removal(answers: &ProbeAnswers<'_>, probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>) -> Removal {
     let member = answers.topology.member(&probed.pod.name());
-    let objections = member.and_then(followers).into_iter().chain(errant(probed_pods, probed)).collect();
+    let objections = member
+        .and_then(check_no_cascade)
+        .into_iter()
+        .chain(check_no_errant_transactions(probed_pods, probed))
+        .collect();
     Removal { objections, ..Removal::default() }
 }
 
-fn followers(member: &Member) -> Option<Objection> {
-    let feeds = member.followers.as_deref().filter(|feeds| !feeds.is_empty())?;
-    let follows = matches!(member.role, Known::Value(Role::Replica));
-    follows.then(|| {
+fn check_no_cascade(member: &Member) -> Option<Objection> {
+    let downstream = member.followers.as_deref().filter(|downstream| !downstream.is_empty())?;
+    let is_replica = matches!(member.role, Known::Value(Role::Replica));
+    is_replica.then(|| {
         Objection::new(
             "cascade",
             ObjectionKind::Permanent,
-            format!("{} has replicas: {}", member.pod, feeds.join(", ")),
+            format!("{} has replicas: {}", member.pod, downstream.join(", ")),
             "no member may replicate from a member that is removed",
         )
-        .way_out("make them replicate from the primary first (`CHANGE REPLICATION SOURCE TO`, `CHANGE MASTER TO`)")
+        .hint("make them replicate from the primary first (`CHANGE REPLICATION SOURCE TO`, `CHANGE MASTER TO`)")
     })
 }
 
-fn errant(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>) -> Option<Objection> {
+fn check_no_errant_transactions(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>) -> Option<Objection> {
     let server = probed.server.as_ref().ok()?;
     let mut primaries = probed_pods
         .iter()
         .filter_map(|one| one.server.as_ref().ok())
         .filter(|one| topology::role(probed_pods, one) == Role::Primary && one.id != server.id);
     let (Some(primary), None) = (primaries.next(), primaries.next()) else { return None };
-    let rest = findings::errant_of(primary, server)?;
+    let gtids = findings::errant_transactions(primary, server)?;
     Some(
         Objection::new(
             "errant",
             ObjectionKind::Permanent,
-            format!("{} has errant transactions that the primary does not have: {rest}", probed.name()),
+            format!("{} has errant transactions that the primary does not have: {gtids}", probed.name()),
             "a member with the only copy of data is not removed",
         )
-        .way_out("apply them on the primary, or re-clone the member"),
+        .hint("apply them on the primary, or re-clone the member"),
     )
 }
 
-fn of_group(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let mut objections: Vec<_> = group::objections(probed_pods, probed).into_iter().map(weighed).collect();
+fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
+    let mut objections: Vec<_> = group::objections(probed_pods, probed).into_iter().map(to_objection).collect();
     objections.extend(quorum_at_risk(request.remaining.len()));
     let uuid = probed.server.as_ref().ok().and_then(Server::uuid);
-    let words = format!("the remaining members no longer list {} in their group", probed.name());
-    let left = uuid.map(|uuid| Check::Engine(EngineCheck::new("left-group", &[("member", uuid)], words)));
+    let description = format!("the remaining members no longer list {} in their group", probed.name());
+    let left = uuid.map(|uuid| Check::Engine(EngineCheck::new("left-group", &[("member", uuid)], description)));
     Removal { objections, removed_when: left.into_iter().collect(), ..Removal::default() }
 }
 
-fn of_galera(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let mut objections: Vec<_> = galera::objections(probed_pods, probed).into_iter().map(weighed).collect();
+fn galera_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
+    let mut objections: Vec<_> = galera::objections(probed_pods, probed).into_iter().map(to_objection).collect();
     objections.extend(quorum_at_risk(request.remaining.len()));
-    let serving: Vec<_> =
-        probed_pods.iter().filter_map(|one| one.server.as_ref().ok()).filter(|server| galera::serves(server)).collect();
+    let serving: Vec<_> = probed_pods
+        .iter()
+        .filter_map(|one| one.server.as_ref().ok())
+        .filter(|server| galera::is_serving(server))
+        .collect();
     // An arbitrator (garbd) counts as a member and has no pod.
     let others =
         serving.first().and_then(|server| galera::size(server)).unwrap_or_default().saturating_sub(serving.len());
     let size = (request.remaining.len() + others).to_string();
-    let words = format!("the remaining members are in sync in a cluster of {size}");
-    let smaller = Check::Engine(EngineCheck::new("galera-size", &[("size", &size)], words));
+    let description = format!("the remaining members are in sync in a cluster of {size}");
+    let smaller = Check::Engine(EngineCheck::new("galera-size", &[("size", &size)], description));
     let removed_when = if request.remaining.is_empty() { Vec::new() } else { vec![smaller] };
     Removal { objections, removed_when, ..Removal::default() }
 }
 
-/// The state of the remaining members may improve by itself; a missing second member does not appear by itself.
-fn weighed(objection: model::MemberBlocker) -> Objection {
+/// Unhealthy members may recover, so their blockers are transient; being the last copy is permanent.
+fn to_objection(objection: model::MemberBlocker) -> Objection {
     let limit = "the remaining members must be healthy and have quorum";
     match objection.why {
         Known::Value(why) if objection.code == "lastCopy" => {
@@ -108,23 +115,23 @@ fn weighed(objection: model::MemberBlocker) -> Objection {
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
     let probed_pods = read_pods(answers.pods, answers.outputs);
     match check.code.as_str() {
-        "left-group" => all(&probed_pods, |server| {
-            let listed = server.group.iter().any(|row| row.uuid == check.name("member"));
+        "left-group" => judge_all(&probed_pods, |server| {
+            let listed = server.group.iter().any(|row| row.uuid == check.param("member"));
             listed.then(|| "still lists it in its group".to_owned())
         }),
-        "galera-size" => all(&probed_pods, |server| {
+        "galera-size" => judge_all(&probed_pods, |server| {
             let size = galera::size(server);
-            let synced = galera::serves(server) && galera::state(server) == Some(galera::SYNCED);
-            let fits = synced && size.is_some_and(|size| size.to_string() == check.name("size"));
+            let synced = galera::is_serving(server) && galera::state(server) == Some(galera::SYNCED);
+            let matches = synced && size.is_some_and(|size| size.to_string() == check.param("size"));
             let state = galera::state(server).unwrap_or("in an unknown state");
-            (!fits).then(|| format!("is {state} in a cluster of {}", size.unwrap_or_default()))
+            (!matches).then(|| format!("is {state} in a cluster of {}", size.unwrap_or_default()))
         }),
         other => Verdict::broken(format!("MySQL and MariaDB have no check named {other}")),
     }
 }
 
 /// Requires the condition on all remaining members; one that does not respond has not met it yet.
-fn all(probed_pods: &[ProbedPod<'_>], missing: impl Fn(&Server) -> Option<String>) -> Verdict {
+fn judge_all(probed_pods: &[ProbedPod<'_>], missing: impl Fn(&Server) -> Option<String>) -> Verdict {
     probed_pods.iter().fold(Verdict::Holds, |sum, one| {
         sum.and(match one.server.as_ref().map(&missing) {
             Ok(None) => Verdict::Holds,

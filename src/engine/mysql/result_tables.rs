@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::engine::answer::unique_by_name;
 
 /// Column header of the line that has the name of the next table.
-const MARK: &str = "kubectl_stateful";
+const TABLE_MARKER: &str = "kubectl_stateful";
 
 /// Name of the last table: without it the output is incomplete.
 const END: &str = "end";
@@ -24,16 +24,16 @@ impl ResultTables {
         let mut tables = Vec::new();
         let (mut name, mut header, mut rows) = (None::<String>, None::<Vec<String>>, Vec::new());
         while let Some(line) = lines.next() {
-            if line == MARK {
+            if line == TABLE_MARKER {
                 let next = lines.next().ok_or("incomplete output")?.to_owned();
                 tables.extend(name.replace(next).map(|name| (name, std::mem::take(&mut rows))));
                 header = None;
             } else if name.is_none() {
                 return Err("unexpected output: no table name".to_owned());
             } else if let Some(header) = &header {
-                rows.push(row(header, line)?);
+                rows.push(parse_row(header, line)?);
             } else {
-                header = Some(line.split('\t').map(plain).collect());
+                header = Some(line.split('\t').map(unescape).collect());
             }
         }
         let ended = name.as_deref() == Some(END) && header.is_none();
@@ -52,8 +52,8 @@ impl ResultTables {
     }
 }
 
-fn row(header: &[String], line: &str) -> Result<Row, String> {
-    let cells: Vec<_> = line.split('\t').map(plain).collect();
+fn parse_row(header: &[String], line: &str) -> Result<Row, String> {
+    let cells: Vec<_> = line.split('\t').map(unescape).collect();
     if cells.len() != header.len() {
         return Err(format!("unexpected output: {} values for {} columns", cells.len(), header.len()));
     }
@@ -61,16 +61,16 @@ fn row(header: &[String], line: &str) -> Result<Row, String> {
 }
 
 /// Reverts the escape sequences of batch mode.
-fn plain(cell: &str) -> String {
-    let mut letters = cell.chars();
+fn unescape(cell: &str) -> String {
+    let mut chars = cell.chars();
     let mut text = String::with_capacity(cell.len());
-    while let Some(letter) = letters.next() {
-        match (letter, if letter == '\\' { letters.next() } else { None }) {
+    while let Some(character) = chars.next() {
+        match (character, if character == '\\' { chars.next() } else { None }) {
             ('\\', Some('n')) => text.push('\n'),
             ('\\', Some('t')) => text.push('\t'),
             ('\\', Some('0')) => text.push('\0'),
             ('\\', Some(other)) => text.push(other),
-            (letter, _) => text.push(letter),
+            (character, _) => text.push(character),
         }
     }
     text
@@ -90,12 +90,12 @@ mod tests {
     fn tables_are_read_by_name_and_column() {
         let text =
             "kubectl_stateful\none\na\tb\n1\tx\\ny\\\\z\\t\n2\t\nkubectl_stateful\nnone\nkubectl_stateful\nend\n";
-        let sheet = ResultTables::read(text).unwrap();
-        let rows = sheet.rows("one").unwrap();
+        let tables = ResultTables::read(text).unwrap();
+        let rows = tables.rows("one").unwrap();
         assert_eq!(rows[0]["b"], "x\ny\\z\t");
         assert_eq!((cell(&rows[1], &["b"]), cell(&rows[1], &["c", "a"])), (None, Some("2")));
-        assert_eq!(sheet.rows("none").unwrap().len(), 0);
-        assert!(sheet.rows("two").is_err());
+        assert_eq!(tables.rows("none").unwrap().len(), 0);
+        assert!(tables.rows("two").is_err());
     }
 
     #[test]

@@ -4,27 +4,28 @@
 use super::server::Server;
 
 /// Makes commits wait for acknowledgements of replicas.
-const WAITS: [&str; 2] = ["rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled"];
+const SOURCE_ENABLED: [&str; 2] = ["rpl_semi_sync_source_enabled", "rpl_semi_sync_master_enabled"];
 
 /// Makes a replica acknowledge received transactions.
-const CONFIRMS: [&str; 2] = ["rpl_semi_sync_replica_enabled", "rpl_semi_sync_slave_enabled"];
+const REPLICA_ENABLED: [&str; 2] = ["rpl_semi_sync_replica_enabled", "rpl_semi_sync_slave_enabled"];
 
 /// How many replicas must acknowledge a commit; MariaDB has no such variable.
-const COUNT: [&str; 2] = ["rpl_semi_sync_source_wait_for_replica_count", "rpl_semi_sync_master_wait_for_slave_count"];
+const REQUIRED_ACKS: [&str; 2] =
+    ["rpl_semi_sync_source_wait_for_replica_count", "rpl_semi_sync_master_wait_for_slave_count"];
 
 /// How long a commit waits before the server falls back to asynchronous replication, in milliseconds.
 const TIMEOUT: [&str; 2] = ["rpl_semi_sync_source_timeout", "rpl_semi_sync_master_timeout"];
 
 /// A boolean variable of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Switch {
+pub(super) struct Flag {
     /// Its name on this server.
     pub(super) name: &'static str,
     /// Its value.
     pub(super) is_on: bool,
 }
 
-impl Switch {
+impl Flag {
     fn of(server: &Server, names: [&'static str; 2]) -> Option<Self> {
         let name = names.into_iter().find(|name| server.variable(name).is_some())?;
         Some(Self { name, is_on: server.is_on(name) })
@@ -32,48 +33,48 @@ impl Switch {
 }
 
 /// Returns the variable that makes commits wait for replicas.
-pub(super) fn waits(server: &Server) -> Option<Switch> {
-    Switch::of(server, WAITS)
+pub(super) fn source_flag(server: &Server) -> Option<Flag> {
+    Flag::of(server, SOURCE_ENABLED)
 }
 
 /// Returns the variable that makes a replica acknowledge transactions.
-pub(super) fn confirms(server: &Server) -> Option<Switch> {
-    Switch::of(server, CONFIRMS)
+pub(super) fn replica_flag(server: &Server) -> Option<Flag> {
+    Flag::of(server, REPLICA_ENABLED)
 }
 
 /// Whether the variable exists and is on.
-pub(super) fn is_on(switch: Option<Switch>) -> bool {
-    switch.is_some_and(|switch| switch.is_on)
+pub(super) fn is_on(flag: Option<Flag>) -> bool {
+    flag.is_some_and(|flag| flag.is_on)
 }
 
 /// Returns how many replicas must acknowledge a commit.
-pub(super) fn wanted(server: &Server) -> u32 {
-    first(server, COUNT).unwrap_or(1)
+pub(super) fn required_acks(server: &Server) -> u32 {
+    parse_variable(server, REQUIRED_ACKS).unwrap_or(1)
 }
 
 /// Returns how long a commit waits for acknowledgements, in milliseconds.
 pub(super) fn timeout_ms(server: &Server) -> Option<u64> {
-    first(server, TIMEOUT)
+    parse_variable(server, TIMEOUT)
 }
 
-fn first<T: std::str::FromStr>(server: &Server, names: [&str; 2]) -> Option<T> {
+fn parse_variable<T: std::str::FromStr>(server: &Server, names: [&str; 2]) -> Option<T> {
     names.into_iter().find_map(|name| server.variable(name))?.parse().ok()
 }
 
 /// Whether commits wait now; false after a fallback to asynchronous replication, `None` if the server does not report it.
-pub(super) fn waits_now(server: &Server) -> Option<bool> {
+pub(super) fn is_source_active(server: &Server) -> Option<bool> {
     let status = server.status("Rpl_semi_sync_source_status").or(server.status("Rpl_semi_sync_master_status"))?;
     Some(status == "ON")
 }
 
 /// Returns how many replicas acknowledge transactions to a server now.
-pub(super) fn confirming_now(server: &Server) -> Option<u32> {
+pub(super) fn client_count(server: &Server) -> Option<u32> {
     let clients = server.status("Rpl_semi_sync_source_clients").or(server.status("Rpl_semi_sync_master_clients"));
     clients?.parse().ok()
 }
 
 /// Whether a replica acknowledges transactions now.
-pub(super) fn confirms_now(server: &Server) -> bool {
+pub(super) fn is_replica_active(server: &Server) -> bool {
     let status = server.status("Rpl_semi_sync_replica_status").or(server.status("Rpl_semi_sync_slave_status"));
     status == Some("ON")
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::channel::Channel;
-use super::history::History;
+use super::history::Gtids;
 use super::probe;
 use super::result_tables::{ResultTables, Row, cell};
 use crate::engine::answer;
 use crate::model::{Known, Pod, ProbeOutput, Sessions};
 
-/// The tables that `status.sh` queries. A value that the server does not have is missing, never zero.
+/// The tables that `probe.sh` queries. A value that the server does not have is missing, never zero.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Server {
     variables: BTreeMap<String, String>,
@@ -21,7 +21,7 @@ pub(super) struct Server {
     /// Its replication channels.
     pub(super) channels: Vec<Channel>,
     /// The replicas that are registered with it.
-    pub(super) registered: Vec<Registered>,
+    pub(super) registered: Vec<RegisteredReplica>,
     /// Its view of the replication group; empty without one.
     pub(super) group: Vec<GroupRow>,
     /// Its binary log files with their sizes in bytes, in order.
@@ -35,7 +35,7 @@ pub(super) struct Server {
 
 /// A registered replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Registered {
+pub(super) struct RegisteredReplica {
     /// Its `server_id`.
     pub(super) id: u32,
     /// Its `report_host`, if it is set.
@@ -62,31 +62,31 @@ impl Server {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let sheet = ResultTables::read(text)?;
-        let variables = sheet.pairs("variables")?;
-        let needed =
+        let tables = ResultTables::read(text)?;
+        let variables = tables.pairs("variables")?;
+        let required =
             |name: &str| variables.get(name).cloned().ok_or_else(|| format!("unexpected output: no variable {name}"));
-        let off = |name: &str| is_off(&needed(name)?).ok_or_else(|| format!("unexpected output: invalid {name}"));
-        needed("version")?;
+        let off = |name: &str| is_off(&required(name)?).ok_or_else(|| format!("unexpected output: invalid {name}"));
+        required("version")?;
         // MariaDB has no `super_read_only`; from version 12 on, its `read_only` has more values than ON and OFF.
         let is_writable = off("read_only")? && (!variables.contains_key("super_read_only") || off("super_read_only")?);
-        let channels = sheet.rows("replication")?.iter().filter_map(Channel::read).collect::<Result<_, _>>()?;
+        let channels = tables.rows("replication")?.iter().filter_map(Channel::read).collect::<Result<_, _>>()?;
         Ok(Self {
-            id: needed("server_id")?.parse().map_err(|_| "unexpected output: invalid server_id")?,
+            id: required("server_id")?.parse().map_err(|_| "unexpected output: invalid server_id")?,
             is_writable,
             channels,
-            registered: sheet.rows("replicas")?.iter().filter_map(registered).collect(),
-            group: sheet.rows("group")?.iter().filter_map(group).collect(),
-            logs: sheet.rows("logs")?.iter().filter_map(log).collect(),
-            sessions: sheet
+            registered: tables.rows("replicas")?.iter().filter_map(registered).collect(),
+            group: tables.rows("group")?.iter().filter_map(group).collect(),
+            logs: tables.rows("logs")?.iter().filter_map(log).collect(),
+            sessions: tables
                 .rows("sessions")?
                 .iter()
                 .map(sessions)
                 .collect::<Option<_>>()
                 .ok_or("unexpected output: invalid sessions")?,
-            status: sheet.pairs("status")?,
+            status: tables.pairs("status")?,
             // Only current answers of MariaDB have this table.
-            home: sheet.pairs("options").ok().and_then(|options| options.get("home").cloned()),
+            home: tables.pairs("options").ok().and_then(|options| options.get("home").cloned()),
             variables,
         })
     }
@@ -123,40 +123,40 @@ impl Server {
     }
 
     /// Returns the executed transactions; `None` without GTIDs.
-    pub(super) fn history(&self) -> Option<History> {
+    pub(super) fn executed_gtids(&self) -> Option<Gtids> {
         if self.is_mariadb() {
-            return History::positions(self.variables.get("gtid_current_pos")?);
+            return Gtids::parse_positions(self.variables.get("gtid_current_pos")?);
         }
-        let numbers = self.variable("gtid_mode")?.starts_with("ON");
-        History::set(self.variables.get("gtid_executed")?).filter(|_| numbers)
+        let gtids_enabled = self.variable("gtid_mode")?.starts_with("ON");
+        Gtids::parse_set(self.variables.get("gtid_executed")?).filter(|_| gtids_enabled)
     }
 
     /// Returns the executed and the received transactions; `None` if they are unknown.
-    pub(super) fn known(&self) -> Option<History> {
-        let mut known = self.history()?;
+    pub(super) fn received_and_executed_gtids(&self) -> Option<Gtids> {
+        let mut known = self.executed_gtids()?;
         for channel in &self.channels {
-            known = known.with(&self.read_history(channel.received.as_deref().unwrap_or_default())?)?;
+            known = known.union(&self.parse_gtids(channel.received.as_deref().unwrap_or_default())?)?;
         }
         Some(known)
     }
 
     /// Returns the executed transactions that another server does not have; `None` if they are unknown.
-    pub(super) fn beyond(&self, other: &Self) -> Option<History> {
-        let own = self.history()?;
+    pub(super) fn difference(&self, other: &Self) -> Option<Gtids> {
+        let own = self.executed_gtids()?;
         if self.is_mariadb() {
-            return own.beyond_log(other.variables.get("gtid_binlog_state")?);
+            return own.missing_from_binlog(other.variables.get("gtid_binlog_state")?);
         }
-        own.beyond(&other.history()?)
+        own.difference(&other.executed_gtids()?)
     }
 
     /// Parses GTIDs in the notation of this product.
-    pub(super) fn read_history(&self, text: &str) -> Option<History> {
-        if self.is_mariadb() { History::positions(text) } else { History::set(text) }
+    pub(super) fn parse_gtids(&self, text: &str) -> Option<Gtids> {
+        if self.is_mariadb() { Gtids::parse_positions(text) } else { Gtids::parse_set(text) }
     }
 
     /// Whether a file on its volume can keep the server read-only after a start. MySQL 8.0 and later persist variables in the
     /// data directory. MariaDB reads option files in the home directory of its process, which may be the data directory.
-    pub(super) fn may_stay_read_only(&self) -> bool {
+    pub(super) fn can_persist_read_only(&self) -> bool {
         if !self.is_mariadb() {
             return !self.short_version().starts_with("5.");
         }
@@ -170,7 +170,7 @@ impl Server {
     }
 
     /// Whether it belongs to, or is configured for, a replication group.
-    pub(super) fn is_of_group(&self) -> bool {
+    pub(super) fn is_group_member(&self) -> bool {
         self.variable("group_replication_group_name").is_some()
     }
 
@@ -191,10 +191,10 @@ impl Server {
     }
 
     /// Returns the size of its binary log after a position, in bytes; `None` if the log does not have that file.
-    pub(super) fn bytes_after(&self, file: &str, place: u64) -> Option<u64> {
+    pub(super) fn bytes_after(&self, file: &str, position: u64) -> Option<u64> {
         let at = self.logs.iter().position(|(name, _)| name == file)?;
         let all: u64 = self.logs.get(at..)?.iter().map(|(_, size)| size).sum();
-        Some(all.saturating_sub(place))
+        Some(all.saturating_sub(position))
     }
 }
 
@@ -206,16 +206,16 @@ fn is_off(value: &str) -> Option<bool> {
     }
 }
 
-fn registered(row: &Row) -> Option<Registered> {
+fn registered(row: &Row) -> Option<RegisteredReplica> {
     let id = cell(row, &["Server_Id", "Server_id"])?.parse().ok()?;
-    Some(Registered { id, host: cell(row, &["Host"]).map(str::to_owned) })
+    Some(RegisteredReplica { id, host: cell(row, &["Host"]).map(str::to_owned) })
 }
 
 /// A server with the plugin but without a group has a row without a member ID.
 fn group(row: &Row) -> Option<GroupRow> {
-    let word = |name: &str| cell(row, &[name]).unwrap_or_default().to_owned();
+    let column = |name: &str| cell(row, &[name]).unwrap_or_default().to_owned();
     let uuid = cell(row, &["MEMBER_ID"])?.to_owned();
-    Some(GroupRow { uuid, host: word("MEMBER_HOST"), state: word("MEMBER_STATE"), role: word("MEMBER_ROLE") })
+    Some(GroupRow { uuid, host: column("MEMBER_HOST"), state: column("MEMBER_STATE"), role: column("MEMBER_ROLE") })
 }
 
 fn log(row: &Row) -> Option<(String, u64)> {

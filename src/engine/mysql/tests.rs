@@ -1,5 +1,5 @@
 use super::{MARIADB, MYSQL, probe};
-use crate::engine::tests::{answered, pod, printed, read, recorded, roles, without_pod};
+use crate::engine::tests::{pod, probe_result, probe_stdout, read, recorded, roles, without_pod};
 use crate::engine::{Engine, ProbeAnswers, RemovalRequest};
 use crate::model::{
     Answer, Code, ContainerSpec, Finding, Known, Lag, Member, Pod, ProbeOutput, Role, Sessions, SyncState, Topology,
@@ -14,7 +14,7 @@ pub(in crate::engine::mysql) fn pods() -> Vec<Pod> {
 }
 
 pub(in crate::engine::mysql) fn answer(folder: &str, scene: &str, pod: &str) -> ProbeOutput {
-    printed(pod, probe::ID, &recorded(&format!("{folder}/{scene}-{pod}.txt")))
+    probe_stdout(pod, probe::ID, &recorded(&format!("{folder}/{scene}-{pod}.txt")))
 }
 
 /// Reads a scene that was recorded on some of the members.
@@ -55,9 +55,9 @@ fn healthy_members_are_read_completely() {
         assert_eq!((&topology.title, &topology.sync, without_pod(&topology)), (&None, &None, Some(vec![])), "{folder}");
         assert_eq!(topology.findings, [], "{folder}");
         let primary = &topology.members[0];
-        let mut feeds = primary.followers.clone().unwrap();
-        feeds.sort();
-        assert_eq!(feeds, ["db-1", "db-2"], "{folder}");
+        let mut replicas = primary.followers.clone().unwrap();
+        replicas.sort();
+        assert_eq!(replicas, ["db-1", "db-2"], "{folder}");
         assert_eq!((&primary.lag, &primary.receiving, primary.sync), (&None, &None, None), "{folder}");
         for replica in &topology.members[1..] {
             assert_eq!(replica.lag, Some(lag(0, 0)), "{folder}");
@@ -115,11 +115,14 @@ fn an_applier_error_is_reported_with_its_text() {
 
 #[test]
 fn errant_transactions_are_found_and_do_not_distort_the_lag() {
-    for (folder, own) in [(MY, "1516187e-e5b4-11f1-8337-9655e88af944:1"), (MARIA, "0-101-8")] {
+    for (folder, errant) in [(MY, "1516187e-e5b4-11f1-8337-9655e88af944:1"), (MARIA, "0-101-8")] {
         let topology = scene(folder, "errant");
-        let wanted = [(Code::ErrantTransactions, "pod/db-1"), (Code::ReplicaWritable, "pod/db-1")];
-        assert_eq!(codes(&topology), wanted, "{folder}");
-        assert!(topology.findings[0].message.ends_with(&format!("that the primary does not have: {own}")), "{folder}");
+        let expected = [(Code::ErrantTransactions, "pod/db-1"), (Code::ReplicaWritable, "pod/db-1")];
+        assert_eq!(codes(&topology), expected, "{folder}");
+        assert!(
+            topology.findings[0].message.ends_with(&format!("that the primary does not have: {errant}")),
+            "{folder}"
+        );
         assert_eq!(roles(&topology), PRIMARY_AND_TWO, "{folder}: a writable replica is still a replica");
         assert_eq!(topology.members[1].lag, Some(lag(0, 0)), "{folder}");
         let conflict = scene(folder, "conflict");
@@ -166,7 +169,8 @@ fn replicas_of_replicas_are_recognised() {
     assert_eq!(without_pod(&topology), Some(vec![]));
     // The lag of a replica of a replica cannot be measured in the primary's binary log.
     let older = recorded("mysql/9.7.4/chained-db-2.txt").replace(":1-9", ":1-8");
-    let outputs = [answer(MY, "chained", "db-0"), answer(MY, "chained", "db-1"), printed("db-2", probe::ID, &older)];
+    let outputs =
+        [answer(MY, "chained", "db-0"), answer(MY, "chained", "db-1"), probe_stdout("db-2", probe::ID, &older)];
     let lag = read(&MYSQL, &pods(), &outputs).members[2].lag.clone().unwrap();
     assert_eq!(lag.bytes, Known::unknown("replicates through db-1"));
 }
@@ -195,12 +199,12 @@ fn semi_synchronous_replication_counts_the_replicas_that_acknowledge() {
     assert!(codes(&off).contains(&(Code::SemiSyncOff, "pod/db-0")), "{:?}", codes(&off));
     assert!(!codes(&both).iter().any(|(code, _)| *code == Code::SemiSyncOff));
     // A replica that has the source side enabled, too, has no replicas of its own.
-    let able = recorded("mysql/9.7.4/semisync-off-db-0.txt").replace("source_enabled\tON", "source_enabled\tOFF");
+    let primary = recorded("mysql/9.7.4/semisync-off-db-0.txt").replace("source_enabled\tON", "source_enabled\tOFF");
     let replica = recorded("mysql/9.7.4/semisync-off-db-1.txt")
         .replace("version\t", "rpl_semi_sync_source_enabled\tON\nversion\t")
         .replace("Rpl_semi_sync_replica_status\t", "Rpl_semi_sync_source_status\tOFF\nRpl_semi_sync_replica_status\t");
     assert!(replica.contains("rpl_semi_sync_source_enabled") && replica.contains("Rpl_semi_sync_source_status"));
-    let outputs = [printed("db-0", probe::ID, &able), printed("db-1", probe::ID, &replica)];
+    let outputs = [probe_stdout("db-0", probe::ID, &primary), probe_stdout("db-1", probe::ID, &replica)];
     assert!(!codes(&read(&MYSQL, &pods()[..2], &outputs)).iter().any(|(code, _)| *code == Code::SemiSyncOff));
 }
 
@@ -223,8 +227,9 @@ fn a_registered_replica_without_a_pod_is_listed_only_when_all_members_respond() 
 
 #[test]
 fn servers_with_the_same_server_id_are_found() {
-    let twin = recorded("mysql/9.7.4/healthy-db-2.txt").replace("server_id\t102", "server_id\t101");
-    let outputs = [answer(MY, "healthy", "db-0"), answer(MY, "healthy", "db-1"), printed("db-2", probe::ID, &twin)];
+    let duplicate = recorded("mysql/9.7.4/healthy-db-2.txt").replace("server_id\t102", "server_id\t101");
+    let outputs =
+        [answer(MY, "healthy", "db-0"), answer(MY, "healthy", "db-1"), probe_stdout("db-2", probe::ID, &duplicate)];
     assert_eq!(codes(&read(&MYSQL, &pods(), &outputs)), [(Code::ServerIdShared, "pod/db-2")]);
 }
 
@@ -232,7 +237,7 @@ fn servers_with_the_same_server_id_are_found() {
 fn lag_without_gtids_is_measured_by_binary_log_position() {
     let plain = |name: &str| {
         let text = recorded(&format!("mysql/9.7.4/stopped-{name}.txt")).replace("gtid_mode\tON", "gtid_mode\tOFF");
-        printed(name, probe::ID, &text)
+        probe_stdout(name, probe::ID, &text)
     };
     let topology = read(&MYSQL, &pods(), &NAMES.map(plain));
     let bytes = |at: usize| topology.members[at].lag.as_ref().map(|lag: &Lag| lag.bytes.clone());
@@ -242,7 +247,7 @@ fn lag_without_gtids_is_measured_by_binary_log_position() {
 #[test]
 fn a_read_only_server_without_a_source_is_detached() {
     let fenced = recorded("mysql/9.7.4/healthy-db-0.txt").replace("read_only\tOFF", "read_only\tON");
-    let topology = read(&MYSQL, &pods(), &[printed("db-0", probe::ID, &fenced)]);
+    let topology = read(&MYSQL, &pods(), &[probe_stdout("db-0", probe::ID, &fenced)]);
     assert_eq!(roles(&topology)[0], Some(Role::Detached));
 }
 
@@ -250,11 +255,14 @@ fn a_read_only_server_without_a_source_is_detached() {
 fn errant_transactions_of_a_detached_server_are_found() {
     let left = |last: &str| {
         let fenced = recorded("mysql/9.7.4/healthy-db-0.txt").replace("read_only\tOFF", "read_only\tON");
-        let leads = recorded("mysql/9.7.4/split-db-2.txt");
+        let primary = recorded("mysql/9.7.4/split-db-2.txt");
         let topology = read(
             &MYSQL,
             &pods(),
-            &[printed("db-0", probe::ID, &fenced.replace(":1-3", last)), printed("db-1", probe::ID, &leads)],
+            &[
+                probe_stdout("db-0", probe::ID, &fenced.replace(":1-3", last)),
+                probe_stdout("db-1", probe::ID, &primary),
+            ],
         );
         topology.findings.iter().map(|finding| finding.message.clone()).collect::<Vec<_>>()
     };
@@ -315,8 +323,8 @@ fn galera_members_are_peers() {
     assert_eq!(roles(&lost)[0], Some(Role::Detached));
     assert_eq!(codes(&lost), [(Code::MemberNotServing, "statefulset/db")]);
     // The state of members that do not respond is unknown.
-    let words = "no member of statefulset/db that responds is in the Primary Component";
-    assert_eq!(lost.findings[0].message, words);
+    let expected = "no member of statefulset/db that responds is in the Primary Component";
+    assert_eq!(lost.findings[0].message, expected);
 }
 
 /// Returns the objections against removing db-2, and the checks that must hold afterwards.
@@ -331,11 +339,11 @@ fn removal(folder: &str, scene: &str, names: &[&str]) -> (Vec<(&'static str, Str
     let remaining = pods[..2].iter().map(|pod| (*pod, None)).collect();
     let request = RemovalRequest { workload: &workload, name: "db-2".into(), container: None, remaining };
     let removal = MYSQL.removal(&answers, &request);
-    let settled = removal
+    let checks = removal
         .removed_when
         .into_iter()
         .filter_map(|check| if let Check::Engine(one) = check { Some(one) } else { None });
-    (removal.objections.into_iter().map(|one| (one.code, one.measured)).collect(), settled.collect())
+    (removal.objections.into_iter().map(|one| (one.code, one.measured)).collect(), checks.collect())
 }
 
 /// Judges a check by the answers of db-0 and db-1.
@@ -358,9 +366,9 @@ fn a_replica_is_removed_without_waiting_for_its_source() {
 #[test]
 fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
     // The recorded chain with db-1 and db-2 exchanged.
-    let turned = |name: &str| recorded(&format!("mysql/9.7.4/chained-{name}.txt")).replace("db-1.db", "db-2.db");
-    let chained = [("db-1", turned("db-2")), ("db-2", turned("db-1"))];
-    let swapped = chained.map(|(name, text)| printed(name, probe::ID, &text));
+    let renamed = |name: &str| recorded(&format!("mysql/9.7.4/chained-{name}.txt")).replace("db-1.db", "db-2.db");
+    let chained = [("db-1", renamed("db-2")), ("db-2", renamed("db-1"))];
+    let swapped = chained.map(|(name, text)| probe_stdout(name, probe::ID, &text));
     let pods = pods();
     let pods: Vec<&Pod> = pods.iter().collect();
     let outputs = [answer(MY, "chained", "db-0"), swapped[0].clone(), swapped[1].clone()];
@@ -373,27 +381,27 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
     let cascade = objections.iter().find(|one| one.code == "cascade").unwrap();
     assert_eq!(cascade.measured, "db-2 has replicas: db-1");
 
-    let with_own = recorded("mysql/9.7.4/errant-db-1.txt").replace("server_id\t101", "server_id\t102");
-    let outputs = [answer(MY, "errant", "db-0"), printed("db-2", probe::ID, &with_own)];
+    let with_errant = recorded("mysql/9.7.4/errant-db-1.txt").replace("server_id\t101", "server_id\t102");
+    let outputs = [answer(MY, "errant", "db-0"), probe_stdout("db-2", probe::ID, &with_errant)];
     let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
     let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
-    let asked = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
-    let objections = MYSQL.removal(&asked, &request).objections;
+    let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
+    let objections = MYSQL.removal(&answers, &request).objections;
     assert_eq!(objections.iter().map(|one| one.code).collect::<Vec<_>>(), ["errant"]);
 }
 
 #[test]
 fn removal_from_a_group_or_galera_cluster_keeps_quorum_and_is_checked_on_the_others() {
-    let (objections, settled) = removal(MY, "group-healthy", &NAMES);
+    let (objections, checks) = removal(MY, "group-healthy", &NAMES);
     assert_eq!(objections, [("quorum", "2 members would remain".to_owned())]);
-    assert!(matches!(judged(&settled[0], MY, "group-healthy"), Verdict::NotYet { .. }));
-    assert_eq!(judged(&settled[0], MY, "group-left"), Verdict::Holds);
+    assert!(matches!(judged(&checks[0], MY, "group-healthy"), Verdict::NotYet { .. }));
+    assert_eq!(judged(&checks[0], MY, "group-left"), Verdict::Holds);
 
-    let (objections, settled) = removal(MARIA, "galera-healthy", &NAMES);
+    let (objections, checks) = removal(MARIA, "galera-healthy", &NAMES);
     assert_eq!(objections, [("quorum", "2 members would remain".to_owned())]);
-    assert_eq!(settled[0].name("size"), "2");
-    assert!(matches!(judged(&settled[0], MARIA, "galera-healthy"), Verdict::NotYet { .. }));
-    assert_eq!(judged(&settled[0], MARIA, "galera-left"), Verdict::Holds);
+    assert_eq!(checks[0].param("size"), "2");
+    assert!(matches!(judged(&checks[0], MARIA, "galera-healthy"), Verdict::NotYet { .. }));
+    assert_eq!(judged(&checks[0], MARIA, "galera-left"), Verdict::Holds);
     let (objections, _) = removal(MARIA, "galera-desynced", &NAMES);
     assert!(objections.contains(&("quorum", "db-1 is Donor/Desynced".to_owned())), "{objections:?}");
     let unknown = EngineCheck::new("other", &[], "");
@@ -406,7 +414,7 @@ fn incomplete_output_is_unknown() {
     {
         let whole = recorded(&format!("{file}.txt"));
         for end in (0..whole.trim_end().len()).filter(|end| whole.is_char_boundary(*end)) {
-            let topology = read(&MYSQL, &[pod("db-0")], &[printed("db-0", probe::ID, &whole[..end])]);
+            let topology = read(&MYSQL, &[pod("db-0")], &[probe_stdout("db-0", probe::ID, &whole[..end])]);
             let why = topology.members[0].role.why().unwrap_or_else(|| panic!("{file} cut at {end}"));
             assert_eq!(topology.members[0], Member::unknown("db-0".into(), why));
             assert_eq!((&topology.findings, without_pod(&topology), &topology.sync), (&vec![], None, &None));
@@ -425,7 +433,7 @@ fn unexpected_output_is_unknown() {
         whole.replace("server_id\t101\n", ""),
         whole.replace("variables\n", "others\n"),
     ] {
-        let topology = read(&MYSQL, &[pod("db-1")], &[printed("db-1", probe::ID, &text)]);
+        let topology = read(&MYSQL, &[pod("db-1")], &[probe_stdout("db-1", probe::ID, &text)]);
         assert!(topology.members[0].role.why().is_some(), "{text}");
     }
 }
@@ -434,7 +442,7 @@ fn unexpected_output_is_unknown() {
 fn a_refused_password_is_unknown_with_the_servers_error() {
     let stderr = "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)\n";
     let refused = Answer::Ended { exit_code: 1, stdout: String::new(), stderr: stderr.to_owned() };
-    let outputs = [answer(MY, "healthy", "db-0"), answered("db-1", probe::ID, refused)];
+    let outputs = [answer(MY, "healthy", "db-0"), probe_result("db-1", probe::ID, refused)];
     let topology = read(&MYSQL, &pods(), &outputs);
     let why = format!("exit code 1: {}", stderr.trim());
     assert_eq!(topology.members[1], Member::unknown("db-1".into(), &why));

@@ -1,10 +1,10 @@
-//! Asynchronous and semi-synchronous replication: who replicates from whom, and the lag.
+//! Asynchronous and semi-synchronous replication: roles, sources and lag.
 
 use std::collections::BTreeSet;
 
 use super::channel::Channel;
-use super::probed_pod::{ProbedPod, answers, called, member as registered_member, source, version};
-use super::server::{Registered, Server};
+use super::probed_pod::{ProbedPod, display_name, member as registered_member, responding, source, version};
+use super::server::{RegisteredReplica, Server};
 use super::{findings, semi_sync};
 use crate::model::{Known, Lag, Member, Role, SyncRule, SyncState, Topology};
 
@@ -14,7 +14,7 @@ type Primary<'s, 'a> = Result<(&'s ProbedPod<'a>, &'s Server), String>;
 /// Builds the topology from the members' answers.
 pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
     let primary = primary(probed_pods);
-    let sync = primary.as_ref().ok().and_then(|(_, server)| rule(server));
+    let sync = primary.as_ref().ok().and_then(|(_, server)| sync_rule(server));
     let members = probed_pods.iter().map(|probed| match &probed.server {
         Ok(server) => member(probed_pods, probed, server, &primary, sync.as_ref()),
         Err(why) => Member::unknown(probed.pod.name(), why),
@@ -28,7 +28,7 @@ pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         title: None,
         cluster: None,
         objections: Vec::new(),
-        findings: findings::of_replication(probed_pods, primary.as_ref().ok().map(|(_, server)| *server)),
+        findings: findings::replication_findings(probed_pods, primary.as_ref().ok().map(|(_, server)| *server)),
         sync,
     }
 }
@@ -41,13 +41,14 @@ pub(super) fn role(probed_pods: &[ProbedPod<'_>], server: &Server) -> Role {
     }
     let outside = server.channels.iter().all(|channel| source(probed_pods, channel).is_none());
     let all_known = probed_pods.iter().all(|probed| probed.server.is_ok());
-    let feeds = server.registered.iter().any(|row| registered_member(probed_pods, row).is_some());
-    if outside && all_known && feeds { Role::StandbyLeader } else { Role::Replica }
+    let has_replicas = server.registered.iter().any(|row| registered_member(probed_pods, row).is_some());
+    if outside && all_known && has_replicas { Role::StandbyLeader } else { Role::Replica }
 }
 
 /// Returns the primary, if there is exactly one.
 fn primary<'s, 'a>(probed_pods: &'s [ProbedPod<'a>]) -> Primary<'s, 'a> {
-    let found: Vec<_> = answers(probed_pods).filter(|(_, server)| role(probed_pods, server) == Role::Primary).collect();
+    let found: Vec<_> =
+        responding(probed_pods).filter(|(_, server)| role(probed_pods, server) == Role::Primary).collect();
     match found.as_slice() {
         [one] => Ok(*one),
         [] if probed_pods.iter().any(|probed| probed.server.is_err()) => Err("no primary answered".to_owned()),
@@ -66,7 +67,7 @@ fn member(
 ) -> Member {
     let mut member = Member {
         role: Known::Value(role(probed_pods, server)),
-        position: server.history().map(|history| history.to_string()).filter(|position| !position.is_empty()),
+        position: server.executed_gtids().map(|history| history.to_string()).filter(|position| !position.is_empty()),
         sessions: server.count_sessions(),
         followers: Some(followers(probed_pods, probed, server)),
         ..Member::unknown(probed.pod.name(), "")
@@ -85,12 +86,12 @@ fn member(
 /// Names the replicas of a server. A replica that has switched to another source stays registered with the old one for a
 /// while, so its own channels decide.
 fn followers(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, server: &Server) -> Vec<String> {
-    let elsewhere = |row: &&Registered| {
+    let has_other_source = |row: &&RegisteredReplica| {
         let follower = registered_member(probed_pods, row).and_then(|member| member.server.as_ref().ok());
         let from = |channel| source(probed_pods, channel).is_none_or(|source| source.name() == probed.name());
         follower.is_some_and(|follower| !follower.channels.iter().any(from))
     };
-    server.registered.iter().filter(|row| !elsewhere(row)).map(|row| called(probed_pods, row)).collect()
+    server.registered.iter().filter(|row| !has_other_source(row)).map(|row| display_name(probed_pods, row)).collect()
 }
 
 /// Returns the most relevant channel: one from a member of the StatefulSet, or else the first.
@@ -104,7 +105,7 @@ pub(super) fn main_channel<'s>(probed_pods: &[ProbedPod<'_>], server: &'s Server
 /// The servers are probed one after another: a replica may already be ahead of the primary's answer, which counts as zero.
 fn lag(probed_pods: &[ProbedPod<'_>], server: &Server, channel: &Channel, primary: &Primary<'_, '_>) -> Lag {
     let unknown = |why: String| Lag { bytes: Known::unknown(why.clone()), delay_ms: Known::Unknown(why) };
-    let (leader, leading) = match primary {
+    let (primary_pod, primary_server) = match primary {
         Ok(primary) => primary,
         Err(why) => return unknown(why.clone()),
     };
@@ -113,11 +114,13 @@ fn lag(probed_pods: &[ProbedPod<'_>], server: &Server, channel: &Channel, primar
         return unknown("disconnected".to_owned());
     }
     // With errant transactions GTIDs are misleading, so the position in the primary's binary log decides.
-    if has_all(leading, server) == Some(true) && findings::errant_of(leading, server).is_none() {
+    if is_caught_up(primary_server, server) == Some(true)
+        && findings::errant_transactions(primary_server, server).is_none()
+    {
         return Lag { bytes: Known::Value(0), delay_ms: Known::Value(0) };
     }
     let bytes = match source(probed_pods, channel) {
-        Some(source) if source.name() == leader.name() => behind(leading, channel),
+        Some(source) if source.name() == primary_pod.name() => lag_bytes(primary_server, channel),
         Some(source) => Known::unknown(format!("replicates through {}", source.name())),
         None => Known::unknown(format!("replicates from {}, which is not a member", channel.host)),
     };
@@ -126,15 +129,15 @@ fn lag(probed_pods: &[ProbedPod<'_>], server: &Server, channel: &Channel, primar
 }
 
 /// Whether a replica has executed all transactions of the primary; `None` without GTIDs.
-pub(super) fn has_all(primary: &Server, replica: &Server) -> Option<bool> {
-    let missing = primary.history()?.beyond(&replica.history()?)?;
+pub(super) fn is_caught_up(primary: &Server, replica: &Server) -> Option<bool> {
+    let missing = primary.executed_gtids()?.difference(&replica.executed_gtids()?)?;
     Some(missing.is_empty())
 }
 
 /// Returns the size of the primary's binary log after the position that a replica has applied, in bytes.
-fn behind(primary: &Server, channel: &Channel) -> Known<u64> {
-    let Some((file, place)) = &channel.applied else { return Known::unknown("no binary log position reported") };
-    Known::or_unknown(primary.bytes_after(file, *place), &format!("the primary has no binary log file {file}"))
+fn lag_bytes(primary: &Server, channel: &Channel) -> Known<u64> {
+    let Some((file, position)) = &channel.applied else { return Known::unknown("no binary log position reported") };
+    Known::or_unknown(primary.bytes_after(file, *position), &format!("the primary has no binary log file {file}"))
 }
 
 /// Returns the lag in time. `Seconds_Behind_Source` counts from the received transactions, so zero is reliable only when no
@@ -149,27 +152,27 @@ fn delay(channel: &Channel, bytes: &Known<u64>) -> Known<u64> {
 }
 
 /// Returns the semi-synchronous rule of a primary; `None` after a fallback to asynchronous replication.
-fn rule(primary: &Server) -> Option<SyncRule> {
-    let rule = || SyncRule {
+fn sync_rule(primary: &Server) -> Option<SyncRule> {
+    let sync_rule = || SyncRule {
         setting: "semi-synchronous".to_owned(),
-        wanted: semi_sync::wanted(primary),
-        confirming: Known::or_unknown(semi_sync::confirming_now(primary), "the primary does not report how many"),
+        wanted: semi_sync::required_acks(primary),
+        confirming: Known::or_unknown(semi_sync::client_count(primary), "the primary does not report how many"),
     };
-    semi_sync::waits_now(primary)?.then(rule)
+    semi_sync::is_source_active(primary)?.then(sync_rule)
 }
 
 /// Whether commits wait for this replica.
-fn sync_state(server: &Server, rule: Option<&SyncRule>) -> SyncState {
-    if rule.is_some() && semi_sync::confirms_now(server) { SyncState::Quorum } else { SyncState::Async }
+fn sync_state(server: &Server, sync_rule: Option<&SyncRule>) -> SyncState {
+    if sync_rule.is_some() && semi_sync::is_replica_active(server) { SyncState::Quorum } else { SyncState::Async }
 }
 
 /// Names the registered replicas without a pod. They are unknown if a member did not respond: it may be one of them.
 fn members_without_pod(probed_pods: &[ProbedPod<'_>]) -> Known<Vec<String>> {
-    if let Some(silent) = probed_pods.iter().find(|probed| probed.server.is_err()) {
-        return Known::unknown(format!("{} does not respond", silent.name()));
+    if let Some(unresponsive) = probed_pods.iter().find(|probed| probed.server.is_err()) {
+        return Known::unknown(format!("{} does not respond", unresponsive.name()));
     }
-    let rows = answers(probed_pods).flat_map(|(_, server)| &server.registered);
+    let rows = responding(probed_pods).flat_map(|(_, server)| &server.registered);
     let unknown = rows.filter(|row| registered_member(probed_pods, row).is_none());
-    let names: BTreeSet<String> = unknown.map(|row| called(probed_pods, row)).collect();
+    let names: BTreeSet<String> = unknown.map(|row| display_name(probed_pods, row)).collect();
     Known::Value(names.into_iter().collect())
 }

@@ -1,22 +1,22 @@
 # Changes the cluster as a user of the system account: `change SUBJECT TEXT CODE` sends a request, `empty SERVER` moves streams away.
 # Sends a request. The given error codes mean that the change was made before.
 change() { # SUBJECT TEXT CODES
-  said=$(request "$1" "$2")
-  error=$(printf '%s\n' "$said" | sed -n 's/.*"err_code":\([0-9]*\).*/\1/p')
+  output=$(request "$1" "$2")
+  error=$(printf '%s\n' "$output" | sed -n 's/.*"err_code":\([0-9]*\).*/\1/p')
   case " none $3 " in *" ${error:-none} "*) return ;; esac
-  again "$(printf '%s\n' "$said" | sed 's/.*"description":"\([^"]*\)".*/\1/')"
+  again "$(printf '%s\n' "$output" | sed 's/.*"description":"\([^"]*\)".*/\1/')"
 }
 if [ "$1" = change ]; then
   change "$2" "$3" "$4"
   ok
 fi
 # Moves up to 8 of the local streams to servers without a replica of them; repeated until none is left.
-said=$(get '/jsz?accounts=true&streams=true') || again "the local server does not respond"
+output=$(get '/jsz?accounts=true&streams=true') || again "the local server does not respond"
 # In the indented JSON, accounts are at level 3 and their streams at level 5.
-left=$(printf '%s\n' "$said" | awk -F '"' '/^      "name": / {account = $4} /^          "name": / {print account "." $4}')
-if [ -z "$left" ]; then ok; fi
-printf '%s\n' "$left" | head -n 8 | while read -r stream; do
+remaining=$(printf '%s\n' "$output" | awk -F '"' '/^      "name": / {account = $4} /^          "name": / {print account "." $4}')
+if [ -z "$remaining" ]; then ok; fi
+printf '%s\n' "$remaining" | head -n 8 | while read -r stream; do
   # 10124: the stream is moving already. 10040: it has moved in the meantime.
   change "\$JS.API.ACCOUNT.STREAM.MOVE.$stream" "{\"server\":\"$2\"}" '10124 10040'
 done
-again "streams still to move: $(printf '%s\n' "$left" | wc -l)"
+again "streams still to move: $(printf '%s\n' "$remaining" | wc -l)"

@@ -6,10 +6,10 @@ get() {
 # Prints the configuration file of the server that runs here. Sidecars can have the same file in their command line.
 settings() {
   for process in /proc/[0-9]*; do
-    words=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
-    case ${words%%
+    cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
+    case ${cmdline%%
 *} in *nats-server) ;; *) continue ;; esac
-    file=$(printf '%s\n' "$words" | sed -n -e '/^--*c\(onfig\)\{0,1\}$/{n;p;}' -e 's/^--*c\(onfig\)\{0,1\}=//p')
+    file=$(printf '%s\n' "$cmdline" | sed -n -e '/^--*c\(onfig\)\{0,1\}$/{n;p;}' -e 's/^--*c\(onfig\)\{0,1\}=//p')
     case $file in '') ;; /*) cat "$file" ;; *) cat "$process/cwd/$file" ;; esac
     return
   done
@@ -76,7 +76,7 @@ request() { # SUBJECT [TEXT]
   } 2>/dev/null | nc 127.0.0.1 4222 | {
     while read -r word rest; do
       case $word in
-        MSG) read -r said && printf '%s\n' "$said" && exit ;;
+        MSG) read -r output && printf '%s\n' "$output" && exit ;;
         -ERR) failed "NATS returned an error: $rest" ;;
       esac
     done

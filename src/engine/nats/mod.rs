@@ -1,7 +1,7 @@
 //! NATS with JetStream: streams have one or several replicas, and the meta group of all servers places them.
 //!
-//! One probe per pod (`ask.sh`), over the monitoring port. Only the meta leader lists the servers. Changes of the meta group are sent
-//! by a client in `ask.sh`, because server images contain none, as a user of the system account from the server's configuration.
+//! One probe per pod (`probe.sh`), over the monitoring port. Only the meta leader lists the servers. Changes of the meta group are sent
+//! by a client in `client.sh`, because server images contain none, as a user of the system account from the server's configuration.
 //! The recordings in `tests/data/nats` are from NATS 2.9.10 and 2.10.27.
 
 mod removal;
@@ -24,7 +24,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &[],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: "nats",
     title: "NATS",

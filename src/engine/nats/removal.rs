@@ -15,56 +15,57 @@ use crate::plan::{
 };
 
 /// Moving large streams takes hours.
-const MOVE_LIMIT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
 
 /// The meta group applies changes at once, unless it has to elect a leader first.
-const GROUP_LIMIT: Limit = Limit::seconds(60);
+const META_GROUP_TIMEOUT: Limit = Limit::seconds(60);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let ensemble = voting_group(&probed_pods);
+    let group = voting_group(&probed_pods);
     let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0);
-    let (pod, said) = match own.map(|own| (own.pod, &own.answer)) {
-        Some((pod, Ok(said))) => (pod, said),
+    let (pod, answer) = match own.map(|own| (own.pod, &own.answer)) {
+        Some((pod, Ok(answer))) => (pod, answer),
         Some((_, Err(why))) => return unknown(why),
         None => return unknown("pod not found"),
     };
-    let mut objections = ensemble.removal_objections(request);
+    let mut objections = group.removal_objections(request);
     // The removal itself moves streams that have their only replica here.
-    let counts =
+    let applies =
         |one: &model::MemberBlocker| one.code != "quorum" && (one.code != "lastCopy" || one.why.value().is_none());
     objections.extend(current_objections(
         answers,
         request,
         "all stream replicas must be current before streams move",
-        counts,
+        applies,
     ));
-    let Some(member) = ensemble.member_of(pod) else {
+    let Some(member) = group.member_of(pod) else {
         // Without a meta group its streams exist only here.
-        let only = said.streams.iter().flatten().next().is_some();
+        let has_streams = answer.streams.iter().flatten().next().is_some();
         let limit = "another server must be able to take over the streams";
         objections.extend(
-            only.then(|| Objection::new("lastCopy", ObjectionKind::Permanent, "its streams would be lost", limit)),
+            has_streams
+                .then(|| Objection::new("lastCopy", ObjectionKind::Permanent, "its streams would be lost", limit)),
         );
         return Removal { objections, ..Removal::default() };
     };
-    objections.extend((!said.has_system_account).then(no_system_account));
-    objections.extend(too_few_servers(&probed_pods, ensemble.remaining_voters(request).len()));
-    let (Some(container), Some(courier)) = (request.container.clone(), request.any_remaining_pod()) else {
+    objections.extend((!answer.has_system_account).then(no_system_account));
+    objections.extend(too_few_servers(&probed_pods, group.remaining_voters(request).len()));
+    let (Some(container), Some(exec_target)) = (request.container.clone(), request.any_remaining_pod()) else {
         return Removal { objections, ..Removal::default() };
     };
-    let server = RemovedServer { pod, name: &said.server.name, member };
+    let server = RemovedServer { pod, name: &answer.server.name, member };
     Removal {
         objections,
-        before: ensemble
+        before: group
             .is_leader(&pod.meta.name)
-            .then(|| server.step_down(&courier))
+            .then(|| server.step_down(&exec_target))
             .into_iter()
-            .chain([server.empty(container)])
+            .chain([server.drain(container)])
             .collect(),
         still_empty: Some(server.is_empty()),
-        after: vec![server.remove_peer(&courier)],
+        after: vec![server.remove_peer(&exec_target)],
         ..Removal::default()
     }
 }
@@ -77,23 +78,25 @@ fn unknown(why: &str) -> Removal {
 fn no_system_account() -> Objection {
     let measured = "login to the system account with the server's configuration failed";
     let limit = "only the system account can move the streams of all accounts and remove a server";
-    Objection::new("systemAccount", ObjectionKind::Permanent, measured, limit).way_out(
+    Objection::new("systemAccount", ObjectionKind::Permanent, measured, limit).hint(
         "add a user with a password to the account in system_account, or to $SYS (accounts: {$SYS: {users: [{user: \
          admin, password: ...}]}}), and reload the configuration",
     )
 }
 
 /// Each replica needs its own server.
-fn too_few_servers(probed_pods: &[ProbedPod<'_>], left: usize) -> Option<Objection> {
-    let all = probed_pods.iter().flat_map(|probed| probed.answer.iter().flat_map(|said| said.streams.iter().flatten()));
-    let mut many: Vec<String> = all.filter(|one| one.copies() > left).map(|one| one_line(&one.name)).collect();
-    many.sort_unstable();
-    many.dedup();
-    (left > 0 && !many.is_empty()).then(|| {
-        let measured = format!("{} would remain", count(left, "server"));
-        let limit = format!("each replica needs its own server; streams with more replicas: {}", few(&many));
+fn too_few_servers(probed_pods: &[ProbedPod<'_>], remaining: usize) -> Option<Objection> {
+    let all =
+        probed_pods.iter().flat_map(|probed| probed.answer.iter().flat_map(|answer| answer.streams.iter().flatten()));
+    let mut over_replicated: Vec<String> =
+        all.filter(|one| one.replica_count() > remaining).map(|one| one_line(&one.name)).collect();
+    over_replicated.sort_unstable();
+    over_replicated.dedup();
+    (remaining > 0 && !over_replicated.is_empty()).then(|| {
+        let measured = format!("{} would remain", count(remaining, "server"));
+        let limit = format!("each replica needs its own server; streams with more replicas: {}", few(&over_replicated));
         Objection::new("copies", ObjectionKind::Permanent, measured, limit)
-            .way_out(format!("lower the number of replicas first: `nats stream edit STREAM --replicas {left}`"))
+            .hint(format!("lower the number of replicas first: `nats stream edit STREAM --replicas {remaining}`"))
     })
 }
 
@@ -105,43 +108,44 @@ struct RemovedServer<'a> {
 }
 
 impl RemovedServer<'_> {
-    fn check(&self, code: &str, words: &str) -> Check {
+    fn check(&self, code: &str, description: &str) -> Check {
         let pod = &self.pod.meta.name;
-        Check::Engine(EngineCheck::new(code, &[("pod", pod), ("id", &self.member.id)], format!("{words} {pod}")))
+        Check::Engine(EngineCheck::new(code, &[("pod", pod), ("id", &self.member.id)], format!("{description} {pod}")))
     }
 
     fn is_empty(&self) -> Check {
         self.check("empty", "no streams are on")
     }
 
-    /// Sends a request as the system account; `done` is the error code that means "done already".
+    /// Sends a request as the system account; `already_done_code` is the error code that means "done already".
     fn request(
         (pod, container): &(Pin, ContainerName),
-        words: String,
+        description: String,
         subject: &str,
         text: &str,
-        done: &str,
+        already_done_code: &str,
     ) -> Effect {
-        let argv = change(&["change", subject, text, done]);
-        Effect::Poll { pod: pod.clone(), container: container.clone(), words, argv }
+        let argv = change(&["change", subject, text, already_done_code]);
+        Effect::Poll { pod: pod.clone(), container: container.clone(), description, argv }
     }
 
-    fn step_down(&self, courier: &(Pin, ContainerName)) -> Step {
-        let led = self.check("led", "the meta leader is not");
-        let words = format!("move the JetStream meta leader from {} to another server (step-down)", self.pod.meta.name);
+    fn step_down(&self, exec_target: &(Pin, ContainerName)) -> Step {
+        let not_leader = self.check("not-leader", "the meta leader is not");
+        let description =
+            format!("move the JetStream meta leader from {} to another server (step-down)", self.pod.meta.name);
         Step {
             when: When::UnlessApplied,
             requires: vec![Check::SafeToRemove { pod: self.pod.name() }],
-            effect: Self::request(courier, words, "$JS.API.META.LEADER.STEPDOWN", "", "none"),
-            applied_when: AppliedWhen::Observed(led.clone()),
-            ensures: vec![led],
+            effect: Self::request(exec_target, description, "$JS.API.META.LEADER.STEPDOWN", "", "none"),
+            applied_when: AppliedWhen::Observed(not_leader.clone()),
+            ensures: vec![not_leader],
             undo: Undo::NotNeeded { why: "clients do not depend on the meta leader".to_owned() },
-            limit: GROUP_LIMIT,
+            limit: META_GROUP_TIMEOUT,
         }
     }
 
     /// Streams keep their number of replicas: the new one is complete before the old one is removed.
-    fn empty(&self, container: ContainerName) -> Step {
+    fn drain(&self, container: ContainerName) -> Step {
         let empty = self.is_empty();
         Step {
             when: When::Always,
@@ -149,42 +153,42 @@ impl RemovedServer<'_> {
             effect: Effect::Poll {
                 pod: Pin::of(&self.pod.meta),
                 container,
-                words: format!("move the streams of {} to other servers", self.pod.meta.name),
+                description: format!("move the streams of {} to other servers", self.pod.meta.name),
                 argv: change(&["empty", self.name]),
             },
             applied_when: AppliedWhen::Observed(empty.clone()),
             ensures: vec![empty],
             undo: Undo::NotNeeded { why: "the streams keep their number of replicas".to_owned() },
-            limit: MOVE_LIMIT,
+            limit: DRAIN_TIMEOUT,
         }
     }
 
-    fn remove_peer(&self, courier: &(Pin, ContainerName)) -> Step {
-        let left = self.check("left", "the meta group no longer lists");
-        let words = format!("remove {} from the JetStream meta group (peer-remove)", self.pod.meta.name);
-        let who = serde_json::json!({"peer": self.name, "peer_id": self.member.id}).to_string();
+    fn remove_peer(&self, exec_target: &(Pin, ContainerName)) -> Step {
+        let removed = self.check("removed", "the meta group no longer lists");
+        let description = format!("remove {} from the JetStream meta group (peer-remove)", self.pod.meta.name);
+        let body = serde_json::json!({"peer": self.name, "peer_id": self.member.id}).to_string();
         Step {
             when: When::Always,
             requires: Vec::new(),
             // 10044: not a member of the meta group.
-            effect: Self::request(courier, words, "$JS.API.SERVER.REMOVE", &who, "10044"),
-            applied_when: AppliedWhen::Observed(left.clone()),
-            ensures: vec![left],
+            effect: Self::request(exec_target, description, "$JS.API.SERVER.REMOVE", &body, "10044"),
+            applied_when: AppliedWhen::Observed(removed.clone()),
+            ensures: vec![removed],
             undo: Undo::Impossible {
                 why: "the meta group accepts a server with this name again only after 5 minutes; before NATS 2.10.28, \
                       only after the other servers have restarted"
                     .to_owned(),
             },
-            limit: GROUP_LIMIT,
+            limit: META_GROUP_TIMEOUT,
         }
     }
 }
 
-/// Judges the checks of a removal. Missing information counts as "not yet".
+/// Evaluates the checks of a removal. Missing information counts as "not yet".
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let ensemble = voting_group(&probed_pods);
-    let name = check.name("pod");
+    let group = voting_group(&probed_pods);
+    let name = check.param("pod");
     match check.code.as_str() {
         "empty" => match probed_pods.iter().find(|probed| probed.pod.meta.name == name).map(|own| &own.answer) {
             Some(Ok(Answer { streams: Ok(streams), .. })) => {
@@ -193,13 +197,13 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
             Some(Ok(Answer { streams: Err(why), .. }) | Err(why)) => Verdict::unknown(why.clone()),
             None => Verdict::unknown(format!("pod {name} not found")),
         },
-        "led" | "left" => match ensemble.members.value() {
+        "not-leader" | "removed" => match group.members.value() {
             None => Verdict::unknown("no response from the meta leader"),
-            Some(_) if check.code == "led" && ensemble.is_leader(name) => {
+            Some(_) if check.code == "not-leader" && group.is_leader(name) => {
                 Verdict::not_yet(format!("{name} is still the meta leader"))
             }
-            Some(_) if check.code == "led" => Verdict::Holds,
-            Some(seats) if seats.iter().any(|seat| seat.id == check.name("id")) => {
+            Some(_) if check.code == "not-leader" => Verdict::Holds,
+            Some(members) if members.iter().any(|member| member.id == check.param("id")) => {
                 Verdict::not_yet(format!("the meta group still lists {name}"))
             }
             Some(_) => Verdict::Holds,

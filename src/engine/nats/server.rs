@@ -9,7 +9,7 @@ use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 /// Queries the server.
 const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
-/// Id of the probe.
+/// ID of the probe.
 const ID: &str = "nats";
 
 /// Creates the probe.
@@ -18,8 +18,8 @@ pub(super) fn probe(container: &ContainerName) -> Probe {
 }
 
 /// Builds the command that changes the meta group or moves streams.
-pub(super) fn change(words: &[&str]) -> Vec<String> {
-    change_argv(concat!(include_str!("client.sh"), include_str!("change.sh")), words)
+pub(super) fn change(args: &[&str]) -> Vec<String> {
+    change_argv(concat!(include_str!("client.sh"), include_str!("change.sh")), args)
 }
 
 /// State of a server.
@@ -103,13 +103,13 @@ struct Settings {
 }
 
 impl Stream {
-    /// Whether the stream has a leader. A standalone server always leads.
-    pub(super) fn is_led(&self) -> bool {
+    /// Whether the stream has a leader. A standalone server is always the leader.
+    pub(super) fn has_leader(&self) -> bool {
         self.cluster.as_ref().is_none_or(|group| group.leader().is_some())
     }
 
     /// Configured number of replicas.
-    pub(super) fn copies(&self) -> usize {
+    pub(super) fn replica_count(&self) -> usize {
         self.config.num_replicas
     }
 }
@@ -124,16 +124,16 @@ pub(super) struct Answer {
 
 impl Answer {
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        let parts = Sections::read(outputs, pod, ID)?;
-        let streams = parts.json::<Streams>("streams");
+        let sections = Sections::read(outputs, pod, ID)?;
+        let streams = sections.json::<Streams>("streams");
         let of_account = |Account { name, stream_detail }| {
             stream_detail.into_iter().map(move |stream| Stream { account: name.clone(), ..stream })
         };
         let all = |streams: Streams| streams.account_details.into_iter().flat_map(of_account).collect();
         Ok(Self {
-            server: parts.json("server")?,
+            server: sections.json("server")?,
             streams: streams.map(all),
-            has_system_account: parts.text("system").is_ok(),
+            has_system_account: sections.text("system").is_ok(),
         })
     }
 

@@ -10,10 +10,10 @@ use crate::phrase::few;
 /// Returns the streams that would be unavailable or lost without each server.
 pub(super) fn objections(probed_pods: &[ProbedPod<'_>]) -> Vec<MemberBlocker> {
     let all: Vec<&Answer> = probed_pods.iter().filter_map(|probed| probed.answer.as_ref().ok()).collect();
-    let known = probed_pods.iter().filter_map(|subject| Some((subject.pod, subject.answer.as_ref().ok()?)));
-    let objections = known.flat_map(|(pod, said)| {
-        let against = objections_for(said, &all).into_iter();
-        against.map(|(code, why)| MemberBlocker { pod: pod.name(), code, why })
+    let known = probed_pods.iter().filter_map(|probed| Some((probed.pod, probed.answer.as_ref().ok()?)));
+    let objections = known.flat_map(|(pod, answer)| {
+        let reasons = objections_for(answer, &all).into_iter();
+        reasons.map(|(code, why)| MemberBlocker { pod: pod.name(), code, why })
     });
     objections.collect()
 }
@@ -23,29 +23,32 @@ fn objections_for(own: &Answer, all: &[&Answer]) -> Vec<(&'static str, Known<Str
         Ok(streams) => streams,
         Err(why) => return vec![("lastCopy", Known::unknown(format!("its streams are unknown ({why})")))],
     };
-    let names = |of: &dyn Fn(&Stream) -> bool| -> Option<String> {
-        let names: Vec<String> = streams.iter().filter(|one| of(one)).map(|one| one_line(&one.name)).collect();
+    let names = |predicate: &dyn Fn(&Stream) -> bool| -> Option<String> {
+        let names: Vec<String> = streams.iter().filter(|one| predicate(one)).map(|one| one_line(&one.name)).collect();
         (!names.is_empty()).then(|| few(&names))
     };
-    let single = names(&|one| one.copies() == 1);
-    let behind = names(&|one| one.copies() > 1 && current(one, all).is_some_and(|current| current < one.copies()));
-    let stopped = names(&|one| one.copies() > 1 && !is_majority(one.copies() - 1, one.copies()));
-    let unseen = names(&|one| one.copies() > 1 && current(one, all).is_none());
+    let single = names(&|one| one.replica_count() == 1);
+    let lagging = names(&|one| {
+        one.replica_count() > 1 && count_current_replicas(one, all).is_some_and(|current| current < one.replica_count())
+    });
+    let without_quorum =
+        names(&|one| one.replica_count() > 1 && !is_majority(one.replica_count() - 1, one.replica_count()));
+    let unknown = names(&|one| one.replica_count() > 1 && count_current_replicas(one, all).is_none());
     let found = [
         single.map(|names| ("lastCopy", Known::Value(format!("it has the only replica of {names}")))),
-        stopped.map(|names| ("quorum", Known::Value(format!("{names} would lose their quorum")))),
-        behind.map(|names| ("streams", Known::Value(format!("not all replicas of {names} are current")))),
-        unseen.map(|names| ("streams", Known::unknown(format!("no response from the leader of {names}")))),
+        without_quorum.map(|names| ("quorum", Known::Value(format!("{names} would lose their quorum")))),
+        lagging.map(|names| ("streams", Known::Value(format!("not all replicas of {names} are current")))),
+        unknown.map(|names| ("streams", Known::unknown(format!("no response from the leader of {names}")))),
     ];
     found.into_iter().flatten().collect()
 }
 
 /// Number of replicas that are up to date. Only the leader of a stream knows it.
-fn current(stream: &Stream, all: &[&Answer]) -> Option<usize> {
+fn count_current_replicas(stream: &Stream, all: &[&Answer]) -> Option<usize> {
     let is_same = |one: &&Stream| (&one.account, &one.name) == (&stream.account, &stream.name);
-    all.iter().find_map(|said| {
-        let of_leader = said.streams.iter().flatten().find(|one| is_same(one))?.cluster.as_ref()?;
+    all.iter().find_map(|answer| {
+        let of_leader = answer.streams.iter().flatten().find(|one| is_same(one))?.cluster.as_ref()?;
         let current = of_leader.replicas.iter().filter(|replica| replica.current).count();
-        (of_leader.leader() == Some(&said.server.name)).then_some(current + 1)
+        (of_leader.leader() == Some(&answer.server.name)).then_some(current + 1)
     })
 }

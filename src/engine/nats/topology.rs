@@ -9,7 +9,7 @@ use crate::model::{Known, Member, Pod, ProbeOutput, Role, Sessions, Topology, Wo
 use crate::phrase::count;
 
 /// NATS' terms for the roles.
-const WORDS: RoleNames = RoleNames {
+const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "observer",
@@ -18,8 +18,8 @@ const WORDS: RoleNames = RoleNames {
                (`nats server cluster step-down`)",
 };
 
-/// Followers contact their leader every second. After so many nanoseconds without contact, load alone is no explanation.
-const OFFLINE_AFTER: u64 = 10_000_000_000;
+/// Followers contact their leader every second. A gap this long cannot be explained by load.
+const OFFLINE_AFTER_NANOS: u64 = 10_000_000_000;
 
 /// A pod and the output of its server.
 pub(super) struct ProbedPod<'a> {
@@ -35,9 +35,9 @@ impl<'a> ProbedPod<'a> {
     }
 
     fn role(&self) -> Result<RaftRole, String> {
-        self.answer.as_ref().map_err(Clone::clone).map(|said| match said.group().map(Group::leader) {
+        self.answer.as_ref().map_err(Clone::clone).map(|answer| match answer.group().map(Group::leader) {
             Some(None) => RaftRole::NoLeader,
-            Some(Some(leader)) if leader == said.server.name => RaftRole::Leader,
+            Some(Some(leader)) if leader == answer.server.name => RaftRole::Leader,
             Some(Some(_)) | None => RaftRole::Follower,
         })
     }
@@ -46,73 +46,74 @@ impl<'a> ProbedPod<'a> {
 /// Determines the members of the meta group, which only its leader lists.
 pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a> {
     let answers = || probed_pods.iter().filter_map(|probed| probed.answer.as_ref().ok());
-    let leader = probed_pods.iter().find(|subject| subject.role() == Ok(RaftRole::Leader));
+    let leader = probed_pods.iter().find(|probed| probed.role() == Ok(RaftRole::Leader));
     let members = match leader.and_then(|leader| leader.answer.as_ref().ok()) {
-        Some(said) => {
-            Known::Value(said.group().map(|group| voting_members(&said.server.name, group)).unwrap_or_default())
+        Some(answer) => {
+            Known::Value(answer.group().map(|group| voting_members(&answer.server.name, group)).unwrap_or_default())
         }
-        None if answers().any(|said| said.group().is_some()) => Known::unknown("no response from the meta leader"),
+        None if answers().any(|answer| answer.group().is_some()) => Known::unknown("no response from the meta leader"),
         None if answers().next().is_some() => Known::Value(Vec::new()),
-        None => Known::unknown(unanswered(probed_pods).unwrap_or("no pods")),
+        None => Known::unknown(first_probe_error(probed_pods).unwrap_or("no pods")),
     };
     let id = |name: &str| {
-        let seat = members.value().and_then(|seats| seats.iter().find(|seat| seat.name == name));
-        seat.map_or(name, |seat| &seat.id).to_owned()
+        let member = members.value().and_then(|members| members.iter().find(|member| member.name == name));
+        member.map_or(name, |member| &member.id).to_owned()
     };
-    let voice = |subject: &ProbedPod<'a>| MemberReport {
-        pod: subject.pod,
-        id: subject.answer.as_ref().ok().map(|said| id(&one_line(&said.server.name))),
-        role: subject.role(),
+    let report = |probed: &ProbedPod<'a>| MemberReport {
+        pod: probed.pod,
+        id: probed.answer.as_ref().ok().map(|answer| id(&one_line(&answer.server.name))),
+        role: probed.role(),
     };
-    VotingGroup { reports: probed_pods.iter().map(voice).collect(), role_names: &WORDS, members }
+    VotingGroup { reports: probed_pods.iter().map(report).collect(), role_names: &ROLE_NAMES, members }
 }
 
-fn unanswered<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Option<&'s str> {
+fn first_probe_error<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Option<&'s str> {
     probed_pods.iter().find_map(|probed| probed.answer.as_ref().err()).map(String::as_str)
 }
 
 fn voting_members(leader: &str, group: &Group) -> Vec<VotingMember> {
-    let seat = |name: &str, id: &str, is_there: bool| {
+    let voter = |name: &str, id: &str, is_up: bool| {
         let name = one_line(name);
         VotingMember {
             id: one_line(id),
             is_voter: true,
-            reachable: Known::Value(is_there),
+            reachable: Known::Value(is_up),
             hosts: vec![name.clone()],
             name,
         }
     };
-    // A new leader reports 0 until it has heard from the server.
-    let heard = |one: &Replica| !one.offline && (1..OFFLINE_AFTER).contains(&one.active);
-    let others = group.replicas.iter().map(|one| seat(&one.name, &one.peer, heard(one)));
-    std::iter::once(seat(leader, &group.peer, true)).chain(others).collect()
+    // A new leader reports 0 until its first contact with the server.
+    let is_online = |one: &Replica| !one.offline && (1..OFFLINE_AFTER_NANOS).contains(&one.active);
+    let others = group.replicas.iter().map(|one| voter(&one.name, &one.peer, is_online(one)));
+    std::iter::once(voter(leader, &group.peer, true)).chain(others).collect()
 }
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = ProbedPod::all(pods, outputs);
     let versions = probed_pods.iter().filter_map(|probed| Some(probed.answer.as_ref().ok()?.server.version.as_str()));
-    let mut topology = voting_group(&probed_pods).topology(workload, common_value(versions, unanswered(&probed_pods)));
-    for (member, subject) in topology.members.iter_mut().zip(&probed_pods) {
-        if let Ok(said) = &subject.answer {
-            add(member, said);
+    let mut topology =
+        voting_group(&probed_pods).topology(workload, common_value(versions, first_probe_error(&probed_pods)));
+    for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
+        if let Ok(answer) = &probed.answer {
+            add_details(member, answer);
         }
     }
     topology.objections.extend(streams::objections(&probed_pods));
     let streams = probed_pods
         .iter()
-        .filter_map(|subject| subject.answer.as_ref().ok())
-        .flat_map(|said| said.streams.iter().flatten());
-    topology.findings.extend(data_without_writes(workload, streams.map(|one| (one_line(&one.name), one.is_led()))));
+        .filter_map(|probed| probed.answer.as_ref().ok())
+        .flat_map(|answer| answer.streams.iter().flatten());
+    topology.findings.extend(data_without_writes(workload, streams.map(|one| (one_line(&one.name), one.has_leader()))));
     topology
 }
 
 /// Adds sessions and streams to what [`VotingGroup`] knows of a member.
-fn add(member: &mut Member, said: &Answer) {
-    let unclassified = said.server.connections;
-    member.name = Some(one_line(&said.server.name)).filter(|name| *name != member.pod.0);
+fn add_details(member: &mut Member, answer: &Answer) {
+    let unclassified = answer.server.connections;
+    member.name = Some(one_line(&answer.server.name)).filter(|name| *name != member.pod.0);
     member.sessions = Known::Value(Sessions { unclassified, ..Sessions::default() });
-    member.share = said.streams.as_ref().ok().map(|streams| count(streams.len(), "stream"));
-    if said.group().is_none() && member.role.value() == Some(&Role::Peer) {
+    member.share = answer.streams.as_ref().ok().map(|streams| count(streams.len(), "stream"));
+    if answer.group().is_none() && member.role.value() == Some(&Role::Peer) {
         member.shown_as = None;
     }
 }

@@ -1,5 +1,5 @@
-# Defines `fetch`, which prints the response to a GET request, and `reach`, which finds the URL of this container's REST API
-# (`base`) and reads the member's state (`own`). Reading needs no credentials.
+# Defines `fetch`, which prints the response to a GET request, and `find_api`, which finds the URL of this container's REST API
+# (`base`) and reads the member's state (`member_state`). Reading needs no credentials.
 port=${APIPORT:-${PATRONI_RESTAPI_LISTEN:-}}
 port=${port##*:}
 port=${port:-8008}
@@ -17,16 +17,16 @@ opener = web.build_opener(web.ProxyHandler({}), web.HTTPSHandler(context=lax))
 sys.stdout.write(opener.open(sys.argv[1], timeout=2).read().decode())' "$1" 2>/dev/null
   fi
 }
-# Some listen on the pod's address only, some use TLS only. With the wrong scheme, the response is no JSON document.
-reach() {
+# Some listen on the pod's address only, some use TLS only. With the wrong scheme, the response is not JSON.
+find_api() {
   for host in 127.0.0.1 "${PATRONI_KUBERNETES_POD_IP-}" "${POD_IP-}" $(hostname -i 2>/dev/null); do
     case "$host" in '') continue ;; *:*) host="[$host]" ;; esac
     for scheme in http https; do
       base="$scheme://$host:$port"
-      own=$(fetch "$base/patroni") || continue
-      case "$own" in '{'*) return ;; esac
+      member_state=$(fetch "$base/patroni") || continue
+      case "$member_state" in '{'*) return ;; esac
     done
   done
   again "Patroni's REST API does not respond on port $port"
 }
-reach
+find_api

@@ -24,7 +24,7 @@ use crate::model::{
     Workload,
 };
 use crate::plan::{Check, EngineCheck, Objection, Verdict};
-use rest::{Cluster, Listed, Rest};
+use rest::{ApiState, Cluster, ClusterMember};
 
 /// The entry in the list of engines.
 pub(super) const ENGINE: Patroni = Patroni;
@@ -55,26 +55,27 @@ impl Engine for Patroni {
     }
 
     fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        let rests: Vec<_> = pods.iter().map(|pod| Rest::read(outputs, pod)).collect();
-        let alias = |rest: &Result<Rest, String>| rest.as_ref().ok().and_then(Rest::name).map(str::to_owned);
-        let probed = |(pod, rest)| ProbedPod { pod, alias: alias(rest), server: Server::read(outputs, pod) };
-        let probed_pods: Vec<_> = pods.iter().copied().zip(&rests).map(probed).collect();
+        let api_states: Vec<_> = pods.iter().map(|pod| ApiState::read(outputs, pod)).collect();
+        let alias =
+            |api_state: &Result<ApiState, String>| api_state.as_ref().ok().and_then(ApiState::name).map(str::to_owned);
+        let probed = |(pod, api_state)| ProbedPod { pod, alias: alias(api_state), server: Server::read(outputs, pod) };
+        let probed_pods: Vec<_> = pods.iter().copied().zip(&api_states).map(probed).collect();
         let mut topology = postgres::topology(&probed_pods);
         let primary_known = topology.primaries().count() == 1;
-        let cluster = cluster(&topology, &rests);
-        for ((member, subject), rest) in topology.members.iter_mut().zip(&probed_pods).zip(&rests) {
-            refine(member, subject, rest.as_ref().ok());
+        let cluster = choose_member_list(&topology, &api_states);
+        for ((member, probed), api_state) in topology.members.iter_mut().zip(&probed_pods).zip(&api_states) {
+            merge_api_state(member, probed, api_state.as_ref().ok());
             if !primary_known && member.sync.is_none() {
-                member.sync = cluster.and_then(|cluster| listed_sync(cluster, subject));
+                member.sync = cluster.and_then(|cluster| listed_sync(cluster, probed));
             }
         }
         keep_slots_of_primaries(&mut topology);
         topology.members_without_pod = members_without_pod(&topology, cluster, &probed_pods);
-        topology.findings.extend(findings(workload, &probed_pods, &rests, cluster));
+        topology.findings.extend(findings(workload, &probed_pods, &api_states, cluster));
         topology
     }
 
-    fn resynced_when(&self, _asked: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
+    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
         Err(no_resync("it is unknown whether Patroni clones an empty member of this StatefulSet from its leader"))
     }
 
@@ -98,7 +99,7 @@ impl Engine for Patroni {
         true
     }
 
-    fn has_failover_manager(&self, _asked: &ProbeAnswers<'_>) -> bool {
+    fn has_failover_manager(&self, _answers: &ProbeAnswers<'_>) -> bool {
         true
     }
 
@@ -112,24 +113,30 @@ impl Engine for Patroni {
 }
 
 /// Chooses the member list to use: the primary's, otherwise the first one.
-fn cluster<'r>(topology: &Topology, rests: &'r [Result<Rest, String>]) -> Option<&'r Cluster> {
-    let lists = || topology.members.iter().zip(rests).filter_map(|(member, rest)| Some((member, rest.as_ref().ok()?)));
+fn choose_member_list<'r>(topology: &Topology, api_states: &'r [Result<ApiState, String>]) -> Option<&'r Cluster> {
+    let lists = || {
+        topology
+            .members
+            .iter()
+            .zip(api_states)
+            .filter_map(|(member, api_state)| Some((member, api_state.as_ref().ok()?)))
+    };
     let of_primary = lists().find(|(member, _)| member.role == Known::Value(Role::Primary));
     of_primary
-        .and_then(|(_, rest)| rest.cluster.as_ref())
-        .or_else(|| lists().find_map(|(_, rest)| rest.cluster.as_ref()))
+        .and_then(|(_, api_state)| api_state.cluster.as_ref())
+        .or_else(|| lists().find_map(|(_, api_state)| api_state.cluster.as_ref()))
 }
 
 /// Adds what the member's REST API reports: the leader of a standby cluster, the source of its WAL, the server's state.
-fn refine(member: &mut Member, probed: &ProbedPod<'_>, rest: Option<&Rest>) {
-    let Some(own) = rest.map(|rest| &rest.own) else { return };
+fn merge_api_state(member: &mut Member, probed: &ProbedPod<'_>, api_state: Option<&ApiState>) {
+    let Some(status) = api_state.map(|api_state| &api_state.status) else { return };
     if member.role == Known::Value(Role::Replica) {
-        if own.role.as_deref() == Some("standby_leader") {
+        if status.role.as_deref() == Some("standby_leader") {
             member.role = Known::Value(Role::StandbyLeader);
         }
-        member.replication = member.replication.take().or_else(|| own.replication_state.as_deref().map(one_line));
+        member.replication = member.replication.take().or_else(|| status.replication_state.as_deref().map(one_line));
     }
-    if let (Err(why), Some(state)) = (&probed.server, &own.state) {
+    if let (Err(why), Some(state)) = (&probed.server, &status.state) {
         let why = format!("{why}; Patroni reports state {}", one_line(state));
         *member = Member { role: Known::unknown(why.clone()), sessions: Known::Unknown(why), ..member.clone() };
     }
@@ -146,8 +153,8 @@ fn listed_sync(cluster: &Cluster, probed: &ProbedPod<'_>) -> Option<SyncState> {
 }
 
 /// Whether an entry of the cluster's list is this pod.
-fn is_listed_as(probed: &ProbedPod<'_>, listed: &Listed) -> bool {
-    probed.is_called(&listed.name) || listed.host.as_deref().is_some_and(|host| probed.is_at(host))
+fn is_listed_as(probed: &ProbedPod<'_>, listed: &ClusterMember) -> bool {
+    probed.has_name(&listed.name) || listed.host.as_deref().is_some_and(|host| probed.has_address(host))
 }
 
 /// Removes the slots on replicas: Patroni keeps them there for the next leader, and advances them itself.
@@ -174,10 +181,10 @@ fn members_without_pod(
 fn findings(
     workload: &Workload,
     probed_pods: &[ProbedPod<'_>],
-    rests: &[Result<Rest, String>],
+    api_states: &[Result<ApiState, String>],
     cluster: Option<&Cluster>,
 ) -> Vec<Finding> {
-    let paused = rests.iter().flatten().any(Rest::is_paused);
+    let paused = api_states.iter().flatten().any(ApiState::is_paused);
     let pause = paused.then(|| Finding {
         severity: Severity::Warning,
         code: Code::FailoverPaused,
@@ -186,18 +193,18 @@ fn findings(
         why: "no automatic failover if the primary fails, and stopped servers are not restarted".to_owned(),
         next: None,
     });
-    let pods = || probed_pods.iter().zip(rests);
-    let unlisted = pods().filter_map(|(probed, rest)| unlisted(probed, rest.as_ref().ok()?, cluster?));
-    let unanswered = pods().filter_map(|(subject, rest)| unanswered(subject, rest.as_ref().err()?));
-    pause.into_iter().chain(scheduled(workload, cluster)).chain(unlisted).chain(unanswered).collect()
+    let pods = || probed_pods.iter().zip(api_states);
+    let unlisted = pods().filter_map(|(probed, api_state)| unlisted_member(probed, api_state.as_ref().ok()?, cluster?));
+    let unresponsive = pods().filter_map(|(probed, api_state)| unresponsive_api(probed, api_state.as_ref().err()?));
+    pause.into_iter().chain(scheduled_switchover(workload, cluster)).chain(unlisted).chain(unresponsive).collect()
 }
 
 /// A scheduled switchover.
-fn scheduled(workload: &Workload, cluster: Option<&Cluster>) -> Option<Finding> {
+fn scheduled_switchover(workload: &Workload, cluster: Option<&Cluster>) -> Option<Finding> {
     let plan = cluster?.scheduled_switchover.as_ref()?;
-    let word = |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);
-    let (from, to) = (word(&plan.from, "the leader"), word(&plan.to, "any member"));
-    let at = word(&plan.at, "an unknown time");
+    let text_or = |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);
+    let (from, to) = (text_or(&plan.from, "the leader"), text_or(&plan.to, "any member"));
+    let at = text_or(&plan.at, "an unknown time");
     Some(Finding {
         severity: Severity::Note,
         code: Code::SwitchoverScheduled,
@@ -209,9 +216,9 @@ fn scheduled(workload: &Workload, cluster: Option<&Cluster>) -> Option<Finding> 
 }
 
 /// A member whose own API responds but that the cluster's list does not contain.
-fn unlisted(probed: &ProbedPod<'_>, rest: &Rest, cluster: &Cluster) -> Option<Finding> {
+fn unlisted_member(probed: &ProbedPod<'_>, api_state: &ApiState, cluster: &Cluster) -> Option<Finding> {
     let listed = cluster.members.iter().any(|listed| is_listed_as(probed, listed));
-    let name = rest.name().filter(|_| !listed)?;
+    let name = api_state.name().filter(|_| !listed)?;
     let pod = format!("pod/{}", probed.pod.meta.name);
     Some(Finding {
         severity: Severity::Warning,
@@ -224,7 +231,7 @@ fn unlisted(probed: &ProbedPod<'_>, rest: &Rest, cluster: &Cluster) -> Option<Fi
 }
 
 /// A server that responds while its Patroni does not.
-fn unanswered(probed: &ProbedPod<'_>, why: &str) -> Option<Finding> {
+fn unresponsive_api(probed: &ProbedPod<'_>, why: &str) -> Option<Finding> {
     let pod = format!("pod/{}", probed.pod.meta.name);
     probed.server.is_ok().then(|| Finding {
         severity: Severity::Warning,

@@ -1,12 +1,12 @@
 //! Recognises Patroni, and finds its container in a pod.
 
-use crate::engine::postgres::{self, said_of_image, words};
+use crate::engine::postgres::{self, describe_image, split_name};
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
 
 /// The ports of PostgreSQL and of Patroni's REST API: only both together are evidence.
 const PORTS: [u16; 2] = [5432, 8008];
 
-/// Labels that only Patroni setups have: the key, and the value if the key alone is no evidence.
+/// Labels that only Patroni setups have: the key, and the value if the key alone is not evidence.
 const LABELS: &[(&str, Option<&str>)] =
     &[("application", Some("spilo")), ("postgres-operator.crunchydata.com/patroni", None)];
 
@@ -14,33 +14,33 @@ const LABELS: &[(&str, Option<&str>)] =
 pub(super) fn recognise(workload: &Workload) -> Option<String> {
     let containers = &workload.template.containers;
     let labels = || [&workload.meta.labels, &workload.template.labels];
-    let label = LABELS.iter().find_map(|(key, wanted)| {
+    let label = LABELS.iter().find_map(|(key, expected)| {
         let value = labels().into_iter().find_map(|labels| labels.get(*key))?;
-        wanted.is_none_or(|wanted| wanted == value).then(|| format!("label {key}={value}"))
+        expected.is_none_or(|expected| expected == value).then(|| format!("label {key}={value}"))
     });
     label
-        .or_else(|| containers.iter().find(|container| has_image(container)).map(said_of_image))
-        .or_else(|| containers.iter().find_map(variable).map(|name| format!("variable {name}")))
+        .or_else(|| containers.iter().find(|container| has_image(container)).map(describe_image))
+        .or_else(|| containers.iter().find_map(find_variable).map(|name| format!("variable {name}")))
         .or_else(|| containers.iter().any(has_ports).then(|| format!("ports {} and {}", PORTS[0], PORTS[1])))
         .or_else(|| containers.iter().any(has_name).then(|| "container patroni".to_owned()))
 }
 
 /// Chooses Patroni's container, otherwise PostgreSQL's.
 pub(super) fn container(pod: &Pod) -> Option<ContainerName> {
-    let signs: [fn(&ContainerSpec) -> bool; 4] =
-        [has_ports, has_image, |container| variable(container).is_some(), has_name];
-    let found = signs.iter().find_map(|sign| pod.containers.iter().find(|container| sign(container)));
+    let matchers: [fn(&ContainerSpec) -> bool; 4] =
+        [has_ports, has_image, |container| find_variable(container).is_some(), has_name];
+    let found = matchers.iter().find_map(|matcher| pod.containers.iter().find(|container| matcher(container)));
     found.map(|container| container.name.clone()).or_else(|| postgres::container(pod))
 }
 
 fn has_image(container: &ContainerSpec) -> bool {
-    let words = words(container.image_base());
-    let is = |name: &str| words.iter().any(|word| word == name);
-    (is("spilo") || is("patroni")) && !is("exporter") && !is("operator")
+    let parts = split_name(container.image_base());
+    let has_part = |name: &str| parts.iter().any(|word| word == name);
+    (has_part("spilo") || has_part("patroni")) && !has_part("exporter") && !has_part("operator")
 }
 
 /// Finds a variable that only Patroni or Spilo uses.
-fn variable(container: &ContainerSpec) -> Option<&str> {
+fn find_variable(container: &ContainerSpec) -> Option<&str> {
     let is_patroni = |name: &&String| name.starts_with("PATRONI_") || name.starts_with("SPILO_");
     container.env_names.iter().find(is_patroni).map(String::as_str)
 }

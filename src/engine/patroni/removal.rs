@@ -5,20 +5,20 @@ use crate::model::{Code, Known, Topology};
 use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Verdict};
 
 /// Plans the removal of a member. Patroni drops the member's slot itself.
-pub(super) fn removal(now: &Topology, request: &RemovalRequest<'_>) -> Removal {
-    let member = now.member(&request.name);
+pub(super) fn removal(topology: &Topology, request: &RemovalRequest<'_>) -> Removal {
+    let member = topology.member(&request.name);
     let name = member.and_then(|member| member.name.as_deref()).unwrap_or(request.name.as_str());
-    let words = format!("Patroni no longer lists {name}");
-    let forgotten = Check::Engine(EngineCheck::new("forgotten", &[("member", name)], words));
-    let mut objections = member.map(postgres::followers).unwrap_or_default();
-    objections.extend(paused(now));
-    let rejoined_when = member.and_then(postgres::streams).into_iter().collect();
-    Removal { objections, removed_when: vec![forgotten], rejoined_when, ..Removal::default() }
+    let description = format!("Patroni no longer lists {name}");
+    let unlisted = Check::Engine(EngineCheck::new("unlisted", &[("member", name)], description));
+    let mut objections = member.map(postgres::check_no_cascade).unwrap_or_default();
+    objections.extend(check_not_paused(topology));
+    let rejoined_when = member.and_then(postgres::streaming_check).into_iter().collect();
+    Removal { objections, removed_when: vec![unlisted], rejoined_when, ..Removal::default() }
 }
 
 /// While paused, Patroni drops no slots and chooses no new synchronous standby.
-fn paused(now: &Topology) -> Option<Objection> {
-    let paused = now.findings.iter().any(|finding| finding.code == Code::FailoverPaused);
+fn check_not_paused(topology: &Topology) -> Option<Objection> {
+    let paused = topology.findings.iter().any(|finding| finding.code == Code::FailoverPaused);
     paused.then(|| {
         Objection::new(
             "paused",
@@ -26,17 +26,17 @@ fn paused(now: &Topology) -> Option<Objection> {
             "Patroni is paused",
             "Patroni must be active while a member is removed",
         )
-        .way_out("run `patronictl resume` first")
+        .hint("run `patronictl resume` first")
     })
 }
 
 /// Judges whether the cluster's list no longer has the member; an unreadable list does not count.
-pub(super) fn judge(check: &EngineCheck, now: &Topology) -> Verdict {
-    let name = check.name("member");
-    if check.code != "forgotten" {
-        return postgres::judge(check, now);
+pub(super) fn judge(check: &EngineCheck, topology: &Topology) -> Verdict {
+    let name = check.param("member");
+    if check.code != "unlisted" {
+        return postgres::judge(check, topology);
     }
-    match &now.members_without_pod {
+    match &topology.members_without_pod {
         Known::Unknown(why) => Verdict::unknown(format!("the member list of Patroni is unknown ({why})")),
         Known::Value(names) if names.iter().any(|one| one == name) => {
             Verdict::not_yet(format!("Patroni still lists {name}: it drops a member when its ttl expires"))

@@ -22,9 +22,9 @@ pub(super) fn probe(container: &ContainerName) -> Probe {
 
 /// The responses from one pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Rest {
+pub(super) struct ApiState {
     /// The member's current state.
-    pub(super) own: Own,
+    pub(super) status: MemberStatus,
     /// The cluster as stored in the DCS: up to `ttl` (30 s) old, so a dead member can still look healthy. `None` while the
     /// DCS does not respond.
     pub(super) cluster: Option<Cluster>,
@@ -32,7 +32,7 @@ pub(super) struct Rest {
 
 /// The response to `GET /patroni`, without unused fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(super) struct Own {
+pub(super) struct MemberStatus {
     /// `running`, `starting`, `stopped`, `crashed`, ...
     pub(super) state: Option<String>,
     /// `primary` (`master` before 4.0), `replica`, `standby_leader`.
@@ -56,16 +56,16 @@ pub(super) struct Identity {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(super) struct Cluster {
     /// The members in the DCS.
-    pub(super) members: Vec<Listed>,
+    pub(super) members: Vec<ClusterMember>,
     /// Whether the cluster is paused; absent if not.
     pub(super) pause: Option<bool>,
     /// The scheduled switchover, if there is one.
-    pub(super) scheduled_switchover: Option<Scheduled>,
+    pub(super) scheduled_switchover: Option<ScheduledSwitchover>,
 }
 
 /// A member in the cluster's list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(super) struct Listed {
+pub(super) struct ClusterMember {
     /// The member's name.
     pub(super) name: String,
     /// `leader`, `standby_leader`, `replica`, `sync_standby`, `quorum_standby`.
@@ -85,7 +85,7 @@ pub(super) struct Listed {
 
 /// A scheduled switchover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(super) struct Scheduled {
+pub(super) struct ScheduledSwitchover {
     /// The time, as Patroni formats it.
     pub(super) at: Option<String>,
     /// The current leader.
@@ -94,20 +94,20 @@ pub(super) struct Scheduled {
     pub(super) to: Option<String>,
 }
 
-impl Listed {
+impl ClusterMember {
     /// Whether it is the leader, including the leader of a standby cluster.
-    pub(super) fn leads(&self) -> bool {
+    pub(super) fn is_leader(&self) -> bool {
         matches!(self.role.as_deref(), Some("leader" | "standby_leader"))
     }
 
     /// Whether it receives WAL; before 3.0.4 Patroni reports only that it runs.
-    pub(super) fn streams(&self) -> bool {
+    pub(super) fn is_streaming(&self) -> bool {
         matches!(self.state.as_deref(), Some("streaming" | "running"))
     }
 
     /// Whether its tags exclude it from becoming the leader: `nofailover` or, since 3.2 and only without the former,
     /// `failover_priority`.
-    pub(super) fn is_barred(&self) -> bool {
+    pub(super) fn is_nofailover(&self) -> bool {
         match self.tags.get("nofailover") {
             None | Some(Value::Null) => {
                 let priority = self.tags.get("failover_priority").and_then(Value::as_i64);
@@ -118,34 +118,34 @@ impl Listed {
     }
 }
 
-impl Rest {
+impl ApiState {
     /// Reads the output of one pod; anything but the two complete documents is an error.
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let mut lines = answer::stdout_of(outputs, pod, ID)?.lines();
-        let own = document(lines.next(), "patroni ")?.ok_or("empty output")?;
-        let cluster = document(lines.next(), "cluster ")?;
+        let status = parse_document(lines.next(), "patroni ")?.ok_or("empty output")?;
+        let cluster = parse_document(lines.next(), "cluster ")?;
         match lines.next() {
-            None => Ok(Self { own, cluster }),
+            None => Ok(Self { status, cluster }),
             Some(_) => Err("unexpected output: more than two lines".to_owned()),
         }
     }
 
     /// Returns the member's name.
     pub(super) fn name(&self) -> Option<&str> {
-        self.own.patroni.as_ref()?.name.as_deref()
+        self.status.patroni.as_ref()?.name.as_deref()
     }
 
     /// Whether the member or its cluster reports a pause.
     pub(super) fn is_paused(&self) -> bool {
         let cluster = self.cluster.as_ref().and_then(|cluster| cluster.pause);
-        self.own.pause == Some(true) || cluster == Some(true)
+        self.status.pause == Some(true) || cluster == Some(true)
     }
 }
 
 /// Parses the document after a keyword, if there is a line.
-fn document<'a, T: Deserialize<'a>>(line: Option<&'a str>, word: &str) -> Result<Option<T>, String> {
+fn parse_document<'a, T: Deserialize<'a>>(line: Option<&'a str>, keyword: &str) -> Result<Option<T>, String> {
     let Some(line) = line else { return Ok(None) };
-    let text = line.strip_prefix(word).ok_or_else(|| format!("unexpected output: no {word}document"))?;
+    let text = line.strip_prefix(keyword).ok_or_else(|| format!("unexpected output: no {keyword}document"))?;
     let read = serde_json::from_str(text);
     read.map(Some).map_err(|error| answer::one_line(&format!("unexpected output: {error}")))
 }

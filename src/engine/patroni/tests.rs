@@ -1,5 +1,5 @@
 use super::ENGINE;
-use crate::engine::tests::{judge, pod, printed, read, recorded, without_pod};
+use crate::engine::tests::{judge, pod, probe_stdout, read, recorded, without_pod};
 use crate::engine::{Engine, recognise};
 use crate::model::{
     Code, ContainerSpec, Known, Member, Pod, ProbeOutput, Role, Sessions, Severity, SyncRule, SyncState, Topology,
@@ -11,17 +11,17 @@ fn document(file: &str) -> String {
     recorded(&format!("patroni/4/{file}.json")).trim().to_owned()
 }
 
-fn rest(pod: &str, own: &str, cluster: Option<&str>) -> ProbeOutput {
-    let own = document(own).replace("\"name\": \"pg-1\"", &format!("\"name\": \"{pod}\""));
-    let own = own.replace("\"name\": \"pg-2\"", &format!("\"name\": \"{pod}\""));
+fn rest(pod: &str, status: &str, cluster: Option<&str>) -> ProbeOutput {
+    let status = document(status).replace("\"name\": \"pg-1\"", &format!("\"name\": \"{pod}\""));
+    let status = status.replace("\"name\": \"pg-2\"", &format!("\"name\": \"{pod}\""));
     let cluster = cluster.map(|file| format!("cluster {}\n", document(file))).unwrap_or_default();
-    printed(pod, "patroni", &format!("patroni {own}\n{cluster}"))
+    probe_stdout(pod, "patroni", &format!("patroni {status}\n{cluster}"))
 }
 
 /// Uses the recording of a plain server for a Patroni member; `db-0` was the primary.
 fn sql(pod: &str, file: &str) -> ProbeOutput {
     let text = recorded(&format!("postgres/15/{file}.json"));
-    printed(pod, "postgres", &text.replace("\"db-1\"", "\"pg-0\"").replace("\"db-2\"", "\"pg-2\""))
+    probe_stdout(pod, "postgres", &text.replace("\"db-1\"", "\"pg-0\"").replace("\"db-2\"", "\"pg-2\""))
 }
 
 fn pods() -> [Pod; 3] {
@@ -44,7 +44,7 @@ fn roles(topology: &Topology) -> Vec<Option<Role>> {
     topology.members.iter().map(|member| member.role.value().copied()).collect()
 }
 
-fn found(topology: &Topology) -> Vec<(Severity, Code, &str)> {
+fn findings(topology: &Topology) -> Vec<(Severity, Code, &str)> {
     topology.findings.iter().map(|finding| (finding.severity, finding.code, finding.message.as_str())).collect()
 }
 
@@ -52,7 +52,7 @@ fn found(topology: &Topology) -> Vec<(Severity, Code, &str)> {
 fn a_healthy_cluster_has_no_findings() {
     let topology = with_cluster("cluster-healthy");
     assert_eq!(roles(&topology), [Some(Role::Replica), Some(Role::Primary), Some(Role::Replica)]);
-    assert_eq!(found(&topology), []);
+    assert_eq!(findings(&topology), []);
     assert_eq!(without_pod(&topology), Some(vec![]));
     assert_eq!(topology.members[0].replication.as_deref(), Some("streaming"));
     assert_eq!(topology.members[0].name, None);
@@ -62,9 +62,9 @@ fn a_healthy_cluster_has_no_findings() {
 /// Reads the recorded output of both queries from a real cluster.
 fn scene(name: &str, answering: &[&str]) -> Topology {
     let both = |pod: &&str| {
-        let own = recorded(&format!("patroni/4/{name}-{pod}.rest.txt"));
+        let status = recorded(&format!("patroni/4/{name}-{pod}.rest.txt"));
         let server = recorded(&format!("patroni/4/{name}-{pod}.sql.json"));
-        [printed(pod, "patroni", &own), printed(pod, "postgres", &server)]
+        [probe_stdout(pod, "patroni", &status), probe_stdout(pod, "postgres", &server)]
     };
     let outputs: Vec<_> = answering.iter().flat_map(both).collect();
     read(&ENGINE, &pods(), &outputs)
@@ -81,7 +81,7 @@ fn synchronous_mode_is_read_from_postgres() {
     let states: Vec<_> = topology.members.iter().map(|member| member.sync).collect();
     assert_eq!(states, [None, Some(SyncState::Async), Some(SyncState::Sync)]);
     assert_eq!(topology.sync, Some(rule("\"pg-2\"", 1)));
-    assert_eq!((found(&topology), without_pod(&topology)), (vec![], Some(vec![])));
+    assert_eq!((findings(&topology), without_pod(&topology)), (vec![], Some(vec![])));
     // Patroni's own sessions do not count, and neither do the slots that it keeps on replicas.
     assert!(topology.members.iter().all(|member| member.sessions == Known::Value(Sessions::default())));
     let slots: Vec<_> =
@@ -104,31 +104,31 @@ fn a_dead_member_is_unknown_although_patroni_lists_it_as_running() {
             .contains(r#""name": "pg-2", "role": "quorum_standby", "state": "running""#)
     );
     let topology = scene("died", &["pg-0", "pg-1"]);
-    let silent = Member { slot: Some("pg_2".to_owned()), ..Member::unknown("pg-2".into(), "not queried") };
-    assert_eq!(topology.members[2], silent);
+    let unresponsive = Member { slot: Some("pg_2".to_owned()), ..Member::unknown("pg-2".into(), "not queried") };
+    assert_eq!(topology.members[2], unresponsive);
     assert_eq!(topology.sync, Some(rule("ANY 1 (\"pg-1\",\"pg-2\")", 1)));
-    assert_eq!((found(&topology), without_pod(&topology)), (vec![], Some(vec![])));
+    assert_eq!((findings(&topology), without_pod(&topology)), (vec![], Some(vec![])));
 }
 
 #[test]
 fn a_paused_cluster_is_a_finding() {
     let topology = with_cluster("cluster-paused");
     let message = "Patroni is paused on statefulset/db";
-    assert_eq!(found(&topology), [(Severity::Warning, Code::FailoverPaused, message)]);
+    assert_eq!(findings(&topology), [(Severity::Warning, Code::FailoverPaused, message)]);
 }
 
 #[test]
 fn a_scheduled_switchover_is_a_finding() {
     let topology = with_cluster("cluster-with-scheduled-switchover");
     let message = "Patroni switchover of statefulset/db from pg-1 to pg-2 is scheduled for 2030-01-01T00:00:00+00:00";
-    assert_eq!(found(&topology), [(Severity::Note, Code::SwitchoverScheduled, message)]);
+    assert_eq!(findings(&topology), [(Severity::Note, Code::SwitchoverScheduled, message)]);
 }
 
 #[test]
 fn a_running_pod_that_patroni_does_not_list_is_a_finding() {
     let topology = with_cluster("cluster-replica-down");
     let message = "pod/pg-0 runs, but Patroni does not list its member pg-0";
-    assert_eq!(found(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
+    assert_eq!(findings(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
 }
 
 #[test]
@@ -164,30 +164,33 @@ fn members_are_still_known_while_the_dcs_is_down() {
     outputs.extend(["pg-0", "pg-1", "pg-2"].map(|pod| rest(pod, "patroni-dcs-down", None)));
     let topology = read(&ENGINE, &pods(), &outputs);
     assert_eq!(roles(&topology), [Some(Role::Replica), Some(Role::Primary), Some(Role::Replica)]);
-    assert_eq!((found(&topology), without_pod(&topology)), (vec![], None));
+    assert_eq!((findings(&topology), without_pod(&topology)), (vec![], None));
     // A member that Patroni may still list is not removed.
-    let words = "Patroni no longer lists pg-3".to_owned();
-    let forgotten = EngineCheck::new("forgotten", &[("member", "pg-3")], words);
+    let description = "Patroni no longer lists pg-3".to_owned();
+    let forgotten = EngineCheck::new("unlisted", &[("member", "pg-3")], description);
     let why = "the member list of Patroni is unknown (no member returns it)";
     assert_eq!(judge(&ENGINE, &pods(), &outputs, &forgotten), Verdict::unknown(why));
 }
 
 #[test]
-fn the_leader_of_a_standby_cluster_is_no_primary() {
+fn the_leader_of_a_standby_cluster_is_not_a_primary() {
     // Not recorded: the role is inserted into a recording, as Patroni's source code writes it.
-    let leads = document("patroni-on-replica").replace("\"role\": \"replica\"", "\"role\": \"standby_leader\"");
-    let outputs = [sql("pg-2", "healthy-db-2"), printed("pg-2", "patroni", &format!("patroni {leads}\n"))];
+    let standby_leader =
+        document("patroni-on-replica").replace("\"role\": \"replica\"", "\"role\": \"standby_leader\"");
+    let outputs =
+        [sql("pg-2", "healthy-db-2"), probe_stdout("pg-2", "patroni", &format!("patroni {standby_leader}\n"))];
     assert_eq!(roles(&read(&ENGINE, &pods(), &outputs)), [None, None, Some(Role::StandbyLeader)]);
-    let outputs = [sql("pg-2", "healthy-db-0"), printed("pg-2", "patroni", &format!("patroni {leads}\n"))];
+    let outputs =
+        [sql("pg-2", "healthy-db-0"), probe_stdout("pg-2", "patroni", &format!("patroni {standby_leader}\n"))];
     assert_eq!(roles(&read(&ENGINE, &pods(), &outputs)), [None, None, Some(Role::Primary)]);
 }
 
 #[test]
 fn a_member_whose_name_differs_from_its_pod_is_matched_by_its_own_api() {
     let mut outputs = vec![sql("db-0", "sync-first-db-0"), sql("db-1", "healthy-db-1")];
-    let own = document("patroni-on-replica").replace("\"name\": \"pg-2\"", "\"name\": \"pg-0\"");
+    let status = document("patroni-on-replica").replace("\"name\": \"pg-2\"", "\"name\": \"pg-0\"");
     let listed = document("cluster-healthy");
-    outputs.push(printed("db-1", "patroni", &format!("patroni {own}\ncluster {listed}\n")));
+    outputs.push(probe_stdout("db-1", "patroni", &format!("patroni {status}\ncluster {listed}\n")));
     let topology = read(&ENGINE, &["db-0", "db-1"].map(pod), &outputs);
     assert_eq!(topology.members[1].name.as_deref(), Some("pg-0"));
     assert_eq!(topology.members[1].sync, Some(SyncState::Sync));
@@ -196,26 +199,26 @@ fn a_member_whose_name_differs_from_its_pod_is_matched_by_its_own_api() {
 
 #[test]
 fn a_patroni_that_does_not_respond_while_its_server_does_is_a_finding() {
-    let topology = read(&ENGINE, &[pod("pg-1")], &[sql("pg-1", "healthy-db-0"), printed("pg-1", "patroni", "")]);
+    let topology = read(&ENGINE, &[pod("pg-1")], &[sql("pg-1", "healthy-db-0"), probe_stdout("pg-1", "patroni", "")]);
     let message = "Patroni on pod/pg-1 does not respond: empty output";
-    assert_eq!(found(&topology), [(Severity::Warning, Code::ProbeFailed, message)]);
+    assert_eq!(findings(&topology), [(Severity::Warning, Code::ProbeFailed, message)]);
     assert_eq!(roles(&topology), [Some(Role::Primary)]);
 }
 
 #[test]
 fn the_reason_for_an_unknown_role_includes_patronis_state() {
     let starting = document("patroni-on-replica").replace("\"state\": \"running\"", "\"state\": \"starting\"");
-    let topology = read(&ENGINE, &[pod("pg-2")], &[printed("pg-2", "patroni", &format!("patroni {starting}\n"))]);
+    let topology = read(&ENGINE, &[pod("pg-2")], &[probe_stdout("pg-2", "patroni", &format!("patroni {starting}\n"))]);
     assert_eq!(topology.members[0].role, Known::unknown("not queried; Patroni reports state starting"));
 }
 
 #[test]
 fn truncated_output_adds_no_member_or_switchover() {
-    let own = document("patroni-on-replica");
-    let whole = format!("patroni {own}\ncluster {}", document("cluster-with-scheduled-switchover"));
-    let kept = own.len() + "patroni ".len();
+    let status = document("patroni-on-replica");
+    let whole = format!("patroni {status}\ncluster {}", document("cluster-with-scheduled-switchover"));
+    let kept = status.len() + "patroni ".len();
     for end in 0..whole.len() {
-        let outputs = [sql("pg-2", "healthy-db-2"), printed("pg-2", "patroni", &whole[..end])];
+        let outputs = [sql("pg-2", "healthy-db-2"), probe_stdout("pg-2", "patroni", &whole[..end])];
         let topology = read(&ENGINE, &[pod("pg-2")], &outputs);
         let codes: Vec<_> = topology.findings.iter().map(|finding| finding.code).collect();
         let complete = end == kept || end == kept + 1;

@@ -4,34 +4,34 @@ use super::server::Server;
 use crate::engine::answer::one_line;
 use crate::model::{Code, Finding, Pod, Severity};
 
-/// From this age on, a prepared transaction counts as forgotten: a running transaction manager finishes within seconds.
-const FORGOTTEN_MS: i64 = 60 * 60 * 1000;
+/// A prepared transaction at least this old counts as orphaned: a running transaction manager finishes within seconds.
+const ORPHANED_AFTER_MS: i64 = 60 * 60 * 1000;
 
 /// Lists the findings of one server.
-pub(super) fn of_server(pod: &Pod, server: &Server) -> Vec<Finding> {
+pub(super) fn server_findings(pod: &Pod, server: &Server) -> Vec<Finding> {
     let subject = format!("pod/{}", pod.meta.name);
     if server.in_recovery {
-        delayed(&subject, server).into_iter().collect()
+        replay_delayed(&subject, server).into_iter().collect()
     } else {
-        archiving(&subject, server).into_iter().chain(prepared(&subject, server)).collect()
+        archiving_fails(&subject, server).into_iter().chain(orphaned_prepared_transactions(&subject, server)).collect()
     }
 }
 
 /// A replica with a configured replay delay.
-fn delayed(subject: &str, server: &Server) -> Option<Finding> {
+fn replay_delayed(subject: &str, server: &Server) -> Option<Finding> {
     let delay_ms = server.settings.recovery_min_apply_delay.as_deref()?.parse().ok().filter(|delay| *delay > 0)?;
     Some(Finding {
         severity: Severity::Note,
         code: Code::ReplayDelayed,
         subject: subject.to_owned(),
-        message: format!("{subject} replays WAL {} late (`recovery_min_apply_delay`)", span(delay_ms)),
+        message: format!("{subject} replays WAL {} late (`recovery_min_apply_delay`)", format_duration(delay_ms)),
         why: "the delay is configured; the replica must catch up before it can be promoted".to_owned(),
         next: None,
     })
 }
 
 /// A primary that fails to archive its WAL.
-fn archiving(subject: &str, server: &Server) -> Option<Finding> {
+fn archiving_fails(subject: &str, server: &Server) -> Option<Finding> {
     let archiver = server.archiver.as_ref().filter(|archiver| archiver.fails == Some(true))?;
     let file = archiver.last_failed_wal.as_deref().map(one_line).unwrap_or_default();
     let failures = archiver.failed_count.map(|count| format!(" ({count} failed attempts)")).unwrap_or_default();
@@ -45,10 +45,10 @@ fn archiving(subject: &str, server: &Server) -> Option<Finding> {
     })
 }
 
-/// A primary with forgotten prepared transactions.
-fn prepared(subject: &str, server: &Server) -> Option<Finding> {
+/// A primary with orphaned prepared transactions.
+fn orphaned_prepared_transactions(subject: &str, server: &Server) -> Option<Finding> {
     let prepared = server.prepared.as_ref()?;
-    let oldest_ms = prepared.oldest_ms.filter(|age| *age >= FORGOTTEN_MS)?;
+    let oldest_ms = prepared.oldest_ms.filter(|age| *age >= ORPHANED_AFTER_MS)?;
     Some(Finding {
         severity: Severity::Warning,
         code: Code::PreparedTransactions,
@@ -56,7 +56,7 @@ fn prepared(subject: &str, server: &Server) -> Option<Finding> {
         message: format!(
             "{subject} has {} prepared transactions, the oldest is {} old",
             prepared.count,
-            span(oldest_ms)
+            format_duration(oldest_ms)
         ),
         why: "they hold locks and block VACUUM, even after a restart or a promotion".to_owned(),
         next: None,
@@ -64,7 +64,7 @@ fn prepared(subject: &str, server: &Server) -> Option<Finding> {
 }
 
 /// Formats a duration with its two largest units.
-fn span(milliseconds: i64) -> String {
+fn format_duration(milliseconds: i64) -> String {
     let (seconds, minutes, hours) = (milliseconds / 1000, milliseconds / 60_000, milliseconds / 3_600_000);
     match (hours, minutes % 60, seconds % 60) {
         (0, 0, 0) => format!("{milliseconds}ms"),
@@ -78,7 +78,7 @@ fn span(milliseconds: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::span;
+    use super::format_duration;
 
     #[test]
     fn durations_have_at_most_two_units() {
@@ -91,7 +91,7 @@ mod tests {
             (11_520_000, "3h12m"),
         ];
         for (milliseconds, text) in cases {
-            assert_eq!(span(milliseconds), text);
+            assert_eq!(format_duration(milliseconds), text);
         }
     }
 }

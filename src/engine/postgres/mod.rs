@@ -1,6 +1,6 @@
 //! PostgreSQL with plain streaming replication.
 //!
-//! One `psql` call per pod runs one statement over the local socket and returns one JSON document (`ask.sql`).
+//! One `psql` call per pod runs one statement over the local socket and returns one JSON document (`probe.sql`).
 //! `pg_is_in_recovery()` decides the role. `tests/data/postgres` was recorded from PostgreSQL 15.18 and 17.11.
 
 mod findings;
@@ -21,9 +21,9 @@ use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Wo
 use crate::plan::{Check, EngineCheck, Objection, Verdict};
 
 pub(super) use probe::probe;
-pub(super) use promotion::{Failover, manner, measure_data_loss};
-pub(super) use recognise::{container, said_of_image, words};
-pub(super) use removal::{followers, judge, streams};
+pub(super) use promotion::{Failover, describe_data_loss, measure_data_loss};
+pub(super) use recognise::{container, describe_image, split_name};
+pub(super) use removal::{check_no_cascade, judge, streaming_check};
 pub(super) use server::Server;
 pub(super) use topology::{ProbedPod, topology};
 
@@ -60,7 +60,7 @@ impl Engine for Postgres {
         topology(&probed_pods)
     }
 
-    fn resynced_when(&self, _asked: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
+    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
         Err(no_resync("PostgreSQL runs `initdb` on an empty volume, unless the image clones the primary"))
     }
 

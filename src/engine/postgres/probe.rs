@@ -18,12 +18,12 @@ pub(in crate::engine) fn probe(container: &ContainerName) -> Probe {
 }
 
 /// Builds the command of a script that changes something, or whose output another command reads.
-pub(super) fn change(script: &str, words: &[&str]) -> Vec<String> {
+pub(super) fn script_argv(script: &str, args: &[&str]) -> Vec<String> {
     let client = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("settings.sh"));
-    change_argv(&[client, script].concat(), words)
+    change_argv(&[client, script].concat(), args)
 }
 
 /// Builds the command for statements that change something.
-pub(super) fn run(statements: &str) -> Vec<String> {
-    change(include_str!("run.sh"), &[statements])
+pub(super) fn sql_argv(statements: &str) -> Vec<String> {
+    script_argv(include_str!("run.sh"), &[statements])
 }

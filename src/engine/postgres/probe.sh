@@ -1,8 +1,8 @@
 # Runs the statement $1.
-ask() { psql -XAtqw "$@" -U "${user:-postgres}" -d postgres -c "$statement"; }
+query() { psql -XAtqw "$@" -U "${user:-postgres}" -d postgres -c "$statement"; }
 statement=$1
-ask
+query
 code=$?
 # Exit code 2: no connection. Some servers accept root over TCP only.
-if [ "$code" -eq 2 ]; then ask -h 127.0.0.1; code=$?; fi
+if [ "$code" -eq 2 ]; then query -h 127.0.0.1; code=$?; fi
 exit "$code"

@@ -12,7 +12,7 @@ const SERVER_WORDS: &[&str] =
     &["postgres", "postgresql", "postgis", "timescaledb", "pgvector", "citus", "spilo", "paradedb", "pgduckdb"];
 
 /// Words in the image or container names of sidecars and tools.
-const OTHER_WORDS: &[&str] = &[
+const SIDECAR_WORDS: &[&str] = &[
     "exporter",
     "metrics",
     "pgbouncer",
@@ -43,7 +43,7 @@ const SERVER_ENV: &[&str] = &["PGDATA", "POSTGRES_INITDB_ARGS", "POSTGRES_HOST_A
 
 /// Returns the evidence for PostgreSQL, the image first: it is the most reliable.
 pub(super) fn recognise(workload: &Workload) -> Option<String> {
-    let servers: Vec<_> = workload.template.containers.iter().filter(|container| !is_other(container)).collect();
+    let servers: Vec<_> = workload.template.containers.iter().filter(|container| !is_sidecar(container)).collect();
     let labels = [&workload.meta.labels, &workload.template.labels];
     by_image(&servers)
         .or_else(|| by_label(&labels, &servers))
@@ -52,13 +52,13 @@ pub(super) fn recognise(workload: &Workload) -> Option<String> {
 }
 
 fn by_image(servers: &[&ContainerSpec]) -> Option<String> {
-    servers.iter().find(|container| is_server_image(container)).map(|container| said_of_image(container))
+    servers.iter().find(|container| is_server_image(container)).map(|container| describe_image(container))
 }
 
 fn by_label(labels: &[&BTreeMap<String, String>], servers: &[&ContainerSpec]) -> Option<String> {
     let name = labels.iter().find_map(|labels| labels.get("app.kubernetes.io/name"))?;
-    let fits = !servers.is_empty() && matches!(name.as_str(), "postgresql" | "postgres" | "postgresql-ha");
-    fits.then(|| format!("label app.kubernetes.io/name={name}"))
+    let matches = !servers.is_empty() && matches!(name.as_str(), "postgresql" | "postgres" | "postgresql-ha");
+    matches.then(|| format!("label app.kubernetes.io/name={name}"))
 }
 
 fn by_port(servers: &[&ContainerSpec]) -> Option<String> {
@@ -72,14 +72,14 @@ fn by_env(servers: &[&ContainerSpec]) -> Option<String> {
 }
 
 /// Formats the image without its registry: `image postgres:15`.
-pub(in crate::engine) fn said_of_image(container: &ContainerSpec) -> String {
+pub(in crate::engine) fn describe_image(container: &ContainerSpec) -> String {
     let tag = container.image_tag().map(|tag| format!(":{tag}")).unwrap_or_default();
     format!("image {}{tag}", container.image_base())
 }
 
 /// Chooses the server's container: by image and port, by image, by port, or the only container.
 pub(in crate::engine) fn container(pod: &Pod) -> Option<ContainerName> {
-    let servers = || pod.containers.iter().filter(|container| !is_other(container));
+    let servers = || pod.containers.iter().filter(|container| !is_sidecar(container));
     let listens = |container: &&ContainerSpec| container.ports.contains(&PORT);
     let only = || if let [only] = pod.containers.as_slice() { Some(only) } else { None };
     servers()
@@ -92,20 +92,23 @@ pub(in crate::engine) fn container(pod: &Pod) -> Option<ContainerName> {
 }
 
 fn is_server_image(container: &ContainerSpec) -> bool {
-    words(container.image_base()).iter().any(|word| SERVER_WORDS.contains(&word.as_str()))
+    split_name(container.image_base()).iter().any(|word| SERVER_WORDS.contains(&word.as_str()))
 }
 
 /// Whether the image or the container name is that of a sidecar or a tool.
-fn is_other(container: &ContainerSpec) -> bool {
-    let image = words(container.image_base());
-    let name = words(container.name.as_str());
-    image.iter().chain(&name).any(|word| OTHER_WORDS.contains(&word.as_str()))
+fn is_sidecar(container: &ContainerSpec) -> bool {
+    let image = split_name(container.image_base());
+    let name = split_name(container.name.as_str());
+    image.iter().chain(&name).any(|word| SIDECAR_WORDS.contains(&word.as_str()))
 }
 
 /// Splits a name into lower-case words without trailing version digits.
-pub(in crate::engine) fn words(name: &str) -> Vec<String> {
-    let bare = |word: &str| word.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_ascii_lowercase();
-    name.split(|letter: char| !letter.is_ascii_alphanumeric()).map(bare).filter(|word| !word.is_empty()).collect()
+pub(in crate::engine) fn split_name(name: &str) -> Vec<String> {
+    let strip_version = |word: &str| word.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_ascii_lowercase();
+    name.split(|letter: char| !letter.is_ascii_alphanumeric())
+        .map(strip_version)
+        .filter(|word| !word.is_empty())
+        .collect()
 }
 
 #[cfg(test)]
@@ -122,13 +125,13 @@ mod tests {
         }
     }
 
-    fn said(containers: Vec<ContainerSpec>) -> Option<String> {
+    fn evidence(containers: Vec<ContainerSpec>) -> Option<String> {
         let mut workload = Workload::default();
         workload.template.containers = containers;
         recognise(&workload)
     }
 
-    fn chosen(containers: Vec<ContainerSpec>) -> Option<String> {
+    fn chosen_container(containers: Vec<ContainerSpec>) -> Option<String> {
         container(&Pod { containers, ..Pod::default() }).map(|name| name.0)
     }
 
@@ -144,7 +147,7 @@ mod tests {
             ("supabase/postgres:15.1", "image postgres:15.1"),
             ("example/postgres15", "image postgres15"),
         ] {
-            assert_eq!(said(vec![spec("db", image, &[], &[])]).as_deref(), Some(by), "{image}");
+            assert_eq!(evidence(vec![spec("db", image, &[], &[])]).as_deref(), Some(by), "{image}");
         }
     }
 
@@ -159,10 +162,10 @@ mod tests {
             "prodrigestivill/postgres-backup-local",
             "supabase/postgres-meta",
         ] {
-            assert_eq!(said(vec![spec("c", image, &[5432], &[])]), None, "{image}");
+            assert_eq!(evidence(vec![spec("c", image, &[5432], &[])]), None, "{image}");
         }
-        assert_eq!(said(vec![spec("api", "postgrest/postgrest", &[3000], &[])]), None);
-        assert_eq!(said(vec![spec("app", "example/shop", &[8080], &["POSTGRES_PASSWORD"])]), None);
+        assert_eq!(evidence(vec![spec("api", "postgrest/postgrest", &[3000], &[])]), None);
+        assert_eq!(evidence(vec![spec("app", "example/shop", &[8080], &["POSTGRES_PASSWORD"])]), None);
     }
 
     #[test]
@@ -171,8 +174,11 @@ mod tests {
         workload.template.containers = vec![spec("db", "example/database", &[5432], &["PGDATA"])];
         workload.template.labels.insert("app.kubernetes.io/name".into(), "postgresql".into());
         assert_eq!(recognise(&workload).as_deref(), Some("label app.kubernetes.io/name=postgresql"));
-        assert_eq!(said(vec![spec("db", "example/database", &[5432], &[])]).as_deref(), Some("port 5432"));
-        assert_eq!(said(vec![spec("db", "example/database", &[], &["PGDATA"])]).as_deref(), Some("variable PGDATA"));
+        assert_eq!(evidence(vec![spec("db", "example/database", &[5432], &[])]).as_deref(), Some("port 5432"));
+        assert_eq!(
+            evidence(vec![spec("db", "example/database", &[], &["PGDATA"])]).as_deref(),
+            Some("variable PGDATA")
+        );
     }
 
     #[test]
@@ -181,9 +187,12 @@ mod tests {
         let pooler = || spec("pgbouncer", "bitnami/pgbouncer", &[5432], &[]);
         let copy = || spec("replication-cert-copy", "crunchy-postgres:15", &[], &[]);
         let server = || spec("database", "crunchy-postgres:15", &[5432], &[]);
-        assert_eq!(chosen(vec![exporter(), pooler(), copy(), server()]).as_deref(), Some("database"));
-        assert_eq!(chosen(vec![pooler(), spec("main", "example/database", &[5432], &[])]).as_deref(), Some("main"));
-        assert_eq!(chosen(vec![exporter(), spec("main", "example/database", &[], &[])]), None);
-        assert_eq!(chosen(vec![spec("main", "example/database", &[], &[])]).as_deref(), Some("main"));
+        assert_eq!(chosen_container(vec![exporter(), pooler(), copy(), server()]).as_deref(), Some("database"));
+        assert_eq!(
+            chosen_container(vec![pooler(), spec("main", "example/database", &[5432], &[])]).as_deref(),
+            Some("main")
+        );
+        assert_eq!(chosen_container(vec![exporter(), spec("main", "example/database", &[], &[])]), None);
+        assert_eq!(chosen_container(vec![spec("main", "example/database", &[], &[])]).as_deref(), Some("main"));
     }
 }

@@ -1,3 +1,3 @@
 # Runs the statements $1, and returns their output.
-printed=$(printf '%s\n' "$1" | on)
-ok "$printed"
+rows=$(printf '%s\n' "$1" | sql)
+ok "$rows"

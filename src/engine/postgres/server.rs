@@ -9,7 +9,7 @@ use super::probe;
 use crate::engine::answer;
 use crate::model::{Known, Pod, ProbeOutput, Sessions};
 
-/// The document that `ask.sql` returns. A missing field means that it could not be read, never zero.
+/// The document that `probe.sql` returns. A missing field means that it could not be read, never zero.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(in crate::engine) struct Server {
     /// `server_version`, such as "15.18 (Debian 15.18-0+deb12u1)".
@@ -192,7 +192,7 @@ impl Server {
     }
 
     /// Returns the end of the server's WAL. On a standby that includes received WAL: it is replayed before a promotion.
-    pub(super) fn has(&self) -> Option<Lsn> {
+    pub(super) fn wal_end(&self) -> Option<Lsn> {
         if self.in_recovery { self.receive_lsn.max(self.replay_lsn) } else { self.current_lsn }
     }
 
@@ -207,11 +207,11 @@ impl Server {
     }
 
     /// Counts the WAL files that wait for the archiver; `None` if archiving is off or its state is unknown.
-    pub(super) fn unarchived(&self) -> Option<u64> {
+    pub(super) fn unarchived_files(&self) -> Option<u64> {
         let archives = matches!(self.settings.archive_mode.as_deref(), Some("on" | "always"));
-        let done = segment(self.archiver.as_ref().filter(|_| archives)?.last_archived_wal.as_deref()?)?;
-        let now = segment(self.wal_file.as_deref()?)?;
-        Some(now.saturating_sub(done).saturating_sub(1))
+        let archived = segment(self.archiver.as_ref().filter(|_| archives)?.last_archived_wal.as_deref()?)?;
+        let current = segment(self.wal_file.as_deref()?)?;
+        Some(current.saturating_sub(archived).saturating_sub(1))
     }
 
     /// Returns the version without the package's suffix.
@@ -232,14 +232,14 @@ impl Server {
             .into_iter()
             .flatten()
             .max()
-            .filter(|line| *line > 0)
+            .filter(|timeline| *timeline > 0)
     }
 
     /// Counts client sessions; unknown if the user may not see them or `track_activities` is off.
     pub(super) fn count_sessions(&self) -> Known<Sessions> {
         let Some(states) = self.sessions.as_ref() else { return Known::unknown("sessions not reported") };
         if !self.sees_all {
-            return Known::unknown(self.lacks("pg_stat_activity"));
+            return Known::unknown(self.permission_error("pg_stat_activity"));
         }
         if states.contains_key("disabled") {
             return Known::unknown("`track_activities` is off");
@@ -256,12 +256,12 @@ impl Server {
     }
 
     /// Explains that the user cannot read all of a view.
-    pub(super) fn lacks(&self, view: &str) -> String {
+    pub(super) fn permission_error(&self, view: &str) -> String {
         format!("user {} cannot read {view}: it lacks role `pg_monitor`", answer::one_line(&self.user))
     }
 
     /// Whether a walsender serves a logical slot.
-    pub(super) fn decodes(&self, pid: Option<i64>) -> bool {
+    pub(super) fn is_logical_walsender(&self, pid: Option<i64>) -> bool {
         pid.is_some() && self.slots.iter().any(|slot| slot.slot_type == "logical" && slot.active_pid == pid)
     }
 }

@@ -6,10 +6,10 @@ export PGPORT="${PGPORT:-${POSTGRESQL_PORT_NUMBER:-5432}}"
 export PGAPPNAME=kubectl-stateful PGCONNECT_TIMEOUT=2 PGCLIENTENCODING=UTF8
 export PGOPTIONS='-c statement_timeout=4000 -c lock_timeout=1000 -c client_min_messages=error -c search_path=pg_catalog'
 # If user postgres has its own password, POSTGRES_USER is an ordinary user without access to all statistics.
-password=$(given POSTGRES_POSTGRES_PASSWORD POSTGRESQL_POSTGRES_PASSWORD)
+password=$(env_or_file POSTGRES_POSTGRES_PASSWORD POSTGRESQL_POSTGRES_PASSWORD)
 user=postgres
 if [ -z "$password" ]; then
-  password=$(given PATRONI_SUPERUSER_PASSWORD PGPASSWORD_SUPERUSER POSTGRES_PASSWORD POSTGRESQL_PASSWORD)
-  user=$(given PATRONI_SUPERUSER_USERNAME PGUSER_SUPERUSER POSTGRES_USER POSTGRESQL_USERNAME)
+  password=$(env_or_file PATRONI_SUPERUSER_PASSWORD PGPASSWORD_SUPERUSER POSTGRES_PASSWORD POSTGRESQL_PASSWORD)
+  user=$(env_or_file PATRONI_SUPERUSER_USERNAME PGUSER_SUPERUSER POSTGRES_USER POSTGRESQL_USERNAME)
 fi
 if [ -n "$password" ]; then export PGPASSWORD="$password"; fi

@@ -3,37 +3,37 @@
 use super::server::Server;
 use crate::model::{Known, SyncRule};
 
-/// Reads the primary's rule; `None` where commits wait for no standby.
+/// Reads the primary's setting; `None` if commits wait for no standby.
 pub(super) fn rule(primary: &Server) -> Option<SyncRule> {
     let settings = &primary.settings;
     let setting = settings.synchronous_standby_names.as_deref()?.trim();
     let waits = !matches!(settings.synchronous_commit.as_deref(), Some("local" | "off"));
     (waits && !setting.is_empty()).then(|| SyncRule {
         setting: setting.to_owned(),
-        wanted: wanted(setting),
-        confirming: confirming(primary),
+        wanted: required_standbys(setting),
+        confirming: count_sync_standbys(primary),
     })
 }
 
-/// Counts the standbys that a rule requires.
+/// Counts the standbys that a `synchronous_standby_names` value requires.
 ///
 /// `FIRST n (..)`, `ANY n (..)` and `n (..)` name the number; a plain list requires one. The server has validated the
-/// syntax, so a misread rule still counts as one.
-pub(super) fn wanted(setting: &str) -> u32 {
+/// syntax, so a misread value still counts as one.
+pub(super) fn required_standbys(setting: &str) -> u32 {
     let head = setting.split(['(', '"']).next().unwrap_or_default();
     let number = |word: &str| word.parse().ok();
     if setting.contains('(') { head.split_whitespace().find_map(number).unwrap_or(1) } else { 1 }
 }
 
 /// Counts the standbys that confirm commits now, with or without a pod.
-fn confirming(primary: &Server) -> Known<u32> {
+fn count_sync_standbys(primary: &Server) -> Known<u32> {
     if !primary.sees_all && !primary.standbys.is_empty() {
-        return Known::unknown(primary.lacks("pg_stat_replication"));
+        return Known::unknown(primary.permission_error("pg_stat_replication"));
     }
-    let confirms = primary.standbys.iter().filter(|row| {
+    let synchronous = primary.standbys.iter().filter(|row| {
         row.state.as_deref() == Some("streaming") && matches!(row.sync_state.as_deref(), Some("sync" | "quorum"))
     });
-    Known::or_unknown(u32::try_from(confirms.count()).ok(), "too many standbys")
+    Known::or_unknown(u32::try_from(synchronous.count()).ok(), "too many standbys")
 }
 
 #[cfg(test)]
@@ -54,7 +54,7 @@ mod tests {
             ("ANY 2 (\"db-1\", \"db-2\", \"db-3\")", 2),
             ("\"2 (\"", 1),
         ] {
-            assert_eq!(wanted(setting), number, "{setting}");
+            assert_eq!(required_standbys(setting), number, "{setting}");
         }
     }
 }

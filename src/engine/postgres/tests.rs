@@ -1,11 +1,11 @@
 use super::ENGINE;
-use crate::engine::tests::{answered, pod, printed, read, recorded, without_pod};
+use crate::engine::tests::{pod, probe_result, probe_stdout, read, recorded, without_pod};
 use crate::model::{
     Answer, Code, Known, Lag, Member, Pod, PodName, ProbeOutput, Role, Sessions, SyncRule, SyncState, Topology,
 };
 
 fn answer(pod: &str, file: &str) -> ProbeOutput {
-    printed(pod, super::probe::ID, &recorded(&format!("postgres/15/{file}-{pod}.json")))
+    probe_stdout(pod, super::probe::ID, &recorded(&format!("postgres/15/{file}-{pod}.json")))
 }
 
 /// Reads the recordings of one scenario, one for each pod.
@@ -139,7 +139,7 @@ fn diverged_members_do_not_receive_the_primarys_wal() {
 #[test]
 fn the_lag_of_a_replica_with_another_system_identifier_is_unknown() {
     let other = recorded("postgres/15/healthy-db-1.json").replace("7710407113430242395", "1");
-    let outputs = [answer("db-0", "healthy"), printed("db-1", super::probe::ID, &other)];
+    let outputs = [answer("db-0", "healthy"), probe_stdout("db-1", super::probe::ID, &other)];
     let topology = read(&ENGINE, &pods(), &outputs);
     assert_eq!(topology.members[1].lag, Some(no_lag("system identifier differs from the primary's")));
 }
@@ -163,13 +163,14 @@ fn synchronous_standby_names_is_read_with_the_state_of_its_standbys() {
 
 #[test]
 fn a_replica_that_does_not_respond_still_counts_as_synchronous() {
-    let silent = Answer::Ended { exit_code: 127, stdout: String::new(), stderr: "sh: 1: psql: not found\n".into() };
-    let outputs = [answer("db-0", "sync-any"), answered("db-1", super::probe::ID, silent)];
+    let unresponsive =
+        Answer::Ended { exit_code: 127, stdout: String::new(), stderr: "sh: 1: psql: not found\n".into() };
+    let outputs = [answer("db-0", "sync-any"), probe_result("db-1", super::probe::ID, unresponsive)];
     let topology = read(&ENGINE, &pods(), &outputs);
     let why = "exit code 127: sh: 1: psql: not found";
-    let silent =
+    let unresponsive =
         Member { sync: Some(SyncState::Quorum), slot: Some("db_1".to_owned()), ..Member::unknown("db-1".into(), why) };
-    assert_eq!(topology.members[1], silent);
+    assert_eq!(topology.members[1], unresponsive);
     assert_eq!(topology.members[2].role, Known::unknown("not queried"));
     assert_eq!(without_pod(&topology), Some(vec![]));
 }
@@ -199,7 +200,7 @@ fn values_that_the_user_cannot_read_are_unknown_not_zero() {
 fn the_number_of_confirming_standbys_is_unknown_without_pg_monitor() {
     let hidden = recorded("postgres/15/restricted-db-0.json")
         .replace("\"synchronous_standby_names\": \"\"", "\"synchronous_standby_names\": \"*\"");
-    let topology = read(&ENGINE, &pods(), &[printed("db-0", super::probe::ID, &hidden)]);
+    let topology = read(&ENGINE, &pods(), &[probe_stdout("db-0", super::probe::ID, &hidden)]);
     let confirming = topology.sync.map(|rule| rule.confirming);
     let why = "user app cannot read pg_stat_replication: it lacks role `pg_monitor`";
     assert_eq!(confirming, Some(Known::unknown(why)));
@@ -217,7 +218,7 @@ fn standbys_without_a_pod_are_listed() {
     let outputs = [answer("db-0", "healthy"), answer("db-1", "healthy")];
     assert_eq!(without_pod(&read(&ENGINE, &two, &outputs)), Some(vec!["db-2"]));
     let nameless = recorded("postgres/15/healthy-db-0.json").replace("\"db-2\"", "\"walreceiver\"");
-    let topology = read(&ENGINE, &two, &[printed("db-0", "postgres", &nameless)]);
+    let topology = read(&ENGINE, &two, &[probe_stdout("db-0", "postgres", &nameless)]);
     assert_eq!(without_pod(&topology), Some(vec!["walreceiver at 127.0.0.1"]));
     // The primary did not respond, and its standbys are unknown.
     assert_eq!(without_pod(&read(&ENGINE, &two, &outputs[1..])), None);
@@ -231,7 +232,7 @@ fn the_pod_of_a_standby_is_found_by_name_with_underscores_and_by_address() {
             .replace("127.0.0.1", "10.9.9.9");
         let mut pods = pods();
         pods[1].ip = Some(address.to_owned());
-        let topology = read(&ENGINE, &pods, &[printed("db-0", "postgres", &text)]);
+        let topology = read(&ENGINE, &pods, &[probe_stdout("db-0", "postgres", &text)]);
         (topology.members[1].sync, topology.members_without_pod.value().cloned())
     };
     assert_eq!(by("db_1", "10.0.0.1"), (Some(SyncState::Sync), Some(vec![])));
@@ -254,7 +255,8 @@ fn a_configured_replay_delay_and_failing_archiving_are_found() {
 
 #[test]
 fn version_17_is_read_too_and_logical_decoders_are_not_members() {
-    let recorded = |pod: &str, file: &str| printed(pod, "postgres", &recorded(&format!("postgres/17/{file}.json")));
+    let recorded =
+        |pod: &str, file: &str| probe_stdout(pod, "postgres", &recorded(&format!("postgres/17/{file}.json")));
     let outputs = [recorded("db-0", "logical-db-0"), recorded("db-1", "logical-db-1")];
     let topology = read(&ENGINE, &["db-0", "db-1"].map(pod), &outputs);
     assert_eq!(topology.version, Known::Value("17.11".to_owned()));
@@ -268,17 +270,17 @@ fn version_17_is_read_too_and_logical_decoders_are_not_members() {
 
 #[test]
 fn a_lost_synchronous_standby_does_not_count_as_confirming() {
-    let lost = printed("db-0", "postgres", &recorded("postgres/17/lost-db-0.json"));
+    let lost = probe_stdout("db-0", "postgres", &recorded("postgres/17/lost-db-0.json"));
     let topology = read(&ENGINE, &["db-0", "db-1"].map(pod), &[lost]);
     assert_eq!(topology.sync.map(|rule| (rule.wanted, rule.confirming)), Some((1, Known::Value(0))));
-    let silent = Member { slot: Some("db_1".to_owned()), ..Member::unknown("db-1".into(), "not queried") };
-    assert_eq!(topology.members[1], silent);
+    let unresponsive = Member { slot: Some("db_1".to_owned()), ..Member::unknown("db-1".into(), "not queried") };
+    assert_eq!(topology.members[1], unresponsive);
 }
 
 #[test]
 fn forgotten_prepared_transactions_are_found() {
     let old = recorded("postgres/15/sessions-db-0.json").replace("\"oldest_ms\": 2079", "\"oldest_ms\": 11520000");
-    let topology = read(&ENGINE, &pods(), &[printed("db-0", "postgres", &old)]);
+    let topology = read(&ENGINE, &pods(), &[probe_stdout("db-0", "postgres", &old)]);
     let [finding] = topology.findings.as_slice() else { panic!("{:?}", topology.findings) };
     assert_eq!(finding.message, "pod/db-0 has 1 prepared transactions, the oldest is 3h12m old");
 }
@@ -288,7 +290,7 @@ fn truncated_output_makes_the_member_unknown() {
     for (name, file) in [("db-0", "15/sessions-db-0"), ("db-1", "15/paused-db-1"), ("db-0", "17/logical-db-0")] {
         let whole = recorded(&format!("postgres/{file}.json"));
         for end in (0..whole.trim_end().len()).filter(|end| whole.is_char_boundary(*end)) {
-            let topology = read(&ENGINE, &[pod(name)], &[printed(name, "postgres", &whole[..end])]);
+            let topology = read(&ENGINE, &[pod(name)], &[probe_stdout(name, "postgres", &whole[..end])]);
             let why = topology.members[0].role.why().unwrap_or_else(|| panic!("{file} cut at {end}"));
             assert_eq!(topology.members[0], Member::unknown(name.into(), why));
             assert_eq!((topology.slots, topology.findings, topology.sync), (vec![], vec![], None));
@@ -309,7 +311,7 @@ fn output_with_other_text_in_it_makes_the_member_unknown() {
         whole.replace("\"in_recovery\": false, ", ""),
         whole.replace("0/4025A70", "nowhere"),
     ] {
-        let topology = read(&ENGINE, &[pod("db-0")], &[printed("db-0", "postgres", &text)]);
+        let topology = read(&ENGINE, &[pod("db-0")], &[probe_stdout("db-0", "postgres", &text)]);
         assert!(topology.members[0].role.why().is_some(), "{text}");
     }
 }

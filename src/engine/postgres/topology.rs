@@ -7,10 +7,10 @@ use super::{findings, sync};
 use crate::model::{Known, Lag, Member, Pod, PodName, Role, Slot, SyncRule, SyncState, Topology};
 
 /// Programs that read WAL from a server without being standbys.
-const CLIENTS: &[&str] = &["pg_basebackup", "pg_receivewal", "barman_receive_wal"];
+const WAL_CLIENTS: &[&str] = &["pg_basebackup", "pg_receivewal", "barman_receive_wal"];
 
 /// The `application_name` of a standby without a configured name.
-const NAMELESS: &str = "walreceiver";
+const DEFAULT_APPLICATION_NAME: &str = "walreceiver";
 
 /// A pod and the state of its server.
 pub(in crate::engine) struct ProbedPod<'a> {
@@ -24,18 +24,18 @@ pub(in crate::engine) struct ProbedPod<'a> {
 
 impl ProbedPod<'_> {
     /// Whether this pod is the standby of that name; slots and some setups replace dashes with underscores.
-    pub(in crate::engine) fn is_called(&self, name: &str) -> bool {
+    pub(in crate::engine) fn has_name(&self, name: &str) -> bool {
         let pod = self.pod.meta.name.as_str();
         name == pod || name == pod.replace('-', "_") || self.alias.as_deref() == Some(name)
     }
 
     /// Whether the pod has that IP address.
-    pub(in crate::engine) fn is_at(&self, address: &str) -> bool {
+    pub(in crate::engine) fn has_address(&self, address: &str) -> bool {
         !address.is_empty() && self.pod.ip.as_deref() == Some(address)
     }
 
     /// Whether the server has that `cluster_name`: the default `application_name` of a standby.
-    fn is_named(&self, name: &str) -> bool {
+    fn has_cluster_name(&self, name: &str) -> bool {
         let own = self.server.as_ref().ok().and_then(|server| server.settings.cluster_name.as_deref());
         !name.is_empty() && own == Some(name)
     }
@@ -49,34 +49,35 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
     let primary = primary(probed_pods);
     let sync = primary.as_ref().ok().and_then(|server| sync::rule(server));
     let members = probed_pods.iter().map(|probed| {
-        let row = primary.as_ref().ok().and_then(|server| row_of(server, probed, probed_pods));
+        let row = primary.as_ref().ok().and_then(|server| find_replication_row(server, probed, probed_pods));
         match &probed.server {
             Ok(server) => member(probed, server, &primary, row, sync.as_ref()),
-            Err(why) => silent(probed, why, &primary, row, sync.as_ref()),
+            Err(why) => unresponsive_member(probed, why, &primary, row, sync.as_ref()),
         }
     });
     Topology {
         version: version(probed_pods, &primary),
         members: members.collect(),
-        slots: answers(probed_pods).flat_map(|(pod, server)| slots(pod, server, probed_pods)).collect(),
+        slots: responding(probed_pods).flat_map(|(pod, server)| slots(pod, server, probed_pods)).collect(),
         members_without_pod: standbys_without_pod(probed_pods, &primary),
         upstream: None,
         title: None,
         cluster: None,
         objections: Vec::new(),
-        findings: answers(probed_pods).flat_map(|(pod, server)| findings::of_server(pod, server)).collect(),
+        findings: responding(probed_pods).flat_map(|(pod, server)| findings::server_findings(pod, server)).collect(),
         sync,
     }
 }
 
 /// Lists the pods whose servers responded.
-fn answers<'s>(probed_pods: &'s [ProbedPod<'_>]) -> impl Iterator<Item = (&'s Pod, &'s Server)> {
+fn responding<'s>(probed_pods: &'s [ProbedPod<'_>]) -> impl Iterator<Item = (&'s Pod, &'s Server)> {
     probed_pods.iter().filter_map(|probed| Some((probed.pod, probed.server.as_ref().ok()?)))
 }
 
 /// Finds the primary; an error if there is none or more than one.
 fn primary<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Primary<'s> {
-    let found: Vec<_> = answers(probed_pods).map(|(_, server)| server).filter(|server| !server.in_recovery).collect();
+    let found: Vec<_> =
+        responding(probed_pods).map(|(_, server)| server).filter(|server| !server.in_recovery).collect();
     match found.as_slice() {
         [one] => Ok(*one),
         [] if probed_pods.iter().any(|probed| probed.server.is_err()) => Err("no primary responded".to_owned()),
@@ -90,7 +91,7 @@ fn version(probed_pods: &[ProbedPod<'_>], primary: &Primary<'_>) -> Known<String
     if let Ok(server) = primary {
         return Known::Value(server.short_version().to_owned());
     }
-    let versions: BTreeSet<_> = answers(probed_pods).map(|(_, server)| server.short_version()).collect();
+    let versions: BTreeSet<_> = responding(probed_pods).map(|(_, server)| server.short_version()).collect();
     let reason = probed_pods.iter().find_map(|probed| probed.server.as_ref().err());
     match versions.len() {
         0 => Known::unknown(reason.map_or("no pods", String::as_str)),
@@ -116,7 +117,7 @@ fn member(
         sessions: server.count_sessions(),
         system_id: server.system_identifier.clone(),
         slot: slot_of(probed, primary),
-        followers: Some(server.standbys.iter().map(called).collect()),
+        followers: Some(server.standbys.iter().map(display_name).collect()),
         ..Member::unknown(probed.pod.name(), "")
     };
     if server.in_recovery {
@@ -130,7 +131,7 @@ fn member(
 }
 
 /// Builds the member of a server that did not respond, from what the primary reports about it.
-fn silent(
+fn unresponsive_member(
     probed: &ProbedPod<'_>,
     why: &str,
     primary: &Primary<'_>,
@@ -148,10 +149,10 @@ fn silent(
 /// Finds the primary's slot for a member: the slot that its WAL receiver uses, else the slot of its name.
 fn slot_of(probed: &ProbedPod<'_>, primary: &Primary<'_>) -> Option<String> {
     let slots = &primary.as_ref().ok()?.slots;
-    let said = probed.server.as_ref().ok().and_then(|server| server.wal_receiver.as_ref()?.slot_name.as_deref());
-    let reads = |slot: &&SlotRow| match said.filter(|name| !name.is_empty()) {
+    let reported = probed.server.as_ref().ok().and_then(|server| server.wal_receiver.as_ref()?.slot_name.as_deref());
+    let reads = |slot: &&SlotRow| match reported.filter(|name| !name.is_empty()) {
         Some(name) => slot.slot_name == name,
-        None => slot.slot_type == "physical" && probed.is_called(&slot.slot_name),
+        None => slot.slot_type == "physical" && probed.has_name(&slot.slot_name),
     };
     slots.iter().find(reads).map(|slot| slot.slot_name.clone())
 }
@@ -166,7 +167,7 @@ fn name(probed: &ProbedPod<'_>) -> Option<String> {
 /// A diverged standby can keep a WAL receiver that waits, or that streams an old timeline from another standby.
 fn receiving(server: &Server, primary: &Primary<'_>) -> Known<bool> {
     let Some(receiver) = &server.wal_receiver else { return Known::Value(false) };
-    let Some(status) = &receiver.status else { return Known::unknown(server.lacks("pg_stat_wal_receiver")) };
+    let Some(status) = &receiver.status else { return Known::unknown(server.permission_error("pg_stat_wal_receiver")) };
     Known::Value(status == "streaming" && primary.as_ref().map_or(true, |primary| !timelines_differ(server, primary)))
 }
 
@@ -174,7 +175,7 @@ fn timelines_differ(server: &Server, primary: &Server) -> bool {
     matches!((server.timeline(), primary.timeline()), (Some(own), Some(other)) if own != other)
 }
 
-fn data_differs(server: &Server, primary: &Server) -> bool {
+fn system_ids_differ(server: &Server, primary: &Server) -> bool {
     matches!((&server.system_identifier, &primary.system_identifier), (Some(own), Some(other)) if own != other)
 }
 
@@ -182,7 +183,7 @@ fn data_differs(server: &Server, primary: &Server) -> bool {
 ///
 /// The servers are queried one after another: a standby queried after the primary can be ahead of it, which counts as 0.
 fn lag(server: &Server, primary: &Primary<'_>, receiving: &Known<bool>, row: Option<&Standby>) -> Lag {
-    let primary = match comparable(server, primary, receiving) {
+    let primary = match comparable_primary(server, primary, receiving) {
         Ok(primary) => primary,
         Err(why) => return Lag { bytes: Known::unknown(why.clone()), delay_ms: Known::Unknown(why) },
     };
@@ -194,10 +195,10 @@ fn lag(server: &Server, primary: &Primary<'_>, receiving: &Known<bool>, row: Opt
 }
 
 /// Returns the primary if its WAL position can be compared with the standby's.
-fn comparable<'p>(server: &Server, primary: &Primary<'p>, receiving: &Known<bool>) -> Primary<'p> {
+fn comparable_primary<'p>(server: &Server, primary: &Primary<'p>, receiving: &Known<bool>) -> Primary<'p> {
     let primary = primary.clone()?;
     match (server.timeline(), primary.timeline(), receiving) {
-        _ if data_differs(server, primary) => Err("system identifier differs from the primary's".to_owned()),
+        _ if system_ids_differ(server, primary) => Err("system identifier differs from the primary's".to_owned()),
         (Some(own), Some(other), _) if own != other => Err(format!("on timeline {own}, the primary on {other}")),
         // The last WAL position of a disconnected standby does not show the current lag.
         (_, _, Known::Value(false)) => Err("disconnected".to_owned()),
@@ -221,8 +222,8 @@ fn delay(server: &Server, primary: &Server, row: Option<&Standby>) -> Known<u64>
 /// Returns the replication state: the primary's view while connected, because it is more precise.
 fn replication(server: &Server, receiving: &Known<bool>, row: Option<&Standby>) -> Option<String> {
     let own = server.wal_receiver.as_ref().and_then(|receiver| receiver.status.clone());
-    let seen = row.and_then(|row| row.state.clone());
-    if *receiving == Known::Value(false) { own } else { seen.or(own) }
+    let on_primary = row.and_then(|row| row.state.clone());
+    if *receiving == Known::Value(false) { own } else { on_primary.or(own) }
 }
 
 /// Whether commits wait for a standby; without `synchronous_standby_names` they never do.
@@ -240,40 +241,44 @@ fn sync_state(row: Option<&Standby>, rule: Option<&SyncRule>) -> Option<SyncStat
 }
 
 /// Finds the row of `pg_stat_replication` that belongs to a pod.
-fn row_of<'s>(primary: &'s Server, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Option<&'s Standby> {
+fn find_replication_row<'s>(
+    primary: &'s Server,
+    probed: &ProbedPod<'_>,
+    probed_pods: &[ProbedPod<'_>],
+) -> Option<&'s Standby> {
     let serves = |row: &&Standby| {
         is_member(primary, row)
-            && pod_behind(row, probed_pods).is_some_and(|owner| owner.pod.meta.name == probed.pod.meta.name)
+            && find_standby_pod(row, probed_pods).is_some_and(|owner| owner.pod.meta.name == probed.pod.meta.name)
     };
     primary.standbys.iter().find(serves)
 }
 
 /// Whether a row of `pg_stat_replication` is a standby, not a backup, WAL archiver or logical decoder.
 fn is_member(server: &Server, row: &Standby) -> bool {
-    let client = row.application_name.as_deref().is_some_and(|name| CLIENTS.contains(&name));
-    !client && row.state.as_deref() != Some("backup") && !server.decodes(row.pid)
+    let client = row.application_name.as_deref().is_some_and(|name| WAL_CLIENTS.contains(&name));
+    !client && row.state.as_deref() != Some("backup") && !server.is_logical_walsender(row.pid)
 }
 
 /// Finds the pod of a standby by name, then by address, then by `cluster_name`. More than one match counts as none: many
 /// clusters give all members the same name, and pods on the host network share addresses.
-fn pod_behind<'s, 'p>(row: &Standby, probed_pods: &'s [ProbedPod<'p>]) -> Option<&'s ProbedPod<'p>> {
-    let only = |fits: &dyn Fn(&ProbedPod<'_>) -> bool| {
-        let mut found = probed_pods.iter().filter(|probed| fits(probed));
+fn find_standby_pod<'s, 'p>(row: &Standby, probed_pods: &'s [ProbedPod<'p>]) -> Option<&'s ProbedPod<'p>> {
+    let find_unique = |matches: &dyn Fn(&ProbedPod<'_>) -> bool| {
+        let mut found = probed_pods.iter().filter(|probed| matches(probed));
         found.next().filter(|_| found.next().is_none())
     };
     let name = row.application_name.as_deref().unwrap_or_default();
     let address = row.client_addr.as_deref().unwrap_or_default();
-    only(&|subject| subject.is_called(name))
-        .or_else(|| only(&|subject| subject.is_at(address)))
-        .or_else(|| only(&|subject| subject.is_named(name)))
+    find_unique(&|probed| probed.has_name(name))
+        .or_else(|| find_unique(&|probed| probed.has_address(address)))
+        .or_else(|| find_unique(&|probed| probed.has_cluster_name(name)))
 }
 
 /// Lists the standbys without a pod. Without a response of the primary, its standbys are unknown.
 fn standbys_without_pod(probed_pods: &[ProbedPod<'_>], primary: &Primary<'_>) -> Known<Vec<String>> {
-    let rows = answers(probed_pods).flat_map(|(_, server)| {
-        server.standbys.iter().filter(|row| is_member(server, row) && pod_behind(row, probed_pods).is_none())
+    let rows = responding(probed_pods).flat_map(|(_, server)| {
+        server.standbys.iter().filter(|row| is_member(server, row) && find_standby_pod(row, probed_pods).is_none())
     });
-    let names: BTreeSet<String> = rows.map(called).collect();
+    let names: BTreeSet<String> = rows.map(display_name).collect();
     match primary {
         Err(why) if names.is_empty() => Known::unknown(why),
         Ok(_) | Err(_) => Known::Value(names.into_iter().collect()),
@@ -281,21 +286,25 @@ fn standbys_without_pod(probed_pods: &[ProbedPod<'_>], primary: &Primary<'_>) ->
 }
 
 /// Returns the standby's name as its upstream reports it; a standby without a configured name is shown by its address.
-fn called(row: &Standby) -> String {
+fn display_name(row: &Standby) -> String {
     let name = row.application_name.as_deref().unwrap_or_default();
     let address = row.client_addr.as_deref().unwrap_or("local socket");
-    if name.is_empty() || name == NAMELESS { format!("{NAMELESS} at {address}") } else { name.to_owned() }
+    if name.is_empty() || name == DEFAULT_APPLICATION_NAME {
+        format!("{DEFAULT_APPLICATION_NAME} at {address}")
+    } else {
+        name.to_owned()
+    }
 }
 
 /// Finds the member that a slot retains WAL for: the one that uses it, else the one of its name.
-fn reader(row: &SlotRow, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Option<PodName> {
+fn slot_consumer(row: &SlotRow, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Option<PodName> {
     if row.slot_type != "physical" {
         return None;
     }
     let reads = |standby: &&Standby| row.active_pid.is_some() && standby.pid == row.active_pid;
-    let now = server.standbys.iter().find(reads).and_then(|standby| pod_behind(standby, probed_pods));
-    let named = || probed_pods.iter().find(|probed| probed.is_called(&row.slot_name));
-    now.or_else(named).map(|subject| subject.pod.name())
+    let connected = server.standbys.iter().find(reads).and_then(|standby| find_standby_pod(standby, probed_pods));
+    let named = || probed_pods.iter().find(|probed| probed.has_name(&row.slot_name));
+    connected.or_else(named).map(|probed| probed.pod.name())
 }
 
 /// Lists the replication slots of a server.
@@ -303,7 +312,7 @@ fn slots(pod: &Pod, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Vec<Slot>
     let slot = |row: &SlotRow| Slot {
         pod: pod.name(),
         name: row.slot_name.clone(),
-        reader: reader(row, server, probed_pods),
+        reader: slot_consumer(row, server, probed_pods),
         logical: row.slot_type == "logical",
         active: row.active,
         retained_bytes: row.retained_bytes.map(|bytes| u64::try_from(bytes).unwrap_or_default()),

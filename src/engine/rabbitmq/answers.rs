@@ -11,10 +11,10 @@ use crate::engine::sections::Sections;
 use crate::engine::voting_group::is_majority;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
-/// Id of the probe for the cluster status.
+/// ID of the probe for the cluster status.
 const STATUS: &str = "rabbitmq";
 
-/// Id of the probe for the queues.
+/// ID of the probe for the queues.
 const QUEUES: &str = "rabbitmq-queues";
 
 const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("probe.sh"));
@@ -49,13 +49,13 @@ impl Cluster {
         self.disk_nodes.iter().chain(&self.ram_nodes)
     }
 
-    pub(super) fn runs(&self, node: &str) -> bool {
+    pub(super) fn is_running(&self, node: &str) -> bool {
         self.running_nodes.iter().any(|one| one == node)
     }
 
     /// Whether a node is in maintenance mode. Old versions print the status with colour codes.
     pub(super) fn in_maintenance(&self, node: &str) -> bool {
-        self.maintenance_status.get(node).is_some_and(|words| words.contains("marked for maintenance"))
+        self.maintenance_status.get(node).is_some_and(|status| status.contains("marked for maintenance"))
     }
 
     pub(super) fn version(&self, node: &str) -> Option<String> {
@@ -93,41 +93,41 @@ pub(super) struct Queue {
 fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
-    enum Said {
+    enum NodeList {
         Nodes(Vec<String>),
-        Word(String),
+        Text(String),
     }
-    match Said::deserialize(from)? {
-        Said::Nodes(nodes) => Ok(Some(nodes)),
-        Said::Word(word) if word.is_empty() => Ok(None),
-        Said::Word(word) => Err(D::Error::custom(format!("not a list of nodes: {word}"))),
+    match NodeList::deserialize(from)? {
+        NodeList::Nodes(nodes) => Ok(Some(nodes)),
+        NodeList::Text(text) if text.is_empty() => Ok(None),
+        NodeList::Text(text) => Err(D::Error::custom(format!("not a list of nodes: {text}"))),
     }
 }
 
 /// The replicas of a quorum queue or a stream.
-pub(super) struct Copies<'a> {
+pub(super) struct Replicas<'a> {
     /// Nodes with a replica.
     pub(super) members: &'a [String],
     /// Nodes whose replica is online.
     pub(super) online: &'a [String],
 }
 
-impl Copies<'_> {
-    /// Whether the online replicas on nodes that `stays` accepts are a majority.
-    pub(super) fn have_majority(&self, stays: impl Fn(&str) -> bool) -> bool {
-        is_majority(self.online.iter().filter(|node| stays(node)).count(), self.members.len())
+impl Replicas<'_> {
+    /// Whether the online replicas on nodes that `remains` accepts are a majority.
+    pub(super) fn have_majority(&self, remains: impl Fn(&str) -> bool) -> bool {
+        is_majority(self.online.iter().filter(|node| remains(node)).count(), self.members.len())
     }
 }
 
 impl Queue {
-    /// Name for people: `vhost/name`, without the default virtual host.
-    pub(super) fn words(&self) -> String {
+    /// Formats `vhost/name`, without the default virtual host.
+    pub(super) fn display_name(&self) -> String {
         let (_, vhost, _, name) = &self.name;
         if vhost == "/" { one_line(name) } else { one_line(&format!("{vhost}/{name}")) }
     }
 
     /// Virtual host and name.
-    pub(super) fn place(&self) -> (&str, &str) {
+    pub(super) fn vhost_and_name(&self) -> (&str, &str) {
         (&self.name.1, &self.name.3)
     }
 
@@ -136,29 +136,29 @@ impl Queue {
     }
 
     /// Replicas of the queue; `None` for a classic queue, which exists on one node only.
-    pub(super) fn copies(&self) -> Option<Copies<'_>> {
-        Some(Copies { members: self.members.as_ref()?, online: self.online.as_ref()? })
+    pub(super) fn replicas(&self) -> Option<Replicas<'_>> {
+        Some(Replicas { members: self.members.as_ref()?, online: self.online.as_ref()? })
     }
 
     /// Nodes with a replica of the queue.
     pub(super) fn nodes(&self) -> &[String] {
-        self.copies().map_or(std::slice::from_ref(&self.home), |copies| copies.members)
+        self.replicas().map_or(std::slice::from_ref(&self.home), |replicas| replicas.members)
     }
 
     /// Whether the queue accepts messages: a majority of its replicas is online, or its only node runs.
-    pub(super) fn is_served(&self, cluster: &Cluster) -> bool {
-        self.copies().map_or_else(|| cluster.runs(&self.home), |copies| copies.have_majority(|_| true))
+    pub(super) fn accepts_writes(&self, cluster: &Cluster) -> bool {
+        self.replicas().map_or_else(|| cluster.is_running(&self.home), |replicas| replicas.have_majority(|_| true))
     }
 
     /// Whether it is a classic queue whose messages exist only on this node.
     pub(super) fn is_only_on(&self, node: &str) -> bool {
-        self.durable && self.copies().is_none() && self.home == node
+        self.durable && self.replicas().is_none() && self.home == node
     }
 
     /// Whether the queue would lose its quorum without a node.
-    pub(super) fn needs(&self, node: &str) -> bool {
-        self.copies().is_some_and(|copies| {
-            copies.members.iter().any(|one| one == node) && !copies.have_majority(|one| one != node)
+    pub(super) fn needs_for_quorum(&self, node: &str) -> bool {
+        self.replicas().is_some_and(|replicas| {
+            replicas.members.iter().any(|one| one == node) && !replicas.have_majority(|one| one != node)
         })
     }
 }
@@ -178,21 +178,22 @@ impl<'a> ProbedPod<'a> {
 }
 
 fn status(outputs: &[&ProbeOutput], pod: &Pod) -> Result<(String, Cluster), String> {
-    let parts = Sections::read(outputs, pod, STATUS)?;
-    let cluster: Cluster = parts.json("status")?;
-    let name = parts.text("node")?.trim();
+    let sections = Sections::read(outputs, pod, STATUS)?;
+    let cluster: Cluster = sections.json("status")?;
+    let name = sections.text("node")?.trim();
     // The name from the container may lack the domain.
-    let fits = |node: &&String| node.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-    let own = cluster.nodes().find(fits).ok_or("its node name is not in the cluster status")?.clone();
+    let has_name =
+        |node: &&String| node.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+    let own = cluster.nodes().find(has_name).ok_or("its node name is not in the cluster status")?.clone();
     Ok((own, cluster))
 }
 
 fn queues(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Vec<Queue>, String> {
     #[derive(Deserialize)]
-    struct Said {
+    struct EvalResult {
         value: Vec<Queue>,
     }
-    let mut queues = Sections::read(outputs, pod, QUEUES)?.json::<Said>("queues")?.value;
+    let mut queues = Sections::read(outputs, pod, QUEUES)?.json::<EvalResult>("queues")?.value;
     queues.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(queues)
 }

@@ -1,11 +1,11 @@
 # Changes the cluster membership or the queue replicas of NODE, run on a remaining node: COMMAND NODE [ARGUMENT...].
-# Every command can be repeated: a change that is done already is no error.
-order=$1 node=$2
+# Every command can be repeated: a change that is done already is not an error.
+action=$1 node=$2
 shift 2
 # Runs a command that prints only errors to stdout, and exits with 0.
-silent() {
-  said=$("$@") || refused $? "$said"
-  if [ -n "$said" ]; then refused 1 "$said"; fi
+expect_no_output() {
+  output=$("$@") || exit_on_error $? "$output"
+  if [ -n "$output" ]; then exit_on_error 1 "$output"; fi
 }
 # Changes the replicas of streams, given as pairs of virtual host and name.
 streams() {
@@ -18,22 +18,22 @@ streams() {
 }
 # Removes the node from the cluster, with any queue replicas that it still has.
 forget() {
-  said=$(rabbitmqctl -q forget_cluster_node "$node" 2>&1) || case $said in
+  output=$(rabbitmqctl -q forget_cluster_node "$node" 2>&1) || case $output in
     *not_a_cluster_node*) ;;
-    *) refused $? "$said" ;;
+    *) exit_on_error $? "$output" ;;
   esac
 }
-case $order in
+case $action in
 shrink)
-  silent rabbitmq-queues -q shrink "$node" --errors-only
+  expect_no_output rabbitmq-queues -q shrink "$node" --errors-only
   streams delete_replica "$@"
   ;;
 grow)
-  silent rabbitmq-queues -q grow "$node" all --vhost-pattern "$1" --queue-pattern "$2" --errors-only
+  expect_no_output rabbitmq-queues -q grow "$node" all --vhost-pattern "$1" --queue-pattern "$2" --errors-only
   shift 2
   streams add_replica "$@"
   ;;
-drain | revive) attempt rabbitmq-upgrade -q -n "$node" "$order" ;;
+drain | revive) attempt rabbitmq-upgrade -q -n "$node" "$action" ;;
 leave)
   attempt rabbitmqctl -q -n "$node" stop_app
   forget

@@ -1,6 +1,6 @@
 //! RabbitMQ: quorum queues and streams have replicas on several nodes, classic queues exist on one node.
 //!
-//! Two probes per pod (`ask.sh`), in parallel because each starts an Erlang VM: cluster status and queues. Changes are sent through
+//! Two probes per pod (`probe.sh`), in parallel because each starts an Erlang VM: cluster status and queues. Changes are sent through
 //! a remaining node (`change.sh`), which can control all others. The recordings in `tests/data/rabbitmq` are from RabbitMQ 3.10.8
 //! and 4.0.5.
 //!
@@ -25,7 +25,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["RABBITMQ_ERLANG_COOKIE", "RABBITMQ_NODENAME", "RABBITMQ_NODE_NAME"],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: "rabbitmq",
     title: "RabbitMQ",

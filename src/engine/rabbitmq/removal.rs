@@ -16,46 +16,54 @@ use crate::plan::{
 };
 
 /// Large queues take long to replicate.
-const COPY_LIMIT: Limit = Limit::seconds(60 * 60);
+const REPLICATION_TIMEOUT: Limit = Limit::seconds(60 * 60);
 
 /// A node transfers the leaders of its queues one after the other.
-const LIMIT: Limit = Limit::seconds(10 * 60);
+const TIMEOUT: Limit = Limit::seconds(10 * 60);
 
 /// With fewer replicas a queue does not survive the loss of a node.
-const SAFE_COPIES: usize = 3;
+const MIN_SAFE_REPLICAS: usize = 3;
 
 const SCRIPT: &str = include_str!("change.sh");
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let views = ProbedPod::all(answers.pods, answers.outputs);
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let refused = |why: &str| request.refuse_unknown("cluster", why, "the cluster state must be known");
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
         return refused("pod not found");
     };
-    if is_removed(&views, pod) {
-        let runs = views.iter().any(|view| view.pod.meta.name == pod.meta.name && view.cluster.is_ok());
-        let objections = runs.then(|| other_cluster(&request.name)).into_iter().collect();
+    if is_removed(&probed_pods, pod) {
+        let is_running =
+            probed_pods.iter().any(|probed| probed.pod.meta.name == pod.meta.name && probed.cluster.is_ok());
+        let objections = is_running.then(|| other_cluster(&request.name)).into_iter().collect();
         return Removal { objections, drains_data: true, ..Removal::default() };
     }
-    let staying = || views.iter().filter(|view| request.remains(view.pod));
-    let told = staying().find_map(|view| Some((view, view.cluster.as_ref().ok()?, view.queues.as_ref().ok()?)));
-    let Some((_, (_, cluster), queues)) = told else { return refused("no remaining node reports the cluster status") };
-    let own = views.iter().find(|view| view.pod.meta.name == pod.meta.name).and_then(|view| view.cluster.as_ref().ok());
+    let remaining = || probed_pods.iter().filter(|probed| request.remains(probed.pod));
+    let reported =
+        remaining().find_map(|probed| Some((probed, probed.cluster.as_ref().ok()?, probed.queues.as_ref().ok()?)));
+    let Some((_, (_, cluster), queues)) = reported else {
+        return refused("no remaining node reports the cluster status");
+    };
+    let own = probed_pods
+        .iter()
+        .find(|probed| probed.pod.meta.name == pod.meta.name)
+        .and_then(|probed| probed.cluster.as_ref().ok());
     let Some(node) = own.map(|(own, _)| own).or_else(|| cluster.node_of(pod)) else {
         return refused("no node in the cluster has the name of the pod");
     };
-    let stay: Vec<&String> = cluster.nodes().filter(|node| !is_pod_removed(&views, request, cluster, node)).collect();
-    // `copies` has more detail on queues that are lost or lose their quorum.
-    let counts = |one: &model::MemberBlocker| !matches!(one.code, "quorum" | "lastCopy") || one.why.value().is_none();
-    let standing = current_objections(answers, request, "the cluster must be healthy before a node is removed", counts);
-    let objections = standing.chain(copies(node, &stay, queues)).collect();
+    let remaining_nodes: Vec<&String> =
+        cluster.nodes().filter(|node| !is_pod_removed(&probed_pods, request, cluster, node)).collect();
+    // `check_replicas` has more detail on queues that are lost or lose their quorum.
+    let applies = |one: &model::MemberBlocker| !matches!(one.code, "quorum" | "lastCopy") || one.why.value().is_none();
+    let current = current_objections(answers, request, "the cluster must be healthy before a node is removed", applies);
+    let objections = current.chain(check_replicas(node, &remaining_nodes, queues)).collect();
     let Some((pin, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let courier = ClusterAdmin { pod: pin, container, node, name: request.name.as_str() };
-    let (shrink, after) = (courier.shrink(queues), vec![courier.forget()]);
-    if !cluster.runs(node) {
+    let admin = ClusterAdmin { pod: pin, container, node, name: request.name.as_str() };
+    let (shrink, after) = (admin.shrink(queues), vec![admin.forget()]);
+    if !cluster.is_running(node) {
         let undo = Undo::Impossible { why: format!("{} is not running", request.name) };
         let stale_volume_reason =
             Some("a node that was removed while it was down does not start with its old data".to_owned());
@@ -69,9 +77,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
     Removal {
         objections,
-        before: vec![shrink, courier.drain(), courier.leave()],
-        still_empty: Some(courier.is_empty()),
-        rejoined_when: vec![courier.serves()],
+        before: vec![shrink, admin.drain(), admin.leave()],
+        still_empty: Some(admin.is_empty()),
+        rejoined_when: vec![admin.check_serving()],
         after,
         drains_data: true,
         ..Removal::default()
@@ -79,53 +87,64 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 /// Whether a node belongs to a pod that is removed: now, or later in the same plan.
-fn is_pod_removed(views: &[ProbedPod<'_>], request: &RemovalRequest<'_>, cluster: &Cluster, node: &String) -> bool {
-    let is_of = |view: &ProbedPod<'_>| match &view.cluster {
+fn is_pod_removed(
+    probed_pods: &[ProbedPod<'_>],
+    request: &RemovalRequest<'_>,
+    cluster: &Cluster,
+    node: &String,
+) -> bool {
+    let belongs_to = |probed: &ProbedPod<'_>| match &probed.cluster {
         Ok((own, _)) => own == node,
-        Err(_) => cluster.node_of(view.pod) == Some(node),
+        Err(_) => cluster.node_of(probed.pod) == Some(node),
     };
-    views.iter().any(|view| !request.remains(view.pod) && is_of(view))
+    probed_pods.iter().any(|probed| !request.remains(probed.pod) && belongs_to(probed))
 }
 
-/// Objects when queues would be lost or would have too few replicas.
-fn copies(node: &str, stay: &[&String], queues: &[Queue]) -> Vec<Objection> {
-    let (mut lost, mut stuck, mut thin) = (Vec::new(), Vec::new(), Vec::new());
+/// Returns an objection if queues would be lost or would have too few replicas.
+fn check_replicas(node: &str, remaining_nodes: &[&String], queues: &[Queue]) -> Vec<Objection> {
+    let (mut lost, mut without_quorum, mut under_replicated) = (Vec::new(), Vec::new(), Vec::new());
     for queue in queues.iter().filter(|queue| queue.durable && queue.nodes().iter().any(|one| one == node)) {
-        let left = |nodes: &[String]| nodes.iter().filter(|one| stay.contains(one)).count();
-        let (all, online) = (left(queue.nodes()), queue.copies().map_or(0, |copies| left(copies.online)));
+        let count_remaining = |nodes: &[String]| nodes.iter().filter(|one| remaining_nodes.contains(one)).count();
+        let (all, online) =
+            (count_remaining(queue.nodes()), queue.replicas().map_or(0, |replicas| count_remaining(replicas.online)));
         if all == 0 {
-            lost.push(queue.words());
+            lost.push(queue.display_name());
         } else if !is_majority(online, all) {
-            stuck.push(queue.words());
-        } else if all < SAFE_COPIES {
-            thin.push(queue.words());
+            without_quorum.push(queue.display_name());
+        } else if all < MIN_SAFE_REPLICAS {
+            under_replicated.push(queue.display_name());
         }
     }
     let mut found = Vec::new();
     if !lost.is_empty() {
-        let way_out = "add replicas of quorum queues on another node with `rabbitmq-queues grow NODE all`; a classic \
+        let hint = "add replicas of quorum queues on another node with `rabbitmq-queues grow NODE all`; a classic \
                        queue exists on one node only: let clients consume its messages, then delete it";
         let limit = "every queue must have a replica on a remaining node";
         let objection =
             Objection::new("lastCopy", ObjectionKind::Permanent, format!("{} would be lost", few(&lost)), limit);
-        found.push(objection.way_out(way_out));
+        found.push(objection.hint(hint));
     }
-    if !stuck.is_empty() {
-        let measured = format!("{} would have no majority of online replicas on the remaining nodes", few(&stuck));
+    if !without_quorum.is_empty() {
+        let measured =
+            format!("{} would have no majority of online replicas on the remaining nodes", few(&without_quorum));
         let limit = "every queue must keep its quorum without the node";
         found.push(Objection::new("quorum", ObjectionKind::Transient, measured, limit));
     }
-    if !thin.is_empty() {
-        let measured = format!("{} would have fewer than {SAFE_COPIES} replicas", few(&thin));
-        let thin = Objection::new(
+    if !under_replicated.is_empty() {
+        let measured = format!("{} would have fewer than {MIN_SAFE_REPLICAS} replicas", few(&under_replicated));
+        let under_replicated = Objection::new(
             "quorum",
             ObjectionKind::Permanent,
             measured,
             "a queue must survive the loss of one more node",
         );
-        let more = stay.len() >= SAFE_COPIES;
-        let thin = if more { thin.way_out("add another replica first: `rabbitmq-queues grow NODE all`") } else { thin };
-        found.push(thin.allow("quorum"));
+        let more = remaining_nodes.len() >= MIN_SAFE_REPLICAS;
+        let under_replicated = if more {
+            under_replicated.hint("add another replica first: `rabbitmq-queues grow NODE all`")
+        } else {
+            under_replicated
+        };
+        found.push(under_replicated.allow("quorum"));
     }
     found
 }
@@ -139,9 +158,9 @@ struct ClusterAdmin<'a> {
 }
 
 impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, words: &str) -> Check {
-        let about = [("pod", self.name), ("node", self.node)];
-        Check::Engine(EngineCheck::new(code, &about, format!("{} {words}", self.name)))
+    fn check(&self, code: &str, description: &str) -> Check {
+        let params = [("pod", self.name), ("node", self.node)];
+        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.name)))
     }
 
     fn is_empty(&self) -> Check {
@@ -149,70 +168,78 @@ impl ClusterAdmin<'_> {
     }
 
     /// Check that the node is in the cluster and its queue replicas are online.
-    fn serves(&self) -> Check {
-        self.check("serves", "is in the cluster and its queue replicas are online")
+    fn check_serving(&self) -> Check {
+        self.check("serving", "is in the cluster and its queue replicas are online")
     }
 
-    fn run(&self, order: &str, more: &[&str], words: String) -> Effect {
-        let argv = change_argv(SCRIPT, &[&[order, self.node], more].concat());
-        Effect::Poll { pod: self.pod.clone(), container: self.container.clone(), words, argv }
+    fn run(&self, command: &str, more: &[&str], description: String) -> Effect {
+        let argv = change_argv(SCRIPT, &[&[command, self.node], more].concat());
+        Effect::Poll { pod: self.pod.clone(), container: self.container.clone(), description, argv }
     }
 
     /// Removes the node's queue replicas; the other replicas remain.
     fn shrink(&self, queues: &[Queue]) -> Step {
-        let own =
-            |queue: &&Queue| queue.copies().is_some_and(|copies| copies.members.iter().any(|one| one == self.node));
+        let own = |queue: &&Queue| {
+            queue.replicas().is_some_and(|replicas| replicas.members.iter().any(|one| one == self.node))
+        };
         let (streams, quorum): (Vec<&Queue>, Vec<&Queue>) =
             queues.iter().filter(own).partition(|queue| queue.is_stream());
-        let streams: Vec<&str> = streams.iter().flat_map(|queue| <[&str; 2]>::from(queue.place())).collect();
-        let give_up = format!("remove the queue replicas on {} (rabbitmq-queues shrink)", self.name);
-        let back = format!("add the queue replicas on {} again (rabbitmq-queues grow)", self.name);
-        let all = queues.iter().filter(|queue| queue.copies().is_some() && !queue.is_stream()).count() == quorum.len();
+        let streams: Vec<&str> = streams.iter().flat_map(|queue| <[&str; 2]>::from(queue.vhost_and_name())).collect();
+        let shrink_description = format!("remove the queue replicas on {} (rabbitmq-queues shrink)", self.name);
+        let reverse = format!("add the queue replicas on {} again (rabbitmq-queues grow)", self.name);
+        let all =
+            queues.iter().filter(|queue| queue.replicas().is_some() && !queue.is_stream()).count() == quorum.len();
         let pattern = |names: Vec<&str>| if all { ".*".to_owned() } else { any_of(names) };
         let [vhosts, names] = [
-            pattern(quorum.iter().map(|queue| queue.place().0).collect()),
-            pattern(quorum.iter().map(|queue| queue.place().1).collect()),
+            pattern(quorum.iter().map(|queue| queue.vhost_and_name().0).collect()),
+            pattern(quorum.iter().map(|queue| queue.vhost_and_name().1).collect()),
         ];
         let grow = [&[vhosts.as_str(), names.as_str()], streams.as_slice()].concat();
-        let undo = Undo::by(self.run("grow", &grow, back), AppliedWhen::Idempotent, vec![self.serves()]);
+        let undo = Undo::by(self.run("grow", &grow, reverse), AppliedWhen::Idempotent, vec![self.check_serving()]);
         let empty = self.is_empty();
-        let step = Step::observed(self.run("shrink", &streams, give_up), empty, undo, COPY_LIMIT);
+        let step = Step::observed(self.run("shrink", &streams, shrink_description), empty, undo, REPLICATION_TIMEOUT);
         Step { requires: vec![Check::SafeToRemove { pod: self.name.into() }], ..step }
     }
 
     /// Puts the node into maintenance mode, so that clients reconnect to other nodes.
     fn drain(&self) -> Step {
-        let back = self.run("revive", &[], format!("end maintenance mode on {} (rabbitmq-upgrade revive)", self.name));
-        let undo = Undo::by(back, AppliedWhen::Observed(self.serves()), vec![self.serves()]);
-        let words = format!(
+        let reverse =
+            self.run("revive", &[], format!("end maintenance mode on {} (rabbitmq-upgrade revive)", self.name));
+        let undo = Undo::by(reverse, AppliedWhen::Observed(self.check_serving()), vec![self.check_serving()]);
+        let description = format!(
             "put {} into maintenance mode: clients reconnect to other nodes (rabbitmq-upgrade drain)",
             self.name
         );
-        Step::observed(self.run("drain", &[], words), self.check("drained", "is in maintenance mode"), undo, LIMIT)
+        Step::observed(
+            self.run("drain", &[], description),
+            self.check("drained", "is in maintenance mode"),
+            undo,
+            TIMEOUT,
+        )
     }
 
     /// Removes the node from the cluster and resets it, so that it can join again as a new node.
     fn leave(&self) -> Step {
-        let back =
+        let reverse =
             self.run("join", &[], format!("start RabbitMQ on {}, which rejoins the cluster (start_app)", self.name));
-        let undo = Undo::by(back, AppliedWhen::Observed(self.serves()), vec![self.serves()]);
-        let words = format!("remove {} from the cluster (forget_cluster_node, reset)", self.name);
-        let step = Step::observed(self.run("leave", &[], words), self.is_removed_check(), undo, LIMIT);
+        let undo = Undo::by(reverse, AppliedWhen::Observed(self.check_serving()), vec![self.check_serving()]);
+        let description = format!("remove {} from the cluster (forget_cluster_node, reset)", self.name);
+        let step = Step::observed(self.run("leave", &[], description), self.is_removed_check(), undo, TIMEOUT);
         Step { requires: vec![Check::StillEmpty(Box::new(self.is_empty()))], ..step }
     }
 
     /// Removes the node again if its container restarted, and rejoined, before the pod was deleted.
     fn forget(&self) -> Step {
-        let words = format!("make sure that the cluster does not list {} (forget_cluster_node)", self.name);
+        let description = format!("make sure that the cluster does not list {} (forget_cluster_node)", self.name);
         let undo = Undo::NotNeeded { why: "it can rejoin as a new node".to_owned() };
         Step {
             when: When::UnlessApplied,
-            ..Step::observed(self.run("forget", &[], words), self.is_removed_check(), undo, LIMIT)
+            ..Step::observed(self.run("forget", &[], description), self.is_removed_check(), undo, TIMEOUT)
         }
     }
 
     fn is_removed_check(&self) -> Check {
-        self.check("out", "is no longer in the cluster")
+        self.check("removed", "is no longer in the cluster")
     }
 }
 
@@ -227,38 +254,39 @@ pub(super) fn any_of(mut names: Vec<&str>) -> String {
     format!("^({})$", names.into_iter().map(escape).collect::<Vec<_>>().join("|"))
 }
 
-/// Judges the checks of a removal by the output of the other nodes. Missing information counts as "not yet".
+/// Evaluates the checks of a removal by the output of the other nodes. Missing information counts as "not yet".
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let views = ProbedPod::all(answers.pods, answers.outputs);
-    let (pod, node) = (check.name("pod"), check.name("node"));
-    let mut told = views.iter().filter(|view| view.pod.meta.name != pod);
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let (pod, node) = (check.param("pod"), check.param("node"));
+    let mut others = probed_pods.iter().filter(|probed| probed.pod.meta.name != pod);
     let verdict = match check.code.as_str() {
-        "out" => told.find_map(|view| view.cluster.as_ref().ok()).map(|(_, cluster)| {
+        "removed" => others.find_map(|probed| probed.cluster.as_ref().ok()).map(|(_, cluster)| {
             holds_if(!cluster.nodes().any(|one| one == node), || format!("the cluster still lists {pod}"))
         }),
-        "drained" => told.find_map(|view| view.cluster.as_ref().ok()).map(|(_, cluster)| {
+        "drained" => others.find_map(|probed| probed.cluster.as_ref().ok()).map(|(_, cluster)| {
             holds_if(cluster.in_maintenance(node), || format!("{pod} is not in maintenance mode yet"))
         }),
-        "empty" => told.find_map(|view| view.queues.as_ref().ok()).map(|queues| {
+        "empty" => others.find_map(|probed| probed.queues.as_ref().ok()).map(|queues| {
             let own = |queue: &&Queue| queue.durable && queue.nodes().iter().any(|one| one == node);
             none_remaining(queues.iter().filter(own).count(), "queue", &format!("still on {pod}"))
         }),
-        "serves" => told
-            .find_map(|view| Some((view.cluster.as_ref().ok()?, view.queues.as_ref().ok()?)))
-            .map(|((_, cluster), queues)| serves(pod, node, cluster, queues)),
+        "serving" => others
+            .find_map(|probed| Some((probed.cluster.as_ref().ok()?, probed.queues.as_ref().ok()?)))
+            .map(|((_, cluster), queues)| check_serving(pod, node, cluster, queues)),
         other => return Verdict::broken(format!("RabbitMQ has no check named {other}")),
     };
     verdict.unwrap_or_else(|| Verdict::unknown("no other node reports the cluster status"))
 }
 
-fn serves(pod: &str, node: &str, cluster: &Cluster, queues: &[Queue]) -> Verdict {
-    if !cluster.runs(node) {
+fn check_serving(pod: &str, node: &str, cluster: &Cluster, queues: &[Queue]) -> Verdict {
+    if !cluster.is_running(node) {
         return Verdict::not_yet(format!("{pod} is not running in the cluster yet"));
     }
     if cluster.in_maintenance(node) {
         return Verdict::not_yet(format!("{pod} is in maintenance mode"));
     }
     let has = |nodes: &[String]| nodes.iter().any(|one| one == node);
-    let lacks = |queue: &&Queue| queue.copies().is_some_and(|copies| has(copies.members) && !has(copies.online));
-    none_remaining(queues.iter().filter(lacks).count(), "queue", &format!("not online on {pod} yet"))
+    let is_offline =
+        |queue: &&Queue| queue.replicas().is_some_and(|replicas| has(replicas.members) && !has(replicas.online));
+    none_remaining(queues.iter().filter(is_offline).count(), "queue", &format!("not online on {pod} yet"))
 }

@@ -1,6 +1,7 @@
 use super::ENGINE;
 use crate::engine::tests::{
-    against, answered, found, holding, judge, pod, printed, read, removal, role_words, scene, shown, why,
+    blockers_of, findings_of, judge, pod, probe_result, probe_stdout, read, removal, removal_refusals, role_names,
+    scene, shown_states, why,
 };
 use crate::model::{Answer, Code, Known, Pod, ProbeOutput, Severity};
 use crate::plan::{Check, Effect, EngineCheck, Undo};
@@ -21,7 +22,7 @@ fn answers(status: &str, queues: &str, running: usize) -> Vec<ProbeOutput> {
         let node = format!("# node\nrabbit@{pod}.mq\n# end");
         let status = renamed(scene("rabbitmq/3.10.8", &[("status", status)])).replace("# end", &node);
         let queues = renamed(scene("rabbitmq/3.10.8", &[("queues", queues)]));
-        [printed(&pod, "rabbitmq", &status), printed(&pod, "rabbitmq-queues", &queues)]
+        [probe_stdout(&pod, "rabbitmq", &status), probe_stdout(&pod, "rabbitmq-queues", &queues)]
     };
     (0..running).flat_map(of).collect()
 }
@@ -38,18 +39,18 @@ fn check(code: &str, pod: &str) -> EngineCheck {
 fn in_a_healthy_cluster_every_node_without_a_classic_queue_is_safe_to_stop() {
     let topology = read(&ENGINE, &pods(), &healthy());
     assert_eq!(topology.version, Known::Value("3.10.8".to_owned()));
-    assert_eq!((role_words(&topology), topology.cluster.as_deref()), (vec!["peer"; 3], Some("3 of 3 nodes running")));
+    assert_eq!((role_names(&topology), topology.cluster.as_deref()), (vec!["peer"; 3], Some("3 of 3 nodes running")));
     assert_eq!(topology.members[2].share.as_deref(), Some("4 queues"));
     let only = |queue: &str| vec![format!("lastCopy: {queue} is on no other node")];
-    let said = ["mq-0", "mq-1", "mq-2"].map(|pod| against(&topology, pod));
-    assert_eq!(said, [only("lone"), vec![], only("far")]);
+    let messages = ["mq-0", "mq-1", "mq-2"].map(|pod| blockers_of(&topology, pod));
+    assert_eq!(messages, [only("lone"), vec![], only("far")]);
 }
 
 #[test]
 fn a_node_that_queues_need_for_their_quorum_is_not_safe_to_stop() {
     let topology = read(&ENGINE, &pods(), &answers("cluster_status-one-down", "queues-one-down", 2));
     assert_eq!(
-        against(&topology, "mq-0"),
+        blockers_of(&topology, "mq-0"),
         [
             "memberDown: rabbit@mq-2.mq not running",
             "lastCopy: lone is on no other node",
@@ -57,35 +58,38 @@ fn a_node_that_queues_need_for_their_quorum_is_not_safe_to_stop() {
         ]
     );
     // A classic queue on the node that is down.
-    assert_eq!(found(&topology), [(Severity::Critical, Code::DataUnserved, "statefulset/db accepts no writes to far")]);
+    assert_eq!(
+        findings_of(&topology),
+        [(Severity::Critical, Code::DataUnserved, "statefulset/db accepts no writes to far")]
+    );
     let mut outputs = healthy();
-    outputs[1] = printed("mq-0", "rabbitmq-queues", "# queues\n{}\n# end\n");
-    let said = against(&read(&ENGINE, &pods(), &outputs), "mq-0");
-    assert!(said[0].starts_with("quorum? it is unknown whether queues would lose their quorum"), "{said:?}");
+    outputs[1] = probe_stdout("mq-0", "rabbitmq-queues", "# queues\n{}\n# end\n");
+    let messages = blockers_of(&read(&ENGINE, &pods(), &outputs), "mq-0");
+    assert!(messages[0].starts_with("quorum? it is unknown whether queues would lose their quorum"), "{messages:?}");
 }
 
 #[test]
 fn an_unresponsive_node_blocks_the_others_while_the_cluster_still_lists_it_as_running() {
     let mut outputs = answers("cluster_status-healthy", "queues-healthy", 2);
-    outputs.push(answered("mq-2", "rabbitmq", Answer::Failed("no answer within 5s".to_owned())));
+    outputs.push(probe_result("mq-2", "rabbitmq", Answer::Failed("no answer within 5s".to_owned())));
     let topology = read(&ENGINE, &pods(), &outputs);
     assert_eq!(topology.cluster.as_deref(), Some("3 of 3 nodes running"));
-    assert_eq!(against(&topology, "mq-1"), ["unheard? it is unknown whether mq-2 is up (no answer within 5s)"]);
+    assert_eq!(blockers_of(&topology, "mq-1"), ["unheard? it is unknown whether mq-2 is up (no answer within 5s)"]);
 }
 
 #[test]
 fn a_node_in_maintenance_mode_is_detached_and_no_other_is_safe_to_stop() {
     let topology = read(&ENGINE, &pods(), &answers("cluster_status-drained", "queues-healthy", 3));
-    assert_eq!(role_words(&topology), ["peer", "peer", "detached"]);
+    assert_eq!(role_names(&topology), ["peer", "peer", "detached"]);
     assert_eq!(topology.members[2].shown_as.as_deref(), Some("maintenance mode"));
-    assert_eq!(against(&topology, "mq-1"), ["maintenance: rabbit@mq-2.mq in maintenance mode"]);
-    assert_eq!(against(&topology, "mq-2"), ["lastCopy: far is on no other node"]);
+    assert_eq!(blockers_of(&topology, "mq-1"), ["maintenance: rabbit@mq-2.mq in maintenance mode"]);
+    assert_eq!(blockers_of(&topology, "mq-2"), ["lastCopy: far is on no other node"]);
 }
 
 #[test]
 fn a_node_with_the_only_replica_of_a_queue_is_not_removed() {
     assert_eq!(
-        holding(&ENGINE, &pods(), &healthy(), "mq-2"),
+        removal_refusals(&ENGINE, &pods(), &healthy(), "mq-2"),
         ["lastCopy: far would be lost", "quorum: log, mail and orders would have fewer than 3 replicas"]
     );
 }
@@ -93,14 +97,14 @@ fn a_node_with_the_only_replica_of_a_queue_is_not_removed() {
 #[test]
 fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
     let removal = removal(&ENGINE, &pods(), &healthy(), "mq-2", &["mq-0", "mq-1"]);
-    let orders = removal.before.iter().chain(&removal.after).map(|step| {
+    let commands = removal.before.iter().chain(&removal.after).map(|step| {
         let Effect::Poll { pod, argv, .. } = &step.effect else { panic!("{}", step.effect) };
         (pod.name.as_str(), argv[4..].join(" "))
     });
-    let orders: Vec<_> = orders.collect();
+    let commands: Vec<_> = commands.collect();
     let node = "rabbit@mq-2.mq";
     assert_eq!(
-        orders,
+        commands,
         [
             ("mq-0", format!("shrink {node} / log")),
             ("mq-0", format!("drain {node}")),
@@ -108,10 +112,10 @@ fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
             ("mq-0", format!("forget {node}")),
         ]
     );
-    let Undo::Reverse(back) = &removal.before[0].undo else { panic!("a way back") };
-    let Effect::Poll { argv, .. } = &back.effect else { panic!("a command") };
+    let Undo::Reverse(reversal) = &removal.before[0].undo else { panic!("a reversible step") };
+    let Effect::Poll { argv, .. } = &reversal.effect else { panic!("a command") };
     assert_eq!(argv[4..], ["grow", node, ".*", ".*", "/", "log"]);
-    assert!(matches!(&removal.rejoined_when[..], [Check::Engine(check)] if check.code == "serves"));
+    assert!(matches!(&removal.rejoined_when[..], [Check::Engine(check)] if check.code == "serving"));
     assert_eq!((removal.stale_volume_reason, removal.drains_data), (None, true));
 }
 
@@ -128,7 +132,7 @@ fn the_node_of_a_classic_queue_is_parsed_for_version_4() {
     let status = scene("rabbitmq/4.0.5", &[("status", "cluster_status-healthy")]);
     let status = status.replace("# end", "# node\nrabbit@mq-2.mq\n# end");
     let queues = scene("rabbitmq/4.0.5", &[("queues", "queues-healthy")]);
-    let outputs = [printed("mq-2", "rabbitmq", &status), printed("mq-2", "rabbitmq-queues", &queues)];
+    let outputs = [probe_stdout("mq-2", "rabbitmq", &status), probe_stdout("mq-2", "rabbitmq-queues", &queues)];
     let topology = read(&ENGINE, &pods(), &outputs);
     assert_eq!(
         (topology.version, topology.members[2].share.as_deref()),
@@ -143,23 +147,26 @@ fn undo_adds_replicas_only_for_the_queues_that_had_one() {
 
 #[test]
 fn removal_checks_are_judged_by_the_output_of_the_other_nodes() {
-    let judged = |code, status, queues, running| {
+    let evaluate = |code, status, queues, running| {
         why(judge(&ENGINE, &pods(), &answers(status, queues, running), &check(code, "mq-2")))
     };
-    assert_eq!(judged("empty", "cluster_status-healthy", "queues-healthy", 3), "4 queues still on mq-2");
-    assert_eq!(judged("drained", "cluster_status-healthy", "queues-healthy", 3), "mq-2 is not in maintenance mode yet");
-    assert_eq!(judged("drained", "cluster_status-drained", "queues-healthy", 3), "");
-    assert_eq!(judged("serves", "cluster_status-drained", "queues-healthy", 3), "mq-2 is in maintenance mode");
+    assert_eq!(evaluate("empty", "cluster_status-healthy", "queues-healthy", 3), "4 queues still on mq-2");
     assert_eq!(
-        judged("serves", "cluster_status-one-down", "queues-one-down", 2),
+        evaluate("drained", "cluster_status-healthy", "queues-healthy", 3),
+        "mq-2 is not in maintenance mode yet"
+    );
+    assert_eq!(evaluate("drained", "cluster_status-drained", "queues-healthy", 3), "");
+    assert_eq!(evaluate("serving", "cluster_status-drained", "queues-healthy", 3), "mq-2 is in maintenance mode");
+    assert_eq!(
+        evaluate("serving", "cluster_status-one-down", "queues-one-down", 2),
         "mq-2 is not running in the cluster yet"
     );
-    assert_eq!(judged("serves", "cluster_status-healthy", "queues-one-down", 2), "3 queues not online on mq-2 yet");
-    assert_eq!(judged("serves", "cluster_status-healthy", "queues-healthy", 3), "");
-    assert_eq!(judged("out", "cluster_status-healthy", "queues-healthy", 3), "the cluster still lists mq-2");
-    assert_eq!(judged("out", "cluster_status-after-forget", "queues-healthy", 2), "");
+    assert_eq!(evaluate("serving", "cluster_status-healthy", "queues-one-down", 2), "3 queues not online on mq-2 yet");
+    assert_eq!(evaluate("serving", "cluster_status-healthy", "queues-healthy", 3), "");
+    assert_eq!(evaluate("removed", "cluster_status-healthy", "queues-healthy", 3), "the cluster still lists mq-2");
+    assert_eq!(evaluate("removed", "cluster_status-after-forget", "queues-healthy", 2), "");
     assert_eq!(
-        judged("out", "cluster_status-healthy", "queues-healthy", 0),
+        evaluate("removed", "cluster_status-healthy", "queues-healthy", 0),
         "no other node reports the cluster status"
     );
 }
@@ -168,7 +175,7 @@ fn removal_checks_are_judged_by_the_output_of_the_other_nodes() {
 fn a_removed_node_is_recognised_by_the_node_list_of_the_others() {
     let outputs = answers("cluster_status-after-forget", "queues-healthy", 2);
     let topology = read(&ENGINE, &pods(), &outputs);
-    assert_eq!(shown(&topology), [None, None, Some("not in the cluster")]);
+    assert_eq!(shown_states(&topology), [None, None, Some("not in the cluster")]);
     let removal = removal(&ENGINE, &pods(), &outputs, "mq-2", &["mq-0", "mq-1"]);
     assert_eq!((removal.objections, removal.before, removal.after), (vec![], vec![], vec![]));
 }

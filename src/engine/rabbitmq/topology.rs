@@ -8,35 +8,36 @@ use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
 use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let views = ProbedPod::all(pods, outputs);
+    let probed_pods = ProbedPod::all(pods, outputs);
     let mut topology = peers::topology(pods, |pod| {
-        let view = views.iter().find(|view| view.pod.meta.name == pod.meta.name).ok_or("not queried")?;
-        match &view.cluster {
-            Ok((own, cluster)) => Ok(peer(own, cluster, &view.queues)),
-            Err(_) if is_removed(&views, pod) => Ok(removed_peer(pod)),
+        let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
+        match &probed.cluster {
+            Ok((own, cluster)) => Ok(peer(own, cluster, &probed.queues)),
+            Err(_) if is_removed(&probed_pods, pod) => Ok(removed_peer(pod)),
             Err(why) => Err(why.clone()),
         }
     });
-    let seen = views.iter().find_map(|view| view.cluster.as_ref().ok());
-    topology.cluster = seen.map(|(_, cluster)| {
-        let running = cluster.nodes().filter(|node| cluster.runs(node)).count();
+    let reported = probed_pods.iter().find_map(|probed| probed.cluster.as_ref().ok());
+    topology.cluster = reported.map(|(_, cluster)| {
+        let running = cluster.nodes().filter(|node| cluster.is_running(node)).count();
         format!("{running} of {} running", count(cluster.nodes().count(), "node"))
     });
-    let answers = views.iter().filter_map(|view| Some((&view.cluster.as_ref().ok()?.1, view.queues.as_ref().ok()?)));
-    let queues =
-        answers.flat_map(|(cluster, queues)| queues.iter().map(|queue| (queue.words(), queue.is_served(cluster))));
+    let answers =
+        probed_pods.iter().filter_map(|probed| Some((&probed.cluster.as_ref().ok()?.1, probed.queues.as_ref().ok()?)));
+    let queues = answers
+        .flat_map(|(cluster, queues)| queues.iter().map(|queue| (queue.display_name(), queue.accepts_writes(cluster))));
     topology.findings.extend(data_without_writes(workload, queues));
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
     topology
 }
 
 fn peer(own: &str, cluster: &Cluster, queues: &Result<Vec<Queue>, String>) -> Peer {
-    let rests = cluster.in_maintenance(own);
+    let in_maintenance = cluster.in_maintenance(own);
     let number = |queues: &Vec<Queue>| queues.iter().filter(|queue| queue.nodes().iter().any(|one| one == own)).count();
     Peer {
         name: one_line(own),
-        serves: !rests,
-        shown_as: rests.then(|| "maintenance mode".to_owned()),
+        serves: !in_maintenance,
+        shown_as: in_maintenance.then(|| "maintenance mode".to_owned()),
         share: queues.as_ref().ok().map(|queues| count(number(queues), "queue")),
         connections: Known::unknown("not counted"),
         version: Known::or_unknown(cluster.version(own), "no version reported"),
@@ -45,13 +46,16 @@ fn peer(own: &str, cluster: &Cluster, queues: &Result<Vec<Queue>, String>) -> Pe
 }
 
 /// Whether the cluster does not list the node of a pod. Always `false` when the nodes are not named after their pods.
-pub(super) fn is_removed(views: &[ProbedPod<'_>], pod: &Pod) -> bool {
-    let others = views.iter().filter(|view| view.pod.meta.name != pod.meta.name);
-    let mut told = others.filter_map(|view| view.cluster.as_ref().ok()).peekable();
-    let is_of_another = |cluster: &Cluster, node: &String| {
-        views.iter().any(|view| view.pod.meta.name != pod.meta.name && cluster.node_of(view.pod) == Some(node))
+pub(super) fn is_removed(probed_pods: &[ProbedPod<'_>], pod: &Pod) -> bool {
+    let others = probed_pods.iter().filter(|probed| probed.pod.meta.name != pod.meta.name);
+    let mut reports = others.filter_map(|probed| probed.cluster.as_ref().ok()).peekable();
+    let belongs_to_other_pod = |cluster: &Cluster, node: &String| {
+        probed_pods
+            .iter()
+            .any(|probed| probed.pod.meta.name != pod.meta.name && cluster.node_of(probed.pod) == Some(node))
     };
-    told.peek().is_some() && told.all(|(_, cluster)| cluster.nodes().all(|node| is_of_another(cluster, node)))
+    reports.peek().is_some()
+        && reports.all(|(_, cluster)| cluster.nodes().all(|node| belongs_to_other_pod(cluster, node)))
 }
 
 fn removed_peer(pod: &Pod) -> Peer {
@@ -69,13 +73,13 @@ fn removed_peer(pod: &Pod) -> Peer {
 fn objections(own: &str, cluster: &Cluster, queues: &Result<Vec<Queue>, String>) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     let others = || cluster.nodes().filter(|node| *node != own);
-    let down: Vec<&String> = others().filter(|node| !cluster.runs(node)).collect();
+    let down: Vec<&String> = others().filter(|node| !cluster.is_running(node)).collect();
     if !down.is_empty() {
         found.push(("memberDown", Known::Value(format!("{} not running", one_line(&few(&down))))));
     }
-    let resting: Vec<&String> = others().filter(|node| cluster.in_maintenance(node)).collect();
-    if !resting.is_empty() {
-        found.push(("maintenance", Known::Value(format!("{} in maintenance mode", one_line(&few(&resting))))));
+    let in_maintenance: Vec<&String> = others().filter(|node| cluster.in_maintenance(node)).collect();
+    if !in_maintenance.is_empty() {
+        found.push(("maintenance", Known::Value(format!("{} in maintenance mode", one_line(&few(&in_maintenance))))));
     }
     if !cluster.partitions.is_empty() {
         found.push(("partitions", Known::Value("the cluster has a network partition".to_owned())));
@@ -85,10 +89,12 @@ fn objections(own: &str, cluster: &Cluster, queues: &Result<Vec<Queue>, String>)
     }
     match queues {
         Ok(queues) => {
-            let single: Vec<String> = queues.iter().filter(|queue| queue.is_only_on(own)).map(Queue::words).collect();
+            let single: Vec<String> =
+                queues.iter().filter(|queue| queue.is_only_on(own)).map(Queue::display_name).collect();
             let why = || format!("{} {} on no other node", few(&single), if single.len() == 1 { "is" } else { "are" });
             found.extend((!single.is_empty()).then(|| ("lastCopy", Known::Value(why()))));
-            let critical: Vec<String> = queues.iter().filter(|queue| queue.needs(own)).map(Queue::words).collect();
+            let critical: Vec<String> =
+                queues.iter().filter(|queue| queue.needs_for_quorum(own)).map(Queue::display_name).collect();
             let why = || format!("{} would lose their quorum", few(&critical));
             found.extend((!critical.is_empty()).then(|| ("quorum", Known::Value(why()))));
         }

@@ -1,46 +1,46 @@
-# Defines `ask`, which sends commands to the server of this container, or to its sentinel if $1 is sentinel.
+# Defines `cli`, which sends commands to the server of this container, or to its sentinel if $1 is sentinel.
 # Secrets are expanded inside the container and passed to the client in its environment only.
 client=
-for place in redis-cli valkey-cli /opt/bitnami/redis/bin/redis-cli /opt/bitnami/valkey/bin/valkey-cli; do
-  if command -v "$place" >/dev/null 2>&1; then client=$place; break; fi
+for program in redis-cli valkey-cli /opt/bitnami/redis/bin/redis-cli /opt/bitnami/valkey/bin/valkey-cli; do
+  if command -v "$program" >/dev/null 2>&1; then client=$program; break; fi
 done
 if [ -z "$client" ]; then failed "no redis-cli or valkey-cli found"; fi
 # Prints the first number. With a Service named redis, REDIS_PORT is not a number in its pods: tcp://10.0.0.1:6379.
-number() {
+first_number() {
   for value in "$@"; do
     case $value in '' | *[!0-9]*) ;; *) printf %s "$value"; return ;; esac
   done
 }
-encrypted=$(given REDIS_TLS_ENABLED VALKEY_TLS_ENABLED)
+encrypted=$(env_or_file REDIS_TLS_ENABLED VALKEY_TLS_ENABLED)
 case $1 in
   sentinel)
-    port=$(number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" "${REDIS_SENTINEL_PORT-}" \
+    port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" "${REDIS_SENTINEL_PORT-}" \
       "${VALKEY_SENTINEL_PORT-}" 26379)
-    encrypted=$(given REDIS_SENTINEL_TLS_ENABLED VALKEY_SENTINEL_TLS_ENABLED)
-    password=$(given REDIS_SENTINEL_PASSWORD VALKEY_SENTINEL_PASSWORD) ;;
+    encrypted=$(env_or_file REDIS_SENTINEL_TLS_ENABLED VALKEY_SENTINEL_TLS_ENABLED)
+    password=$(env_or_file REDIS_SENTINEL_PASSWORD VALKEY_SENTINEL_PASSWORD) ;;
   *)
-    port=$(number "${REDIS_PORT_NUMBER-}" "${VALKEY_PORT_NUMBER-}" "${REDIS_PORT-}" "${VALKEY_PORT-}" 6379)
+    port=$(first_number "${REDIS_PORT_NUMBER-}" "${VALKEY_PORT_NUMBER-}" "${REDIS_PORT-}" "${VALKEY_PORT-}" 6379)
     if [ "$encrypted" = yes ]; then
-      port=$(number "${REDIS_TLS_PORT_NUMBER-}" "${VALKEY_TLS_PORT_NUMBER-}" "${REDIS_TLS_PORT-}" "${VALKEY_TLS_PORT-}" "$port")
+      port=$(first_number "${REDIS_TLS_PORT_NUMBER-}" "${VALKEY_TLS_PORT_NUMBER-}" "${REDIS_TLS_PORT-}" "${VALKEY_TLS_PORT-}" "$port")
     fi
     password= ;;
 esac
-if [ -z "$password" ]; then password=$(given REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD); fi
+if [ -z "$password" ]; then password=$(env_or_file REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD); fi
 unset REDISCLI_AUTH VALKEYCLI_AUTH
 if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
 # Do not leave clients behind if the server hangs.
-limit=
-if command -v timeout >/dev/null 2>&1; then limit='timeout 20'; fi
+with_timeout=
+if command -v timeout >/dev/null 2>&1; then with_timeout='timeout 20'; fi
 if [ "$encrypted" = yes ]; then
-  authority=$(given REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
-  certificate=$(given REDIS_TLS_CERT_FILE VALKEY_TLS_CERT_FILE REDIS_SENTINEL_TLS_CERT_FILE)
-  key=$(given REDIS_TLS_KEY_FILE VALKEY_TLS_KEY_FILE REDIS_SENTINEL_TLS_KEY_FILE)
-  ask() { $limit "$client" --tls --cacert "$authority" --cert "$certificate" --key "$key" -p "$port" "$@"; }
+  authority=$(env_or_file REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
+  certificate=$(env_or_file REDIS_TLS_CERT_FILE VALKEY_TLS_CERT_FILE REDIS_SENTINEL_TLS_CERT_FILE)
+  key=$(env_or_file REDIS_TLS_KEY_FILE VALKEY_TLS_KEY_FILE REDIS_SENTINEL_TLS_KEY_FILE)
+  cli() { $with_timeout "$client" --tls --cacert "$authority" --cert "$certificate" --key "$key" -p "$port" "$@"; }
 else
-  ask() { $limit "$client" -p "$port" "$@"; }
+  cli() { $with_timeout "$client" -p "$port" "$@"; }
 fi
 # Prints the output, or fails if it is empty or an authentication error: the client exits with 0 in both cases.
-admitted() {
+print_reply() {
   case $1 in
     '') exit 1 ;;
     *NOAUTH*) if [ -z "$password" ]; then echo 'NOAUTH: the container has no REDIS_PASSWORD' >&2; fi; exit 1 ;;

@@ -3,7 +3,7 @@
 use super::cluster::{ClusterView, slots};
 use super::nodes::{Node, Nodes};
 use super::topology::ProbedPod;
-use crate::engine::redis::probe::change;
+use crate::engine::redis::probe::script_argv;
 use crate::engine::removal::{current_objections, other_cluster};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::Known;
@@ -13,10 +13,10 @@ use crate::plan::{
 };
 
 /// The other nodes forget it one after another. A forgotten node is banned for a minute before it can be added again.
-const LEAVE_LIMIT: Limit = Limit::seconds(180);
+const REMOVAL_TIMEOUT: Limit = Limit::seconds(180);
 
 /// With fewer masters there is no majority after the failure of one.
-const LEAST_MASTERS: usize = 3;
+const MIN_MASTERS: usize = 3;
 
 /// Returns the objections against removing a node, and the steps for it.
 pub(super) fn removal(
@@ -25,162 +25,164 @@ pub(super) fn removal(
     probed_pods: &[ProbedPod<'_>],
 ) -> Removal {
     let view = ClusterView::of(probed_pods);
-    let probed = probed_pods.iter().find(|subject| subject.name() == request.name.0);
-    let nodes = probed.and_then(|subject| Some((subject, subject.nodes()?)));
-    let Some((subject, nodes)) = nodes else {
+    let probed = probed_pods.iter().find(|probed| probed.name() == request.name.0);
+    let nodes = probed.and_then(|probed| Some((probed, probed.nodes()?)));
+    let Some((probed, nodes)) = nodes else {
         let why = "the node's view of the cluster is unknown";
         let unknown = Objection::new("cluster", ObjectionKind::Unknown, why, "the state of the cluster must be known");
         return Removal { objections: vec![unknown], ..Removal::default() };
     };
-    if nodes.is_alone() && nodes.own.slots > 0 {
+    if nodes.is_alone() && nodes.myself.slots > 0 {
         return Removal { objections: vec![other_cluster(&request.name)], ..Removal::default() };
     }
     if nodes.is_alone() {
-        return Removal { removed_when: vec![removed_check(subject, &nodes.own)], ..Removal::default() };
+        return Removal { removed_when: vec![removed_check(probed, &nodes.myself)], ..Removal::default() };
     }
-    let mut objections = needed(answers, request);
-    objections.extend(serves(subject, &nodes.own, &view));
-    objections.extend(few_masters(&nodes.own, &view));
-    let followers: Vec<String> = view.replicas(&nodes.own.id).map(|seat| view.called(seat)).collect();
+    let mut objections = blocker_objections(answers, request);
+    objections.extend(check_no_slots(probed, &nodes.myself, &view));
+    objections.extend(check_min_masters(&nodes.myself, &view));
+    let followers: Vec<String> = view.replicas(&nodes.myself.id).map(|entry| view.display_name(entry)).collect();
     if !followers.is_empty() {
-        let measured = format!("{} has replicas: {}", subject.name(), few(&followers));
+        let measured = format!("{} has replicas: {}", probed.name(), few(&followers));
         let cascade = Objection::new(
             "cascade",
             ObjectionKind::Permanent,
             measured,
             "no member may replicate from a member that is removed",
         );
-        objections.push(cascade.way_out("make them replicate from another master first (`CLUSTER REPLICATE`)"));
+        objections.push(cascade.hint("make them replicate from another master first (`CLUSTER REPLICATE`)"));
     }
-    let before = step(request, subject, &nodes.own);
+    let before = removal_step(request, probed, &nodes.myself);
     Removal { objections, before: before.into_iter().collect(), drains_data: true, ..Removal::default() }
 }
 
-/// Returns the objections against stopping the node, which apply to its removal, too. Its slots are handled in `serves`.
-fn needed(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
+/// Returns the blockers for stopping the node, which apply to its removal, too. Its slots are handled in `check_no_slots`.
+fn blocker_objections(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
     let limit = "the cluster must be healthy, and every master must keep a replica";
-    let standing = current_objections(answers, request, limit, |one| one.code != "primary");
-    let refined = standing.map(|objection| match objection.code {
+    let current = current_objections(answers, request, limit, |one| one.code != "primary");
+    let refined = current.map(|objection| match objection.code {
         "lastCopy" => Objection { kind: ObjectionKind::Permanent, ..objection }.allow("no-replica"),
         "slotsMoving" => objection
-            .way_out("wait for the migration, or complete an interrupted one: `redis-cli --cluster fix HOST:PORT`"),
+            .hint("wait for the migration, or complete an interrupted one: `redis-cli --cluster fix HOST:PORT`"),
         _ => objection,
     });
     refined.collect()
 }
 
 /// The slots of a master must be migrated before its removal.
-fn serves(probed: &ProbedPod<'_>, own: &Node, view: &ClusterView<'_>) -> Option<Objection> {
-    if own.master.is_some() || own.slots == 0 {
+fn check_no_slots(probed: &ProbedPod<'_>, myself: &Node, view: &ClusterView<'_>) -> Option<Objection> {
+    if myself.master.is_some() || myself.slots == 0 {
         return None;
     }
     let keys = match probed.server().map(|server| &server.keys) {
         Some(Known::Value(keys)) => count(keys, "key"),
         Some(Known::Unknown(_)) | None => "an unknown number of keys".to_owned(),
     };
-    let measured = format!("{} is the master of {} with {keys}", probed.name(), slots(own.slots));
-    let taker = view.serving().find(|seat| seat.node.id != own.id);
-    let to = taker.map_or("ID", |seat| seat.node.id.as_str());
-    let way_out = format!(
+    let measured = format!("{} is the master of {} with {keys}", probed.name(), slots(myself.slots));
+    let target = view.serving_masters().find(|entry| entry.node.id != myself.id);
+    let to = target.map_or("ID", |entry| entry.node.id.as_str());
+    let hint = format!(
         "move them first: `redis-cli --cluster reshard 127.0.0.1:{} --cluster-from {} --cluster-to {to} \
          --cluster-slots {}` inside {}",
-        own.port,
-        own.id,
-        own.slots,
+        myself.port,
+        myself.id,
+        myself.slots,
         probed.name()
     );
     Some(
         Objection::new("slots", ObjectionKind::Permanent, measured, "only a master without slots can be removed")
-            .way_out(way_out),
+            .hint(hint),
     )
 }
 
 /// Enough masters must remain to detect the failure of one and agree on it.
-fn few_masters(own: &Node, view: &ClusterView<'_>) -> Option<Objection> {
-    let left = view.serving().filter(|seat| seat.node.id != own.id).count();
-    (own.master.is_none() && left < LEAST_MASTERS).then(|| {
+fn check_min_masters(myself: &Node, view: &ClusterView<'_>) -> Option<Objection> {
+    let left = view.serving_masters().filter(|entry| entry.node.id != myself.id).count();
+    (myself.master.is_none() && left < MIN_MASTERS).then(|| {
         let measured = format!("{} with slots would remain", count(left, "master"));
-        let limit = format!("at least {LEAST_MASTERS} masters must remain to agree on a failure");
+        let limit = format!("at least {MIN_MASTERS} masters must remain to agree on a failure");
         Objection::new("masters", ObjectionKind::Permanent, measured, limit).allow("few-masters")
     })
 }
 
 /// Builds the step that removes the node. The node keeps its node ID but no data, neither in memory nor on its volume, so it can
 /// be added again.
-fn step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, own: &Node) -> Option<Step> {
-    let (place, container) = request.any_remaining_pod()?;
+fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &Node) -> Option<Step> {
+    let (pod, container) = request.any_remaining_pod()?;
     let name = probed.name();
-    let master = own.master.as_deref().unwrap_or_default();
+    let master = myself.master.as_deref().unwrap_or_default();
     let host = format!("{name}.{}", request.workload.service);
     let joined = Check::Engine(EngineCheck::new(
         "joined",
-        &[("pod", name), ("id", &own.id), ("master", master)],
+        &[("pod", name), ("id", &myself.id), ("master", master)],
         format!("{name} is in the cluster again"),
     ));
-    let back = Effect::Command {
-        words: format!("add {name} to the cluster again through {} (CLUSTER MEET, REPLICATE)", place.name),
-        pod: place,
+    let rejoin = Effect::Command {
+        description: format!("add {name} to the cluster again through {} (CLUSTER MEET, REPLICATE)", pod.name),
+        pod,
         container,
-        argv: change(include_str!("rejoin.sh"), &["server", &host, &own.id, master]),
+        argv: script_argv(include_str!("rejoin.sh"), &["server", &host, &myself.id, master]),
     };
-    let left = removed_check(probed, own);
+    let left = removed_check(probed, myself);
     Some(Step {
         when: When::Always,
         requires: vec![Check::SafeToRemove { pod: probed.pod.name() }],
         effect: Effect::Command {
             pod: Pin::of(&probed.pod.meta),
             container: request.container.clone()?,
-            words: format!("remove {name} from the cluster and delete its data (CLUSTER FORGET, RESET, FLUSHALL)"),
-            argv: change(include_str!("remove-node.sh"), &["server", &own.id]),
+            description: format!(
+                "remove {name} from the cluster and delete its data (CLUSTER FORGET, RESET, FLUSHALL)"
+            ),
+            argv: script_argv(include_str!("remove-node.sh"), &["server", &myself.id]),
         },
         applied_when: AppliedWhen::Observed(left.clone()),
         ensures: vec![left],
-        undo: Undo::by(back, AppliedWhen::Observed(joined.clone()), vec![joined]),
-        limit: LEAVE_LIMIT,
+        undo: Undo::by(rejoin, AppliedWhen::Observed(joined.clone()), vec![joined]),
+        limit: REMOVAL_TIMEOUT,
     })
 }
 
-/// Makes the check that a node has been removed from the cluster.
-fn removed_check(probed: &ProbedPod<'_>, own: &Node) -> Check {
-    let words = format!("no other node lists {}", probed.name());
-    Check::Engine(EngineCheck::new("left", &[("pod", probed.name()), ("id", &own.id)], words))
+/// Builds the check that a node has been removed from the cluster.
+fn removed_check(probed: &ProbedPod<'_>, myself: &Node) -> Check {
+    let description = format!("no other node lists {}", probed.name());
+    Check::Engine(EngineCheck::new("left", &[("pod", probed.name()), ("id", &myself.id)], description))
 }
 
 /// Judges whether no other node lists the removed one.
 pub(super) fn is_removed(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (name, id) = (check.name("pod"), check.name("id"));
+    let (name, id) = (check.param("pod"), check.param("id"));
     let others = probed_pods.iter().filter(|probed| probed.name() != name);
-    let others = others.fold(Verdict::Holds, |sum, subject| {
-        sum.and(match subject.nodes() {
-            None => Verdict::unknown(format!("the node list of {} is unknown", subject.name())),
+    let others = others.fold(Verdict::Holds, |sum, probed| {
+        sum.and(match probed.nodes() {
+            None => Verdict::unknown(format!("the node list of {} is unknown", probed.name())),
             Some(nodes) if nodes.node(id).is_some() => {
-                Verdict::not_yet(format!("{} still lists {name}", subject.name()))
+                Verdict::not_yet(format!("{} still lists {name}", probed.name()))
             }
             Some(_) => Verdict::Holds,
         })
     });
     // The pod may be gone already. As long as it runs, it must not list other nodes either.
-    let own = probed_pods.iter().find(|subject| subject.name() == name).and_then(ProbedPod::nodes);
-    let alone = own.is_none_or(Nodes::is_alone);
+    let myself = probed_pods.iter().find(|probed| probed.name() == name).and_then(ProbedPod::nodes);
+    let alone = myself.is_none_or(Nodes::is_alone);
     others.and(if alone { Verdict::Holds } else { Verdict::not_yet(format!("{name} still lists other nodes")) })
 }
 
 /// Judges whether a node is in the cluster again: listed by all, and connected to its master.
 pub(super) fn has_rejoined(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (name, id, master) = (check.name("pod"), check.name("id"), check.name("master"));
-    let Some(probed) = probed_pods.iter().find(|subject| subject.name() == name) else {
+    let (name, id, master) = (check.param("pod"), check.param("id"), check.param("master"));
+    let Some(probed) = probed_pods.iter().find(|probed| probed.name() == name) else {
         return Verdict::unknown(format!("pod {name} not found"));
     };
-    let known = probed_pods.iter().fold(Verdict::Holds, |sum, subject| {
-        sum.and(match subject.nodes().map(|nodes| nodes.node(id)) {
-            Some(Some(node)) if !node.fails => Verdict::Holds,
-            Some(_) => Verdict::not_yet(format!("{} does not list {name} as healthy yet", subject.name())),
-            None => Verdict::unknown(format!("the node list of {} is unknown", subject.name())),
+    let known = probed_pods.iter().fold(Verdict::Holds, |sum, probed| {
+        sum.and(match probed.nodes().map(|nodes| nodes.node(id)) {
+            Some(Some(node)) if !node.is_failing => Verdict::Holds,
+            Some(_) => Verdict::not_yet(format!("{} does not list {name} as healthy yet", probed.name())),
+            None => Verdict::unknown(format!("the node list of {} is unknown", probed.name())),
         })
     });
     let upstream = probed.server().and_then(|server| server.upstream.as_ref());
-    let fed = master.is_empty() || upstream.is_some_and(|upstream| upstream.is_up);
-    known.and(if fed {
+    let is_replicating = master.is_empty() || upstream.is_some_and(|upstream| upstream.is_up);
+    known.and(if is_replicating {
         Verdict::Holds
     } else {
         Verdict::not_yet(format!("{name} does not replicate from its master yet"))

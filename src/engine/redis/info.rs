@@ -25,12 +25,12 @@ impl<'a> Info<'a> {
     }
 
     /// Returns the fields whose names are a word and a number: `slave0`, `slave1`, ...
-    pub(super) fn counted(&self, word: &str) -> impl Iterator<Item = &'a str> {
-        let is_counted = move |name: &str| {
+    pub(super) fn numbered_fields(&self, word: &str) -> impl Iterator<Item = &'a str> {
+        let is_numbered = move |name: &str| {
             name.strip_prefix(word)
                 .is_some_and(|rest| !rest.is_empty() && rest.bytes().all(|byte| byte.is_ascii_digit()))
         };
-        self.0.iter().filter(move |(name, _)| is_counted(name)).map(|(_, value)| *value)
+        self.0.iter().filter(move |(name, _)| is_numbered(name)).map(|(_, value)| *value)
     }
 }
 
@@ -63,7 +63,7 @@ mod tests {
         assert_eq!(info.text("role"), Some("master"));
         assert_eq!(info.number::<u32>("slave_priority"), Some(100));
         assert_eq!(info.number::<u32>("role"), None);
-        assert_eq!(info.counted("slave").collect::<Vec<_>>(), ["ip=::1,port=6379", "x"]);
+        assert_eq!(info.numbered_fields("slave").collect::<Vec<_>>(), ["ip=::1,port=6379", "x"]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Redis and Valkey: a master with replicas, with or without Sentinel, and Redis Cluster.
 //!
-//! One probe per server over one connection: `INFO`, three settings, and the nodes of a cluster (`ask.sh`); another one per
-//! sentinel (`sentinel.sh`). Roles come from the servers; sentinels only add whether a failover is possible.
+//! One probe per server over one connection: `INFO`, three settings, and the nodes of a cluster (`probe.sh`); another one per
+//! sentinel (`probe-sentinel.sh`). Roles come from the servers; sentinels only add whether a failover is possible.
 //! `tests/data/redis` was recorded from Redis 7.0.15 and Valkey 8.1.
 
 mod cluster;

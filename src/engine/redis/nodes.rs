@@ -9,11 +9,11 @@ pub(super) const SLOTS: u32 = 16384;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Nodes {
     /// The node that was probed.
-    pub(super) own: Node,
+    pub(super) myself: Node,
     /// The other nodes, without those in state handshake or noaddr.
     pub(super) others: Vec<Node>,
     /// Number of nodes in state handshake or noaddr.
-    pub(super) met: usize,
+    pub(super) pending: usize,
 }
 
 /// One node.
@@ -28,7 +28,7 @@ pub(super) struct Node {
     /// Node ID of its master; `None` for a master.
     pub(super) master: Option<String>,
     /// Whether it is marked as failing, by the probed node or by a majority.
-    pub(super) fails: bool,
+    pub(super) is_failing: bool,
     /// Number of slots that it serves.
     pub(super) slots: u32,
     /// Number of slots that are being migrated or imported; only the node itself reports it.
@@ -38,24 +38,24 @@ pub(super) struct Node {
 impl Nodes {
     /// Parses the list. Every line must be complete.
     pub(super) fn read(text: &str) -> Result<Self, String> {
-        let (mut own, mut others, mut met) = (None, Vec::new(), 0);
+        let (mut myself, mut others, mut pending) = (None, Vec::new(), 0);
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let (node, flags) = Node::read(line).ok_or_else(|| one_line(line))?;
             if flags.contains(&"myself") {
-                own = Some(node);
+                myself = Some(node);
             } else if flags.contains(&"handshake") || flags.contains(&"noaddr") {
-                met += 1;
+                pending += 1;
             } else {
                 others.push(node);
             }
         }
-        let own = own.ok_or_else(|| "the node does not list itself".to_owned())?;
-        Ok(Self { own, others, met })
+        let myself = myself.ok_or_else(|| "the node does not list itself".to_owned())?;
+        Ok(Self { myself, others, pending })
     }
 
     /// Returns all nodes.
     pub(super) fn all(&self) -> impl Iterator<Item = &Node> {
-        std::iter::once(&self.own).chain(&self.others)
+        std::iter::once(&self.myself).chain(&self.others)
     }
 
     /// Returns a node by its ID.
@@ -65,15 +65,15 @@ impl Nodes {
 
     /// Whether the probed node is outside the cluster: it was never added, or it was removed.
     pub(super) fn is_alone(&self) -> bool {
-        self.others.is_empty() && self.own.slots < SLOTS
+        self.others.is_empty() && self.myself.slots < SLOTS
     }
 }
 
 impl Node {
     fn read(line: &str) -> Option<(Self, Vec<&str>)> {
-        let mut words = line.split_whitespace();
-        let (id, address, flags, master) = (words.next()?, words.next()?, words.next()?, words.next()?);
-        let rest: Vec<&str> = words.skip(3).collect();
+        let mut fields = line.split_whitespace();
+        let (id, address, flags, master) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
+        let rest: Vec<&str> = fields.skip(3).collect();
         let (state, slots) = rest.split_first()?;
         let flags: Vec<&str> = flags.split(',').collect();
         // Host and port, the cluster bus port after @, and a host name after a comma.
@@ -88,7 +88,7 @@ impl Node {
             host: host.to_owned(),
             port: port.to_owned(),
             master: Some(master.to_owned()).filter(|_| follows),
-            fails: flags.iter().any(|flag| matches!(*flag, "fail" | "fail?")),
+            is_failing: flags.iter().any(|flag| matches!(*flag, "fail" | "fail?")),
             slots: served.iter().map(|range| count(range)).sum::<Option<u32>>()?,
             open_slots: open.len(),
         };
@@ -120,11 +120,11 @@ f044104a1057dbd2b486e7c6bb126ba3dedde746 fd00::7:6379@16379 slave,fail? b151867a
     #[test]
     fn nodes_are_read_with_their_slots_and_masters() {
         let nodes = Nodes::read(HEALTHY).unwrap();
-        assert_eq!((nodes.own.slots, nodes.own.open_slots, nodes.met), (5461, 1, 1));
+        assert_eq!((nodes.myself.slots, nodes.myself.open_slots, nodes.pending), (5461, 1, 1));
         let [master, replica] = nodes.others.as_slice() else { panic!("{nodes:?}") };
         assert_eq!((master.host.as_str(), master.port.as_str(), master.slots), ("10.0.0.2", "6379", 5462));
         assert_eq!(
-            (replica.host.as_str(), replica.master.as_ref(), replica.fails),
+            (replica.host.as_str(), replica.master.as_ref(), replica.is_failing),
             ("fd00::7", Some(&master.id), true)
         );
         assert!(!nodes.is_alone());

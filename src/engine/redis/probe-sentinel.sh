@@ -1,15 +1,15 @@
-# Prints the state of every master that the sentinel monitors, each answer after `== NAME`, and `== end` at last. Changes nothing.
-masters=$(ask SENTINEL MASTERS) || exit
+# Prints the state of every master that the sentinel monitors, each answer after `== NAME`, and `== end` last. Changes nothing.
+masters=$(cli SENTINEL MASTERS) || exit
 echo '== masters'
-admitted "$masters"
-before=
+print_reply "$masters"
+previous=
 printf '%s\n' "$masters" | while read -r line; do
-  if [ "$before" = name ]; then
-    for what in replicas sentinels ckquorum; do
-      printf '== %s %s\n' "$what" "$line"
-      ask SENTINEL "$what" "$line"
+  if [ "$previous" = name ]; then
+    for subcommand in replicas sentinels ckquorum; do
+      printf '== %s %s\n' "$subcommand" "$line"
+      cli SENTINEL "$subcommand" "$line"
     done
   fi
-  before=$line
+  previous=$line
 done
 echo '== end'

@@ -11,25 +11,26 @@ pub(super) const ID: &str = "redis";
 pub(super) const SENTINEL_ID: &str = "redis-sentinel";
 
 /// Queries the server.
-const ASK: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
+const SERVER_SCRIPT: &str =
+    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
 /// Queries the sentinel.
-const ASK_SENTINEL: &str =
+const SENTINEL_SCRIPT: &str =
     concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe-sentinel.sh"));
 
 /// Builds the command of a script that changes something; the first argument is `server` or `sentinel`.
-pub(super) fn change(script: &str, words: &[&str]) -> Vec<String> {
+pub(super) fn script_argv(script: &str, args: &[&str]) -> Vec<String> {
     let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("change.sh"));
-    change_argv(&[client, script].concat(), words)
+    change_argv(&[client, script].concat(), args)
 }
 
 /// Builds the probes of a pod: one for its server, and one for its sentinel if it has one.
 pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-    let server = Probe { id: ID, container: container.clone(), argv: probe_argv(ASK, &["server"]) };
+    let server = Probe { id: ID, container: container.clone(), argv: probe_argv(SERVER_SCRIPT, &["server"]) };
     let sentinel = recognise::sentinel(pod).map(|container| Probe {
         id: SENTINEL_ID,
         container,
-        argv: probe_argv(ASK_SENTINEL, &["sentinel"]),
+        argv: probe_argv(SENTINEL_SCRIPT, &["sentinel"]),
     });
     std::iter::once(server).chain(sentinel).collect()
 }

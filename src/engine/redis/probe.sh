@@ -1,11 +1,11 @@
-# Prints the status of the server over one connection, each answer after `== NAME`, and `== end` at last. Changes nothing.
+# Prints the status of the server over one connection, each answer after `== NAME`, and `== end` last. Changes nothing.
 answer=$(printf '%s\n' 'ECHO "== server"' 'INFO server' 'ECHO "== replication"' 'INFO replication' \
   'ECHO "== persistence"' 'INFO persistence' 'ECHO "== save"' 'CONFIG GET save' 'ECHO "== appendonly"' \
   'CONFIG GET appendonly' 'ECHO "== min-replicas"' 'CONFIG GET min-replicas-to-write' 'ECHO "== keys"' DBSIZE \
-  'ECHO "== cluster"' 'CLUSTER INFO' 'ECHO "== nodes"' 'CLUSTER NODES' | ask) || exit
-admitted "$answer"
+  'ECHO "== cluster"' 'CLUSTER INFO' 'ECHO "== nodes"' 'CLUSTER NODES' | cli) || exit
+print_reply "$answer"
 # Counts clients without sentinels, replicas and this probe.
-clients=$(printf '%s\n' 'CLIENT SETNAME kubectl-stateful' 'CLIENT LIST' | ask) || exit
+clients=$(printf '%s\n' 'CLIENT SETNAME kubectl-stateful' 'CLIENT LIST' | cli) || exit
 echo '== clients'
 case $clients in
   *id=*) printf '%s\n' "$clients" | grep '^id=' |

@@ -1,10 +1,10 @@
 //! How Redis and Valkey are recognised, and which containers of a pod are the server and the sentinel.
 
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::postgres::words;
+use crate::engine::postgres::split_name;
 use crate::model::{ContainerName, ContainerSpec, Pod};
 
-/// The signs. Port 6379 alone is not enough: proxies and compatible servers use it, too.
+/// The fingerprint. Port 6379 alone is not enough: proxies and compatible servers use it, too.
 pub(super) const FINGERPRINT: Fingerprint = Fingerprint {
     labels: &[
         ("app.kubernetes.io/name", Some("redis")),
@@ -51,9 +51,9 @@ pub(super) fn sentinel(pod: &Pod) -> Option<ContainerName> {
 }
 
 fn is_sentinel(container: &ContainerSpec) -> bool {
-    let (image, name) = (words(container.image_base()), words(container.name.as_str()));
-    let exports = |word: &String| word == "exporter" || word == "metrics";
-    let named = image.iter().chain(&name).any(|word| word == SENTINEL) && !image.iter().chain(&name).any(exports);
+    let (image, name) = (split_name(container.image_base()), split_name(container.name.as_str()));
+    let is_exporter = |word: &String| word == "exporter" || word == "metrics";
+    let named = image.iter().chain(&name).any(|word| word == SENTINEL) && !image.iter().chain(&name).any(is_exporter);
     named || container.ports.contains(&SENTINEL_PORT)
 }
 
@@ -66,7 +66,7 @@ mod tests {
         ContainerSpec { name: name.into(), image: image.to_owned(), ports: ports.to_vec(), ..ContainerSpec::default() }
     }
 
-    fn said(containers: Vec<ContainerSpec>) -> Option<String> {
+    fn evidence(containers: Vec<ContainerSpec>) -> Option<String> {
         let mut workload = Workload::default();
         workload.template.containers = containers;
         FINGERPRINT.recognise(&workload)
@@ -81,7 +81,7 @@ mod tests {
             ("redis/redis-stack-server:latest", "image redis-stack-server:latest"),
             ("valkey/valkey:8.1", "image valkey:8.1"),
         ] {
-            assert_eq!(said(vec![spec("main", image, &[])]).as_deref(), Some(by), "{image}");
+            assert_eq!(evidence(vec![spec("main", image, &[])]).as_deref(), Some(by), "{image}");
         }
     }
 
@@ -94,10 +94,10 @@ mod tests {
             "redis/redisinsight:2",
             "quay.io/spotahome/redis-operator:v1",
         ] {
-            assert_eq!(said(vec![spec("c", image, &[])]), None, "{image}");
+            assert_eq!(evidence(vec![spec("c", image, &[])]), None, "{image}");
         }
         assert_eq!(
-            said(vec![spec("sentinel", "redis:7", &[26379])]),
+            evidence(vec![spec("sentinel", "redis:7", &[26379])]),
             None,
             "sentinels in a StatefulSet of their own have no data"
         );
@@ -105,21 +105,21 @@ mod tests {
 
     #[test]
     fn server_and_sentinel_containers_are_distinguished() {
-        let of = |containers: Vec<ContainerSpec>| {
+        let containers_of = |containers: Vec<ContainerSpec>| {
             let pod = Pod { containers, ..Pod::default() };
             (FINGERPRINT.container(&pod).map(|name| name.0), sentinel(&pod).map(|name| name.0))
         };
-        let words = |server: &str, beside: Option<&str>| (Some(server.to_owned()), beside.map(str::to_owned));
+        let expected = |server: &str, sidecar: Option<&str>| (Some(server.to_owned()), sidecar.map(str::to_owned));
         let server = || spec("redis", "bitnami/redis:7", &[6379]);
         let exporter = || spec("metrics", "bitnami/redis-exporter:1", &[9121]);
-        assert_eq!(of(vec![server(), exporter()]), words("redis", None));
+        assert_eq!(containers_of(vec![server(), exporter()]), expected("redis", None));
         assert_eq!(
-            of(vec![spec("sentinel", "bitnami/redis-sentinel:7", &[26379]), exporter(), server()]),
-            words("redis", Some("sentinel"))
+            containers_of(vec![spec("sentinel", "bitnami/redis-sentinel:7", &[26379]), exporter(), server()]),
+            expected("redis", Some("sentinel"))
         );
         let watcher = spec("watcher", "redis:7", &[26379]);
-        assert_eq!(of(vec![server(), watcher]), words("redis", Some("watcher")));
+        assert_eq!(containers_of(vec![server(), watcher]), expected("redis", Some("watcher")));
         let exporter = spec("sentinel-exporter", "oliver006/redis_exporter:v1", &[9121]);
-        assert_eq!(of(vec![server(), exporter]), words("redis", None));
+        assert_eq!(containers_of(vec![server(), exporter]), expected("redis", None));
     }
 }

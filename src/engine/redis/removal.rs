@@ -1,10 +1,10 @@
 //! Removal of a replica: nothing may replicate from it, writes must not require it, and the sentinels must forget it.
 
-use super::objections::too_few;
-use super::sentinel::WatchedMaster;
+use super::objections::min_replicas_violation;
+use super::sentinel::MonitoredMaster;
 use super::topology::{ProbedPod, is_cluster};
 use super::{cluster_removal, recognise};
-use crate::engine::redis::probe::change;
+use crate::engine::redis::probe::script_argv;
 use crate::engine::voting_group::is_majority;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology, is_at};
@@ -14,7 +14,7 @@ use crate::plan::{
 };
 
 /// A sentinel finds replicas through the master every 10 s, and other sentinels through their hello messages every 2 s.
-const RESET_LIMIT: Limit = Limit::seconds(180);
+const RESET_TIMEOUT: Limit = Limit::seconds(180);
 
 /// Returns the objections against removing a member, and the steps for it.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -22,81 +22,90 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     if is_cluster(&probed_pods) {
         return cluster_removal::removal(answers, request, &probed_pods);
     }
-    let own = probed_pods.iter().find(|probed| probed.name() == request.name.0);
+    let removed = probed_pods.iter().find(|probed| probed.name() == request.name.0);
     // More members than this one may be removed in the same run.
-    let (staying, going): (Vec<_>, Vec<_>) = probed_pods.iter().partition(|subject| request.remains(subject.pod));
-    let (mut objections, mut after) = (Vec::from_iter(cascade(answers, &request.name)), Vec::new());
-    objections.extend(needed(&probed_pods, &going));
-    for subject in &staying {
-        match &subject.sentinel {
+    let (remaining, removed_pods): (Vec<_>, Vec<_>) =
+        probed_pods.iter().partition(|probed| request.remains(probed.pod));
+    let (mut objections, mut after) = (Vec::from_iter(check_no_cascade(answers, &request.name)), Vec::new());
+    objections.extend(check_min_replicas(&probed_pods, &removed_pods));
+    for probed in &remaining {
+        match &probed.sentinel {
             None => {}
             Some(Err(why)) => objections.push(Objection::new(
                 "sentinel",
                 ObjectionKind::Unknown,
-                format!("the sentinel of {} does not respond ({why})", subject.name()),
+                format!("the sentinel of {} does not respond ({why})", probed.name()),
                 "every remaining sentinel must forget the member",
             )),
             Some(Ok(all)) => {
-                for watched in all {
-                    objections.extend(votes(watched, subject, &going));
-                    after.extend(own.and_then(|own| forget(watched, subject, own, &staying)));
+                for monitored in all {
+                    objections.extend(check_sentinel_quorum(monitored, probed, &removed_pods));
+                    after.extend(removed.and_then(|removed| reset_sentinel(monitored, probed, removed, &remaining)));
                 }
             }
         }
     }
     // Sentinels usually report the same.
     objections.dedup_by(|one, other| one.measured == other.measured);
-    let follows = answers.topology.member(&request.name).and_then(follows);
+    let rejoin_check = answers.topology.member(&request.name).and_then(rejoin_check);
     Removal {
         objections,
-        removed_when: own.and_then(released).into_iter().collect(),
-        rejoined_when: follows.into_iter().collect(),
+        removed_when: removed.and_then(disconnected_check).into_iter().collect(),
+        rejoined_when: rejoin_check.into_iter().collect(),
         after,
         ..Removal::default()
     }
 }
 
 /// A member that replicates now must do so again after its removal is undone. Its pod is ready before that.
-fn follows(member: &Member) -> Option<Check> {
-    (member.receiving == Some(Known::Value(true))).then(|| following(&member.pod))
+fn rejoin_check(member: &Member) -> Option<Check> {
+    (member.receiving == Some(Known::Value(true))).then(|| replicating_check(&member.pod))
 }
 
-/// Makes the check that a member has finished its sync and is connected to its master.
-pub(super) fn following(pod: &PodName) -> Check {
-    Check::Engine(EngineCheck::new("follows", &[("pod", pod.as_str())], format!("{pod} replicates from its master")))
+/// Builds the check that a member has finished its sync and is connected to its master.
+pub(super) fn replicating_check(pod: &PodName) -> Check {
+    Check::Engine(EngineCheck::new(
+        "replicating",
+        &[("pod", pod.as_str())],
+        format!("{pod} replicates from its master"),
+    ))
 }
 
 /// Replicas of the removed replica would stop replicating.
-pub(super) fn cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<Objection> {
+pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<Objection> {
     let member = answers.topology.member(pod).filter(|member| member.role == Known::Value(Role::Replica))?;
-    let feeds = member.followers.as_ref().filter(|feeds| !feeds.is_empty())?;
-    let measured = format!("{} has replicas: {}", member.pod, feeds.join(", "));
+    let downstream = member.followers.as_ref().filter(|downstream| !downstream.is_empty())?;
+    let measured = format!("{} has replicas: {}", member.pod, downstream.join(", "));
     let objection = Objection::new(
         "cascade",
         ObjectionKind::Permanent,
         measured,
         "no member may replicate from a member that is removed",
     );
-    Some(objection.way_out("make them replicate from the master first (`REPLICAOF`)"))
+    Some(objection.hint("make them replicate from the master first (`REPLICAOF`)"))
 }
 
 /// The master must not refuse writes because of missing replicas.
-fn needed(probed_pods: &[ProbedPod<'_>], going: &[&ProbedPod<'_>]) -> Option<Objection> {
+fn check_min_replicas(probed_pods: &[ProbedPod<'_>], removed_pods: &[&ProbedPod<'_>]) -> Option<Objection> {
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let [ProbedPod { server: Ok(master), .. }] = masters.as_slice() else { return None };
     let limit = "the master must keep the replicas that writes require";
-    Some(match too_few(master, going)? {
+    Some(match min_replicas_violation(master, removed_pods)? {
         Known::Value(why) => Objection::new("minReplicas", ObjectionKind::Permanent, why, limit)
-            .way_out("lower min-replicas-to-write first, or keep more replicas"),
+            .hint("lower min-replicas-to-write first, or keep more replicas"),
         Known::Unknown(why) => Objection::new("minReplicas", ObjectionKind::Unknown, why, limit),
     })
 }
 
 /// Returns the objections if the remaining sentinels could not run a failover, or if one is running.
-fn votes(watched: &WatchedMaster, probed: &ProbedPod<'_>, going: &[&ProbedPod<'_>]) -> Vec<Objection> {
+fn check_sentinel_quorum(
+    monitored: &MonitoredMaster,
+    probed: &ProbedPod<'_>,
+    removed_pods: &[&ProbedPod<'_>],
+) -> Vec<Objection> {
     let mut found = Vec::new();
-    if watched.fails_over {
-        let measured = format!("the sentinel of {} is running a failover of {}", probed.name(), watched.name);
+    if monitored.failover_in_progress {
+        let measured = format!("the sentinel of {} is running a failover of {}", probed.name(), monitored.name);
         found.push(Objection::new(
             "failover",
             ObjectionKind::Transient,
@@ -104,55 +113,60 @@ fn votes(watched: &WatchedMaster, probed: &ProbedPod<'_>, going: &[&ProbedPod<'_
             "no member is removed during a failover",
         ));
     }
-    let known = watched.others.len() + 1;
-    let leave = going.iter().filter(|one| one.sentinel.is_some() && watched.knows_sentinel(one)).count();
-    let left = known - leave;
-    if leave > 0 && (left < watched.quorum as usize || !is_majority(left, known)) {
+    let known = monitored.others.len() + 1;
+    let removed_count =
+        removed_pods.iter().filter(|one| one.sentinel.is_some() && monitored.lists_sentinel(one)).count();
+    let left = known - removed_count;
+    if removed_count > 0 && (left < monitored.quorum as usize || !is_majority(left, known)) {
         let measured = format!("{} of {known} would remain", count(left, "sentinel"));
-        let limit = format!("a failover needs a majority of the sentinels, and the quorum of {}", watched.quorum);
-        let way_out = format!("lower the quorum (`SENTINEL SET {} quorum N`), or keep more sentinels", watched.name);
-        found.push(
-            Objection::new("sentinels", ObjectionKind::Permanent, measured, limit).way_out(way_out).allow("sentinels"),
-        );
+        let limit = format!("a failover needs a majority of the sentinels, and the quorum of {}", monitored.quorum);
+        let hint = format!("lower the quorum (`SENTINEL SET {} quorum N`), or keep more sentinels", monitored.name);
+        found
+            .push(Objection::new("sentinels", ObjectionKind::Permanent, measured, limit).hint(hint).allow("sentinels"));
     }
     found
 }
 
 /// Builds the step that makes one sentinel forget the member. Sentinels are reset one after another, each only after the
 /// previous one has found all others again: otherwise none could agree on a failover meanwhile.
-fn forget(
-    watched: &WatchedMaster,
+fn reset_sentinel(
+    monitored: &MonitoredMaster,
     probed: &ProbedPod<'_>,
-    own: &ProbedPod<'_>,
-    staying: &[&ProbedPod<'_>],
+    removed: &ProbedPod<'_>,
+    remaining: &[&ProbedPod<'_>],
 ) -> Option<Step> {
     let container = recognise::sentinel(probed.pod)?;
-    let (pod, name) = (probed.name(), watched.name.as_str());
-    let others = staying.iter().filter(|other| other.name() != pod && other.sentinel.is_some()).count();
-    let ip = own.pod.ip.as_deref().unwrap_or_default();
-    let about = [("pod", pod), ("name", name), ("gone", own.name()), ("ip", ip), ("others", &others.to_string())];
-    let words = format!("the sentinel of {pod} no longer lists {}, and has found the other members again", own.name());
+    let (pod, name) = (probed.name(), monitored.name.as_str());
+    let others = remaining.iter().filter(|other| other.name() != pod && other.sentinel.is_some()).count();
+    let ip = removed.pod.ip.as_deref().unwrap_or_default();
+    let params = [("pod", pod), ("name", name), ("gone", removed.name()), ("ip", ip), ("others", &others.to_string())];
+    let description =
+        format!("the sentinel of {pod} no longer lists {}, and has found the other members again", removed.name());
     Some(Step {
         when: When::Always,
         requires: Vec::new(),
         effect: Effect::Command {
             pod: Pin::of(&probed.pod.meta),
             container,
-            words: format!("make the sentinel of {pod} forget {} (SENTINEL RESET {name})", own.name()),
-            argv: change(include_str!("reset-sentinel.sh"), &["sentinel", name]),
+            description: format!("make the sentinel of {pod} forget {} (SENTINEL RESET {name})", removed.name()),
+            argv: script_argv(include_str!("reset-sentinel.sh"), &["sentinel", name]),
         },
         applied_when: AppliedWhen::Idempotent,
-        ensures: vec![Check::Engine(EngineCheck::new("forgotten", &about, words))],
+        ensures: vec![Check::Engine(EngineCheck::new("forgotten", &params, description))],
         undo: Undo::NotNeeded { why: "sentinels find a returning replica by themselves".to_owned() },
-        limit: RESET_LIMIT,
+        limit: RESET_TIMEOUT,
     })
 }
 
-/// Makes the check that no server lists the member as its replica.
-fn released(own: &ProbedPod<'_>) -> Option<Check> {
-    let ip = own.pod.ip.as_deref()?;
-    let about = [("pod", own.name()), ("ip", ip)];
-    Some(Check::Engine(EngineCheck::new("released", &about, format!("no server lists {} as its replica", own.name()))))
+/// Builds the check that no server lists the member as its replica.
+fn disconnected_check(removed: &ProbedPod<'_>) -> Option<Check> {
+    let ip = removed.pod.ip.as_deref()?;
+    let params = [("pod", removed.name()), ("ip", ip)];
+    Some(Check::Engine(EngineCheck::new(
+        "disconnected",
+        &params,
+        format!("no server lists {} as its replica", removed.name()),
+    )))
 }
 
 /// Judges a check of this engine. A missing answer does not prove a removal.
@@ -161,15 +175,15 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
     match check.code.as_str() {
         "left" => cluster_removal::is_removed(check, &probed_pods),
         "joined" => cluster_removal::has_rejoined(check, &probed_pods),
-        "follows" => receives(check.name("pod"), answers.topology),
-        "released" => is_released(check, &probed_pods),
+        "replicating" => judge_replicating(check.param("pod"), answers.topology),
+        "disconnected" => is_disconnected(check, &probed_pods),
         "forgotten" => is_forgotten(check, &probed_pods),
         other => Verdict::broken(format!("Redis has no check named {other}")),
     }
 }
 
-fn receives(pod: &str, now: &Topology) -> Verdict {
-    let member = now.members.iter().find(|member| member.pod.as_str() == pod);
+fn judge_replicating(pod: &str, topology: &Topology) -> Verdict {
+    let member = topology.members.iter().find(|member| member.pod.as_str() == pod);
     match member.map(|member| (&member.role, &member.receiving)) {
         None => Verdict::unknown(format!("pod {pod} not found")),
         Some((Known::Unknown(why), _)) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
@@ -179,16 +193,16 @@ fn receives(pod: &str, now: &Topology) -> Verdict {
     }
 }
 
-fn is_released(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (name, ip) = (check.name("pod"), check.name("ip"));
+fn is_disconnected(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let (name, ip) = (check.param("pod"), check.param("ip"));
     let others = probed_pods.iter().filter(|probed| probed.name() != name);
-    others.fold(Verdict::Holds, |sum, subject| {
-        sum.and(match &subject.server {
-            Err(why) => Verdict::unknown(format!("the replicas of {} are unknown ({why})", subject.name())),
+    others.fold(Verdict::Holds, |sum, probed| {
+        sum.and(match &probed.server {
+            Err(why) => Verdict::unknown(format!("the replicas of {} are unknown ({why})", probed.name())),
             Ok(server) => {
-                let feeds = |host: &str| is_at(&subject.pod.meta.namespace, name, Some(ip), host);
-                match server.followers.iter().find(|follower| feeds(&follower.host)) {
-                    Some(_) => Verdict::not_yet(format!("{} still lists {name} as its replica", subject.name())),
+                let is_member = |host: &str| is_at(&probed.pod.meta.namespace, name, Some(ip), host);
+                match server.followers.iter().find(|follower| is_member(&follower.host)) {
+                    Some(_) => Verdict::not_yet(format!("{} still lists {name} as its replica", probed.name())),
                     None => Verdict::Holds,
                 }
             }
@@ -197,30 +211,30 @@ fn is_released(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
 }
 
 fn is_forgotten(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, name, gone) = (check.name("pod"), check.name("name"), check.name("gone"));
-    let Some(probed) = probed_pods.iter().find(|subject| subject.name() == pod) else {
+    let (pod, name, gone) = (check.param("pod"), check.param("name"), check.param("gone"));
+    let Some(probed) = probed_pods.iter().find(|probed| probed.name() == pod) else {
         return Verdict::unknown(format!("pod {pod} not found"));
     };
-    let watched = match &probed.sentinel {
-        Some(Ok(all)) => all.iter().find(|watched| watched.name == name),
+    let monitored = match &probed.sentinel {
+        Some(Ok(all)) => all.iter().find(|monitored| monitored.name == name),
         Some(Err(why)) => return Verdict::unknown(format!("the sentinel of {pod} does not respond ({why})")),
         None => return Verdict::unknown(format!("{pod} has no sentinel")),
     };
-    let Some(watched) = watched else {
+    let Some(monitored) = monitored else {
         return Verdict::broken(format!("the sentinel of {pod} does not monitor {name}"));
     };
-    let wanted = check.name("others").parse().unwrap_or(usize::MAX);
-    if watched.knows(&probed.pod.meta.namespace, gone, check.name("ip")) {
+    let required = check.param("others").parse().unwrap_or(usize::MAX);
+    if monitored.lists_pod(&probed.pod.meta.namespace, gone, check.param("ip")) {
         return Verdict::not_yet(format!("the sentinel of {pod} still lists {gone}"));
     }
-    if watched.others.len() < wanted {
+    if monitored.others.len() < required {
         return Verdict::not_yet(format!(
-            "the sentinel of {pod} has found {} of {wanted} other sentinels",
-            watched.others.len()
+            "the sentinel of {pod} has found {} of {required} other sentinels",
+            monitored.others.len()
         ));
     }
     let replicas = probed_pods.iter().filter(|one| one.server().is_some_and(|server| server.upstream.is_some()));
-    let lost = replicas.filter(|one| !watched.replicas.iter().any(|address| one.is_at(&address.host)));
+    let lost = replicas.filter(|one| !monitored.replicas.iter().any(|address| one.is_host(&address.host)));
     lost.fold(Verdict::Holds, |sum, one| {
         sum.and(Verdict::not_yet(format!("the sentinel of {pod} has not found {} yet", one.name())))
     })

@@ -1,13 +1,13 @@
 # Removes the node of this container from its cluster: all other nodes forget it, and then it forgets them.
 # $2 is its node ID. Safe to repeat.
-own=$(ask CLUSTER MYID)
-if [ "$own" != "$2" ]; then failed "the node in this container is $own, not $2"; fi
-nodes=$(ask CLUSTER NODES)
+node_id=$(cli CLUSTER MYID)
+if [ "$node_id" != "$2" ]; then failed "the node in this container is $node_id, not $2"; fi
+nodes=$(cli CLUSTER NODES)
 printf '%s\n' "$nodes" | while read -r _ address flags _; do
   case $flags in '' | *myself* | *noaddr* | *handshake*) continue ;; esac
   address=${address%%@*}
   # Gossip adds a forgotten node again after a minute, so all others must forget it within that time.
-  reply=$(ask -h "${address%:*}" -p "${address##*:}" CLUSTER FORGET "$own" </dev/null) || again "$address does not respond"
+  reply=$(cli -h "${address%:*}" -p "${address##*:}" CLUSTER FORGET "$node_id" </dev/null) || again "$address does not respond"
   case $reply in
     OK | *'Unknown node'*) ;;
     *) failed "CLUSTER FORGET failed on $address: $reply" ;;
@@ -15,6 +15,6 @@ printf '%s\n' "$nodes" | while read -r _ address flags _; do
 done
 # CLUSTER RESET empties a replica, and fails on a master with keys. FLUSHALL clears the volume as well: a node that starts with
 # old keys claims their slots, and would do so in the cluster when it is added again.
-order CLUSTER RESET SOFT
-order FLUSHALL
+expect_ok CLUSTER RESET SOFT
+expect_ok FLUSHALL
 ok

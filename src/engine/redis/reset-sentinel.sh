@@ -1,4 +1,4 @@
 # Makes the sentinel of this container discard and rediscover the replicas and sentinels of the master $2. Safe to repeat.
-reply=$(ask SENTINEL RESET "$2")
+reply=$(cli SENTINEL RESET "$2")
 if [ "$reply" != 1 ]; then failed "SENTINEL RESET $2: $reply"; fi
 ok

@@ -1,6 +1,6 @@
 //! Whether a replica can start on an empty volume and resync from its master.
 
-use super::removal::{cascade, following};
+use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, is_cluster};
 use crate::engine::ProbeAnswers;
 use crate::engine::removal::no_resync;
@@ -11,9 +11,9 @@ use crate::plan::{Check, Objection};
 pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Result<Check, Objection> {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     if is_cluster(&probed_pods) {
-        let words =
+        let description =
             "a Redis Cluster node stores its ID on its volume: with an empty one it would not belong to the cluster";
-        return Err(no_resync(words));
+        return Err(no_resync(description));
     }
     if probed_pods.iter().any(|probed| probed.name() == name.as_str() && probed.sentinel.is_some()) {
         return Err(no_resync(format!("the sentinel of {name} stores its ID and the other sentinels on its volume")));
@@ -22,9 +22,9 @@ pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Resul
     match masters.as_slice() {
         [master] if master.pod == *name => {
             Err(no_resync(format!("{name} is the master: the other members replicate from it"))
-                .way_out("promote another member first: `kubectl stateful promote`"))
+                .hint("promote another member first: `kubectl stateful promote`"))
         }
-        [_] => cascade(answers, name).map_or_else(|| Ok(following(name)), Err),
+        [_] => check_no_cascade(answers, name).map_or_else(|| Ok(replicating_check(name)), Err),
         [] => Err(no_resync("no member is known to be the master")),
         [_, _, ..] => Err(no_resync("several members are masters: it is unknown which one has the current data")),
     }

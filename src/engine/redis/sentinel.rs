@@ -8,7 +8,7 @@ use crate::model::{Known, Namespace, Pod, ProbeOutput, is_at};
 
 /// A master that a sentinel monitors. Usually there is only one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct WatchedMaster {
+pub(super) struct MonitoredMaster {
     /// The master's name in the configuration of the sentinels.
     pub(super) name: String,
     /// The master's address.
@@ -16,7 +16,7 @@ pub(super) struct WatchedMaster {
     /// Number of sentinels that must agree that the master is down.
     pub(super) quorum: u32,
     /// Whether a failover is running.
-    pub(super) fails_over: bool,
+    pub(super) failover_in_progress: bool,
     /// The replicas that the sentinel lists, including those that disconnected long ago.
     pub(super) replicas: Vec<Address>,
     /// The other sentinels that it lists.
@@ -37,41 +37,41 @@ pub(super) struct Address {
 }
 
 /// Parses the answer of a pod's sentinel; `None` if it has none.
-pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Result<Vec<WatchedMaster>, String>> {
-    let asked = outputs.iter().any(|output| output.pod.0 == pod.meta.name && output.id == probe::SENTINEL_ID);
-    asked.then(|| {
+pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Result<Vec<MonitoredMaster>, String>> {
+    let was_probed = outputs.iter().any(|output| output.pod.0 == pod.meta.name && output.id == probe::SENTINEL_ID);
+    was_probed.then(|| {
         let parts = parts(answer::stdout_of(outputs, pod, probe::SENTINEL_ID)?)?;
         let masters = parts.get("masters").ok_or("unexpected output: no masters")?;
-        let part = |what: &str, name: &str| parts.get(format!("{what} {name}").as_str()).copied();
-        let watched = records(masters).into_iter().map(|record| {
+        let part = |section: &str, name: &str| parts.get(format!("{section} {name}").as_str()).copied();
+        let monitored = records(masters).into_iter().map(|record| {
             let name = record.text("name")?;
-            Some(WatchedMaster {
+            Some(MonitoredMaster {
                 name: name.to_owned(),
                 master: record.address()?,
                 quorum: record.text("quorum")?.parse().ok()?,
-                fails_over: record.text("flags")?.split(',').any(|flag| flag.starts_with("failover")),
+                failover_in_progress: record.text("flags")?.split(',').any(|flag| flag.starts_with("failover")),
                 replicas: addresses(part("replicas", name)?)?,
                 others: addresses(part("sentinels", name)?)?,
                 failover_blocked: match part("ckquorum", name) {
-                    Some(said) if said.starts_with("OK ") => Known::Value(None),
-                    Some(said) if said.starts_with("NOQUORUM ") => Known::Value(Some(one_line(said))),
-                    Some(said) => Known::Unknown(one_line(said)),
+                    Some(reply) if reply.starts_with("OK ") => Known::Value(None),
+                    Some(reply) if reply.starts_with("NOQUORUM ") => Known::Value(Some(one_line(reply))),
+                    Some(reply) => Known::Unknown(one_line(reply)),
                     None => Known::unknown("not reported"),
                 },
             })
         });
-        watched.collect::<Option<Vec<_>>>().ok_or_else(|| format!("unexpected output: {}", one_line(masters)))
+        monitored.collect::<Option<Vec<_>>>().ok_or_else(|| format!("unexpected output: {}", one_line(masters)))
     })
 }
 
-impl WatchedMaster {
+impl MonitoredMaster {
     /// Whether one of the other sentinels runs in this pod.
-    pub(super) fn knows_sentinel(&self, probed: &ProbedPod<'_>) -> bool {
-        self.others.iter().any(|address| probed.is_at(&address.host))
+    pub(super) fn lists_sentinel(&self, probed: &ProbedPod<'_>) -> bool {
+        self.others.iter().any(|address| probed.is_host(&address.host))
     }
 
     /// Whether the sentinel still lists a pod, as a replica or as another sentinel.
-    pub(super) fn knows(&self, namespace: &Namespace, name: &str, ip: &str) -> bool {
+    pub(super) fn lists_pod(&self, namespace: &Namespace, name: &str, ip: &str) -> bool {
         self.replicas.iter().chain(&self.others).any(|address| is_at(namespace, name, Some(ip), &address.host))
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct Server {
     /// Its master; `None` for a master.
     pub(super) upstream: Option<Upstream>,
     /// Its replication ID: offsets can be compared only with the same one.
-    pub(super) history: String,
+    pub(super) replication_id: String,
     /// Its replication offset, in bytes.
     pub(super) offset: u64,
     /// `master_failover_state`; `None` if the server does not report it.
@@ -28,11 +28,11 @@ pub(super) struct Server {
     /// Its configuration file, if it has one. It can save its role there.
     pub(super) file: Option<String>,
     /// Its replicas.
-    pub(super) followers: Vec<Follower>,
+    pub(super) followers: Vec<ConnectedReplica>,
     /// Number of replicas that count for `min-replicas-to-write`; reported only if that is set.
-    pub(super) good_followers: Option<u32>,
+    pub(super) good_replicas: Option<u32>,
     /// `min-replicas-to-write`; 0 if it is not set.
-    pub(super) wants_followers: Known<u32>,
+    pub(super) min_replicas: Known<u32>,
     /// Whether it persists its data to disk.
     pub(super) persists: Known<bool>,
     /// The last failed operation of persistence.
@@ -68,14 +68,14 @@ pub(super) struct Upstream {
     /// For how many seconds the link has been down; reported only then.
     pub(super) down_seconds: Option<u64>,
     /// Whether a full or partial sync is running.
-    pub(super) copies: bool,
+    pub(super) is_syncing: bool,
     /// Whether the replica is read-only.
     pub(super) read_only: bool,
 }
 
 /// A replica, as its master lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Follower {
+pub(super) struct ConnectedReplica {
     /// The address that it connects from or announces.
     pub(super) host: String,
     /// Its port.
@@ -85,7 +85,7 @@ pub(super) struct Follower {
     /// The replication offset that it acknowledged.
     pub(super) offset: Option<u64>,
     /// Seconds since the last acknowledgement.
-    pub(super) silent_seconds: Option<u64>,
+    pub(super) last_ack_seconds: Option<u64>,
 }
 
 /// The cluster state that one node reports in `CLUSTER INFO`.
@@ -114,13 +114,13 @@ impl Server {
             Some("cluster") => true,
             Some("sentinel") => return Err("it is a sentinel".to_owned()),
             Some(other) => return Err(format!("mode {}", one_line(other))),
-            None => return Err(refused(parts, "server").unwrap_or_else(|| "no mode".to_owned())),
+            None => return Err(error_reply(parts, "server").unwrap_or_else(|| "no mode".to_owned())),
         };
         let upstream = match replication.text("role") {
             Some("master") => None,
             Some("slave" | "replica") => Some(Upstream::of(&replication).ok_or("no link to a master")?),
             Some(other) => return Err(format!("role {}", one_line(other))),
-            None => return Err(refused(parts, "replication").unwrap_or_else(|| "no role".to_owned())),
+            None => return Err(error_reply(parts, "replication").unwrap_or_else(|| "no role".to_owned())),
         };
         // A replica's own offset is the one it received; before its first sync it has none.
         let offset = replication.number("slave_repl_offset").filter(|_| upstream.is_some());
@@ -128,27 +128,27 @@ impl Server {
         Ok(Self {
             version: Version::of(&server).ok_or("no version")?,
             in_cluster,
-            history: replication.text("master_replid").ok_or("no master_replid")?.to_owned(),
+            replication_id: replication.text("master_replid").ok_or("no master_replid")?.to_owned(),
             offset: offset.or_else(|| replication.number("master_repl_offset")).ok_or("no master_repl_offset")?,
             failover: replication.text("master_failover_state").map(str::to_owned),
             priority: replication.number("slave_priority"),
             file: server.text("config_file").filter(|file| !file.is_empty()).map(str::to_owned),
-            followers: replication.counted("slave").filter_map(Follower::of).collect(),
-            good_followers: replication.number("min_slaves_good_slaves"),
-            wants_followers: setting(parts, "min-replicas", |value| value.parse().ok()),
+            followers: replication.numbered_fields("slave").filter_map(ConnectedReplica::of).collect(),
+            good_replicas: replication.number("min_slaves_good_slaves"),
+            min_replicas: setting(parts, "min-replicas", |value| value.parse().ok()),
             persists: persists(parts),
             failed_to_write: failed_to_write(&persistence),
             clients: number(parts, "clients"),
             keys: number(parts, "keys"),
-            state: understood(cluster("cluster"), State::of),
-            nodes: understood(cluster("nodes"), Nodes::read),
+            state: parse_section(cluster("cluster"), State::of),
+            nodes: parse_section(cluster("nodes"), Nodes::read),
             upstream,
         })
     }
 
     /// Returns its replication offset, if it can be compared with the other server's.
-    pub(super) fn offset_beside(&self, other: &Self) -> Option<u64> {
-        (self.history == other.history).then_some(self.offset)
+    pub(super) fn comparable_offset(&self, other: &Self) -> Option<u64> {
+        (self.replication_id == other.replication_id).then_some(self.offset)
     }
 }
 
@@ -172,13 +172,13 @@ impl Upstream {
             port: replication.text("master_port")?.to_owned(),
             is_up: replication.text("master_link_status")? == "up",
             down_seconds: replication.number("master_link_down_since_seconds"),
-            copies: replication.text("master_sync_in_progress") == Some("1"),
+            is_syncing: replication.text("master_sync_in_progress") == Some("1"),
             read_only: replication.text("slave_read_only") != Some("0"),
         })
     }
 }
 
-impl Follower {
+impl ConnectedReplica {
     /// Parses `ip=10.0.0.7,port=6379,state=online,offset=42,lag=0`.
     fn of(line: &str) -> Option<Self> {
         let fields: BTreeMap<&str, &str> = line.split(',').filter_map(|field| field.split_once('=')).collect();
@@ -188,7 +188,7 @@ impl Follower {
             port: text("port")?,
             state: text("state")?,
             offset: text("offset").and_then(|offset| offset.parse().ok()),
-            silent_seconds: text("lag").and_then(|lag| lag.parse().ok()),
+            last_ack_seconds: text("lag").and_then(|lag| lag.parse().ok()),
         })
     }
 }
@@ -208,7 +208,7 @@ fn section<'a>(parts: &BTreeMap<&str, &'a str>, name: &str) -> Known<&'a str> {
 }
 
 /// Parses a part, or keeps the reason why it is missing.
-fn understood<T>(part: Known<&str>, read: impl Fn(&str) -> Result<T, String>) -> Known<T> {
+fn parse_section<T>(part: Known<&str>, read: impl Fn(&str) -> Result<T, String>) -> Known<T> {
     match part {
         Known::Value(text) => read(text).map_or_else(Known::Unknown, Known::Value),
         Known::Unknown(why) => Known::Unknown(why),
@@ -216,18 +216,18 @@ fn understood<T>(part: Known<&str>, read: impl Fn(&str) -> Result<T, String>) ->
 }
 
 /// Returns the error message in place of a part.
-fn refused(parts: &BTreeMap<&str, &str>, name: &str) -> Option<String> {
+fn error_reply(parts: &BTreeMap<&str, &str>, name: &str) -> Option<String> {
     parts.get(name).filter(|text| !text.is_empty()).map(|text| one_line(text))
 }
 
 /// Parses a part that is a number.
 fn number<T: std::str::FromStr>(parts: &BTreeMap<&str, &str>, name: &str) -> Known<T> {
-    understood(section(parts, name), |text| text.trim().parse().map_err(|_| one_line(text)))
+    parse_section(section(parts, name), |text| text.trim().parse().map_err(|_| one_line(text)))
 }
 
 /// Parses a part with the name of a setting and, on the next line, its value.
 fn setting<T>(parts: &BTreeMap<&str, &str>, name: &str, read: impl Fn(&str) -> Option<T>) -> Known<T> {
-    understood(section(parts, name), |text| {
+    parse_section(section(parts, name), |text| {
         // An empty value leaves only the name of the setting; an error message contains blanks.
         let (key, value) = text.split_once('\n').unwrap_or((text, ""));
         let value = if key.trim().contains(' ') { None } else { read(value.trim()) };
@@ -237,13 +237,13 @@ fn setting<T>(parts: &BTreeMap<&str, &str>, name: &str, read: impl Fn(&str) -> O
 
 /// Whether the server persists its data: in an append-only file or in snapshots.
 fn persists(parts: &BTreeMap<&str, &str>) -> Known<bool> {
-    let log = setting(parts, "appendonly", |value| match value {
+    let aof = setting(parts, "appendonly", |value| match value {
         "yes" => Some(true),
         "no" => Some(false),
         _ => None,
     });
-    let copies = setting(parts, "save", |value| Some(!value.is_empty()));
-    match (log, copies) {
+    let rdb = setting(parts, "save", |value| Some(!value.is_empty()));
+    match (aof, rdb) {
         (Known::Value(true), _) | (_, Known::Value(true)) => Known::Value(true),
         (Known::Value(false), Known::Value(false)) => Known::Value(false),
         (Known::Unknown(why), _) | (_, Known::Unknown(why)) => Known::Unknown(why),

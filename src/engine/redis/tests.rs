@@ -1,5 +1,5 @@
 use super::ENGINE;
-use crate::engine::tests::{against, answered, found, printed, read, recorded, roles};
+use crate::engine::tests::{blockers_of, findings_of, probe_result, probe_stdout, read, recorded, roles};
 use crate::engine::{Engine, ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{
     Answer, Code, ContainerSpec, Known, Member, Pod, PodName, ProbeOutput, Role, Severity, Topology, Workload,
@@ -36,8 +36,8 @@ pub(super) fn text(scene: &str, pod: &str) -> String {
 
 /// Returns the recorded answers of these pods.
 pub(super) fn answers(scene: &str, pods: &[&str]) -> Vec<ProbeOutput> {
-    let server = |pod: &&str| printed(pod, "redis", &text(scene, pod));
-    let sentinel = |pod: &&str| printed(pod, "redis-sentinel", &text(scene, &format!("{pod}.sentinel")));
+    let server = |pod: &&str| probe_stdout(pod, "redis", &text(scene, pod));
+    let sentinel = |pod: &&str| probe_stdout(pod, "redis-sentinel", &text(scene, &format!("{pod}.sentinel")));
     let sentinels = pods.iter().filter(|pod| pod.starts_with("node"));
     pods.iter().map(server).chain(sentinels.map(sentinel)).collect()
 }
@@ -56,15 +56,15 @@ fn bytes(member: &Member) -> Option<Result<u64, &str>> {
 }
 
 /// Returns the removal of `leaving` while all other pods remain.
-fn removal(outputs: &[ProbeOutput], leaving: &str) -> Removal {
-    let pods = pods(leaving.split('-').next().unwrap());
+fn removal(outputs: &[ProbeOutput], removed: &str) -> Removal {
+    let pods = pods(removed.split('-').next().unwrap());
     let topology = read(&ENGINE, &pods, outputs);
     let (pods, outputs): (Vec<_>, Vec<_>) = (pods.iter().collect(), outputs.iter().collect());
     let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
     let remaining =
-        pods.iter().filter(|pod| pod.meta.name != leaving).map(|pod| (*pod, Some("redis".into()))).collect();
+        pods.iter().filter(|pod| pod.meta.name != removed).map(|pod| (*pod, Some("redis".into()))).collect();
     let workload = Workload { service: "headless".to_owned(), ..Workload::default() };
-    let name = PodName::from(leaving);
+    let name = PodName::from(removed);
     ENGINE.removal(&answers, &RemovalRequest { workload: &workload, name, container: Some("redis".into()), remaining })
 }
 
@@ -91,7 +91,7 @@ fn a_master_and_its_replicas_are_read() {
     assert_eq!(master.followers.as_ref().unwrap().len(), 2);
     assert!(master.followers.iter().flatten().all(|pod| pod.starts_with("redis-")), "{:?}", master.followers);
     assert_eq!(master.sessions.value().map(|sessions| sessions.total()), Some(0));
-    assert_eq!((found(&topology), &topology.objections), (vec![], &vec![]));
+    assert_eq!((findings_of(&topology), &topology.objections), (vec![], &vec![]));
 }
 
 #[test]
@@ -109,11 +109,11 @@ fn a_disconnected_replica_has_no_lag_and_writes_may_require_the_other_one() {
             "pod/redis-0 has 1 of 2 required replicas (min-replicas-to-write)",
         ),
     ];
-    assert_eq!(found(&topology), messages);
+    assert_eq!(findings_of(&topology), messages);
     let why = "minReplicas: writes would be refused: 0 of 2 required replicas would remain (min-replicas-to-write)";
-    assert_eq!(against(&topology, "redis-2"), [why]);
-    let gone = removal(&answers("disconnected", &REDIS), "redis-2");
-    assert_eq!(objections(&gone), [why]);
+    assert_eq!(blockers_of(&topology, "redis-2"), [why]);
+    let planned = removal(&answers("disconnected", &REDIS), "redis-2");
+    assert_eq!(objections(&planned), [why]);
 }
 
 #[test]
@@ -121,34 +121,34 @@ fn a_replica_with_replicas_of_its_own_is_not_removed() {
     let topology = scene("chained", &REDIS);
     assert_eq!(topology.members[2].followers.as_deref(), Some(&["redis-1".to_owned()][..]));
     assert!(matches!(bytes(&topology.members[1]), Some(Ok(0))), "{:?}", topology.members[1].lag);
-    let gone = removal(&answers("chained", &REDIS), "redis-2");
-    assert_eq!(objections(&gone), ["cascade: redis-2 has replicas: redis-1"]);
+    let planned = removal(&answers("chained", &REDIS), "redis-2");
+    assert_eq!(objections(&planned), ["cascade: redis-2 has replicas: redis-1"]);
     assert_eq!(objections(&removal(&answers("chained", &REDIS), "redis-1")), [] as [&str; 0]);
 }
 
 #[test]
 fn only_a_replica_without_unique_data_may_start_empty() {
-    let refill = |scene: &str, set: &str, names: &[&str], member: &str| {
+    let resync = |scene: &str, set: &str, names: &[&str], member: &str| {
         let (pods, outputs) = (pods(set), answers(scene, names));
         let (pods, outputs): (Vec<&Pod>, Vec<&ProbeOutput>) = (pods.iter().collect(), outputs.iter().collect());
         let topology = ENGINE.read(&Workload::default(), &pods, &outputs);
-        let asked = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
-        match ENGINE.resynced_when(&asked, &member.into()) {
+        let probes = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
+        match ENGINE.resynced_when(&probes, &member.into()) {
             Ok(check) => check.to_string(),
             Err(objection) => format!("{}: {}", objection.code, objection.measured),
         }
     };
-    assert_eq!(refill("healthy", "redis", &REDIS, "redis-2"), "redis-2 replicates from its master");
-    let said = |scene, set, names, member, words: &str| {
-        let found = refill(scene, set, names, member);
-        assert!(found.starts_with(words), "{words}, not {found}");
+    assert_eq!(resync("healthy", "redis", &REDIS, "redis-2"), "redis-2 replicates from its master");
+    let assert_refused = |scene, set, names, member, expected: &str| {
+        let found = resync(scene, set, names, member);
+        assert!(found.starts_with(expected), "{expected}, not {found}");
     };
-    said("healthy", "redis", &REDIS, "redis-0", "refill: redis-0 is the master");
-    said("chained", "redis", &REDIS, "redis-2", "cascade: redis-2 has replicas: redis-1");
-    said("split", "redis", &REDIS, "redis-1", "refill: several members are masters");
-    said("healthy", "redis", &REDIS[1..], "redis-2", "refill: no member is known to be the master");
-    said("healthy", "node", &NODE, "node-2", "refill: the sentinel of node-2");
-    said("healthy", "shard", &SHARD, "shard-5", "refill: a Redis Cluster node");
+    assert_refused("healthy", "redis", &REDIS, "redis-0", "refill: redis-0 is the master");
+    assert_refused("chained", "redis", &REDIS, "redis-2", "cascade: redis-2 has replicas: redis-1");
+    assert_refused("split", "redis", &REDIS, "redis-1", "refill: several members are masters");
+    assert_refused("healthy", "redis", &REDIS[1..], "redis-2", "refill: no member is known to be the master");
+    assert_refused("healthy", "node", &NODE, "node-2", "refill: the sentinel of node-2");
+    assert_refused("healthy", "shard", &SHARD, "shard-5", "refill: a Redis Cluster node");
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn a_master_outside_the_statefulset_is_reported() {
     assert_eq!(bytes(&topology.members[0]), Some(Err("no master in this StatefulSet")));
     // A link that is down proves nothing: the master may be a deleted pod.
     let down = text("healthy", "redis-1").replace("master_link_status:up", "master_link_status:down");
-    let topology = read(&ENGINE, &pods[..1], &[printed("redis-1", "redis", &down)]);
+    let topology = read(&ENGINE, &pods[..1], &[probe_stdout("redis-1", "redis", &down)]);
     assert_eq!(topology.upstream, None);
     // A member that does not respond might be the master.
     assert_eq!(read(&ENGINE, pods, &outputs[..1]).upstream, None);
@@ -178,33 +178,33 @@ fn a_master_outside_the_statefulset_is_reported() {
 fn sentinels_that_cannot_run_a_failover_or_report_another_master_are_found() {
     let topology = scene("healthy", &NODE);
     assert_eq!(topology.cluster.as_deref(), Some("3 sentinels for mymaster, quorum 2"));
-    assert_eq!(found(&topology), []);
+    assert_eq!(findings_of(&topology), []);
     let topology = scene("helpless", &NODE);
-    let said: Vec<_> = topology.findings.iter().map(|finding| (finding.code, finding.subject.as_str())).collect();
-    assert_eq!(said, [(Code::SentinelAstray, "pod/node-2"), (Code::SentinelQuorum, "statefulset/db")]);
+    let reported: Vec<_> = topology.findings.iter().map(|finding| (finding.code, finding.subject.as_str())).collect();
+    assert_eq!(reported, [(Code::SentinelAstray, "pod/node-2"), (Code::SentinelQuorum, "statefulset/db")]);
 }
 
 #[test]
 fn every_remaining_sentinel_forgets_the_removed_member() {
     let outputs = answers("healthy", &NODE);
-    let gone = removal(&outputs, "node-2");
-    assert_eq!(objections(&gone), [] as [&str; 0]);
-    let steps: Vec<_> = gone.after.iter().map(|step| step.effect.to_string()).collect();
+    let planned = removal(&outputs, "node-2");
+    assert_eq!(objections(&planned), [] as [&str; 0]);
+    let steps: Vec<_> = planned.after.iter().map(|step| step.effect.to_string()).collect();
     let forget = |pod: &str| format!("make the sentinel of {pod} forget node-2 (SENTINEL RESET mymaster)");
     assert_eq!(steps, [forget("node-0"), forget("node-1")]);
-    let crate::plan::Check::Engine(check) = &gone.after[0].ensures[0] else { panic!("{gone:?}") };
+    let crate::plan::Check::Engine(check) = &planned.after[0].ensures[0] else { panic!("{planned:?}") };
     let Verdict::NotYet { why, .. } = judge("node", &outputs, check) else {
         panic!("the check holds before the reset")
     };
     assert_eq!(why, "the sentinel of node-0 still lists node-2");
     // The check does not hold either while the sentinel has not found the others again.
-    let mut silent = text("healthy", "node-0.sentinel");
+    let mut unresponsive = text("healthy", "node-0.sentinel");
     for (from, to) in [("== replicas", "== sentinels"), ("== sentinels", "== ckquorum")] {
-        let (start, end) = (silent.find(from).unwrap(), silent.find(to).unwrap());
-        let heading = silent[start..].lines().next().unwrap().len();
-        silent.replace_range(start + heading + 1..end, "");
+        let (start, end) = (unresponsive.find(from).unwrap(), unresponsive.find(to).unwrap());
+        let heading = unresponsive[start..].lines().next().unwrap().len();
+        unresponsive.replace_range(start + heading + 1..end, "");
     }
-    let reset = [printed("node-0", "redis-sentinel", &silent)];
+    let reset = [probe_stdout("node-0", "redis-sentinel", &unresponsive)];
     assert!(matches!(judge("node", &reset, check), Verdict::NotYet { .. }));
     // With a quorum of 3, neither of two sentinels may be removed.
     let two = answers("healthy", &["node-0", "node-1"]);
@@ -213,7 +213,7 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
         .map(|output| match &output.answer {
             Answer::Ended { stdout, .. } if output.id == "redis-sentinel" => {
                 let quorum = stdout.replace("quorum\n2\n", "quorum\n3\n");
-                printed(output.pod.as_str(), "redis-sentinel", &quorum)
+                probe_stdout(output.pod.as_str(), "redis-sentinel", &quorum)
             }
             Answer::Ended { .. } | Answer::Failed(_) => output,
         })
@@ -241,10 +241,10 @@ fn cluster_nodes_are_shown_with_their_slots_or_their_master() {
         ]
     );
     assert_eq!(bytes(&topology.members[3]), Some(Ok(0)));
-    assert_eq!(found(&topology), []);
+    assert_eq!(findings_of(&topology), []);
     let master = "primary: it is the master of 5461 slots: writes to them fail until a replica takes over";
-    assert_eq!(against(&topology, "shard-0"), [master]);
-    assert_eq!(against(&topology, "shard-5"), ["lastCopy: shard-1 would have no replica"]);
+    assert_eq!(blockers_of(&topology, "shard-0"), [master]);
+    assert_eq!(blockers_of(&topology, "shard-5"), ["lastCopy: shard-1 would have no replica"]);
     // Members that do not respond are unknown, whatever other nodes report about them.
     let topology = scene("healthy", &SHARD[..3]);
     assert_eq!(roles(&topology), [peer, peer, peer, None, None, None]);
@@ -256,34 +256,34 @@ fn cluster_problems_are_found() {
     let message = "pod/shard-5 is marked as failing by shard-0, shard-1, shard-2 and 2 more";
     let single = "master shard-1 of statefulset/db has no replica";
     assert_eq!(
-        found(&topology),
+        findings_of(&topology),
         [(Severity::Warning, Code::MemberDown, message), (Severity::Warning, Code::SingleCopy, single)]
     );
-    assert_eq!(against(&topology, "shard-4")[0], "nodeFails: shard-5 already marked as failing");
+    assert_eq!(blockers_of(&topology, "shard-4")[0], "nodeFails: shard-5 already marked as failing");
     let topology = scene("unserved", &SHARD[..3]);
     let message = "statefulset/db has 1 slot of 16384 not served by any master, according to shard-0";
-    assert_eq!(found(&topology)[0], (Severity::Critical, Code::SlotsUnserved, message));
-    assert!(against(&topology, "shard-1")[0].starts_with("clusterDown: the cluster is down according to shard-0"));
+    assert_eq!(findings_of(&topology)[0], (Severity::Critical, Code::SlotsUnserved, message));
+    assert!(blockers_of(&topology, "shard-1")[0].starts_with("clusterDown: the cluster is down according to shard-0"));
     // Without a majority the cluster is down, although every slot has a master.
     let lost = text("healthy", "shard-0").replace("cluster_state:ok", "cluster_state:fail");
-    let topology = read(&ENGINE, &pods("shard"), &[printed("shard-0", "redis", &lost)]);
+    let topology = read(&ENGINE, &pods("shard"), &[probe_stdout("shard-0", "redis", &lost)]);
     let message = "statefulset/db is down according to shard-0 (cluster_state fail)";
-    assert_eq!(found(&topology)[0], (Severity::Critical, Code::SlotsUnserved, message));
+    assert_eq!(findings_of(&topology)[0], (Severity::Critical, Code::SlotsUnserved, message));
     let topology = scene("moving", &SHARD[..2]);
-    assert_eq!(found(&topology)[0].1, Code::MembersChanging);
-    assert_eq!(against(&topology, "shard-1")[0], "slotsMoving: slots are being migrated to or from shard-0");
+    assert_eq!(findings_of(&topology)[0].1, Code::MembersChanging);
+    assert_eq!(blockers_of(&topology, "shard-1")[0], "slotsMoving: slots are being migrated to or from shard-0");
 }
 
 #[test]
 fn a_node_is_removed_only_without_slots_and_when_all_others_have_forgotten_it() {
     let outputs = answers("healthy", &SHARD);
-    let gone = removal(&outputs, "shard-0");
-    let said = objections(&gone);
-    assert_eq!(said[0], "slots: shard-0 is the master of 5461 slots with 0 keys");
-    assert_eq!(said[1..], ["masters: 2 masters with slots would remain", "cascade: shard-0 has replicas: shard-4"]);
-    let gone = removal(&outputs, "shard-5");
-    assert_eq!(objections(&gone), ["lastCopy: shard-1 would have no replica"]);
-    let [step] = gone.before.as_slice() else { panic!("{gone:?}") };
+    let planned = removal(&outputs, "shard-0");
+    let reported = objections(&planned);
+    assert_eq!(reported[0], "slots: shard-0 is the master of 5461 slots with 0 keys");
+    assert_eq!(reported[1..], ["masters: 2 masters with slots would remain", "cascade: shard-0 has replicas: shard-4"]);
+    let planned = removal(&outputs, "shard-5");
+    assert_eq!(objections(&planned), ["lastCopy: shard-1 would have no replica"]);
+    let [step] = planned.before.as_slice() else { panic!("{planned:?}") };
     let [crate::plan::Check::Engine(left)] = step.ensures.as_slice() else { panic!("{step:?}") };
     assert!(matches!(judge("shard", &outputs, left), Verdict::NotYet { .. }));
     let after = answers("left", &SHARD);
@@ -292,26 +292,26 @@ fn a_node_is_removed_only_without_slots_and_when_all_others_have_forgotten_it() 
     // The node has been removed already: there are no objections and no steps.
     let topology = scene("left", &SHARD);
     assert_eq!(roles(&topology)[5], Some(Role::Detached));
-    let gone = removal(&after, "shard-5");
-    assert_eq!((objections(&gone), gone.before.len(), gone.removed_when.len()), (vec![], 0, 1));
+    let planned = removal(&after, "shard-5");
+    assert_eq!((objections(&planned), planned.before.len(), planned.removed_when.len()), (vec![], 0, 1));
 }
 
 #[test]
 fn errors_of_redis_are_reported_as_reasons() {
     let pods = &pods("redis")[..1];
-    let complaint = "AUTH failed: WRONGPASS invalid username-password pair or user is disabled.\n";
-    let answer = Answer::Ended { exit_code: 1, stdout: String::new(), stderr: complaint.to_owned() };
-    let topology = read(&ENGINE, pods, &[answered("redis-0", "redis", answer)]);
-    let why = format!("exit code 1: {}", complaint.trim());
+    let error = "AUTH failed: WRONGPASS invalid username-password pair or user is disabled.\n";
+    let answer = Answer::Ended { exit_code: 1, stdout: String::new(), stderr: error.to_owned() };
+    let topology = read(&ENGINE, pods, &[probe_result("redis-0", "redis", answer)]);
+    let why = format!("exit code 1: {}", error.trim());
     assert_eq!(topology.members[0].role, Known::Unknown(why));
     // A part that the user has no permission for is unknown; the rest is read.
     let refused = text("healthy", "redis-0").replace("save\n3600 1 300 100 60 10000", "NOPERM no permissions");
     let refused =
         refused.replace("appendonly\nyes", "NOPERM no permissions").replace("== clients\n0", "== clients\nNOPERM");
-    let topology = read(&ENGINE, pods, &[printed("redis-0", "redis", &refused)]);
+    let topology = read(&ENGINE, pods, &[probe_stdout("redis-0", "redis", &refused)]);
     assert_eq!(roles(&topology), [Some(Role::Primary)]);
     assert_eq!(topology.members[0].sessions, Known::unknown("NOPERM"));
-    assert_eq!(found(&topology), []);
+    assert_eq!(findings_of(&topology), []);
 }
 
 #[test]
@@ -320,8 +320,8 @@ fn incomplete_output_is_unknown() {
         let (text, pods) = (text(scene, pod), pods(pod.split('-').next().unwrap()));
         let at = pods.iter().position(|one| one.meta.name == pod).unwrap();
         for end in (0..text.trim_end().len()).step_by(7) {
-            let topology = read(&ENGINE, &pods[at..=at], &[printed(pod, "redis", &text[..end])]);
-            assert_eq!((roles(&topology), found(&topology)), (vec![None], vec![]), "{pod} cut at {end}");
+            let topology = read(&ENGINE, &pods[at..=at], &[probe_stdout(pod, "redis", &text[..end])]);
+            assert_eq!((roles(&topology), findings_of(&topology)), (vec![None], vec![]), "{pod} cut at {end}");
         }
     }
 }

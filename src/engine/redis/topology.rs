@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::sentinel::{self, WatchedMaster};
-use super::server::{Follower, Server};
+use super::sentinel::{self, MonitoredMaster};
+use super::server::{ConnectedReplica, Server};
 use super::{cluster, findings, objections};
 use crate::model::{Known, Lag, Member, Pod, ProbeOutput, Role, Sessions, Topology, Workload};
 use crate::phrase::{count, few};
@@ -15,7 +15,7 @@ pub(super) struct ProbedPod<'a> {
     /// The server, or the reason why its state is unknown.
     pub(super) server: Result<Server, String>,
     /// The masters that its sentinel monitors, or the reason why they are unknown; `None` without a sentinel.
-    pub(super) sentinel: Option<Result<Vec<WatchedMaster>, String>>,
+    pub(super) sentinel: Option<Result<Vec<MonitoredMaster>, String>>,
 }
 
 impl<'a> ProbedPod<'a> {
@@ -37,7 +37,7 @@ impl<'a> ProbedPod<'a> {
     }
 
     /// Whether a host name or address is this pod's.
-    pub(super) fn is_at(&self, host: &str) -> bool {
+    pub(super) fn is_host(&self, host: &str) -> bool {
         self.pod.is_host(host)
     }
 
@@ -55,13 +55,13 @@ pub(super) fn is_cluster(probed_pods: &[ProbedPod<'_>]) -> bool {
 /// Builds the topology.
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = ProbedPod::all(pods, outputs);
-    let whole = if is_cluster(&probed_pods) {
+    let topology = if is_cluster(&probed_pods) {
         cluster::topology(workload, &probed_pods)
     } else {
         master_and_replicas(workload, &probed_pods)
     };
     let title = probed_pods.iter().find_map(|probed| Some(probed.server()?.version.title.to_owned()));
-    Topology { version: version(&probed_pods), title, ..whole }
+    Topology { version: version(&probed_pods), title, ..topology }
 }
 
 /// Returns the version that all members have.
@@ -86,8 +86,8 @@ fn master_and_replicas(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         members: probed_pods.iter().map(|probed| member(probed, probed_pods, &master)).collect(),
         cluster: summary(upstream.as_deref(), probed_pods),
         upstream,
-        objections: objections::of_led(probed_pods),
-        findings: findings::of_led(workload, probed_pods),
+        objections: objections::replica_blockers(probed_pods),
+        findings: findings::replication_findings(workload, probed_pods),
         ..Topology::unknown([], "Redis does not store its members")
     }
 }
@@ -97,7 +97,7 @@ fn master<'s>(probed_pods: &'s [ProbedPod<'_>]) -> Master<'s> {
         probed_pods.iter().filter(|probed| probed.is_master()).filter_map(ProbedPod::server).collect();
     match found.as_slice() {
         [one] => Ok(*one),
-        [] if probed_pods.iter().any(|subject| subject.server.is_err()) => Err("no master answered".to_owned()),
+        [] if probed_pods.iter().any(|probed| probed.server.is_err()) => Err("no master answered".to_owned()),
         [] => Err("no master in this StatefulSet".to_owned()),
         several => Err(format!("{} masters", several.len())),
     }
@@ -109,9 +109,9 @@ fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
     if probed_pods.iter().any(|probed| probed.is_master() || probed.server.is_err()) {
         return None;
     }
-    let followed = probed_pods.iter().filter_map(|subject| subject.server()?.upstream.as_ref());
-    let outside = |host: &str| !probed_pods.iter().any(|subject| subject.is_at(host));
-    let found: BTreeSet<String> = followed
+    let upstreams = probed_pods.iter().filter_map(|probed| probed.server()?.upstream.as_ref());
+    let outside = |host: &str| !probed_pods.iter().any(|probed| probed.is_host(host));
+    let found: BTreeSet<String> = upstreams
         .filter(|upstream| upstream.is_up && outside(&upstream.host))
         .map(|upstream| format!("{}:{}", upstream.host, upstream.port))
         .collect();
@@ -124,11 +124,11 @@ fn member(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], master: &Master
         Err(why) => return Member::unknown(probed.pod.name(), why),
     };
     let role = if server.upstream.is_some() { Role::Replica } else { Role::Primary };
-    Member { role: Known::Value(role), ..described(probed, server, probed_pods, master) }
+    Member { role: Known::Value(role), ..base_member(probed, server, probed_pods, master) }
 }
 
 /// Describes a server, without its role, which depends on whether it is in a cluster.
-pub(super) fn described(
+pub(super) fn base_member(
     probed: &ProbedPod<'_>,
     server: &Server,
     probed_pods: &[ProbedPod<'_>],
@@ -138,12 +138,12 @@ pub(super) fn described(
     let mut member = Member {
         sessions,
         position: Some(server.offset.to_string()),
-        followers: Some(server.followers.iter().map(|follower| called(follower, probed_pods)).collect()),
+        followers: Some(server.followers.iter().map(|follower| display_name(follower, probed_pods)).collect()),
         ..Member::unknown(probed.pod.name(), "")
     };
     if let Some(upstream) = &server.upstream {
-        let is_up = upstream.is_up && !matches!(master, Ok(master) if master.history != server.history);
-        member.replication = Some(match (upstream.is_up, upstream.copies) {
+        let is_up = upstream.is_up && !matches!(master, Ok(master) if master.replication_id != server.replication_id);
+        member.replication = Some(match (upstream.is_up, upstream.is_syncing) {
             (_, true) => "syncing".to_owned(),
             (true, false) if is_up => "online".to_owned(),
             (true, false) => format!("replicates from {}:{}", upstream.host, upstream.port),
@@ -163,7 +163,7 @@ fn lag(probed: &ProbedPod<'_>, server: &Server, is_up: bool, master: &Result<&Se
     let master = match master {
         Ok(_) if !is_up => Err("disconnected"),
         Ok(master) => server
-            .offset_beside(master)
+            .comparable_offset(master)
             .map(|offset| (*master, offset))
             .ok_or("replication ID differs from the master's"),
         Err(why) => Err(why.as_str()),
@@ -172,19 +172,19 @@ fn lag(probed: &ProbedPod<'_>, server: &Server, is_up: bool, master: &Result<&Se
         Ok(both) => both,
         Err(why) => return Lag { bytes: Known::unknown(why), delay_ms: Known::unknown(why) },
     };
-    let row = master.followers.iter().find(|follower| probed.is_at(&follower.host));
-    let has = row.and_then(|row| row.offset).map_or(offset, |confirmed| confirmed.max(offset));
-    let bytes = master.offset.saturating_sub(has);
+    let row = master.followers.iter().find(|follower| probed.is_host(&follower.host));
+    let replica_offset = row.and_then(|row| row.offset).map_or(offset, |confirmed| confirmed.max(offset));
+    let bytes = master.offset.saturating_sub(replica_offset);
     // Redis does not record the age of changes. Use the time since the last acknowledgement, in whole seconds.
-    let silent = row.and_then(|row| row.silent_seconds).map(|seconds| seconds * 1000);
-    let delay_ms = if bytes == 0 { Some(0) } else { silent };
+    let since_ack = row.and_then(|row| row.last_ack_seconds).map(|seconds| seconds * 1000);
+    let delay_ms = if bytes == 0 { Some(0) } else { since_ack };
     Lag { bytes: Known::Value(bytes), delay_ms: Known::or_unknown(delay_ms, "not listed by the master") }
 }
 
 /// Returns the name of a replica: its pod, or else its address.
-fn called(follower: &Follower, probed_pods: &[ProbedPod<'_>]) -> String {
-    let pod = probed_pods.iter().find(|probed| probed.is_at(&follower.host));
-    pod.map_or_else(|| format!("{}:{}", follower.host, follower.port), |subject| subject.name().to_owned())
+fn display_name(follower: &ConnectedReplica, probed_pods: &[ProbedPod<'_>]) -> String {
+    let pod = probed_pods.iter().find(|probed| probed.is_host(&follower.host));
+    pod.map_or_else(|| format!("{}:{}", follower.host, follower.port), |probed| probed.name().to_owned())
 }
 
 /// Describes a master outside the StatefulSet, and the sentinels.
@@ -197,14 +197,14 @@ fn summary(upstream: Option<&str>, probed_pods: &[ProbedPod<'_>]) -> Option<Stri
 /// Describes the sentinels: "3 sentinels for mymaster, quorum 2".
 fn sentinel_summary(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
     let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.sentinel.as_ref()).collect();
-    let watched: Vec<&WatchedMaster> =
+    let monitored: Vec<&MonitoredMaster> =
         sentinels.iter().filter_map(|sentinel| sentinel.as_ref().ok()).flatten().collect();
     if sentinels.is_empty() {
         return None;
     }
-    let names: BTreeSet<&str> = watched.iter().map(|watched| watched.name.as_str()).collect();
-    let quorums: BTreeSet<u32> = watched.iter().map(|watched| watched.quorum).collect();
+    let names: BTreeSet<&str> = monitored.iter().map(|monitored| monitored.name.as_str()).collect();
+    let quorums: BTreeSet<u32> = monitored.iter().map(|monitored| monitored.quorum).collect();
     let quorum = if let [quorum] = Vec::from_iter(quorums)[..] { format!(", quorum {quorum}") } else { String::new() };
-    let whom = if names.is_empty() { "no master".to_owned() } else { few(&Vec::from_iter(names)) };
-    Some(format!("{} for {whom}{quorum}", count(sentinels.len(), "sentinel")))
+    let masters = if names.is_empty() { "no master".to_owned() } else { few(&Vec::from_iter(names)) };
+    Some(format!("{} for {masters}{quorum}", count(sentinels.len(), "sentinel")))
 }

@@ -1,6 +1,6 @@
 //! RethinkDB: the shards of every table have replicas on several servers; one of them is the primary.
 //!
-//! One probe per pod: a single query for four system tables (`ask.sh`). The recordings in `tests/data/rethinkdb` are from RethinkDB 2.4.4.
+//! One probe per pod: a single query for four system tables (`probe.sh`). The recordings in `tests/data/rethinkdb` are from RethinkDB 2.4.4.
 
 mod removal;
 #[cfg(test)]
@@ -30,13 +30,13 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["RETHINKDB_PASSWORD"],
 };
 
-/// Name of the engine and id of the probe.
+/// Name of the engine and ID of the probe.
 const ID: &str = "rethinkdb";
 
 /// Reads the system tables, or sends another query.
 const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("probe.sh"));
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: ID,
     title: "RethinkDB",
@@ -71,18 +71,18 @@ struct Config {
     db: String,
     name: String,
     #[serde(default)]
-    shards: Vec<WantedShard>,
+    shards: Vec<ShardConfig>,
 }
 
 #[derive(Clone, Deserialize)]
-struct WantedShard {
+struct ShardConfig {
     primary_replica: Option<String>,
     replicas: Vec<String>,
     #[serde(default)]
     nonvoting_replicas: Vec<String>,
 }
 
-impl WantedShard {
+impl ShardConfig {
     fn is_on(&self, server: &str) -> bool {
         self.replicas.iter().chain(&self.nonvoting_replicas).any(|name| name == server)
     }
@@ -95,11 +95,11 @@ struct Status {
     name: String,
     shards: Option<Vec<Shard>>,
     #[serde(rename = "status")]
-    serves: Serves,
+    availability: Availability,
 }
 
 #[derive(Deserialize)]
-struct Serves {
+struct Availability {
     ready_for_writes: bool,
 }
 
@@ -114,18 +114,18 @@ impl Status {
 
     /// Whether every replica is ready.
     fn is_ready(&self) -> bool {
-        self.shards.is_some() && self.shards().flat_map(|shard| &shard.replicas).all(|copy| copy.state == "ready")
+        self.shards.is_some() && self.shards().flat_map(|shard| &shard.replicas).all(|replica| replica.state == "ready")
     }
 }
 
 #[derive(Deserialize)]
 struct Shard {
     primary_replicas: Vec<String>,
-    replicas: Vec<Copy>,
+    replicas: Vec<Replica>,
 }
 
 #[derive(Deserialize)]
-struct Copy {
+struct Replica {
     server: String,
     state: String,
 }
@@ -173,12 +173,13 @@ impl Tables {
     }
 
     /// Tables with a configured or actual replica on a server.
-    fn on(&self, server: &str) -> Vec<String> {
-        let wants = |table: &&Config| table.shards.iter().any(|shard| shard.is_on(server));
-        let has = |table: &&Status| table.shards().flat_map(|shard| &shard.replicas).any(|copy| copy.server == server);
-        let wanted = self.config.iter().filter(wants).map(|one| (&one.db, &one.name));
-        let there = self.status.iter().filter(has).map(|one| (&one.db, &one.name));
-        let mut names: Vec<String> = wanted.chain(there).map(|(db, name)| label(db, name)).collect();
+    fn tables_on(&self, server: &str) -> Vec<String> {
+        let is_configured = |table: &&Config| table.shards.iter().any(|shard| shard.is_on(server));
+        let has_replica =
+            |table: &&Status| table.shards().flat_map(|shard| &shard.replicas).any(|replica| replica.server == server);
+        let configured = self.config.iter().filter(is_configured).map(|one| (&one.db, &one.name));
+        let actual = self.status.iter().filter(has_replica).map(|one| (&one.db, &one.name));
+        let mut names: Vec<String> = configured.chain(actual).map(|(db, name)| label(db, name)).collect();
         names.sort_unstable();
         names.dedup();
         names
@@ -193,68 +194,69 @@ impl Tables {
 
     /// Tables that would have no ready replica, or no majority of them, without a server. Other servers notice an unresponsive one only
     /// after a while, so replicas on servers without a response do not count.
-    fn objections(&self, server: &str, silent: &[&str]) -> Vec<PeerObjection> {
-        let silent: Vec<&str> =
-            silent.iter().filter_map(|pod| self.server(pod)).map(|server| server.name.as_str()).collect();
-        let (mut lost, mut few_left, mut away) = (Vec::new(), Vec::new(), Vec::new());
+    fn objections(&self, server: &str, unresponsive: &[&str]) -> Vec<PeerObjection> {
+        let unresponsive: Vec<&str> =
+            unresponsive.iter().filter_map(|pod| self.server(pod)).map(|server| server.name.as_str()).collect();
+        let (mut lost, mut without_quorum, mut unavailable) = (Vec::new(), Vec::new(), Vec::new());
         for table in &self.status {
             if table.shards.is_none() {
-                away.push(table.label());
+                unavailable.push(table.label());
             }
-            for shard in table.shards().filter(|shard| shard.replicas.iter().any(|copy| copy.server == server)) {
+            for shard in table.shards().filter(|shard| shard.replicas.iter().any(|replica| replica.server == server)) {
                 let ready = shard
                     .replicas
                     .iter()
-                    .filter(|copy| copy.state == "ready" && !silent.contains(&copy.server.as_str()));
-                match ready.filter(|copy| copy.server != server).count() {
+                    .filter(|replica| replica.state == "ready" && !unresponsive.contains(&replica.server.as_str()));
+                match ready.filter(|replica| replica.server != server).count() {
                     0 => lost.push(table.label()),
-                    left if !is_majority(left, shard.replicas.len()) => few_left.push(table.label()),
+                    remaining if !is_majority(remaining, shard.replicas.len()) => without_quorum.push(table.label()),
                     _ => {}
                 }
             }
         }
         lost.dedup();
-        few_left.dedup();
-        let said = |code, names: &[String], why: &str| {
+        without_quorum.dedup();
+        let objection = |code, names: &[String], why: &str| {
             (!names.is_empty()).then(|| (code, Known::Value(format!("{} {why}", few(names)))))
         };
-        let lost = said("lastCopy", &lost, "would have no other ready replica");
-        let few_left = said("quorum", &few_left, "would have no majority of ready replicas");
+        let lost = objection("lastCopy", &lost, "would have no other ready replica");
+        let without_quorum = objection("quorum", &without_quorum, "would have no majority of ready replicas");
         lost.into_iter()
-            .chain(few_left)
-            .chain(said("unavailable", &away, "not available: no replica responds"))
+            .chain(without_quorum)
+            .chain(objection("unavailable", &unavailable, "not available: no replica responds"))
             .collect()
     }
 }
 
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let said: BTreeMap<&str, Result<Tables, String>> =
+    let answers: BTreeMap<&str, Result<Tables, String>> =
         pods.iter().map(|pod| (pod.meta.name.as_str(), Tables::read(outputs, pod))).collect();
-    let silent: Vec<&str> = said.iter().filter(|(_, tables)| tables.is_err()).map(|(pod, _)| *pod).collect();
+    let unresponsive: Vec<&str> = answers.iter().filter(|(_, tables)| tables.is_err()).map(|(pod, _)| *pod).collect();
     let mut topology = peers::topology(pods, |pod| {
-        let tables = said[pod.meta.name.as_str()].as_ref().map_err(Clone::clone)?;
+        let tables = answers[pod.meta.name.as_str()].as_ref().map_err(Clone::clone)?;
         let server = tables.server(&pod.meta.name).ok_or("its server name is unknown")?;
         let version = server.process.version.split(' ').nth(1).map(one_line);
         let shards = || tables.status.iter().flat_map(Status::shards);
-        let leads = shards().filter(|shard| shard.primary_replicas.contains(&server.name)).count();
-        let copies = shards().flat_map(|shard| &shard.replicas).filter(|copy| copy.server == server.name).count();
+        let primaries = shards().filter(|shard| shard.primary_replicas.contains(&server.name)).count();
+        let copies = shards().flat_map(|shard| &shard.replicas).filter(|replica| replica.server == server.name).count();
         Ok(Peer {
             name: one_line(&server.name),
             serves: true,
             shown_as: None,
-            share: Some(format!("{}, {leads} as primary", count(copies, "shard"))),
+            share: Some(format!("{}, {primaries} as primary", count(copies, "shard"))),
             connections: tables.clients(&server.name),
             version: Known::or_unknown(version, "no version reported"),
-            objections: tables.objections(&server.name, &silent),
+            objections: tables.objections(&server.name, &unresponsive),
         })
     });
-    let seen = || said.values().flatten();
-    topology.cluster = seen()
-        .next()
-        .map(|seen| format!("{}, {}", count(seen.servers.len(), "server"), count(seen.status.len(), "table")));
-    let tables = seen().flat_map(|seen| &seen.status);
-    topology
-        .findings
-        .extend(data_without_writes(workload, tables.map(|table| (table.label(), table.serves.ready_for_writes))));
+    let reported = || answers.values().flatten();
+    topology.cluster = reported().next().map(|reported| {
+        format!("{}, {}", count(reported.servers.len(), "server"), count(reported.status.len(), "table"))
+    });
+    let tables = reported().flat_map(|reported| &reported.status);
+    topology.findings.extend(data_without_writes(
+        workload,
+        tables.map(|table| (table.label(), table.availability.ready_for_writes)),
+    ));
     topology
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{Config, ID, SCRIPT, Tables, WantedShard, label};
+use super::{Config, ID, SCRIPT, ShardConfig, Tables, label};
 use crate::engine::removal::{holds_if, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -15,16 +15,16 @@ use crate::phrase::{count, few};
 use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo, Verdict};
 
 /// Copying large tables takes hours.
-const MOVE_LIMIT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
 
 /// With fewer replicas a shard does not survive the loss of a server.
-const SAFE_COPIES: usize = 3;
+const MIN_SAFE_REPLICAS: usize = 3;
 
 /// A table with replicas on the server that is removed.
 struct Move<'a> {
     table: &'a Config,
     /// Its shards after the removal.
-    then: Vec<WantedShard>,
+    after: Vec<ShardConfig>,
 }
 
 impl Move<'_> {
@@ -47,44 +47,46 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     };
     // A server that does not run is listed only in `table_config`, under its name.
     let server = tables.server(pod).map_or(pod, |server| &server.name);
-    let held = tables.on(server);
-    if held.is_empty() && tables.server(pod).is_none() {
+    let hosted = tables.tables_on(server);
+    if hosted.is_empty() && tables.server(pod).is_none() {
         let measured = format!("no server in the cluster has the name or host name {pod}");
         let limit = "its replicas must be known";
         let objection = Objection::new("copies", ObjectionKind::Unknown, measured, limit);
         return Removal { objections: vec![objection], ..Removal::default() };
     }
-    let check = |code, words: &str| {
-        let about = [("pod", pod), ("server", server), ("tables", &held.len().to_string())];
-        Check::Engine(EngineCheck::new(code, &about, format!("{pod} {words}")))
+    let check = |code, description: &str| {
+        let params = [("pod", pod), ("server", server), ("tables", &hosted.len().to_string())];
+        Check::Engine(EngineCheck::new(code, &params, format!("{pod} {description}")))
     };
     let rejoined_when = vec![check("joined", "is in the cluster and its replicas are ready")];
     let still_empty = Some(check("empty", "has no replicas"));
-    if held.is_empty() {
+    if hosted.is_empty() {
         return Removal { still_empty, rejoined_when, drains_data: true, ..Removal::default() };
     }
-    let staying = answers.pods.iter().filter(|pod| request.remains(pod));
-    let places: Vec<&str> =
-        staying.filter_map(|pod| tables.server(&pod.meta.name)).map(|server| server.name.as_str()).collect();
-    let moves = moves(&tables.config, server, &places);
-    let objections = objections(&tables, &moves, &held);
+    let remaining = answers.pods.iter().filter(|pod| request.remains(pod));
+    let targets: Vec<&str> =
+        remaining.filter_map(|pod| tables.server(&pod.meta.name)).map(|server| server.name.as_str()).collect();
+    let moves = plan_moves(&tables.config, server, &targets);
+    let objections = objections(&tables, &moves, &hosted);
     let Some((pin, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let place = |words: String, shards: fn(&Move<'_>) -> Vec<WantedShard>| Effect::Command {
+    let reconfigure = |description: String, shards: fn(&Move<'_>) -> Vec<ShardConfig>| Effect::Command {
         pod: pin.clone(),
         container: container.clone(),
-        words,
-        argv: change_argv(SCRIPT, &[&order(&moves, shards)]),
+        description,
+        argv: change_argv(SCRIPT, &[&update_query(&moves, shards)]),
     };
-    let (all, filled) = (count(held.len(), "table"), check("filled", "has its previous replicas again"));
+    let (all, restored) = (count(hosted.len(), "table"), check("restored", "has its previous replicas again"));
     let restore =
-        place(format!("add the replicas of {all} on {pod} again (table_config)"), |one| one.table.shards.clone());
+        reconfigure(format!("add the replicas of {all} on {pod} again (table_config)"), |one| one.table.shards.clone());
     let step = Step::observed(
-        place(format!("move the replicas of {all} from {pod} to other servers (table_config)"), |one| one.then.clone()),
+        reconfigure(format!("move the replicas of {all} from {pod} to other servers (table_config)"), |one| {
+            one.after.clone()
+        }),
         check("empty", "has no replicas"),
-        Undo::by(restore, AppliedWhen::Observed(filled.clone()), vec![filled]),
-        MOVE_LIMIT,
+        Undo::by(restore, AppliedWhen::Observed(restored.clone()), vec![restored]),
+        DRAIN_TIMEOUT,
     );
     let applied_when = AppliedWhen::Observed(check("unlisted", "is not in table_config"));
     Removal {
@@ -98,47 +100,48 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 /// Chooses a new server for each replica: the one with the fewest replicas that has none of this shard.
-fn moves<'a>(tables: &'a [Config], server: &str, places: &[&str]) -> Vec<Move<'a>> {
+fn plan_moves<'a>(tables: &'a [Config], server: &str, targets: &[&str]) -> Vec<Move<'a>> {
     let mut load: BTreeMap<String, usize> = BTreeMap::new();
     for name in tables.iter().flat_map(|table| &table.shards).flat_map(|shard| &shard.replicas) {
         *load.entry(name.clone()).or_default() += 1;
     }
-    let mut without = |shard: &WantedShard| {
-        let mut then = shard.clone();
-        then.nonvoting_replicas.retain(|name| name != server);
+    let mut reassign = |shard: &ShardConfig| {
+        let mut after = shard.clone();
+        after.nonvoting_replicas.retain(|name| name != server);
         if !shard.replicas.iter().any(|name| name == server) {
-            return then;
+            return after;
         }
-        then.replicas.retain(|name| name != server);
-        let free = places.iter().filter(|name| !then.is_on(name));
-        if let Some(next) = free.min_by_key(|name| (load.get(**name).copied().unwrap_or_default(), **name)) {
+        after.replicas.retain(|name| name != server);
+        let candidates = targets.iter().filter(|name| !after.is_on(name));
+        if let Some(next) = candidates.min_by_key(|name| (load.get(**name).copied().unwrap_or_default(), **name)) {
             *load.entry((*next).to_owned()).or_default() += 1;
-            then.replicas.push((*next).to_owned());
+            after.replicas.push((*next).to_owned());
         }
         // The first replica is complete already, unless it is the only one.
-        if then.primary_replica.as_deref() == Some(server) {
-            then.primary_replica = then.replicas.first().cloned();
+        if after.primary_replica.as_deref() == Some(server) {
+            after.primary_replica = after.replicas.first().cloned();
         }
-        then
+        after
     };
     let moved = tables.iter().filter(|table| table.shards.iter().any(|shard| shard.is_on(server)));
-    moved.map(|table| Move { table, then: table.shards.iter().map(&mut without).collect() }).collect()
+    moved.map(|table| Move { table, after: table.shards.iter().map(&mut reassign).collect() }).collect()
 }
 
-fn objections(tables: &Tables, moves: &[Move<'_>], held: &[String]) -> Vec<Objection> {
+fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Objection> {
     let mut found = Vec::new();
     let unready: Vec<String> =
         tables.status.iter().filter(|table| !table.is_ready()).map(super::Status::label).collect();
-    if !unready.is_empty() || moves.len() < held.len() {
-        let which = if unready.is_empty() { held } else { &unready };
+    if !unready.is_empty() || moves.len() < hosted.len() {
+        let which = if unready.is_empty() { hosted } else { &unready };
         let measured = format!("{} still backfilling or not available", few(which));
         found.push(Objection::new("copies", ObjectionKind::Transient, measured, "all replicas must be ready"));
     }
-    let with = |fits: fn(&WantedShard, &WantedShard) -> bool| -> Vec<String> {
-        let fits = |one: &&Move<'_>| one.table.shards.iter().zip(&one.then).any(|(now, then)| fits(now, then));
-        moves.iter().filter(fits).map(Move::name).collect()
+    let tables_where = |predicate: fn(&ShardConfig, &ShardConfig) -> bool| -> Vec<String> {
+        let predicate =
+            |one: &&Move<'_>| one.table.shards.iter().zip(&one.after).any(|(before, after)| predicate(before, after));
+        moves.iter().filter(predicate).map(Move::name).collect()
     };
-    let lost = with(|_, then| then.replicas.is_empty());
+    let lost = tables_where(|_, after| after.replicas.is_empty());
     if !lost.is_empty() {
         let measured = format!("{} would be lost", few(&lost));
         found.push(Objection::new(
@@ -148,9 +151,11 @@ fn objections(tables: &Tables, moves: &[Move<'_>], held: &[String]) -> Vec<Objec
             "a remaining server must be able to take over its replica",
         ));
     }
-    let thin = with(|now, then| then.replicas.len() < now.replicas.len().min(SAFE_COPIES) && !then.replicas.is_empty());
-    if !thin.is_empty() {
-        let measured = format!("{} would have fewer than {SAFE_COPIES} replicas", few(&thin));
+    let under_replicated = tables_where(|before, after| {
+        after.replicas.len() < before.replicas.len().min(MIN_SAFE_REPLICAS) && !after.replicas.is_empty()
+    });
+    if !under_replicated.is_empty() {
+        let measured = format!("{} would have fewer than {MIN_SAFE_REPLICAS} replicas", few(&under_replicated));
         found.push(
             Objection::new(
                 "quorum",
@@ -165,11 +170,11 @@ fn objections(tables: &Tables, moves: &[Move<'_>], held: &[String]) -> Vec<Objec
 }
 
 /// Builds one query that sets the shards of all these tables.
-fn order(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<WantedShard>) -> String {
+fn update_query(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<ShardConfig>) -> String {
     // Term numbers of the protocol: 2 MAKE_ARRAY, 14 DB, 15 TABLE, 16 GET, 53 UPDATE; query type 1 START.
     let array = |items: Vec<Value>| json!([2, items]);
     let names = |names: &[String]| array(names.iter().map(|name| json!(name)).collect());
-    let shard = |shard: &WantedShard| {
+    let shard = |shard: &ShardConfig| {
         json!({
             "primary_replica": shard.primary_replica,
             "replicas": names(&shard.replicas),
@@ -183,14 +188,14 @@ fn order(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<WantedShard>) -> Strin
     json!([1, array(moves.iter().map(update).collect()), {}]).to_string()
 }
 
-/// Judges the checks of a removal by the output of the other servers. Missing information counts as "not yet".
+/// Evaluates the checks of a removal by the output of the other servers. Missing information counts as "not yet".
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let (pod, server) = (check.name("pod"), check.name("server"));
+    let (pod, server) = (check.param("pod"), check.param("server"));
     let tables = match answers.first_answer(|one| one.meta.name != pod, |pod| Tables::read(answers.outputs, pod)) {
         Ok(tables) => tables,
         Err(why) => return Verdict::unknown(format!("no other server reports the tables ({why})")),
     };
-    let on = tables.on(server).len();
+    let table_count = tables.tables_on(server).len();
     let copied =
         || holds_if(tables.status.iter().all(super::Status::is_ready), || "replicas are still backfilling".to_owned());
     match check.code.as_str() {
@@ -198,16 +203,18 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
             let listed = tables.config.iter().flat_map(|table| &table.shards).any(|shard| shard.is_on(server));
             holds_if(!listed, || format!("table_config still lists {pod}"))
         }
-        "empty" => copied().and(none_remaining(on, "table", &format!("still on {pod}"))),
-        "filled" => {
-            let wanted = check.name("tables").parse().unwrap_or(usize::MAX);
-            copied().and(holds_if(on >= wanted, || format!("{pod} has replicas of only {}", count(on, "table"))))
+        "empty" => copied().and(none_remaining(table_count, "table", &format!("still on {pod}"))),
+        "restored" => {
+            let expected = check.param("tables").parse().unwrap_or(usize::MAX);
+            copied().and(holds_if(table_count >= expected, || {
+                format!("{pod} has replicas of only {}", count(table_count, "table"))
+            }))
         }
         "joined" => {
             let shards = || tables.status.iter().flat_map(super::Status::shards);
             let mut own = shards().flat_map(|shard| &shard.replicas).filter(|copy| copy.server == server);
-            let is_there = tables.servers.iter().any(|one| one.name == server);
-            holds_if(is_there, || format!("{pod} has not joined the cluster yet"))
+            let is_listed = tables.servers.iter().any(|one| one.name == server);
+            holds_if(is_listed, || format!("{pod} has not joined the cluster yet"))
                 .and(holds_if(own.all(|copy| copy.state == "ready"), || {
                     format!("replicas on {pod} are still backfilling")
                 }))

@@ -22,7 +22,7 @@ use crate::view::list::{Line, Namespaces};
 use crate::view::{self, Layout, Screen, Width, json, text};
 
 /// Values that no server should print.
-const WORDS: &[&str] = &[
+const HOSTILE_VALUES: &[&str] = &[
     "",
     "0",
     "-1",
@@ -50,32 +50,32 @@ const WORDS: &[&str] = &[
 
 /// A way to damage an output.
 #[derive(Clone, Debug)]
-enum Flaw {
+enum Corruption {
     /// It is truncated.
-    CutOff(Index),
+    Truncate(Index),
     /// A line is missing.
-    WithoutLine(Index),
+    DropLine(Index),
     /// A line is repeated.
-    Again(Index, usize),
+    RepeatLine(Index, usize),
     /// A word is replaced.
-    OtherWord(Index, String),
+    ReplaceWord(Index, String),
     /// Another output is inserted.
-    Between(Index, Index),
+    Interleave(Index, Index),
 }
 
-fn flaw() -> impl Strategy<Value = Flaw> {
-    let word = prop_oneof![4 => proptest::sample::select(WORDS).prop_map(str::to_owned), 1 => any::<String>()];
+fn corruption() -> impl Strategy<Value = Corruption> {
+    let word = prop_oneof![4 => proptest::sample::select(HOSTILE_VALUES).prop_map(str::to_owned), 1 => any::<String>()];
     prop_oneof![
-        any::<Index>().prop_map(Flaw::CutOff),
-        any::<Index>().prop_map(Flaw::WithoutLine),
-        (any::<Index>(), 2..50_usize).prop_map(|(line, times)| Flaw::Again(line, times)),
-        (any::<Index>(), word).prop_map(|(at, word)| Flaw::OtherWord(at, word)),
-        (any::<Index>(), any::<Index>()).prop_map(|(other, at)| Flaw::Between(other, at)),
+        any::<Index>().prop_map(Corruption::Truncate),
+        any::<Index>().prop_map(Corruption::DropLine),
+        (any::<Index>(), 2..50_usize).prop_map(|(line, times)| Corruption::RepeatLine(line, times)),
+        (any::<Index>(), word).prop_map(|(at, word)| Corruption::ReplaceWord(at, word)),
+        (any::<Index>(), any::<Index>()).prop_map(|(other, at)| Corruption::Interleave(other, at)),
     ]
 }
 
 /// Returns a valid position at which to split a text.
-fn place(text: &str, at: Index) -> usize {
+fn split_point(text: &str, at: Index) -> usize {
     text.floor_char_boundary(at.index(text.len() + 1))
 }
 
@@ -86,47 +86,47 @@ fn words(text: &str) -> Vec<std::ops::Range<usize>> {
     words.map(|word| start(word)..start(word) + word.len()).collect()
 }
 
-impl Flaw {
-    fn put_into(&self, text: &mut String, others: &[String]) {
+impl Corruption {
+    fn apply(&self, text: &mut String, others: &[String]) {
         let lines = || text.split_inclusive('\n').collect::<Vec<_>>();
         match self {
-            Self::CutOff(at) => text.truncate(place(text, *at)),
-            Self::WithoutLine(_) | Self::Again(..) if text.is_empty() => {}
-            Self::WithoutLine(at) => {
+            Self::Truncate(at) => text.truncate(split_point(text, *at)),
+            Self::DropLine(_) | Self::RepeatLine(..) if text.is_empty() => {}
+            Self::DropLine(at) => {
                 let mut lines = lines();
                 lines.remove(at.index(lines.len()));
                 *text = lines.concat();
             }
-            Self::Again(at, times) => {
+            Self::RepeatLine(at, times) => {
                 let mut lines = lines();
                 let line = lines[at.index(lines.len())];
                 let at = at.index(lines.len());
                 lines.splice(at..=at, std::iter::repeat_n(line, *times));
                 *text = lines.concat();
             }
-            Self::OtherWord(at, word) => {
+            Self::ReplaceWord(at, word) => {
                 let words = words(text);
                 if !words.is_empty() {
                     text.replace_range(words[at.index(words.len())].clone(), word);
                 }
             }
-            Self::Between(other, at) => text.insert_str(place(text, *at), other.get::<String>(others)),
+            Self::Interleave(other, at) => text.insert_str(split_point(text, *at), other.get::<String>(others)),
         }
     }
 }
 
 /// Changes one of the outputs, and returns its pod.
-fn changed(
+fn modify_output(
     outputs: &[ProbeOutput],
     which: Index,
     change: impl FnOnce(&mut String, &[String]),
 ) -> (String, Vec<ProbeOutput>) {
     let mut outputs = outputs.to_vec();
-    let said = |output: &ProbeOutput| match &output.answer {
+    let rendered = |output: &ProbeOutput| match &output.answer {
         Answer::Ended { stdout, .. } => stdout.clone(),
         Answer::Failed(why) => why.clone(),
     };
-    let others: Vec<String> = outputs.iter().map(said).collect();
+    let others: Vec<String> = outputs.iter().map(rendered).collect();
     let output = which.get_mut(&mut outputs);
     if let Answer::Ended { stdout, .. } = &mut output.answer {
         change(stdout, &others);
@@ -135,7 +135,7 @@ fn changed(
 }
 
 /// Makes a snapshot with the scene's pods and all other resources of their StatefulSet.
-fn around(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
+fn build_snapshot(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
     let first = scene.pods[0].meta.name.clone();
     let (set, ordinal) = first.rsplit_once('-').expect("names end in ordinals");
     let ordinal: u32 = ordinal.parse().expect("an ordinal");
@@ -173,36 +173,37 @@ fn criteria(scene: &Scene) -> Criteria {
 }
 
 /// Renders everything that can be shown of a StatefulSet: its status, and plans for all operations.
-fn everything_said(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
-    let seen = around(scene, outputs);
+fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
+    let snapshot = build_snapshot(scene, outputs);
     let criteria = criteria(scene);
-    let reports = analyze(&seen, &criteria);
+    let reports = analyze(&snapshot, &criteria);
     let screens = [Screen { width: Some(80), colour: false, unicode: true }, Screen { colour: false, ..Screen::PLAIN }];
-    let [narrow, endless] = screens;
+    let [narrow, unlimited] = screens;
     let wide = Layout { width: Width::Wide, no_headers: false };
     let line = Line::of(&reports[0]);
-    let mut said = vec![
+    let mut rendered = vec![
         view::status::render(&reports[0], Layout::default(), &narrow),
-        view::status::render(&reports[0], wide, &endless),
+        view::status::render(&reports[0], wide, &unlimited),
         view::list::render(&[line], Namespaces::Shown, Layout::default(), &narrow),
         json::json(&reports, now()).expect("JSON"),
         json::yaml(&reports, now()).expect("YAML"),
     ];
-    let situation = Situation::new(&seen, &seen.workloads[0].meta.uid, Some("postgres"), &criteria).expect("the set");
+    let situation =
+        Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, Some("postgres"), &criteria).expect("the set");
     for plan in plans(&situation, scene) {
         match plan {
             Ok(plan) => {
-                said.push(view::plan::plan(&plan, &narrow));
-                said.push(json::document(&plan).expect("JSON"));
+                rendered.push(view::plan::plan(&plan, &narrow));
+                rendered.push(json::document(&plan).expect("JSON"));
                 let checks = plan.steps.iter().flat_map(|step| step.requires.iter().chain(&step.ensures));
                 for check in checks {
-                    let _ = judge(std::slice::from_ref(check), &plan, &seen);
+                    let _ = judge(std::slice::from_ref(check), &plan, &snapshot);
                 }
             }
-            Err(refusal) => said.push(view::refusal::refusal(&refusal, &narrow)),
+            Err(refusal) => rendered.push(view::refusal::refusal(&refusal, &narrow)),
         }
     }
-    said
+    rendered
 }
 
 /// Makes all plans, with all overrides.
@@ -210,24 +211,24 @@ fn plans(situation: &Situation<'_>, scene: &Scene) -> Vec<Result<Plan, Refusal>>
     let allowed: Vec<String> = ALLOWED.iter().map(|(word, _)| (*word).to_owned()).collect();
     let id = || RunId("one".to_owned());
     let to = u32::try_from(scene.pods.len() - 1).expect("few");
-    let fewer = ScaleDown { to, to_zero: true, delete_pvcs: false, allowed: allowed.clone(), step_limit: None };
+    let fewer = ScaleDown { to, to_zero: true, delete_pvcs: false, allowed: allowed.clone(), step_timeout: None };
     let mut plans = vec![scale_down(situation, &fewer, id(), now())];
     let member = scene.pods.last().expect("a pod").name();
     for failover in [None, Some(AcceptedLoss::Any)] {
-        let wanted = Promote { allowed: allowed.clone(), failover, ..Promote::default() };
-        plans.push(promote(situation, &member, &wanted, id(), now()));
-        plans.extend(candidates(situation, &wanted).err().map(Err));
+        let request = Promote { allowed: allowed.clone(), failover, ..Promote::default() };
+        plans.push(promote(situation, &member, &request, id(), now()));
+        plans.extend(candidates(situation, &request).err().map(Err));
     }
     plans
 }
 
 /// Whether the tests were started with a number of cases, which may take longer.
-fn is_by_hand() -> bool {
+fn is_extended_run() -> bool {
     std::env::var_os("PROPTEST_CASES").is_some()
 }
 
 /// Repeats the objects of the first list in a text, or the line in its middle, up to a size.
-fn grown(text: &str, bytes: usize) -> String {
+fn inflate(text: &str, bytes: usize) -> String {
     let object = text.find("[{").map(|at| at + 1).and_then(|start| {
         let mut depth = 0;
         let ends = |letter: char| {
@@ -240,69 +241,73 @@ fn grown(text: &str, bytes: usize) -> String {
         let start = text[..text.len() / 2].rfind('\n').map_or(0, |at| at + 1);
         (start..text[start..].find('\n').map_or(text.len(), |end| start + end + 1), "")
     });
-    let like_it = |number: usize| text[one.clone()].replace('1', &number.to_string()) + between;
+    let variant = |number: usize| text[one.clone()].replace('1', &number.to_string()) + between;
     let times = bytes / one.len().max(1);
-    let more: String = (2..times + 2).map(like_it).collect();
+    let more: String = (2..times + 2).map(variant).collect();
     [&text[..one.start], &more, &text[one.start..]].concat()
 }
 
 #[test]
 fn enormous_output_gives_short_messages() {
     // With PROPTEST_CASES, use the maximum size that is ever read.
-    let enormous = if is_by_hand() { 4 << 20 } else { 32 << 10 };
+    let enormous = if is_extended_run() { 4 << 20 } else { 32 << 10 };
     for scene in SCENES.iter() {
         let mut outputs = scene.outputs.clone();
         for output in &mut outputs {
             if let Answer::Ended { stdout, .. } = &mut output.answer {
-                *stdout = grown(stdout, enormous);
+                *stdout = inflate(stdout, enormous);
             }
         }
-        let (most, engine) = (4 * enormous * outputs.len(), scene.engine.name());
-        for said in everything_said(scene, &outputs) {
-            assert!(said.len() < most, "{engine}: {} bytes", said.len());
+        let (max_bytes, engine) = (4 * enormous * outputs.len(), scene.engine.name());
+        for rendered in render_all(scene, &outputs) {
+            assert!(rendered.len() < max_bytes, "{engine}: {} bytes", rendered.len());
         }
     }
 }
 
-fn is_harmless(said: &str) -> bool {
-    said.lines().all(|line| text::clean(line) == line)
+fn is_harmless(rendered: &str) -> bool {
+    rendered.lines().all(|line| text::clean(line) == line)
 }
 
 /// The values that are known from the damaged output but not from the complete one, and pods that became safe to stop.
-fn invented(whole: &Report, flawed: &Report) -> Vec<String> {
-    let wrong = |(whole, flawed): (&Row, &Row)| {
+fn fabricated_values(intact: &Report, corrupted: &Report) -> Vec<String> {
+    let wrong = |(intact, corrupted): (&Row, &Row)| {
         let mut wrong = Vec::new();
-        wrong.extend(other("role", &whole.role, &flawed.role));
-        wrong.extend(other("sessions", &whole.sessions, &flawed.sessions));
-        if let (Some(whole), Some(flawed)) = (&whole.lag, &flawed.lag) {
-            wrong.extend(other("bytes of lag", &whole.bytes, &flawed.bytes));
-            wrong.extend(other("time of lag", &whole.delay_ms, &flawed.delay_ms));
+        wrong.extend(other("role", &intact.role, &corrupted.role));
+        wrong.extend(other("sessions", &intact.sessions, &corrupted.sessions));
+        if let (Some(intact), Some(corrupted)) = (&intact.lag, &corrupted.lag) {
+            wrong.extend(other("bytes of lag", &intact.bytes, &corrupted.bytes));
+            wrong.extend(other("time of lag", &intact.delay_ms, &corrupted.delay_ms));
         }
-        if flawed.safe == Safe::Yes && whole.safe != Safe::Yes {
+        if corrupted.safe == Safe::Yes && intact.safe != Safe::Yes {
             wrong.push("safe to stop".to_owned());
         }
-        wrong.into_iter().map(|what| format!("{}: {what}", flawed.pod)).collect::<Vec<_>>()
+        wrong.into_iter().map(|what| format!("{}: {what}", corrupted.pod)).collect::<Vec<_>>()
     };
-    whole.rows.iter().zip(&flawed.rows).flat_map(wrong).collect()
+    intact.rows.iter().zip(&corrupted.rows).flat_map(wrong).collect()
 }
 
-fn other<T: PartialEq + std::fmt::Debug>(what: &str, whole: &Known<T>, flawed: &Known<T>) -> Option<String> {
-    let value = flawed.value().filter(|value| whole.value() != Some(*value))?;
-    Some(format!("{what} {value:?}, not {whole:?}"))
+fn other<T: PartialEq + std::fmt::Debug>(what: &str, intact: &Known<T>, corrupted: &Known<T>) -> Option<String> {
+    let value = corrupted.value().filter(|value| intact.value() != Some(*value))?;
+    Some(format!("{what} {value:?}, not {intact:?}"))
 }
 
 fn report(scene: &Scene, outputs: &[ProbeOutput]) -> Report {
-    analyze(&around(scene, outputs), &criteria(scene)).swap_remove(0)
+    analyze(&build_snapshot(scene, outputs), &criteria(scene)).swap_remove(0)
 }
 
 static SCENES: LazyLock<Vec<Scene>> = LazyLock::new(scenes);
 
-/// Runs cases on every engine, `few` of them unless `PROPTEST_CASES` is set, and reports the first failure of each engine.
-fn on_every<C: Strategy>(few: u32, cases: &C, holds: impl Fn(&Scene, C::Value) -> Result<(), TestCaseError>) {
-    let config = if is_by_hand() {
+/// Runs cases on every engine, `default_cases` each unless `PROPTEST_CASES` is set, and reports the first failure of each engine.
+fn for_every_engine<C: Strategy>(
+    default_cases: u32,
+    cases: &C,
+    holds: impl Fn(&Scene, C::Value) -> Result<(), TestCaseError>,
+) {
+    let config = if is_extended_run() {
         ProptestConfig::default()
     } else {
-        ProptestConfig { cases: few, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() }
+        ProptestConfig { cases: default_cases, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() }
     };
     let config = ProptestConfig { failure_persistence: None, max_shrink_iters: 200, ..config };
     let failed = SCENES.iter().filter_map(|scene| {
@@ -315,13 +320,13 @@ fn on_every<C: Strategy>(few: u32, cases: &C, holds: impl Fn(&Scene, C::Value) -
 
 #[test]
 fn no_output_controls_the_terminal() {
-    on_every(8, &proptest::collection::vec((any::<Index>(), flaw()), 1..6), |scene, flaws| {
+    for_every_engine(8, &proptest::collection::vec((any::<Index>(), corruption()), 1..6), |scene, corruptions| {
         let mut outputs = scene.outputs.clone();
-        for (output, flaw) in &flaws {
-            outputs = changed(&outputs, *output, |text, others| flaw.put_into(text, others)).1;
+        for (output, corruption) in &corruptions {
+            outputs = modify_output(&outputs, *output, |text, others| corruption.apply(text, others)).1;
         }
-        for said in everything_said(scene, &outputs) {
-            prop_assert!(is_harmless(&said), "{said:?}");
+        for rendered in render_all(scene, &outputs) {
+            prop_assert!(is_harmless(&rendered), "{rendered:?}");
         }
         Ok(())
     });
@@ -329,24 +334,24 @@ fn no_output_controls_the_terminal() {
 
 #[test]
 fn truncated_output_makes_nothing_known() {
-    on_every(24, &any::<(Index, Index)>(), |scene, (output, at)| {
-        let (pod, outputs) = changed(&scene.outputs, output, |text, _| text.truncate(place(text, at)));
-        let invented = invented(&report(scene, &scene.outputs), &report(scene, &outputs));
-        prop_assert!(invented.is_empty(), "{pod} cut off: {invented:?}");
+    for_every_engine(24, &any::<(Index, Index)>(), |scene, (output, at)| {
+        let (pod, outputs) = modify_output(&scene.outputs, output, |text, _| text.truncate(split_point(text, at)));
+        let fabricated_values = fabricated_values(&report(scene, &scene.outputs), &report(scene, &outputs));
+        prop_assert!(fabricated_values.is_empty(), "{pod} cut off: {fabricated_values:?}");
         Ok(())
     });
 }
 
 #[test]
 fn mixed_output_makes_nothing_known() {
-    on_every(24, &any::<(Index, Index, Index, Index)>(), |scene, (output, other, first, second)| {
-        let (pod, outputs) = changed(&scene.outputs, output, |text, others| {
+    for_every_engine(24, &any::<(Index, Index, Index, Index)>(), |scene, (output, other, first, second)| {
+        let (pod, outputs) = modify_output(&scene.outputs, output, |text, others| {
             let other = other.get::<String>(others);
-            let (own, others) = (text.split_at(place(text, first)), other.split_at(place(other, second)));
+            let (own, others) = (text.split_at(split_point(text, first)), other.split_at(split_point(other, second)));
             *text = [own.0, others.0, own.1, others.1].concat();
         });
-        let invented = invented(&report(scene, &scene.outputs), &report(scene, &outputs));
-        prop_assert!(invented.is_empty(), "{pod} and another one at once: {invented:?}");
+        let fabricated_values = fabricated_values(&report(scene, &scene.outputs), &report(scene, &outputs));
+        prop_assert!(fabricated_values.is_empty(), "{pod} and another one at once: {fabricated_values:?}");
         Ok(())
     });
 }

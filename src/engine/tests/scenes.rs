@@ -10,14 +10,19 @@ pub(crate) struct Scene {
 }
 
 /// The output of one pod: the id of the probe, and the text.
-type Printed = Vec<(&'static str, String)>;
+type PodOutput = Vec<(&'static str, String)>;
 
-/// Makes a scene with the output that `says` returns for each ordinal.
-fn of(engine: &str, set: &str, ordinals: std::ops::Range<usize>, says: impl Fn(usize) -> Printed) -> Scene {
+/// Makes a scene with the output that `output_of` returns for each ordinal.
+fn build_scene(
+    engine: &str,
+    set: &str,
+    ordinals: std::ops::Range<usize>,
+    output_of: impl Fn(usize) -> PodOutput,
+) -> Scene {
     let name = |ordinal: usize| format!("{set}-{ordinal}");
     let outputs = ordinals.clone().flat_map(|ordinal| {
-        let said = says(ordinal).into_iter();
-        said.map(move |(id, text)| printed(&name(ordinal), id, &text)).collect::<Vec<_>>()
+        let probes = output_of(ordinal).into_iter();
+        probes.map(move |(id, text)| probe_stdout(&name(ordinal), id, &text)).collect::<Vec<_>>()
     });
     let outputs = outputs.collect();
     let pods = ordinals.map(|ordinal| pod(&name(ordinal))).collect();
@@ -25,14 +30,14 @@ fn of(engine: &str, set: &str, ordinals: std::ops::Range<usize>, says: impl Fn(u
 }
 
 /// Makes a scene from recorded files that contain the ids of the probes.
-fn recorded_of(engine: &str, set: &str, ordinals: std::ops::Range<usize>, folder: &str) -> Scene {
-    let outputs = ordinals.clone().flat_map(|ordinal| answers_of(folder, "healthy", &format!("{set}-{ordinal}")));
-    Scene { outputs: outputs.collect(), ..of(engine, set, ordinals, |_| Vec::new()) }
+fn recorded_scene(engine: &str, set: &str, ordinals: std::ops::Range<usize>, folder: &str) -> Scene {
+    let outputs = ordinals.clone().flat_map(|ordinal| recorded_outputs(folder, "healthy", &format!("{set}-{ordinal}")));
+    Scene { outputs: outputs.collect(), ..build_scene(engine, set, ordinals, |_| Vec::new()) }
 }
 
 impl Scene {
     /// Sets the pods' IP addresses to those in the recordings.
-    fn at(mut self, addresses: &[&str]) -> Self {
+    fn with_addresses(mut self, addresses: &[&str]) -> Self {
         for (pod, address) in self.pods.iter_mut().zip(addresses) {
             pod.ip = Some((*address).to_owned());
         }
@@ -41,8 +46,8 @@ impl Scene {
 }
 
 /// Adds a section to an output.
-fn with(parts: &str, more: &str) -> String {
-    parts.replace("# end\n", &format!("{more}\n# end\n"))
+fn append_section(sections: &str, more: &str) -> String {
+    sections.replace("# end\n", &format!("{more}\n# end\n"))
 }
 
 /// A scene for every engine except `generic`, which only reads labels and hooks.
@@ -51,56 +56,62 @@ pub(crate) fn scenes() -> Vec<Scene> {
         move |ordinal: usize| vec![(id, recorded(&format!("{folder}/healthy-db-{ordinal}.txt")))]
     };
     let mut all = vec![
-        of("postgres", "db", 0..3, |ordinal| {
+        build_scene("postgres", "db", 0..3, |ordinal| {
             vec![("postgres", recorded(&format!("postgres/15/healthy-db-{ordinal}.json")))]
         }),
-        of("patroni", "pg", 0..3, |ordinal| {
-            let told = |end: &str| recorded(&format!("patroni/4/sync-pg-{ordinal}.{end}"));
-            vec![("patroni", told("rest.txt")), ("postgres", told("sql.json"))]
+        build_scene("patroni", "pg", 0..3, |ordinal| {
+            let recording = |end: &str| recorded(&format!("patroni/4/sync-pg-{ordinal}.{end}"));
+            vec![("patroni", recording("rest.txt")), ("postgres", recording("sql.json"))]
         }),
-        of("citus", "worker", 1..4, |ordinal| {
+        build_scene("citus", "worker", 1..4, |ordinal| {
             let own = format!("\"group\": {ordinal}");
             let nodes = recorded("citus/13.0.5/healthy.json").replace("\"group\": 0", &own);
             vec![("postgres", recorded("postgres/15/healthy-db-0.json")), ("citus", nodes)]
         }),
-        of("mysql", "db", 0..3, plain("mysql/9.7.4", "mysql")),
-        of("mariadb", "db", 0..3, plain("mariadb/10.11.18", "mysql")),
-        recorded_of("cassandra", "ca", 1..4, "cassandra/5.0.6").at(&["127.0.0.21", "127.0.0.22", "127.0.0.23"]),
-        of("elasticsearch", "os", 1..4, |ordinal| {
+        build_scene("mysql", "db", 0..3, plain("mysql/9.7.4", "mysql")),
+        build_scene("mariadb", "db", 0..3, plain("mariadb/10.11.18", "mysql")),
+        recorded_scene("cassandra", "ca", 1..4, "cassandra/5.0.6").with_addresses(&[
+            "127.0.0.21",
+            "127.0.0.22",
+            "127.0.0.23",
+        ]),
+        build_scene("elasticsearch", "os", 1..4, |ordinal| {
             vec![("elasticsearch", recorded(&format!("elasticsearch/opensearch-2.19.1/healthy-os-{ordinal}.txt")))]
         }),
-        of("redis", "redis", 0..3, |ordinal| {
+        build_scene("redis", "redis", 0..3, |ordinal| {
             vec![("redis", recorded(&format!("redis/7.0.15/healthy-redis-{ordinal}.txt")))]
         })
-        .at(&["10.102.130.5", "10.102.131.9", "10.102.129.9"]),
-        recorded_of("etcd", "etcd", 0..3, "etcd/3.4.23"),
-        recorded_of("zookeeper", "zk", 0..3, "zookeeper/3.9.3"),
-        of("clickhouse-keeper", "keeper", 0..3, |ordinal| {
+        .with_addresses(&["10.102.130.5", "10.102.131.9", "10.102.129.9"]),
+        recorded_scene("etcd", "etcd", 0..3, "etcd/3.4.23"),
+        recorded_scene("zookeeper", "zk", 0..3, "zookeeper/3.9.3"),
+        build_scene("clickhouse-keeper", "keeper", 0..3, |ordinal| {
             let mode = if ordinal == 0 { "leader" } else { "follower" };
             vec![("zookeeper", recorded(&format!("clickhouse-keeper/documented/{mode}.txt")))]
         }),
-        of("vault", "vault", 0..3, |ordinal| {
+        build_scene("vault", "vault", 0..3, |ordinal| {
             let status = if ordinal == 0 { "status-active" } else { "status-standby" };
             vec![("vault", scene("vault/documented", &[("status", status), ("peers", "peers-healthy")]))]
         }),
-        of("consul", "consul-server", 0..3, |_| vec![("consul", recorded("consul/documented/state-healthy.txt"))]),
+        build_scene("consul", "consul-server", 0..3, |_| {
+            vec![("consul", recorded("consul/documented/state-healthy.txt"))]
+        }),
     ];
-    all.extend(in_parts());
+    all.extend(sectioned_scenes());
     all
 }
 
 /// The scenes whose output is combined from several commands.
-fn in_parts() -> Vec<Scene> {
+fn sectioned_scenes() -> Vec<Scene> {
     vec![
-        of("rethinkdb", "s", 1..4, |_| {
+        build_scene("rethinkdb", "s", 1..4, |_| {
             let text = scene("rethinkdb/2.4.4", &[("answer", "healthy")]);
             vec![(
                 "rethinkdb",
                 (1..4).fold(text, |text, one| text.replace(&format!("\"s{one}\""), &format!("\"s-{one}\""))),
             )]
         }),
-        of("yugabytedb", "yb-tserver", 0..3, |_| {
-            let parts = [
+        build_scene("yugabytedb", "yb-tserver", 0..3, |_| {
+            let sections = [
                 ("masters", "list_all_masters-healthy"),
                 ("servers", "list_all_tablet_servers-healthy"),
                 ("universe", "get_universe_config-healthy"),
@@ -108,44 +119,47 @@ fn in_parts() -> Vec<Scene> {
             ];
             vec![(
                 "yugabytedb",
-                with(&scene("yugabytedb/documented", &parts), "# build\n{\"version_number\":\"2.20.1.0\"}"),
+                append_section(
+                    &scene("yugabytedb/documented", &sections),
+                    "# build\n{\"version_number\":\"2.20.1.0\"}",
+                ),
             )]
         })
-        .at(&["10.60.1.21", "10.60.2.21", "10.60.3.21"]),
-        of("mongodb", "orders-mongo", 0..2, |ordinal| {
+        .with_addresses(&["10.60.1.21", "10.60.2.21", "10.60.3.21"]),
+        build_scene("mongodb", "orders-mongo", 0..2, |ordinal| {
             let hello = if ordinal == 0 { "hello-primary" } else { "hello-secondary" };
             let text = scene("mongodb/documented", &[("hello", hello), ("status", "rs-status-healthy")]);
             let list = recorded("mongodb/documented/rs-conf-healthy.txt");
             let more = format!("# configuration\n{}\n# version\n\"7.0.14\"\n# connections\n12", list.trim_end());
-            let text = with(&text, &more);
+            let text = append_section(&text, &more);
             let of_second =
                 |text: &str| text.replace("\"self\":true,", "").replace("{\"_id\":1,", "{\"self\":true,\"_id\":1,");
             vec![("mongodb", if ordinal == 0 { text } else { of_second(&text) })]
         }),
-        of("cockroachdb", "ledger-crdb", 0..3, |_| {
+        build_scene("cockroachdb", "ledger-crdb", 0..3, |_| {
             let text = scene("cockroachdb/documented", &[("nodes", "node-status-all-csv-healthy")]);
             vec![("cockroachdb", text.replace(".bank.svc", ".shop.svc"))]
         }),
-        of("kafka", "kafka", 0..3, |ordinal| {
+        build_scene("kafka", "kafka", 0..3, |ordinal| {
             let topics = scene("kafka/3.9.1", &[("topics", "topics-healthy")]);
             let voters = scene("kafka/3.9.1", &[("voters", "voters-healthy")]);
-            vec![("kafka", with(&topics, &format!("# id\n{}", ordinal + 1))), ("kafka-voters", voters)]
+            vec![("kafka", append_section(&topics, &format!("# id\n{}", ordinal + 1))), ("kafka-voters", voters)]
         }),
-        of("rabbitmq", "mq", 0..3, |ordinal| {
+        build_scene("rabbitmq", "mq", 0..3, |ordinal| {
             let status = scene("rabbitmq/3.10.8", &[("status", "cluster_status-healthy")]);
             let own = format!("# node\nrmq{}@localhost", ordinal + 1);
             let queues = scene("rabbitmq/3.10.8", &[("queues", "queues-healthy")]);
-            vec![("rabbitmq", with(&status, &own)), ("rabbitmq-queues", queues)]
+            vec![("rabbitmq", append_section(&status, &own)), ("rabbitmq-queues", queues)]
         }),
-        of("nats", "nats", 0..1, |_| {
+        build_scene("nats", "nats", 0..1, |_| {
             vec![("nats", scene("nats/2.9.10", &[("server", "varz-healthy"), ("streams", "jsz-healthy")]))]
         }),
-        of("minio", "minio", 0..1, |_| {
+        build_scene("minio", "minio", 0..1, |_| {
             let health = "# live\n200\n# cluster\n200\n# maintenance\n200";
             let version = "# version\nminio version RELEASE.2024-11-07T00-52-20Z (commit-id=8a1c0e44)";
             vec![("minio", format!("{health}\n{version}\n# end\n"))]
         }),
-        of("clickhouse", "chi", 0..1, |_| {
+        build_scene("clickhouse", "chi", 0..1, |_| {
             let replicas = scene("clickhouse/documented", &[("replicas", "system-replicas-healthy")]);
             vec![("clickhouse", format!("# version\n24.8.4.13\n# local\n0\n# connections\n4\n{replicas}"))]
         }),

@@ -6,14 +6,14 @@ use crate::phrase::count;
 use crate::plan::{Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo, Verdict, When};
 
 /// Removing a member whose pod is deleted takes no time.
-const LIMIT: Limit = Limit::seconds(60);
+const TIMEOUT: Limit = Limit::seconds(60);
 
 impl VotingGroup<'_> {
-    /// Plans the removal. `remove_member` makes the command, which runs in another member's pod; `how` is its name.
+    /// Plans the removal. `remove_member` makes the command, which runs in another member's pod; `command_name` is its name.
     pub(in crate::engine) fn remove_after_pod_gone(
         &self,
         request: &RemovalRequest<'_>,
-        how: &str,
+        command_name: &str,
         remove_member: impl Fn(&VotingMember) -> Vec<String>,
         undo: Undo,
     ) -> Removal {
@@ -24,13 +24,13 @@ impl VotingGroup<'_> {
             Objection::new("voters", ObjectionKind::Permanent, format!("{} would remain", count(left, "server")), limit)
         }));
         let member = self.report(&request.name).and_then(|own| self.member_of(own.pod));
-        let after = member.zip(request.any_remaining_pod()).map(|(seat, (pod, container))| {
+        let after = member.zip(request.any_remaining_pod()).map(|(member, (pod, container))| {
             let name = request.name.as_str();
-            let about = [("pod", name), ("id", &seat.id)];
-            let left = EngineCheck::new("left", &about, format!("{name} is no longer in the member list"));
-            let words = format!("remove {name} from the member list ({how})");
-            let effect = Effect::Command { pod, container, words, argv: remove_member(seat) };
-            Step { when: When::UnlessApplied, ..Step::observed(effect, Check::Engine(left), undo, LIMIT) }
+            let params = [("pod", name), ("id", &member.id)];
+            let removed = EngineCheck::new("removed", &params, format!("{name} is no longer in the member list"));
+            let description = format!("remove {name} from the member list ({command_name})");
+            let effect = Effect::Command { pod, container, description, argv: remove_member(member) };
+            Step { when: When::UnlessApplied, ..Step::observed(effect, Check::Engine(removed), undo, TIMEOUT) }
         });
         Removal { objections, after: after.into_iter().collect(), ..Removal::default() }
     }
@@ -39,10 +39,10 @@ impl VotingGroup<'_> {
     pub(in crate::engine) fn judge(&self, check: &EngineCheck) -> Verdict {
         let Some(members) = self.members.value() else { return Verdict::unknown("no server returns the member list") };
         match check.code.as_str() {
-            "left" if members.iter().any(|member| member.id == check.name("id")) => {
-                Verdict::not_yet(format!("{} is still in the member list", check.name("pod")))
+            "removed" if members.iter().any(|member| member.id == check.param("id")) => {
+                Verdict::not_yet(format!("{} is still in the member list", check.param("pod")))
             }
-            "left" => Verdict::Holds,
+            "removed" => Verdict::Holds,
             other => Verdict::broken(format!("there is no check named {other}")),
         }
     }

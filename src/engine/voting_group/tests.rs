@@ -1,7 +1,7 @@
 use super::*;
-use crate::engine::tests::{against, found, pod, roles, shown, without_pod};
+use crate::engine::tests::{blockers_of, findings_of, pod, roles, shown_states, without_pod};
 
-const WORDS: RoleNames = RoleNames {
+const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "learner",
@@ -9,11 +9,11 @@ const WORDS: RoleNames = RoleNames {
 };
 
 /// Pods db-0, db-1 and so on. Each letter is the state of a member: L leader, f follower, l learner, x no leader, else no response.
-fn pods(parts: &str) -> Vec<Pod> {
-    (0..parts.len()).map(|ordinal| pod(&format!("db-{ordinal}"))).collect()
+fn pods(states: &str) -> Vec<Pod> {
+    (0..states.len()).map(|ordinal| pod(&format!("db-{ordinal}"))).collect()
 }
 
-fn ensemble<'a>(pods: &'a [Pod], parts: &str, members: Vec<VotingMember>) -> VotingGroup<'a> {
+fn voting_group<'a>(pods: &'a [Pod], states: &str, members: Vec<VotingMember>) -> VotingGroup<'a> {
     let part = |letter| match letter {
         'L' => Ok(RaftRole::Leader),
         'f' => Ok(RaftRole::Follower),
@@ -26,17 +26,17 @@ fn ensemble<'a>(pods: &'a [Pod], parts: &str, members: Vec<VotingMember>) -> Vot
         MemberReport { pod, id: role.is_ok().then(|| pod.meta.name.clone()), role }
     };
     VotingGroup {
-        reports: pods.iter().zip(parts.chars()).map(report).collect(),
+        reports: pods.iter().zip(states.chars()).map(report).collect(),
         members: Known::Value(members),
-        role_names: &WORDS,
+        role_names: &ROLE_NAMES,
     }
 }
 
-fn seats(number: usize) -> Vec<VotingMember> {
-    (0..number).map(|ordinal| seat(&format!("db-{ordinal}"))).collect()
+fn voting_members(number: usize) -> Vec<VotingMember> {
+    (0..number).map(|ordinal| voting_member(&format!("db-{ordinal}"))).collect()
 }
 
-fn seat(name: &str) -> VotingMember {
+fn voting_member(name: &str) -> VotingMember {
     VotingMember {
         id: name.to_owned(),
         name: name.to_owned(),
@@ -47,109 +47,113 @@ fn seat(name: &str) -> VotingMember {
 }
 
 /// The reasons not to take db-0 down.
-fn against_first(parts: &str, voters: usize) -> Vec<String> {
-    let pods = pods(parts);
-    let topology = ensemble(&pods, parts, seats(voters)).topology(&Workload::default(), Known::unknown(""));
-    against(&topology, "db-0")
+fn first_pod_blockers(states: &str, voters: usize) -> Vec<String> {
+    let pods = pods(states);
+    let topology =
+        voting_group(&pods, states, voting_members(voters)).topology(&Workload::default(), Known::unknown(""));
+    blockers_of(&topology, "db-0")
 }
 
 /// The reasons not to remove the last member; `remaining` pods remain.
-fn against_leaving(parts: &str, members: Vec<VotingMember>, staying: usize) -> Vec<(ObjectionKind, String)> {
-    let mut pods = pods(parts);
+fn removal_objections(states: &str, members: Vec<VotingMember>, remaining: usize) -> Vec<(ObjectionKind, String)> {
+    let mut pods = pods(states);
     for pod in &mut pods {
         pod.meta.uid = pod.meta.name.as_str().into();
     }
     let request = RemovalRequest {
         workload: &Workload::default(),
-        name: format!("db-{}", parts.len() - 1).as_str().into(),
+        name: format!("db-{}", states.len() - 1).as_str().into(),
         container: None,
-        remaining: pods.iter().take(staying).map(|pod| (pod, None)).collect(),
+        remaining: pods.iter().take(remaining).map(|pod| (pod, None)).collect(),
     };
-    let found = ensemble(&pods, parts, members).removal_objections(&request);
+    let found = voting_group(&pods, states, members).removal_objections(&request);
     found.into_iter().map(|one| (one.kind, one.measured)).collect()
 }
 
 #[test]
 fn half_of_the_voters_are_no_majority() {
     let cases = [(0, 0, false), (1, 1, true), (1, 2, false), (2, 3, true), (2, 4, false), (3, 5, true)];
-    for (part, voters, wanted) in cases {
-        assert_eq!(is_majority(part, voters), wanted, "{part} of {voters}");
+    for (part, voters, expected) in cases {
+        assert_eq!(is_majority(part, voters), expected, "{part} of {voters}");
     }
 }
 
 #[test]
 fn a_member_is_safe_to_stop_if_a_majority_of_all_voters_remains() {
     let none: [&str; 0] = [];
-    assert_eq!(against_first("Lff", 3), none);
-    assert_eq!(against_first("Lffx?", 5), ["quorum? it is unknown whether db-4 is up (no response)"]);
-    assert_eq!(against_first("Lfffx", 5), none);
-    assert_eq!(against_first("Lf", 2), ["quorum: 1 of 2 voters would remain; a quorum needs 2"]);
-    assert_eq!(against_first("L", 1), ["quorum: 0 of 1 voter would remain; a quorum needs 1"]);
-    assert_eq!(against_first("Lfx", 3), ["quorum: 1 of 3 voters would remain; a quorum needs 2"]);
+    assert_eq!(first_pod_blockers("Lff", 3), none);
+    assert_eq!(first_pod_blockers("Lffx?", 5), ["quorum? it is unknown whether db-4 is up (no response)"]);
+    assert_eq!(first_pod_blockers("Lfffx", 5), none);
+    assert_eq!(first_pod_blockers("Lf", 2), ["quorum: 1 of 2 voters would remain; a quorum needs 2"]);
+    assert_eq!(first_pod_blockers("L", 1), ["quorum: 0 of 1 voter would remain; a quorum needs 1"]);
+    assert_eq!(first_pod_blockers("Lfx", 3), ["quorum: 1 of 3 voters would remain; a quorum needs 2"]);
     // An isolated member cannot vote anyway. If all are isolated, each may be the one that is needed.
-    assert_eq!(against_first("xLf", 3), none);
-    assert_eq!(against_first("xx?", 3), ["quorum: 0 of 3 voters would remain; a quorum needs 2"]);
+    assert_eq!(first_pod_blockers("xLf", 3), none);
+    assert_eq!(first_pod_blockers("xx?", 3), ["quorum: 0 of 3 voters would remain; a quorum needs 2"]);
 }
 
 #[test]
 fn a_removal_needs_a_majority_of_the_remaining_voters() {
-    let small = |left: usize| (ObjectionKind::Permanent, format!("{left} members would remain"));
-    assert_eq!(against_leaving("Lfff", seats(4), 3), []);
-    assert_eq!(against_leaving("Lff", seats(3), 2), [small(2)]);
-    let lack = (ObjectionKind::Transient, "1 of 2 voters would remain; a quorum needs 2".to_owned());
-    assert_eq!(against_leaving("Lxf", seats(3), 2), [lack, small(2)]);
-    assert_eq!(against_leaving("L", seats(1), 0), [(ObjectionKind::Permanent, "no voter would remain".to_owned())]);
+    let too_small = |left: usize| (ObjectionKind::Permanent, format!("{left} members would remain"));
+    assert_eq!(removal_objections("Lfff", voting_members(4), 3), []);
+    assert_eq!(removal_objections("Lff", voting_members(3), 2), [too_small(2)]);
+    let quorum_loss = (ObjectionKind::Transient, "1 of 2 voters would remain; a quorum needs 2".to_owned());
+    assert_eq!(removal_objections("Lxf", voting_members(3), 2), [quorum_loss, too_small(2)]);
+    assert_eq!(
+        removal_objections("L", voting_members(1), 0),
+        [(ObjectionKind::Permanent, "no voter would remain".to_owned())]
+    );
     // A member without a vote does not change the quorum.
-    let mut with_learner = seats(3);
+    let mut with_learner = voting_members(3);
     with_learner[2].is_voter = false;
-    assert_eq!(against_leaving("Lfl", with_learner, 2), []);
+    assert_eq!(removal_objections("Lfl", with_learner, 2), []);
     // It leads a cluster of its own.
-    let apart = "db-2 is not in the cluster of the remaining members, but serves data of its own";
-    assert_eq!(against_leaving("LfL", seats(2), 2), [(ObjectionKind::Permanent, apart.to_owned())]);
+    let other_cluster = "db-2 is not in the cluster of the remaining members, but serves data of its own";
+    assert_eq!(removal_objections("LfL", voting_members(2), 2), [(ObjectionKind::Permanent, other_cluster.to_owned())]);
     // The cluster continues in another StatefulSet, and no pod remains in which to remove the member.
     assert_eq!(
-        against_leaving("L", seats(3), 0),
+        removal_objections("L", voting_members(3), 0),
         [(ObjectionKind::Permanent, "no pod of statefulset/ would remain".to_owned())]
     );
     // Members of other StatefulSets count, but it is unknown whether they are up.
     let why = "it is unknown whether db-3 is up (no pod of this StatefulSet)".to_owned();
-    assert_eq!(against_leaving("Lxf", seats(4), 2), [(ObjectionKind::Unknown, why)]);
+    assert_eq!(removal_objections("Lxf", voting_members(4), 2), [(ObjectionKind::Unknown, why)]);
 }
 
 #[test]
 fn a_pod_that_does_not_respond_is_unlisted_only_if_all_entries_have_other_pods() {
     let pods = pods("Lf?");
-    let study = |members| ensemble(&pods, "Lf?", members).topology(&Workload::default(), Known::unknown(""));
-    let out = study(seats(2));
-    assert_eq!((roles(&out)[2], shown(&out)[2]), (Some(Role::Detached), Some("not listed")));
-    assert_eq!(roles(&study(seats(3)))[2], None);
+    let topology_of = |members| voting_group(&pods, "Lf?", members).topology(&Workload::default(), Known::unknown(""));
+    let out = topology_of(voting_members(2));
+    assert_eq!((roles(&out)[2], shown_states(&out)[2]), (Some(Role::Detached), Some("not listed")));
+    assert_eq!(roles(&topology_of(voting_members(3)))[2], None);
     // The entry without a pod may be the member that does not respond, under another name.
-    let other = study(seats(2).into_iter().chain([seat("other")]).collect());
+    let other = topology_of(voting_members(2).into_iter().chain([voting_member("other")]).collect());
     assert_eq!((roles(&other)[2], without_pod(&other)), (None, Some(vec!["other"])));
 }
 
 #[test]
 fn a_member_is_not_safe_to_stop_if_it_is_in_another_cluster_or_not_found_in_the_list() {
     let pods = pods("LfL");
-    let topology = ensemble(&pods, "LfL", seats(2)).topology(&Workload::default(), Known::unknown(""));
-    assert_eq!(against(&topology, "db-2"), ["lastCopy: it is not in the cluster of the other members"]);
+    let topology = voting_group(&pods, "LfL", voting_members(2)).topology(&Workload::default(), Known::unknown(""));
+    assert_eq!(blockers_of(&topology, "db-2"), ["lastCopy: it is not in the cluster of the other members"]);
     // The list has the addresses of load balancers.
-    let elsewhere = (0..3).map(|at| seat(&format!("lb-{at}"))).collect();
-    let mut ensemble = ensemble(&pods, "Lff", elsewhere);
-    for report in &mut ensemble.reports {
+    let elsewhere = (0..3).map(|at| voting_member(&format!("lb-{at}"))).collect();
+    let mut group = voting_group(&pods, "Lff", elsewhere);
+    for report in &mut group.reports {
         report.id = None;
     }
-    let topology = ensemble.topology(&Workload::default(), Known::unknown(""));
+    let topology = group.topology(&Workload::default(), Known::unknown(""));
     let why = "quorum? its vote is unknown (no entry of the member list has its name or address)";
-    assert_eq!(against(&topology, "db-1"), [why]);
+    assert_eq!(blockers_of(&topology, "db-1"), [why]);
 }
 
 #[test]
 fn a_running_member_that_is_not_listed_is_reported() {
     let pods = pods("Lff");
-    let topology = ensemble(&pods, "Lff", seats(2)).topology(&Workload::default(), Known::unknown(""));
+    let topology = voting_group(&pods, "Lff", voting_members(2)).topology(&Workload::default(), Known::unknown(""));
     assert_eq!(topology.cluster.as_deref(), Some("2 of 2 voters up, leader db-0"));
     let message = "pod/db-2 is running but is not in the member list";
-    assert_eq!(found(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
-    assert_eq!(against(&topology, "db-2"), [""; 0]);
+    assert_eq!(findings_of(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
+    assert_eq!(blockers_of(&topology, "db-2"), [""; 0]);
 }

@@ -1,6 +1,6 @@
 //! YugabyteDB: a StatefulSet of masters, which store the metadata, and one of tablet servers, which store the data.
 //!
-//! One probe per pod: `yb-admin` queries the leader of the masters (`ask.sh`). Never tested against a real server: the output in
+//! One probe per pod: `yb-admin` queries the leader of the masters (`probe.sh`). Never tested against a real server: the output in
 //! `tests/data/yugabytedb/documented` was written from its documentation and source code.
 
 mod removal;
@@ -15,7 +15,7 @@ use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
 use crate::phrase::{count, few};
 use universe::{Row, Universe};
 
-/// Name of the engine and id of the probe.
+/// Name of the engine and ID of the probe.
 const ID: &str = "yugabytedb";
 
 /// Queries the masters, or runs a `yb-admin` command.
@@ -35,7 +35,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["YBDEVOPS_CORECOUNT"],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: ID,
     title: "YugabyteDB",
@@ -59,15 +59,15 @@ fn read(_: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
 }
 
 /// Whether a server belongs to a pod. The masters list it by IP address or DNS name.
-fn is_of(row: &Row<'_>, pod: &Pod) -> bool {
+fn belongs_to(row: &Row<'_>, pod: &Pod) -> bool {
     let host = row.address.rsplit_once(':').map_or(row.address, |(host, _)| host);
     pod.is_host(host)
 }
 
 fn peer(pod: &Pod, universe: &Universe<'_>) -> Result<Peer, String> {
     let servers = universe.servers.as_ref().map_err(Clone::clone);
-    let server = servers.as_ref().ok().and_then(|all| all.iter().find(|row| is_of(row, pod)));
-    let master = universe.masters.iter().find(|row| is_of(row, pod));
+    let server = servers.as_ref().ok().and_then(|all| all.iter().find(|row| belongs_to(row, pod)));
+    let master = universe.masters.iter().find(|row| belongs_to(row, pod));
     let Some(row) = server.or(master) else {
         // Not registered: but only if both lists are known.
         return servers.map(|_| unlisted_peer(pod, universe));
@@ -75,7 +75,7 @@ fn peer(pod: &Pod, universe: &Universe<'_>) -> Result<Peer, String> {
     let tablets = universe.tablets.as_ref().ok().filter(|_| server.is_some()).map(|number| count(*number, "tablet"));
     let shown_as = match row.role {
         Some(role) if row.is_alive() => role.to_ascii_lowercase(),
-        _ if row.is_alive() && universe.is_drained(row) => "drained".to_owned(),
+        _ if row.is_alive() && universe.is_blacklisted(row) => "drained".to_owned(),
         _ => row.state.to_owned(),
     };
     Ok(Peer {
@@ -100,7 +100,7 @@ fn unlisted_peer(pod: &Pod, universe: &Universe<'_>) -> Peer {
     }
 }
 
-/// Objects when the masters would lose their quorum.
+/// Returns an objection if the masters would lose their quorum.
 fn master_objections(universe: &Universe<'_>) -> Vec<PeerObjection> {
     let up = universe.masters.iter().filter(|row| row.is_alive()).count();
     peer_majority_lost(up, universe.masters.len(), "master")
@@ -112,17 +112,19 @@ fn master_objections(universe: &Universe<'_>) -> Vec<PeerObjection> {
 /// Objections against stopping a tablet server: every tablet needs a majority of its replicas, so all others must be available.
 fn server_objections(own: &Row<'_>, universe: &Universe<'_>) -> Vec<PeerObjection> {
     let mut found = Vec::new();
-    match &universe.copies {
-        Ok(copies) if *copies < 3 => {
-            let why = format!("replication factor {copies}: without this server some tablets would lose their quorum");
+    match &universe.replication_factor {
+        Ok(replication_factor) if *replication_factor < 3 => {
+            let why = format!(
+                "replication factor {replication_factor}: without this server some tablets would lose their quorum"
+            );
             found.push(("quorum", Known::Value(why)));
         }
         Ok(_) => {}
         Err(why) => found.push(("quorum", Known::unknown(format!("the replication factor is unknown ({why})")))),
     }
-    match &universe.lacking {
+    match &universe.under_replicated {
         Ok(0) => return found,
-        Ok(some) => found.push(("tablets", Known::Value(format!("{} too few replicas", has(*some))))),
+        Ok(some) => found.push(("tablets", Known::Value(format!("{} too few replicas", tablets_have(*some))))),
         // A server that was removed stays in the list as dead, which does not matter when no tablet lacks a replica.
         Err(_) => {
             let servers = universe.servers.iter().flatten();
@@ -136,7 +138,7 @@ fn server_objections(own: &Row<'_>, universe: &Universe<'_>) -> Vec<PeerObjectio
     found
 }
 
-fn has(tablets: usize) -> String {
+fn tablets_have(tablets: usize) -> String {
     format!("{} {}", count(tablets, "tablet"), if tablets == 1 { "has" } else { "have" })
 }
 

@@ -10,20 +10,20 @@ if [ $# -gt 0 ]; then
   attempt admin "$@"
   ok
 fi
-tell masters admin list_all_masters || exit
-leader=$(printf '%s\n' "$said" | sed -n 's/^[^[:space:]]*[[:space:]]*\([^[:space:]]*\):7100[[:space:]].*[[:space:]]LEADER.*/\1/p' | head -n 1)
-tell servers admin list_all_tablet_servers
+print_section masters admin list_all_masters || exit
+leader=$(printf '%s\n' "$output" | sed -n 's/^[^[:space:]]*[[:space:]]*\([^[:space:]]*\):7100[[:space:]].*[[:space:]]LEADER.*/\1/p' | head -n 1)
+print_section servers admin list_all_tablet_servers
 # Servers in other namespaces can have the same short name.
 own=$(hostname -f 2>/dev/null || hostname)
 ip=$(hostname -i 2>/dev/null)
 ip=${ip%% *}
-server=$(printf '%s\n' "$said" | while read -r uuid address _; do
+server=$(printf '%s\n' "$output" | while read -r uuid address _; do
   host=${address%:*}
   case "$own." in "$host".*) echo "$uuid" ;; *) if [ "$host" = "${ip:--}" ]; then echo "$uuid"; fi ;; esac
 done | head -n 1)
-if [ -n "$server" ]; then tell tablets admin list_tablets_for_tablet_server "$server"; fi
-tell universe admin get_universe_config
+if [ -n "$server" ]; then print_section tablets admin list_tablets_for_tablet_server "$server"; fi
+print_section universe admin get_universe_config
 # Under-replicated tablets are reported over HTTP only.
-if [ -n "$leader" ]; then tell health curl -skf --max-time 1 "http://$leader:7000/api/v1/health-check"; fi
-tell build cat /home/yugabyte/version_metadata.json
+if [ -n "$leader" ]; then print_section health curl -skf --max-time 1 "http://$leader:7000/api/v1/health-check"; fi
+print_section build cat /home/yugabyte/version_metadata.json
 echo '# end'

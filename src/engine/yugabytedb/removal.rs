@@ -1,7 +1,7 @@
 //! Removes a tablet server: blacklists it, so that its tablets move to other servers first. Masters cannot be removed.
 
 use super::universe::{Row, Universe};
-use super::{SCRIPT, is_of};
+use super::{SCRIPT, belongs_to};
 use crate::engine::removal::{current_objections, holds_if, last_pod, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -12,10 +12,10 @@ use crate::plan::{
 };
 
 /// Moving the tablets of a large server takes hours.
-const MOVE_LIMIT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
 
 /// The masters report a server as dead after one minute.
-const SETTING_LIMIT: Limit = Limit::seconds(180);
+const SETTING_TIMEOUT: Limit = Limit::seconds(180);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -28,39 +28,39 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Ok(universe) => universe,
         Err(why) => return unknown(&why),
     };
-    if universe.masters.iter().any(|row| is_of(row, pod)) {
-        return refused(master(pod));
+    if universe.masters.iter().any(|row| belongs_to(row, pod)) {
+        return refused(master_objection(pod));
     }
     let servers = match &universe.servers {
         Ok(servers) => servers,
         Err(why) => return unknown(why),
     };
-    let Some(own) = servers.iter().find(|row| is_of(row, pod)) else { return unknown("no master lists it") };
+    let Some(own) = servers.iter().find(|row| belongs_to(row, pod)) else { return unknown("no master lists it") };
     let mut objections = objections(answers, request, &universe, own);
     objections.extend(last_pod(request));
     let Some((pin, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let courier = ClusterAdmin { pod: pin, container, server: own.address, name: request.name.as_str() };
+    let admin = ClusterAdmin { pod: pin, container, server: own.address, name: request.name.as_str() };
     Removal {
         objections,
-        before: vec![courier.drain()],
-        still_empty: Some(courier.is_empty()),
-        after: vec![courier.forget()],
+        before: vec![admin.drain()],
+        still_empty: Some(admin.is_empty()),
+        after: vec![admin.clear_blacklist()],
         bytes_to_move: Some(Known::or_unknown(own.bytes, "the amount of data on the server is unknown")),
         drains_data: true,
         ..Removal::default()
     }
 }
 
-fn master(pod: &Pod) -> Objection {
+fn master_objection(pod: &Pod) -> Objection {
     Objection::new(
         "master",
         ObjectionKind::Permanent,
         format!("{} is a master", pod.meta.name),
         "the number of masters must match the replication factor and the master list of every server",
     )
-    .way_out("change replicas.master of the chart, and the master list with `yb-admin change_master_config`")
+    .hint("change replicas.master of the chart, and the master list with `yb-admin change_master_config`")
 }
 
 fn objections(
@@ -69,30 +69,31 @@ fn objections(
     universe: &Universe<'_>,
     own: &Row<'_>,
 ) -> Vec<Objection> {
-    let whole = "the universe must be healthy before a server is removed";
-    let mut found: Vec<Objection> = current_objections(answers, request, whole, |one| one.code != "quorum").collect();
-    let goes = |row: &Row<'_>| answers.pods.iter().any(|pod| !request.remains(pod) && is_of(row, pod));
-    let left = universe.servers.iter().flatten().filter(|row| row.is_alive() && !goes(row)).count();
-    match &universe.copies {
-        Ok(copies) if left < *copies => found.push(Objection::new(
+    let requirement = "the universe must be healthy before a server is removed";
+    let mut found: Vec<Objection> =
+        current_objections(answers, request, requirement, |one| one.code != "quorum").collect();
+    let is_being_removed = |row: &Row<'_>| answers.pods.iter().any(|pod| !request.remains(pod) && belongs_to(row, pod));
+    let remaining = universe.servers.iter().flatten().filter(|row| row.is_alive() && !is_being_removed(row)).count();
+    match &universe.replication_factor {
+        Ok(replication_factor) if remaining < *replication_factor => found.push(Objection::new(
             "copies",
             ObjectionKind::Permanent,
-            format!("{} would remain", count(left, "tablet server")),
-            format!("every tablet needs {copies} replicas, each on its own server"),
+            format!("{} would remain", count(remaining, "tablet server")),
+            format!("every tablet needs {replication_factor} replicas, each on its own server"),
         )),
         Ok(_) => {}
         Err(why) => {
             let measured = format!("the replication factor is unknown ({why})");
-            found.push(Objection::new("copies", ObjectionKind::Unknown, measured, whole));
+            found.push(Objection::new("copies", ObjectionKind::Unknown, measured, requirement));
         }
     }
-    let others = universe.drained.iter().flatten().filter(|address| *address != own.address).count();
+    let others = universe.blacklist.iter().flatten().filter(|address| *address != own.address).count();
     if others > 0 {
         let measured = format!("{} already blacklisted", count(others, "other server"));
-        let way_out = "`yb-admin get_universe_config` lists them; `yb-admin change_blacklist REMOVE` removes them";
+        let hint = "`yb-admin get_universe_config` lists them; `yb-admin change_blacklist REMOVE` removes them";
         found.push(
             Objection::new("exclusion", ObjectionKind::Permanent, measured, "only one server can be removed at a time")
-                .way_out(way_out),
+                .hint(hint),
         );
     }
     found
@@ -107,76 +108,77 @@ struct ClusterAdmin<'a> {
 }
 
 impl ClusterAdmin<'_> {
-    fn check(&self, code: &str, words: &str) -> Check {
-        let about = [("pod", self.name), ("server", self.server)];
-        Check::Engine(EngineCheck::new(code, &about, format!("{} {words}", self.name)))
+    fn check(&self, code: &str, description: &str) -> Check {
+        let params = [("pod", self.name), ("server", self.server)];
+        Check::Engine(EngineCheck::new(code, &params, format!("{} {description}", self.name)))
     }
 
     fn is_empty(&self) -> Check {
         self.check("empty", "has no tablets")
     }
 
-    fn blacklist(&self, word: &str, words: String) -> Effect {
+    fn blacklist(&self, action: &str, description: String) -> Effect {
         Effect::Command {
             pod: self.pod.clone(),
             container: self.container.clone(),
-            words,
-            argv: change_argv(SCRIPT, &["change_blacklist", word, self.server]),
+            description,
+            argv: change_argv(SCRIPT, &["change_blacklist", action, self.server]),
         }
     }
 
     /// Blacklists the server, so that its tablets move to other servers.
     fn drain(&self) -> Step {
-        let (on, off) = (self.check("drained", "is blacklisted"), self.check("undrained", "is no longer blacklisted"));
+        let (blacklisted, not_blacklisted) =
+            (self.check("blacklisted", "is blacklisted"), self.check("not-blacklisted", "is no longer blacklisted"));
         Step {
             when: When::Always,
             requires: vec![Check::SafeToRemove { pod: self.name.into() }],
             effect: self
                 .blacklist("ADD", format!("move the tablets of {} to other servers (change_blacklist)", self.name)),
-            applied_when: AppliedWhen::Observed(on),
+            applied_when: AppliedWhen::Observed(blacklisted),
             ensures: vec![self.is_empty()],
             undo: Undo::by(
                 self.blacklist("REMOVE", format!("remove {} from the blacklist", self.name)),
-                AppliedWhen::Observed(off.clone()),
-                vec![off],
+                AppliedWhen::Observed(not_blacklisted.clone()),
+                vec![not_blacklisted],
             ),
-            limit: MOVE_LIMIT,
+            limit: DRAIN_TIMEOUT,
         }
     }
 
     /// Removes it from the blacklist once it is dead: a new server with its address would otherwise get no tablets.
-    fn forget(&self) -> Step {
-        let off = self.check("undrained", "is no longer blacklisted");
+    fn clear_blacklist(&self) -> Step {
+        let not_blacklisted = self.check("not-blacklisted", "is no longer blacklisted");
         Step {
             when: When::Always,
             requires: vec![self.check("dead", "is dead according to the masters")],
             effect: self.blacklist("REMOVE", format!("remove {} from the blacklist", self.name)),
-            applied_when: AppliedWhen::Observed(off.clone()),
-            ensures: vec![off],
+            applied_when: AppliedWhen::Observed(not_blacklisted.clone()),
+            ensures: vec![not_blacklisted],
             undo: Undo::NotNeeded { why: "it is only needed for the removal".to_owned() },
-            limit: SETTING_LIMIT,
+            limit: SETTING_TIMEOUT,
         }
     }
 }
 
-/// Judges the checks of a removal. Missing information counts as "not yet".
+/// Evaluates the checks of a removal. Missing information counts as "not yet".
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let server = check.name("server");
-    let mut told = answers.pods.iter().filter_map(|pod| Universe::read(answers.outputs, pod).ok());
+    let server = check.param("server");
+    let mut universes = answers.pods.iter().filter_map(|pod| Universe::read(answers.outputs, pod).ok());
     let verdict = match check.code.as_str() {
-        "drained" | "undrained" => told.find_map(|universe| universe.drained.ok()).map(|drained| {
-            let there = drained.iter().any(|address| address == server);
-            holds_if(there == (check.code == "drained"), || {
+        "blacklisted" | "not-blacklisted" => universes.find_map(|universe| universe.blacklist.ok()).map(|blacklist| {
+            let is_listed = blacklist.iter().any(|address| address == server);
+            holds_if(is_listed == (check.code == "blacklisted"), || {
                 format!("the blacklist entry of {server} has not changed yet")
             })
         }),
         // Counted by the server itself: after a change of the master leader, the reported progress is 100% too early.
         "empty" => {
-            let own = answers.pods.iter().find(|pod| pod.meta.name == check.name("pod"));
+            let own = answers.pods.iter().find(|pod| pod.meta.name == check.param("pod"));
             own.and_then(|pod| Universe::read(answers.outputs, pod).ok()?.tablets.ok())
-                .map(|left| none_remaining(left, "tablet", &format!("still on {}", check.name("pod"))))
+                .map(|remaining| none_remaining(remaining, "tablet", &format!("still on {}", check.param("pod"))))
         }
-        "dead" => told.find_map(|universe| universe.servers.ok()).map(|servers| {
+        "dead" => universes.find_map(|universe| universe.servers.ok()).map(|servers| {
             let alive = servers.iter().any(|row| row.address == server && row.is_alive());
             holds_if(!alive, || format!("the masters still report {server} as alive"))
         }),

@@ -1,5 +1,7 @@
 use super::ENGINE;
-use crate::engine::tests::{against, changed, holding, pod, printed, read, removal, role_words, scene};
+use crate::engine::tests::{
+    blockers_of, pod, probe_stdout, read, removal, removal_refusals, replace_in_outputs, role_names, scene,
+};
 use crate::engine::{Engine, ProbeAnswers};
 use crate::model::{Known, Pod, ProbeOutput, Topology};
 use crate::plan::{EngineCheck, Verdict};
@@ -16,12 +18,12 @@ fn servers(number: usize) -> Vec<Pod> {
 }
 
 /// The same output for every pod, with two tablets each.
-fn answers(pods: &[Pod], parts: &[(&str, &str)]) -> Vec<ProbeOutput> {
+fn answers(pods: &[Pod], sections: &[(&str, &str)]) -> Vec<ProbeOutput> {
     let tablet = "transactions\t0123456789abcdef0123456789abcdef\t1\tRUNNING";
     let tablets = format!("# tablets\nTable name\tTablet ID\tIs Leader\tState\n{tablet}\n{tablet}\n");
     let build = "# build\n{\"version_number\":\"2.20.1.0\",\"build_number\":\"97\"}\n";
-    let text = format!("{tablets}{build}{}", scene("yugabytedb/documented", parts));
-    pods.iter().map(|pod| printed(&pod.meta.name, "yugabytedb", &text)).collect()
+    let text = format!("{tablets}{build}{}", scene("yugabytedb/documented", sections));
+    pods.iter().map(|pod| probe_stdout(&pod.meta.name, "yugabytedb", &text)).collect()
 }
 
 const HEALTHY: &[(&str, &str)] = &[
@@ -53,12 +55,12 @@ fn shown(topology: &Topology) -> Vec<Option<&str>> {
 fn masters_and_tablet_servers_are_distinguished() {
     let masters = pods("yb-master", 11, 3);
     let topology = read(&ENGINE, &masters, &answers(&masters, HEALTHY));
-    assert_eq!((role_words(&topology), shown(&topology)[1]), (vec!["peer"; 3], Some("leader")));
+    assert_eq!((role_names(&topology), shown(&topology)[1]), (vec!["peer"; 3], Some("leader")));
     assert_eq!(topology.version, Known::Value("2.20.1.0".to_owned()));
-    let words = "3 masters, led by 10.60.2.11:7100, 3 of 3 tablet servers alive";
-    assert_eq!((topology.cluster.as_deref(), topology.objections), (Some(words), vec![]));
+    let text = "3 masters, led by 10.60.2.11:7100, 3 of 3 tablet servers alive";
+    assert_eq!((topology.cluster.as_deref(), topology.objections), (Some(text), vec![]));
     let topology = read(&ENGINE, &servers(3), &answers(&servers(3), HEALTHY));
-    assert_eq!((role_words(&topology), topology.members[0].share.as_deref()), (vec!["peer"; 3], Some("2 tablets")));
+    assert_eq!((role_names(&topology), topology.members[0].share.as_deref()), (vec!["peer"; 3], Some("2 tablets")));
     assert_eq!((topology.objections, topology.findings), (vec![], vec![]));
 }
 
@@ -76,7 +78,7 @@ fn tables_of_older_releases_are_parsed() {
     // Without the list of tablet servers it is unknown whether the third is registered.
     assert_eq!(topology.members[2].role, Known::unknown("no response for servers"));
     assert_eq!(
-        against(&topology, "yb-master-0"),
+        blockers_of(&topology, "yb-master-0"),
         [
             "quorum: 1 of 3 masters would remain; a quorum needs 2",
             "unheard? it is unknown whether yb-master-2 is up (no response for servers)",
@@ -87,37 +89,38 @@ fn tables_of_older_releases_are_parsed() {
 #[test]
 fn with_one_server_down_no_other_is_safe_to_stop() {
     let topology = read(&ENGINE, &servers(3), &answers(&servers(3), DOWN));
-    assert_eq!((role_words(&topology)[2], shown(&topology)[2]), ("detached", Some("DEAD")));
-    assert_eq!(against(&topology, "yb-tserver-0"), ["tablets: 5 tablets have too few replicas"]);
+    assert_eq!((role_names(&topology)[2], shown(&topology)[2]), ("detached", Some("DEAD")));
+    assert_eq!(blockers_of(&topology, "yb-tserver-0"), ["tablets: 5 tablets have too few replicas"]);
     // Without the number of under-replicated tablets, any dead server in the list counts.
     let topology = read(&ENGINE, &servers(3), &answers(&servers(3), &DOWN[..3]));
-    assert_eq!(against(&topology, "yb-tserver-0"), ["memberDown: 10.60.3.21:9100 not alive"]);
+    assert_eq!(blockers_of(&topology, "yb-tserver-0"), ["memberDown: 10.60.3.21:9100 not alive"]);
 }
 
 #[test]
 fn masters_are_not_removed_and_tablet_servers_not_below_the_replication_factor() {
     let masters = pods("yb-master", 11, 3);
     assert_eq!(
-        holding(&ENGINE, &masters, &answers(&masters, HEALTHY), "yb-master-2"),
+        removal_refusals(&ENGINE, &masters, &answers(&masters, HEALTHY), "yb-master-2"),
         ["master: yb-master-2 is a master"]
     );
-    let said = holding(&ENGINE, &servers(3), &answers(&servers(3), HEALTHY), "yb-tserver-2");
-    assert_eq!(said, ["copies: 2 tablet servers would remain"]);
+    let messages = removal_refusals(&ENGINE, &servers(3), &answers(&servers(3), HEALTHY), "yb-tserver-2");
+    assert_eq!(messages, ["copies: 2 tablet servers would remain"]);
 }
 
 #[test]
 fn a_tablet_server_is_blacklisted_until_its_pod_is_deleted() {
     let pods = servers(4);
-    let outputs = changed(&answers(&pods, DRAINING), "10.60.3.21\",\"port", "10.60.4.21\",\"port");
+    let outputs = replace_in_outputs(&answers(&pods, DRAINING), "10.60.3.21\",\"port", "10.60.4.21\",\"port");
     let plan = removal(&ENGINE, &pods, &outputs, "yb-tserver-3", &["yb-tserver-0", "yb-tserver-1", "yb-tserver-2"]);
     assert_eq!(plan.objections, []);
     assert_eq!(plan.bytes_to_move, Some(Known::Value(1_889_785_610)));
-    let words = |steps: &[crate::plan::Step]| steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>();
-    assert_eq!(words(&plan.before), ["move the tablets of yb-tserver-3 to other servers (change_blacklist)"]);
-    assert_eq!(words(&plan.after), ["remove yb-tserver-3 from the blacklist"]);
+    let descriptions =
+        |steps: &[crate::plan::Step]| steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>();
+    assert_eq!(descriptions(&plan.before), ["move the tablets of yb-tserver-3 to other servers (change_blacklist)"]);
+    assert_eq!(descriptions(&plan.after), ["remove yb-tserver-3 from the blacklist"]);
     // Only one server can be blacklisted at a time.
-    let said = holding(&ENGINE, &pods, &answers(&pods, DRAINING), "yb-tserver-3");
-    assert_eq!(said, ["exclusion: 1 other server already blacklisted"]);
+    let messages = removal_refusals(&ENGINE, &pods, &answers(&pods, DRAINING), "yb-tserver-3");
+    assert_eq!(messages, ["exclusion: 1 other server already blacklisted"]);
 }
 
 #[test]
@@ -130,12 +133,12 @@ fn remaining_tablets_are_counted_by_the_server_itself() {
         let check = EngineCheck::new(code, &[("pod", "yb-tserver-2"), ("server", "10.60.3.21:9100")], "");
         ENGINE.judge(&check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
     };
-    assert_eq!(judge("drained", &outputs), Verdict::Holds);
-    assert!(matches!(judge("undrained", &outputs), Verdict::NotYet { .. }));
+    assert_eq!(judge("blacklisted", &outputs), Verdict::Holds);
+    assert!(matches!(judge("not-blacklisted", &outputs), Verdict::NotYet { .. }));
     assert!(matches!(judge("dead", &outputs), Verdict::NotYet { .. }));
     let Verdict::NotYet { why, measure: Some(_) } = judge("empty", &outputs) else { panic!("nothing measured") };
     assert_eq!(why, "2 tablets still on yb-tserver-2");
-    assert_eq!(judge("empty", &changed(&outputs, "0123456789abcdef0123456789abcdef", "-")), Verdict::Holds);
+    assert_eq!(judge("empty", &replace_in_outputs(&outputs, "0123456789abcdef0123456789abcdef", "-")), Verdict::Holds);
     assert!(matches!(judge("empty", &[]), Verdict::Unknown { .. }));
     assert!(matches!(judge("dead", &[]), Verdict::Unknown { .. }));
 }

@@ -13,13 +13,13 @@ pub(super) struct Universe<'a> {
     /// The tablet servers.
     pub(super) servers: Result<Vec<Row<'a>>, String>,
     /// Replication factor.
-    pub(super) copies: Result<usize, String>,
+    pub(super) replication_factor: Result<usize, String>,
     /// The blacklisted servers, as `host:port`.
-    pub(super) drained: Result<Vec<String>, String>,
+    pub(super) blacklist: Result<Vec<String>, String>,
     /// Number of tablets on the pod's own server.
     pub(super) tablets: Result<usize, String>,
     /// Number of under-replicated tablets.
-    pub(super) lacking: Result<usize, String>,
+    pub(super) under_replicated: Result<usize, String>,
     pub(super) version: Known<String>,
 }
 
@@ -43,16 +43,16 @@ impl<'a> Row<'a> {
 
     /// Parses `UUID HOST:PORT STATE ROLE ...`.
     fn master(line: &'a str) -> Option<Self> {
-        let mut words = line.split_whitespace();
-        let (uuid, address, state, role) = (words.next()?, words.next()?, words.next()?, words.next()?);
+        let mut fields = line.split_whitespace();
+        let (uuid, address, state, role) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);
         Some(Self { uuid, address, state, role: Some(role), bytes: None })
     }
 
     /// Parses `UUID HOST:PORT DELAY STATUS READS WRITES UPTIME SIZE UNIT ...`; the columns are not aligned.
     fn server(line: &'a str) -> Option<Self> {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let [uuid, address, _, state, ..] = words.as_slice() else { return None };
-        let bytes = words.get(7).zip(words.get(8)).and_then(|(number, unit)| bytes(number, unit));
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let [uuid, address, _, state, ..] = fields.as_slice() else { return None };
+        let bytes = fields.get(7).zip(fields.get(8)).and_then(|(number, unit)| bytes(number, unit));
         Some(Self { uuid, address, state, role: None, bytes })
     }
 }
@@ -117,39 +117,40 @@ struct Build {
 
 impl<'a> Universe<'a> {
     pub(super) fn read(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Self, String> {
-        let parts = Sections::read(outputs, pod, ID)?;
-        let masters = rows(parts.text("masters")?, Row::master)?;
+        let sections = Sections::read(outputs, pod, ID)?;
+        let masters = rows(sections.text("masters")?, Row::master)?;
         if masters.is_empty() {
             return Err("unexpected output: no masters".to_owned());
         }
-        let configuration = parts.json::<Configuration>("universe");
-        let told = |found: &Configuration| found.replication_info.as_ref()?.live_replicas.as_ref()?.num_replicas;
+        let configuration = sections.json::<Configuration>("universe");
+        let configured_factor =
+            |found: &Configuration| found.replication_info.as_ref()?.live_replicas.as_ref()?.num_replicas;
         // By default, the replication factor is the number of masters.
-        let copies = configuration.as_ref().map(|found| told(found).unwrap_or(masters.len()));
-        let drained = configuration.as_ref().map(|found| {
+        let replication_factor = configuration.as_ref().map(|found| configured_factor(found).unwrap_or(masters.len()));
+        let blacklist = configuration.as_ref().map(|found| {
             let hosts = found.server_blacklist.iter().flat_map(|list| &list.hosts);
             hosts.map(|Host { host, port }| format!("{host}:{port}")).collect()
         });
-        let version = parts.json::<Build>("build").map(|build| one_line(&build.version_number));
+        let version = sections.json::<Build>("build").map(|build| one_line(&build.version_number));
         Ok(Self {
-            copies: copies.map_err(Clone::clone),
-            drained: drained.map_err(Clone::clone),
-            servers: parts.text("servers").and_then(|text| rows(text, Row::server)),
-            tablets: parts.text("tablets").map(tablets),
-            lacking: parts.json::<Health>("health").map(|health| health.under_replicated_tablets.len()),
+            replication_factor: replication_factor.map_err(Clone::clone),
+            blacklist: blacklist.map_err(Clone::clone),
+            servers: sections.text("servers").and_then(|text| rows(text, Row::server)),
+            tablets: sections.text("tablets").map(tablets),
+            under_replicated: sections.json::<Health>("health").map(|health| health.under_replicated_tablets.len()),
             version: version.map_or_else(Known::Unknown, Known::Value),
             masters,
         })
     }
 
     /// Whether a server is blacklisted.
-    pub(super) fn is_drained(&self, row: &Row<'_>) -> bool {
-        self.drained.iter().flatten().any(|address| address == row.address)
+    pub(super) fn is_blacklisted(&self, row: &Row<'_>) -> bool {
+        self.blacklist.iter().flatten().any(|address| address == row.address)
     }
 }
 
 /// Counts the lines with a tablet ID; table names can contain spaces.
 fn tablets(text: &str) -> usize {
-    let is_id = |word: &str| word.len() == 32 && word.bytes().all(|letter| letter.is_ascii_hexdigit());
+    let is_id = |field: &str| field.len() == 32 && field.bytes().all(|letter| letter.is_ascii_hexdigit());
     text.lines().filter(|line| line.split_whitespace().any(is_id)).count()
 }

@@ -3,7 +3,7 @@
 //! Never tested against a real server: the responses in its tests were written from its documentation and source code.
 
 use super::server::ID;
-use super::topology::{Subject, ensemble, topology};
+use super::topology::{ProbedPod, topology, voting_group};
 use crate::engine::fingerprint::Fingerprint;
 use crate::engine::system::{System, manual_removal, no_checks, single_probe};
 
@@ -20,26 +20,26 @@ const SCRIPT: &str = concat!(
     include_str!("srvr.sh"),
     r#"
 client() { if command -v clickhouse-keeper-client >/dev/null 2>&1; then clickhouse-keeper-client "$@"; else clickhouse keeper-client "$@"; fi; }
-for at in 9181 2181; do
-  said=$(srvr "$at" 2>/dev/null)
-  if [ -n "$said" ]; then break; fi
+for client_port in 9181 2181; do
+  output=$(srvr "$client_port" 2>/dev/null)
+  if [ -n "$output" ]; then break; fi
 done
-if [ -z "$said" ]; then
+if [ -z "$output" ]; then
   echo "no response on port 9181 or 2181" >&2
   exit 1
 fi
-printf '%s\n' "$said"
+printf '%s\n' "$output"
 # Without a quorum this returns nothing.
-client -h 127.0.0.1 -p "$at" -q "get '/keeper/config'" 2>/dev/null </dev/null
+client -h 127.0.0.1 -p "$client_port" -q "get '/keeper/config'" 2>/dev/null </dev/null
 printf '\nend\n'
 "#
 );
 
 /// How to remove a server manually.
-const TAKEN_OUT: &str = "run `reconfig remove NUMBER` in clickhouse-keeper-client if enable_reconfiguration is set; \
+const MANUAL_REMOVAL_HINT: &str = "run `reconfig remove NUMBER` in clickhouse-keeper-client if enable_reconfiguration is set; \
                          otherwise remove it from raft_configuration on every server and restart them one by one";
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(in crate::engine) const KEEPER: System = System {
     name: "clickhouse-keeper",
     title: "ClickHouse Keeper",
@@ -49,8 +49,8 @@ pub(in crate::engine) const KEEPER: System = System {
     removal: |answers, request| {
         manual_removal(
             request,
-            ensemble(&Subject::all(answers.pods, answers.outputs)).listed_by_others(request),
-            TAKEN_OUT,
+            voting_group(&ProbedPod::all(answers.pods, answers.outputs)).listed_by_others(request),
+            MANUAL_REMOVAL_HINT,
         )
     },
     judge: no_checks,
@@ -62,7 +62,9 @@ pub(in crate::engine) const KEEPER: System = System {
 #[cfg(test)]
 mod tests {
     use super::KEEPER;
-    use crate::engine::tests::{against, holding, pod, printed, read, recorded, role_words, shown};
+    use crate::engine::tests::{
+        blockers_of, pod, probe_stdout, read, recorded, removal_refusals, role_names, shown_states,
+    };
     use crate::model::{Known, Pod, ProbeOutput};
 
     fn pods() -> [Pod; 3] {
@@ -71,7 +73,7 @@ mod tests {
 
     fn answers(scenes: &[&str]) -> Vec<ProbeOutput> {
         let text = |scene: &str| recorded(&format!("clickhouse-keeper/documented/{scene}.txt"));
-        scenes.iter().zip(pods()).map(|(scene, pod)| printed(&pod.meta.name, "zookeeper", &text(scene))).collect()
+        scenes.iter().zip(pods()).map(|(scene, pod)| probe_stdout(&pod.meta.name, "zookeeper", &text(scene))).collect()
     }
 
     #[test]
@@ -79,27 +81,28 @@ mod tests {
         let topology = read(&KEEPER, &pods(), &answers(&["leader", "follower", "follower"]));
         assert_eq!(topology.version, Known::Value("24.8.4.13".to_owned()));
         assert_eq!(topology.cluster.as_deref(), Some("3 of 3 voters up, leader keeper-0"));
-        assert_eq!((role_words(&topology), topology.objections), (vec!["peer"; 3], vec![]));
+        assert_eq!((role_names(&topology), topology.objections), (vec!["peer"; 3], vec![]));
         let topology = read(&KEEPER, &pods(), &answers(&["leader", "follower"]));
-        assert_eq!(against(&topology, "keeper-1").len(), 1);
+        assert_eq!(blockers_of(&topology, "keeper-1").len(), 1);
     }
 
     #[test]
     fn without_a_quorum_there_is_no_leader() {
         let topology = read(&KEEPER, &pods(), &answers(&["quorum-lost"]));
-        assert_eq!(shown(&topology), [Some("no leader"), None, None]);
-        assert_eq!(against(&topology, "keeper-0"), ["quorum: it has no leader"]);
+        assert_eq!(shown_states(&topology), [Some("no leader"), None, None]);
+        assert_eq!(blockers_of(&topology, "keeper-0"), ["quorum: it has no leader"]);
     }
 
     #[test]
     fn a_server_is_removable_once_the_others_do_not_list_it() {
         let mut outputs = answers(&["leader", "follower", "follower"]);
-        let held = holding(&KEEPER, &pods(), &outputs, "keeper-2");
-        assert_eq!(held, ["notTakenOut: the other members still list server 3 (keeper-2.keeper)"]);
-        outputs = crate::engine::tests::changed(&outputs, "server.3=keeper-2.keeper:9234;participant;1\n", "");
-        assert_eq!(holding(&KEEPER, &pods(), &outputs, "keeper-2"), [] as [&str; 0]);
+        let refusals = removal_refusals(&KEEPER, &pods(), &outputs, "keeper-2");
+        assert_eq!(refusals, ["notTakenOut: the other members still list server 3 (keeper-2.keeper)"]);
+        outputs =
+            crate::engine::tests::replace_in_outputs(&outputs, "server.3=keeper-2.keeper:9234;participant;1\n", "");
+        assert_eq!(removal_refusals(&KEEPER, &pods(), &outputs, "keeper-2"), [] as [&str; 0]);
         let unknown = "notTakenOut: it is unknown whether keeper-2 is still part of its cluster \
             (its configuration lists no servers)";
-        assert_eq!(holding(&KEEPER, &pods(), &answers(&["quorum-lost"]), "keeper-2"), [unknown]);
+        assert_eq!(removal_refusals(&KEEPER, &pods(), &answers(&["quorum-lost"]), "keeper-2"), [unknown]);
     }
 }

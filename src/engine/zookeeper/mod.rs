@@ -1,6 +1,6 @@
 //! ZooKeeper.
 //!
-//! One probe per pod (`ask.sh`): the response to `srvr`, which every ZooKeeper allows by default, and the server list in its
+//! One probe per pod (`probe.sh`): the response to `srvr`, which every ZooKeeper allows by default, and the server list in its
 //! configuration. With dynamic reconfiguration, the server writes the last committed list there. A removed server keeps following the
 //! leader without a vote, so its own response does not show whether it is a member. `ruok` is no help either: it succeeds without a
 //! quorum. The recordings in `tests/data/zookeeper` are from ZooKeeper 3.9.3.
@@ -39,7 +39,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
     variables: &["ZOO_SERVERS", "ZOO_MY_ID", "ZOO_SERVER_ID", "ZOOKEEPER_SERVER_ID"],
 };
 
-/// The engine, for the list of engines.
+/// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
     name: "zookeeper",
     title: "ZooKeeper",

@@ -1,33 +1,33 @@
 # Prints the response of the local server to `srvr`, then its configuration as `key=value`, and `end`.
 # With arguments it changes the ensemble instead: they are a command for ZooKeeper's own client, such as `reconfig -remove 3`.
 # The server process is found by its main class as a separate argument: the process of this script contains that name, too.
-line='
+newline='
 '
 for process in /proc/[0-9]*; do
-  words=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || true
-  case "$words" in *"${line}org.apache.zookeeper.server.quorum.QuorumPeerMain$line"*) break ;; esac
-  words=
+  cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || true
+  case "$cmdline" in *"${newline}org.apache.zookeeper.server.quorum.QuorumPeerMain$newline"*) break ;; esac
+  cmdline=
 done
-if [ -z "$words" ]; then failed "no ZooKeeper server process in this container"; fi
+if [ -z "$cmdline" ]; then failed "no ZooKeeper server process in this container"; fi
 # Paths are relative to the working directory of the server.
-place() { case "$1" in /*) printf %s "$1" ;; *) printf %s "$process/cwd/$1" ;; esac; }
-static=$(place "$(printf '%s\n' "$words" | tail -n 1)")
+resolve_path() { case "$1" in /*) printf %s "$1" ;; *) printf %s "$process/cwd/$1" ;; esac; }
+static=$(resolve_path "$(printf '%s\n' "$cmdline" | tail -n 1)")
 value() { sed -n "s/^[[:space:]]*$1[[:space:]]*=[[:space:]]*//p" "$static" | tail -n 1; }
 dynamic=$(value dynamicConfigFile)
-if [ -n "$dynamic" ]; then dynamic=$(place "$dynamic"); fi
-id=$(cat "$(place "$(value dataDir)")/myid" 2>/dev/null || true)
+if [ -n "$dynamic" ]; then dynamic=$(resolve_path "$dynamic"); fi
+id=$(cat "$(resolve_path "$(value dataDir)")/myid" 2>/dev/null || true)
 members=$(grep -hE '^[[:space:]]*(server|group|weight)\.[0-9]+[[:space:]]*=' "$static" ${dynamic:+"$dynamic"} | tr -d ' \t\r')
 # The client port has its own key or follows the server's address. A removed server uses the port of the others.
 port=$(value clientPort)
 port=${port:-$(printf '%s\n' "$members" | grep "^server\.$id=.*;" || true; printf '%s\n' "$members" | grep ';' || true)}
 port=$(printf '%s\n' "${port:-2181}" | head -n 1 | sed 's/.*[:;]//')
 if [ $# -gt 0 ]; then
-  path=$(printf '%s\n' "$words" | sed -n -e '/^-cp$/{n;p;}' -e '/^-classpath$/{n;p;}')
+  path=$(printf '%s\n' "$cmdline" | sed -n -e '/^-cp$/{n;p;}' -e '/^-classpath$/{n;p;}')
   # Needs ptrace permission on the server process, and only relative class paths depend on it.
   cd "$process/cwd" 2>/dev/null || :
   # ZooKeeper's own scripts read client credentials from CLIENT_JVMFLAGS, too.
   # shellcheck disable=SC2086 # a list of flags
-  attempt "$(printf '%s\n' "$words" | head -n 1)" -Xmx64m ${CLIENT_JVMFLAGS-} -cp "$path" \
+  attempt "$(printf '%s\n' "$cmdline" | head -n 1)" -Xmx64m ${CLIENT_JVMFLAGS-} -cp "$path" \
     org.apache.zookeeper.ZooKeeperMain -server "127.0.0.1:$port" "$@"
   ok
 fi
@@ -36,5 +36,5 @@ srvr "$port" || {
   exit 1
 }
 echo
-case "$words" in *zookeeper.reconfigEnabled=true*) reconfig=true ;; *) reconfig=$(value reconfigEnabled) ;; esac
+case "$cmdline" in *zookeeper.reconfigEnabled=true*) reconfig=true ;; *) reconfig=$(value reconfigEnabled) ;; esac
 printf '%s\n' "myid=$id" "reconfigEnabled=$reconfig" "$members" end

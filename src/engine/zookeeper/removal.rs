@@ -2,7 +2,7 @@
 //! deleted.
 
 use super::server::{SCRIPT, host};
-use super::topology::{Subject, ensemble};
+use super::topology::{ProbedPod, voting_group};
 use crate::engine::script::change_argv;
 use crate::engine::voting_group::VotingMember;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -12,99 +12,110 @@ use crate::plan::{
 };
 
 /// A new configuration waits until a majority of its servers is in sync, and a leader that is removed is replaced first.
-const LIMIT: Limit = Limit::seconds(120);
+const TIMEOUT: Limit = Limit::seconds(120);
 
 /// ZooKeeper refuses to reconfigure to fewer voters.
-const LEAST: usize = 2;
+const MIN_VOTERS: usize = 2;
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let probed_pods = Subject::all(answers.pods, answers.outputs);
-    let ensemble = ensemble(&probed_pods);
-    let mut objections = ensemble.removal_objections(request);
-    let own = ensemble.report(&request.name);
-    let Some((pod, seat)) = own.and_then(|voice| Some((voice.pod, ensemble.member_of(voice.pod)?))) else {
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let group = voting_group(&probed_pods);
+    let mut objections = group.removal_objections(request);
+    let own = group.report(&request.name);
+    let Some((pod, member)) = own.and_then(|report| Some((report.pod, group.member_of(report.pod)?))) else {
         return Removal { objections, ..Removal::default() };
     };
-    let staying = probed_pods.iter().filter(|probed| request.remains(probed.pod));
-    let servers: Vec<_> = staying.filter_map(|subject| subject.server.as_ref().ok()).collect();
-    objections.extend((!servers.iter().all(|server| server.reconfigures)).then(fixed));
-    let voters = ensemble.remaining_voters(request).len();
-    objections.extend((0 < voters && voters < LEAST && seat.is_voter).then(|| {
-        let limit = format!("ZooKeeper needs at least {LEAST} voters to reconfigure");
+    let remaining = probed_pods.iter().filter(|probed| request.remains(probed.pod));
+    let servers: Vec<_> = remaining.filter_map(|probed| probed.server.as_ref().ok()).collect();
+    objections.extend((!servers.iter().all(|server| server.reconfig_enabled)).then(reconfig_disabled));
+    let voters = group.remaining_voters(request).len();
+    objections.extend((0 < voters && voters < MIN_VOTERS && member.is_voter).then(|| {
+        let limit = format!("ZooKeeper needs at least {MIN_VOTERS} voters to reconfigure");
         Objection::new("voters", ObjectionKind::Permanent, format!("{voters} voter would remain"), limit)
     }));
-    let place = servers.iter().find_map(|server| server.listed.as_ref().ok()?.get(&seat.id));
-    let step = request.any_remaining_pod().map(|courier| remove_server(courier, pod, seat, place.map(String::as_str)));
+    let address = servers.iter().find_map(|server| server.listed.as_ref().ok()?.get(&member.id));
+    let step = request
+        .any_remaining_pod()
+        .map(|exec_target| remove_server(exec_target, pod, member, address.map(String::as_str)));
     Removal { objections, before: step.into_iter().collect(), ..Removal::default() }
 }
 
-fn fixed() -> Objection {
+fn reconfig_disabled() -> Objection {
     let limit = "removing a server needs dynamic reconfiguration (reconfigEnabled=true)";
-    Objection::new("reconfig", ObjectionKind::Permanent, "the server list cannot change at runtime", limit).way_out(
+    Objection::new("reconfig", ObjectionKind::Permanent, "the server list cannot change at runtime", limit).hint(
         "remove it from the server list of every server and restart them with the smaller ensemble (ZOO_SERVERS, or \
          the chart's value), or set reconfigEnabled=true first",
     )
 }
 
 /// Check that the other servers list a server, or that none does.
-fn listed(code: &str, pod: &Pod, seat: &VotingMember) -> Check {
+fn membership_check(code: &str, pod: &Pod, member: &VotingMember) -> Check {
     let name = &pod.meta.name;
-    let words = match code {
+    let description = match code {
         "listed" => format!("all other servers list {name} in their configuration"),
         _ => format!("no other server lists {name} in its configuration"),
     };
-    Check::Engine(EngineCheck::new(code, &[("pod", name), ("id", &seat.id)], words))
+    Check::Engine(EngineCheck::new(code, &[("pod", name), ("id", &member.id)], description))
 }
 
 /// Removes the server through a remaining one. If it is the leader, the response is lost when it steps down; the command is then
 /// repeated and changes nothing.
-fn remove_server((pin, container): (Pin, ContainerName), pod: &Pod, seat: &VotingMember, place: Option<&str>) -> Step {
+fn remove_server(
+    (pin, container): (Pin, ContainerName),
+    pod: &Pod,
+    member: &VotingMember,
+    address: Option<&str>,
+) -> Step {
     let name = &pod.meta.name;
-    let reconfigure = |words: String, change: &str, what: &str| Effect::Poll {
+    let reconfigure = |description: String, change: &str, argument: &str| Effect::Poll {
         pod: pin.clone(),
         container: container.clone(),
-        words,
-        argv: change_argv(SCRIPT, &["reconfig", change, what]),
+        description,
+        argv: change_argv(SCRIPT, &["reconfig", change, argument]),
     };
     // Some servers list themselves as 0.0.0.0, which others cannot reach.
-    let back = place.filter(|place| host(place) != "0.0.0.0").map(|place| {
-        let words = format!("add {name} to the ensemble again (reconfig -add {})", seat.id);
-        let effect = reconfigure(words, "-add", &format!("server.{}={place}", seat.id));
-        Undo::by(effect, AppliedWhen::Observed(listed("listed", pod, seat)), vec![listed("listed", pod, seat)])
+    let reversal = address.filter(|address| host(address) != "0.0.0.0").map(|address| {
+        let description = format!("add {name} to the ensemble again (reconfig -add {})", member.id);
+        let effect = reconfigure(description, "-add", &format!("server.{}={address}", member.id));
+        Undo::by(
+            effect,
+            AppliedWhen::Observed(membership_check("listed", pod, member)),
+            vec![membership_check("listed", pod, member)],
+        )
     });
-    let gone = listed("unlisted", pod, seat);
+    let unlisted = membership_check("unlisted", pod, member);
     Step {
         when: When::Always,
         requires: vec![Check::SafeToRemove { pod: pod.name() }],
         effect: reconfigure(
-            format!("remove {name} from the ensemble (reconfig -remove {})", seat.id),
+            format!("remove {name} from the ensemble (reconfig -remove {})", member.id),
             "-remove",
-            &seat.id,
+            &member.id,
         ),
-        applied_when: AppliedWhen::Observed(gone.clone()),
-        ensures: vec![gone],
-        undo: back
+        applied_when: AppliedWhen::Observed(unlisted.clone()),
+        ensures: vec![unlisted],
+        undo: reversal
             .unwrap_or_else(|| Undo::Impossible { why: "its address for the other servers is unknown".to_owned() }),
-        limit: LIMIT,
+        limit: TIMEOUT,
     }
 }
 
-/// Judges whether the others list a server. All must report it: a new configuration does not reach them at the same time.
+/// Evaluates whether the others list a server. All must report it: a new configuration does not reach them at the same time.
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-    let (name, id) = (check.name("pod"), check.name("id"));
-    let wanted = match check.code.as_str() {
+    let (name, id) = (check.param("pod"), check.param("id"));
+    let should_be_listed = match check.code.as_str() {
         "listed" => true,
         "unlisted" => false,
         other => return Verdict::broken(format!("ZooKeeper has no check named {other}")),
     };
-    let probed_pods = Subject::all(answers.pods, answers.outputs);
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let others: Vec<_> = probed_pods.iter().filter(|probed| probed.pod.meta.name != name).collect();
     if others.is_empty() {
         return Verdict::unknown("no pod was queried");
     }
     others.into_iter().fold(Verdict::Holds, |sum, other| {
-        let who = &other.pod.meta.name;
+        let other_name = &other.pod.meta.name;
         sum.and(
             match other
                 .server
@@ -112,10 +123,10 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
                 .map_err(String::as_str)
                 .and_then(|server| server.listed.as_ref().map_err(String::as_str))
             {
-                Err(why) => Verdict::unknown(format!("{who} does not report its server list ({why})")),
-                Ok(listed) if listed.contains_key(id) == wanted => Verdict::Holds,
-                Ok(_) if wanted => Verdict::not_yet(format!("{who} does not list {name}")),
-                Ok(_) => Verdict::not_yet(format!("{who} still lists {name}")),
+                Err(why) => Verdict::unknown(format!("{other_name} does not report its server list ({why})")),
+                Ok(listed) if listed.contains_key(id) == should_be_listed => Verdict::Holds,
+                Ok(_) if should_be_listed => Verdict::not_yet(format!("{other_name} does not list {name}")),
+                Ok(_) => Verdict::not_yet(format!("{other_name} still lists {name}")),
             },
         )
     })

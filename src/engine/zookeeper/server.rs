@@ -10,7 +10,7 @@ use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 /// Queries the server, or runs ZooKeeper's own client.
 pub(super) const SCRIPT: &str = concat!(include_str!("srvr.sh"), include_str!("probe.sh"));
 
-/// Id of the probe.
+/// ID of the probe.
 pub(super) const ID: &str = "zookeeper";
 
 /// Response without a quorum to all commands except `ruok`: of ZooKeeper, and of ClickHouse Keeper.
@@ -24,7 +24,7 @@ pub(super) fn probe(container: &ContainerName) -> Probe {
 
 #[derive(Clone, Debug)]
 pub(super) struct Server {
-    pub(super) part: RaftRole,
+    pub(super) role: RaftRole,
     /// Its number in the server list.
     pub(super) id: Option<String>,
     /// Missing without a quorum.
@@ -34,7 +34,7 @@ pub(super) struct Server {
     /// The last transaction that it has seen.
     pub(super) zxid: Option<String>,
     /// Whether dynamic reconfiguration is enabled.
-    pub(super) reconfigures: bool,
+    pub(super) reconfig_enabled: bool,
     /// The server list, by number: "zk-0.zk:2888:3888:participant;2181".
     pub(super) listed: Result<BTreeMap<String, String>, String>,
 }
@@ -44,40 +44,40 @@ impl Server {
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let text = stdout_of(outputs, pod, ID)?;
         let body = text.strip_suffix("\nend\n").ok_or("incomplete output")?;
-        let said = |key: &str| only(body, key)?.strip_prefix(": ").map(str::trim);
-        let set = |key: &str| only(body, key)?.strip_prefix('=').filter(|value| !value.is_empty());
-        let mode = said("Mode");
-        let part = match mode {
+        let stat = |key: &str| unique_line(body, key)?.strip_prefix(": ").map(str::trim);
+        let setting = |key: &str| unique_line(body, key)?.strip_prefix('=').filter(|value| !value.is_empty());
+        let mode = stat("Mode");
+        let role = match mode {
             Some("leader" | "standalone") => RaftRole::Leader,
             Some("follower") => RaftRole::Follower,
             Some("observer") => RaftRole::Learner,
             _ if body.lines().any(|line| NOT_SERVING.contains(&line.trim())) => RaftRole::NoLeader,
             _ => return Err(format!("unexpected output: {}", one_line(body.lines().next().unwrap_or_default()))),
         };
-        let id = set("myid").map(one_line);
+        let id = setting("myid").map(one_line);
         let listed = if mode == Some("standalone") {
             Ok(BTreeMap::from([(id.clone().unwrap_or_default(), pod.meta.name.clone())]))
         } else {
             servers(body)
         };
         Ok(Self {
-            part,
+            role,
             id: if mode == Some("standalone") { Some(id.unwrap_or_default()) } else { id },
-            version: said("Zookeeper version")
-                .or_else(|| said("ClickHouse Keeper version"))
+            version: stat("Zookeeper version")
+                .or_else(|| stat("ClickHouse Keeper version"))
                 .and_then(|version| version.trim_start_matches('v').split(['-', ',']).next())
                 .map(one_line),
-            clients: said("Connections").and_then(|number| number.parse::<u32>().ok()).map(|all| all.saturating_sub(1)),
-            zxid: said("Zxid").map(one_line),
-            reconfigures: set("reconfigEnabled") == Some("true"),
+            clients: stat("Connections").and_then(|number| number.parse::<u32>().ok()).map(|all| all.saturating_sub(1)),
+            zxid: stat("Zxid").map(one_line),
+            reconfig_enabled: setting("reconfigEnabled") == Some("true"),
             listed,
         })
     }
 }
 
 /// Returns the rest of the line that starts with a word. Two such lines mean that two outputs were mixed: then neither counts.
-fn only<'t>(text: &'t str, word: &str) -> Option<&'t str> {
-    let mut found = text.lines().filter_map(|line| line.strip_prefix(word).filter(|rest| rest.starts_with([':', '='])));
+fn unique_line<'t>(text: &'t str, key: &str) -> Option<&'t str> {
+    let mut found = text.lines().filter_map(|line| line.strip_prefix(key).filter(|rest| rest.starts_with([':', '='])));
     found.next().filter(|_| found.next().is_none())
 }
 
@@ -87,15 +87,15 @@ fn servers(body: &str) -> Result<BTreeMap<String, String>, String> {
         return Err("the configuration has weights or groups".to_owned());
     }
     let found = body.lines().filter_map(|line| line.strip_prefix("server.")?.split_once('='));
-    let found: BTreeMap<String, String> = found.map(|(id, place)| (one_line(id), one_line(place))).collect();
+    let found: BTreeMap<String, String> = found.map(|(id, address)| (one_line(id), one_line(address))).collect();
     if found.is_empty() { Err("its configuration lists no servers".to_owned()) } else { Ok(found) }
 }
 
 /// Host of a server address: `zk-0.zk:2888:3888`, `[fd00::3]:2888:3888`.
-pub(super) fn host(place: &str) -> &str {
-    match place.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+pub(super) fn host(address: &str) -> &str {
+    match address.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((address, _)) => address,
-        None => place.split(':').next().unwrap_or(place),
+        None => address.split(':').next().unwrap_or(address),
     }
 }
 

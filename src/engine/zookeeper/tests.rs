@@ -1,6 +1,7 @@
 use super::ENGINE;
 use crate::engine::tests::{
-    against, answers_of, found, pod, printed, read, removal, roles, said_against, shown, without_pod,
+    blockers_of, findings_of, objection_texts, pod, probe_stdout, read, recorded_outputs, removal, roles, shown_states,
+    without_pod,
 };
 use crate::engine::{Engine, ProbeAnswers, Removal, recognise};
 use crate::model::{Answer, Code, ContainerSpec, Known, ProbeOutput, Role, Severity, Topology, Workload};
@@ -8,12 +9,12 @@ use crate::plan::{Effect, EngineCheck, Undo, Verdict};
 
 const THREE: [&str; 3] = ["zk-0", "zk-1", "zk-2"];
 
-fn answers(scene: &str, answering: &[&str]) -> Vec<ProbeOutput> {
-    answering.iter().flat_map(|pod| answers_of("zookeeper/3.9.3", scene, pod)).collect()
+fn answers(scene: &str, responding: &[&str]) -> Vec<ProbeOutput> {
+    responding.iter().flat_map(|pod| recorded_outputs("zookeeper/3.9.3", scene, pod)).collect()
 }
 
-fn scene(name: &str, answering: &[&str]) -> Topology {
-    read(&ENGINE, &THREE.map(pod), &answers(name, answering))
+fn scene(name: &str, responding: &[&str]) -> Topology {
+    read(&ENGINE, &THREE.map(pod), &answers(name, responding))
 }
 
 #[test]
@@ -21,37 +22,37 @@ fn in_a_healthy_ensemble_every_server_is_safe_to_stop() {
     let topology = scene("healthy", &THREE);
     assert_eq!(topology.version, Known::Value("3.9.3".to_owned()));
     assert_eq!(topology.cluster.as_deref(), Some("3 of 3 voters up, leader zk-2"));
-    assert_eq!((roles(&topology), shown(&topology)[2]), (vec![Some(Role::Peer); 3], Some("leader")));
+    assert_eq!((roles(&topology), shown_states(&topology)[2]), (vec![Some(Role::Peer); 3], Some("leader")));
     // The connection of the probe is not counted.
     assert_eq!(topology.members[0].sessions.value().map(|sessions| sessions.total()), Some(0));
-    assert_eq!((found(&topology), &topology.objections, without_pod(&topology)), (vec![], &vec![], Some(vec![])));
+    assert_eq!((findings_of(&topology), &topology.objections, without_pod(&topology)), (vec![], &vec![], Some(vec![])));
 }
 
 #[test]
 fn with_one_server_down_no_other_is_safe_to_stop() {
     let topology = scene("one-down", &["zk-0", "zk-1"]);
     assert_eq!(roles(&topology), [Some(Role::Peer), Some(Role::Peer), None]);
-    assert_eq!(against(&topology, "zk-0").len(), 1);
+    assert_eq!(blockers_of(&topology, "zk-0").len(), 1);
     assert_eq!(topology.cluster.as_deref(), Some("2 of 3 voters up (1 unknown), leader zk-0"));
 }
 
 #[test]
 fn without_a_quorum_a_server_has_no_leader_and_no_version() {
     let topology = scene("quorum-lost", &["zk-0"]);
-    assert_eq!(shown(&topology), [Some("no leader"), None, None]);
+    assert_eq!(shown_states(&topology), [Some("no leader"), None, None]);
     let message = "the only member of statefulset/db that responded has no leader";
-    assert_eq!(found(&topology), [(Severity::Critical, Code::NoPrimary, message)]);
+    assert_eq!(findings_of(&topology), [(Severity::Critical, Code::NoPrimary, message)]);
     assert_eq!(topology.version, Known::unknown("servers do not report it without a quorum"));
 }
 
 #[test]
 fn a_removed_server_still_follows_but_is_detached() {
     let topology = scene("removed", &THREE);
-    assert_eq!((roles(&topology)[2], shown(&topology)[2]), (Some(Role::Detached), Some("not listed")));
+    assert_eq!((roles(&topology)[2], shown_states(&topology)[2]), (Some(Role::Detached), Some("not listed")));
     let message = "pod/zk-2 is running but is not in the member list";
-    assert_eq!(found(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
-    assert_eq!(against(&topology, "zk-0"), ["quorum: 1 of 2 voters would remain; a quorum needs 2"]);
-    assert_eq!(against(&topology, "zk-2"), [""; 0]);
+    assert_eq!(findings_of(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
+    assert_eq!(blockers_of(&topology, "zk-0"), ["quorum: 1 of 2 voters would remain; a quorum needs 2"]);
+    assert_eq!(blockers_of(&topology, "zk-2"), [""; 0]);
 }
 
 #[test]
@@ -61,7 +62,7 @@ fn a_standalone_server_is_an_ensemble_of_one() {
         (roles(&topology)[0], topology.cluster.as_deref()),
         (Some(Role::Peer), Some("1 of 1 voter up, leader zk-0"))
     );
-    assert_eq!(against(&topology, "zk-0"), ["quorum: 0 of 1 voter would remain; a quorum needs 1"]);
+    assert_eq!(blockers_of(&topology, "zk-0"), ["quorum: 0 of 1 voter would remain; a quorum needs 1"]);
 }
 
 #[test]
@@ -74,7 +75,10 @@ fn weighted_votes_make_the_quorum_unknown() {
     };
     let outputs: Vec<_> = answers("healthy", &THREE).into_iter().map(weighed).collect();
     let topology = read(&ENGINE, &THREE.map(pod), &outputs);
-    assert_eq!(against(&topology, "zk-0"), ["quorum? its vote is unknown (the configuration has weights or groups)"]);
+    assert_eq!(
+        blockers_of(&topology, "zk-0"),
+        ["quorum? its vote is unknown (the configuration has weights or groups)"]
+    );
 }
 
 #[test]
@@ -82,48 +86,50 @@ fn truncated_output_is_unknown() {
     for output in ["healthy", "quorum-lost"].iter().flat_map(|scene| answers(scene, &["zk-0"])) {
         let Answer::Ended { stdout, .. } = &output.answer else { panic!("recorded") };
         for end in 0..stdout.len() {
-            let topology = read(&ENGINE, &[pod("zk-0")], &[printed("zk-0", &output.id, &stdout[..end])]);
-            assert_eq!((roles(&topology), found(&topology)), (vec![None], vec![]), "cut at {end}");
+            let topology = read(&ENGINE, &[pod("zk-0")], &[probe_stdout("zk-0", &output.id, &stdout[..end])]);
+            assert_eq!((roles(&topology), findings_of(&topology)), (vec![None], vec![]), "cut at {end}");
         }
     }
 }
 
-fn leave(scene: &str) -> Removal {
+fn plan_removal(scene: &str) -> Removal {
     removal(&ENGINE, &THREE.map(pod), &answers(scene, &THREE), "zk-2", &["zk-0", "zk-1"])
 }
 
 #[test]
 fn a_server_is_removed_and_added_again_by_reconfiguration() {
-    let removal = leave("healthy");
-    let small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
-    assert_eq!(said_against(&removal), [small]);
+    let removal = plan_removal("healthy");
+    let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
+    assert_eq!(objection_texts(&removal), [too_small]);
     let [step] = removal.before.as_slice() else { panic!("one step") };
     let command = |effect: &Effect| {
         let Effect::Poll { pod, argv, .. } = effect else { panic!("{effect}") };
         (pod.name.clone(), argv[4..].join(" "))
     };
     assert_eq!(command(&step.effect), ("zk-0".to_owned(), "reconfig -remove 3".to_owned()));
-    let Undo::Reverse(back) = &step.undo else { panic!("can be undone") };
+    let Undo::Reverse(reversal) = &step.undo else { panic!("can be undone") };
     let add = "reconfig -add server.3=127.0.0.1:33942:33952:participant;127.0.0.1:33962";
-    assert_eq!(command(&back.effect), ("zk-0".to_owned(), add.to_owned()));
+    assert_eq!(command(&reversal.effect), ("zk-0".to_owned(), add.to_owned()));
     assert_eq!(removal.stale_volume_reason, None);
     // The server was removed before; only its pod remains.
-    let removal = leave("removed");
-    assert_eq!((said_against(&removal), removal.before.len()), (vec![], 0));
+    let removal = plan_removal("removed");
+    assert_eq!((objection_texts(&removal), removal.before.len()), (vec![], 0));
 }
 
 #[test]
 fn without_dynamic_reconfiguration_no_server_is_removed() {
-    let removal = leave("static");
-    assert!(said_against(&removal).iter().any(|said| said.starts_with("reconfig: the server list cannot change")));
-    let way_out = removal.objections.iter().find_map(|one| one.way_out.as_deref());
-    assert!(way_out.is_some_and(|words| words.contains("ZOO_SERVERS")));
+    let removal = plan_removal("static");
+    assert!(
+        objection_texts(&removal).iter().any(|message| message.starts_with("reconfig: the server list cannot change"))
+    );
+    let hint = removal.objections.iter().find_map(|one| one.hint.as_deref());
+    assert!(hint.is_some_and(|text| text.contains("ZOO_SERVERS")));
 }
 
 #[test]
 fn the_last_two_voters_are_not_removed() {
     let removal = removal(&ENGINE, &THREE.map(pod), &answers("healthy", &THREE), "zk-2", &["zk-0"]);
-    assert!(said_against(&removal).iter().any(|said| said.starts_with("voters: 1 voter would remain")));
+    assert!(objection_texts(&removal).iter().any(|message| message.starts_with("voters: 1 voter would remain")));
 }
 
 #[test]
@@ -138,8 +144,8 @@ fn a_server_is_removed_only_when_every_other_server_reports_it() {
     assert_eq!(judge(&answers("removed", &THREE), "unlisted"), Verdict::Holds);
     assert_eq!(judge(&answers("healthy", &THREE), "unlisted"), Verdict::not_yet("zk-0 still lists zk-2"));
     assert_eq!(judge(&answers("healthy", &THREE), "listed"), Verdict::Holds);
-    let silent = Verdict::unknown("zk-1 does not report its server list (not queried)");
-    assert_eq!(judge(&answers("removed", &["zk-0"]), "unlisted"), silent);
+    let unresponsive = Verdict::unknown("zk-1 does not report its server list (not queried)");
+    assert_eq!(judge(&answers("removed", &["zk-0"]), "unlisted"), unresponsive);
 }
 
 #[test]

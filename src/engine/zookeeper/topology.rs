@@ -6,7 +6,7 @@ use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup
 use crate::model::{Known, Pod, ProbeOutput, Sessions, Topology, Workload};
 
 /// ZooKeeper's terms for the roles.
-const WORDS: RoleNames = RoleNames {
+const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "observer",
@@ -14,13 +14,13 @@ const WORDS: RoleNames = RoleNames {
 };
 
 /// A pod and the output of its server.
-pub(super) struct Subject<'a> {
+pub(super) struct ProbedPod<'a> {
     pub(super) pod: &'a Pod,
     /// The server, or why it is unknown.
     pub(super) server: Result<Server, String>,
 }
 
-impl<'a> Subject<'a> {
+impl<'a> ProbedPod<'a> {
     /// Parses the output of all pods.
     pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
         pods.iter().map(|pod| Self { pod, server: Server::read(outputs, pod) }).collect()
@@ -28,44 +28,45 @@ impl<'a> Subject<'a> {
 }
 
 /// Determines the voting members from the configuration of the leader, otherwise of a follower, otherwise of any server.
-pub(super) fn ensemble<'a>(probed_pods: &[Subject<'a>]) -> VotingGroup<'a> {
-    let mut believed: Vec<&Server> = probed_pods.iter().filter_map(|probed| probed.server.as_ref().ok()).collect();
-    believed.sort_by_key(|server| (server.part != RaftRole::Leader, server.part == RaftRole::NoLeader));
-    let silent = probed_pods.iter().find_map(|subject| subject.server.as_ref().err()).map_or("no pods", String::as_str);
-    let voice = |subject: &Subject<'a>| MemberReport {
-        pod: subject.pod,
-        id: subject.server.as_ref().ok().and_then(|server| server.id.clone()),
-        role: subject.server.as_ref().map(|server| server.part).map_err(Clone::clone),
+pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a> {
+    let mut by_freshness: Vec<&Server> = probed_pods.iter().filter_map(|probed| probed.server.as_ref().ok()).collect();
+    by_freshness.sort_by_key(|server| (server.role != RaftRole::Leader, server.role == RaftRole::NoLeader));
+    let probe_error =
+        probed_pods.iter().find_map(|probed| probed.server.as_ref().err()).map_or("no pods", String::as_str);
+    let report = |probed: &ProbedPod<'a>| MemberReport {
+        pod: probed.pod,
+        id: probed.server.as_ref().ok().and_then(|server| server.id.clone()),
+        role: probed.server.as_ref().map(|server| server.role).map_err(Clone::clone),
     };
-    let members = match believed.first().map(|server| &server.listed) {
-        None => Known::unknown(silent),
+    let members = match by_freshness.first().map(|server| &server.listed) {
+        None => Known::unknown(probe_error),
         Some(Err(why)) => Known::unknown(why),
-        Some(Ok(listed)) => Known::Value(listed.iter().map(seat).collect()),
+        Some(Ok(listed)) => Known::Value(listed.iter().map(voting_member).collect()),
     };
-    VotingGroup { reports: probed_pods.iter().map(voice).collect(), members, role_names: &WORDS }
+    VotingGroup { reports: probed_pods.iter().map(report).collect(), members, role_names: &ROLE_NAMES }
 }
 
-fn seat((id, place): (&String, &String)) -> VotingMember {
+fn voting_member((id, address): (&String, &String)) -> VotingMember {
     VotingMember {
         id: id.clone(),
-        name: format!("server {id} ({})", host(place)),
-        is_voter: !place.contains(":observer"),
+        name: format!("server {id} ({})", host(address)),
+        is_voter: !address.contains(":observer"),
         reachable: Known::unknown("no pod of this StatefulSet"),
-        hosts: vec![host(place).to_owned()],
+        hosts: vec![host(address).to_owned()],
     }
 }
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let probed_pods = Subject::all(pods, outputs);
+    let probed_pods = ProbedPod::all(pods, outputs);
     let servers = || probed_pods.iter().filter_map(|probed| probed.server.as_ref().ok());
-    let silent = match servers().next() {
+    let probe_error = match servers().next() {
         Some(_) => Some("servers do not report it without a quorum"),
-        None => probed_pods.iter().find_map(|subject| subject.server.as_ref().err()).map(String::as_str),
+        None => probed_pods.iter().find_map(|probed| probed.server.as_ref().err()).map(String::as_str),
     };
-    let version = common_value(servers().filter_map(|server| server.version.as_deref()), silent);
-    let mut topology = ensemble(&probed_pods).topology(workload, version);
-    for (member, subject) in topology.members.iter_mut().zip(&probed_pods) {
-        if let Ok(server) = &subject.server {
+    let version = common_value(servers().filter_map(|server| server.version.as_deref()), probe_error);
+    let mut topology = voting_group(&probed_pods).topology(workload, version);
+    for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
+        if let Ok(server) = &probed.server {
             member.position.clone_from(&server.zxid);
             let sessions = server.clients.map(|unclassified| Sessions { unclassified, ..Sessions::default() });
             member.sessions = Known::or_unknown(sessions, "it does not serve clients");

@@ -11,46 +11,58 @@ pub(super) fn objections(
     member: &MemberVolumes<'_>,
     volume: &MemberVolume<'_>,
 ) -> Vec<Objection> {
-    let mut found = bound(volume);
+    let mut found = check_bound(volume);
     match volume.pinned_to {
-        Some(_) => found.extend(copied(situation, volume)),
-        None => found.extend(following(volume)),
+        Some(_) => found.extend(check_copyable(situation, volume)),
+        None => found.extend(check_reattachable(volume)),
     }
-    found.extend(shared(situation, member, volume));
+    found.extend(check_not_shared(situation, member, volume));
     found
 }
 
-fn no(code: &'static str, measured: String, limit: &str) -> Objection {
+fn permanent_objection(code: &'static str, measured: String, limit: &str) -> Objection {
     Objection::new(code, ObjectionKind::Permanent, measured, limit)
 }
 
-fn bound(held: &MemberVolume<'_>) -> Vec<Objection> {
-    let (claim, volume) = (held.claim, held.volume);
+fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
+    let (claim, volume) = (member_volume.claim, member_volume.volume);
     let mut found = Vec::new();
     if claim.phase != "Bound" || claim.meta.deleting.is_some() {
         let state = if claim.meta.deleting.is_some() { "terminating" } else { &claim.phase };
-        found.push(no("claim", format!("pvc/{} is {state}", claim.meta.name), "the PVC must be Bound"));
+        found.push(permanent_objection(
+            "claim",
+            format!("pvc/{} is {state}", claim.meta.name),
+            "the PVC must be Bound",
+        ));
     }
     if volume.phase != "Bound" {
-        found.push(no("volume", format!("pv/{} is {}", volume.meta.name, volume.phase), "the PV must be Bound"));
+        found.push(permanent_objection(
+            "volume",
+            format!("pv/{} is {}", volume.meta.name, volume.phase),
+            "the PV must be Bound",
+        ));
     }
     found
 }
 
 /// Reasons not to copy a volume.
-fn copied(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<Objection> {
+fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<Objection> {
     let claim = volume.claim;
     let name = &claim.meta.name;
     let mut found = Vec::new();
     if claim.volume_mode == "Block" {
-        found.push(no("block", format!("pvc/{name} is a block device"), "only file systems can be copied"));
+        found.push(permanent_objection(
+            "block",
+            format!("pvc/{name} is a block device"),
+            "only file systems can be copied",
+        ));
     }
     if claim.access_modes.iter().any(|mode| mode == "ReadWriteOncePod") {
         let limit = "a second pod must read the volume while the member runs";
-        found.push(no("accessMode", format!("pvc/{name} is ReadWriteOncePod"), limit));
+        found.push(permanent_objection("accessMode", format!("pvc/{name} is ReadWriteOncePod"), limit));
     }
     if let Some(condition) = claim.conditions.iter().find(|condition| condition.status == "True") {
-        found.push(no(
+        found.push(permanent_objection(
             "resize",
             format!("pvc/{name} has condition {}", condition.kind),
             "the PVC must not be resizing",
@@ -59,16 +71,16 @@ fn copied(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<Objection
     let template = situation.workload.claim_templates.iter().find(|template| template.name == volume.template);
     if template.is_some_and(|template| template.has_source) {
         let measured = format!("the template of pvc/{name} has a data source");
-        found.push(no("dataSource", measured, "the new volume must start empty"));
+        found.push(permanent_objection("dataSource", measured, "the new volume must start empty"));
     }
     let class = situation.snapshot.classes.iter().find(|class| Some(&class.meta.name) == claim.class.as_ref());
     match class {
-        None => found.push(no(
+        None => found.push(permanent_objection(
             "class",
             format!("the storage class of pvc/{name} does not exist"),
             "it must provision the new volume",
         )),
-        Some(class) if !class.waits_for_consumer => found.push(no(
+        Some(class) if !class.waits_for_consumer => found.push(permanent_objection(
             "class",
             format!("storage class {} has volumeBindingMode Immediate", class.meta.name),
             "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)",
@@ -79,15 +91,19 @@ fn copied(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<Objection
 }
 
 /// Reasons not to reattach a volume.
-fn following(volume: &MemberVolume<'_>) -> Option<Objection> {
+fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
     // The PV is not pinned to its node, but on another node the same path is another directory.
     (volume.volume.source == "hostPath").then(|| {
         let measured = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
-        no("hostPath", measured, "its data would stay on the old node")
+        permanent_objection("hostPath", measured, "its data would stay on the old node")
     })
 }
 
-fn shared(situation: &Situation<'_>, member: &MemberVolumes<'_>, volume: &MemberVolume<'_>) -> Option<Objection> {
+fn check_not_shared(
+    situation: &Situation<'_>,
+    member: &MemberVolumes<'_>,
+    volume: &MemberVolume<'_>,
+) -> Option<Objection> {
     let name = &volume.claim.meta.name;
     let others = situation.snapshot.pods.iter().filter(|pod| {
         pod.meta.namespace == volume.claim.meta.namespace
@@ -97,5 +113,5 @@ fn shared(situation: &Situation<'_>, member: &MemberVolumes<'_>, volume: &Member
     });
     let others: Vec<String> = others.map(|pod| pod.meta.name.clone()).collect();
     let measured = || format!("pvc/{name} is also used by {}", others.join(", "));
-    (!others.is_empty()).then(|| no("shared", measured(), "only one pod may use the volume"))
+    (!others.is_empty()).then(|| permanent_objection("shared", measured(), "only one pod may use the volume"))
 }

@@ -1,4 +1,4 @@
-//! Which nodes could run a member with its reattached volumes, as far as this can be seen without the scheduler.
+//! Approximates the scheduler: finds the nodes that could run a member with its reattached volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,42 +10,46 @@ use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
 /// The maximum number of nodes to list by name.
-const NAMES_TOLD: usize = 5;
+const MAX_LISTED_NAMES: usize = 5;
 
 /// The nodes that could run the member.
 pub(super) fn candidates<'a>(situation: &'a Situation<'_>, member: &MemberVolumes<'_>) -> Vec<&'a Node> {
-    let fits = |node: &&Node| !is_source(member, node) && against(situation, member, node).is_empty();
+    let fits = |node: &&Node| !is_source(member, node) && rejection_reasons(situation, member, node).is_empty();
     situation.snapshot.nodes.iter().filter(fits).collect()
 }
 
 /// The node given with `--to`, if the scheduler has no other choice.
-pub(super) fn only<'a>(named: Option<&'a Node>, candidates: &[&Node]) -> Option<&'a Node> {
-    named.filter(|named| candidates.iter().all(|node| node.meta.uid == named.meta.uid))
+pub(super) fn sole_candidate<'a>(requested_node: Option<&'a Node>, candidates: &[&Node]) -> Option<&'a Node> {
+    requested_node.filter(|requested_node| candidates.iter().all(|node| node.meta.uid == requested_node.meta.uid))
 }
 
 /// Refuses if no node could run the member, or if the scheduler could choose another one than that of `--to`.
 pub(super) fn objections(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
-    named: Option<&Node>,
+    requested_node: Option<&Node>,
 ) -> Vec<Objection> {
     let candidates = candidates(situation, member);
-    let Some(named) = named else {
+    let Some(requested_node) = requested_node else {
         return if candidates.is_empty() { rejected_nodes(situation, member) } else { Vec::new() };
     };
-    if is_source(member, named) {
-        return vec![target::already(member)];
+    if is_source(member, requested_node) {
+        return vec![target::already_on_node(member)];
     }
-    let name = &named.meta.name;
-    let mut found: Vec<Objection> = against(situation, member, named).iter().map(|why| unfit(name, why)).collect();
-    let others: Vec<String> =
-        candidates.iter().filter(|node| node.meta.uid != named.meta.uid).map(|node| node.meta.name.clone()).collect();
+    let name = &requested_node.meta.name;
+    let mut found: Vec<Objection> =
+        rejection_reasons(situation, member, requested_node).iter().map(|why| unsuitable_nodes(name, why)).collect();
+    let others: Vec<String> = candidates
+        .iter()
+        .filter(|node| node.meta.uid != requested_node.meta.uid)
+        .map(|node| node.meta.name.clone())
+        .collect();
     if !others.is_empty() {
         let measured = format!("{} could also run {}", name_list(&others), member.row.pod);
         let limit = format!("the scheduler must have no other choice than {name}");
         found.push(
             Objection::new("otherNode", ObjectionKind::Permanent, measured, limit)
-                .way_out("cordon the others during the migration, or omit --to")
+                .hint("cordon the others during the migration, or omit --to")
                 .allow("other-node"),
         );
     }
@@ -56,7 +60,7 @@ pub(super) fn objections(
 pub(super) fn rejected_nodes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let mut reasons: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for node in situation.snapshot.nodes.iter().filter(|node| !is_source(member, node)) {
-        for why in against(situation, member, node) {
+        for why in rejection_reasons(situation, member, node) {
             reasons.entry(why).or_default().push(node.meta.name.clone());
         }
     }
@@ -64,11 +68,11 @@ pub(super) fn rejected_nodes(situation: &Situation<'_>, member: &MemberVolumes<'
         let measured = format!("there is no node except {}", member.node.meta.name);
         return vec![Objection::new("target", ObjectionKind::Permanent, measured, "the member needs another node")];
     }
-    reasons.iter().map(|(why, nodes)| unfit(&name_list(nodes), why)).collect()
+    reasons.iter().map(|(why, nodes)| unsuitable_nodes(&name_list(nodes), why)).collect()
 }
 
 /// Refuses nodes that cannot run the member.
-pub(super) fn unfit(nodes: &str, why: &str) -> Objection {
+pub(super) fn unsuitable_nodes(nodes: &str, why: &str) -> Objection {
     Objection::new(
         "target",
         ObjectionKind::Permanent,
@@ -81,9 +85,9 @@ fn is_source(member: &MemberVolumes<'_>, node: &Node) -> bool {
     node.meta.uid == member.node.meta.uid
 }
 
-/// The reasons why a node cannot run the member, as fragments.
-fn against(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
-    let placing = &situation.workload.template.scheduling;
+/// The reasons why a node cannot run the member.
+fn rejection_reasons(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
+    let scheduling = &situation.workload.template.scheduling;
     let mut found = Vec::new();
     if !node.is_ready() {
         found.push("NotReady".to_owned());
@@ -95,45 +99,47 @@ fn against(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -
         found.push("being deleted".to_owned());
     }
     // Kubernetes adds these taints to nodes that are NotReady or cordoned: that is reported already.
-    let own = |key: &str| key.starts_with("node.kubernetes.io/") && (node.unschedulable || !node.is_ready());
-    let taints = node.taints.iter().filter(|taint| !placing.tolerates(taint) && !own(&taint.key));
+    let already_reported =
+        |key: &str| key.starts_with("node.kubernetes.io/") && (node.unschedulable || !node.is_ready());
+    let taints = node.taints.iter().filter(|taint| !scheduling.tolerates(taint) && !already_reported(&taint.key));
     found.extend(taints.map(|taint| format!("taint {} ({})", taint.key, taint.effect)));
-    if !placing.selects(node) {
+    if !scheduling.selects(node) {
         found.push("does not match the pod's node selector or affinity".to_owned());
     }
-    found.extend(too_near(situation, member, node));
-    found.extend(of_volumes(situation, member, node));
+    found.extend(anti_affinity_conflict(situation, member, node));
+    found.extend(volume_conflicts(situation, member, node));
     found
 }
 
 /// Finds a pod that anti-affinity keeps apart from the member.
-fn too_near(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Option<String> {
-    let (set, seen) = (situation.workload, situation.snapshot);
-    set.template.scheduling.anti_affinity.iter().find_map(|apart| {
-        let value = node.meta.labels.get(&apart.topology)?;
-        let near = |name: &NodeName| {
-            let same = |one: &Node| one.meta.name == name.0 && one.meta.labels.get(&apart.topology) == Some(value);
-            seen.nodes.iter().any(same)
+fn anti_affinity_conflict(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Option<String> {
+    let (set, snapshot) = (situation.workload, situation.snapshot);
+    set.template.scheduling.anti_affinity.iter().find_map(|term| {
+        let value = node.meta.labels.get(&term.topology)?;
+        let in_same_domain = |name: &NodeName| {
+            let same = |one: &Node| one.meta.name == name.0 && one.meta.labels.get(&term.topology) == Some(value);
+            snapshot.nodes.iter().any(same)
         };
         let is_other = |pod: &&Pod| {
             pod.meta.namespace == set.meta.namespace
                 && pod.meta.uid != member.pod.uid
                 && !matches!(pod.phase.as_str(), "Succeeded" | "Failed")
-                && apart.from.matches(&pod.meta.labels)
+                && term.from.matches(&pod.meta.labels)
         };
-        let other = seen.pods.iter().filter(is_other).find(|pod| pod.node.as_ref().is_some_and(near))?;
-        Some(format!("{} runs there, and anti-affinity keeps them apart ({})", other.meta.name, apart.topology))
+        let other = snapshot.pods.iter().filter(is_other).find(|pod| pod.node.as_ref().is_some_and(in_same_domain))?;
+        Some(format!("{} runs there, and anti-affinity keeps them apart ({})", other.meta.name, term.topology))
     })
 }
 
-/// The reasons why the reattached volumes cannot be used on a node, as fragments.
-pub(super) fn of_volumes(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
-    let out_of_reach = |volume: &MemberVolume<'_>| {
+/// The reasons why the reattached volumes cannot be used on a node.
+pub(super) fn volume_conflicts(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
+    let affinity_conflict = |volume: &MemberVolume<'_>| {
         let nodes = volume_nodes_hint(volume.volume, node)?;
         Some(format!("cannot use pv/{}, which is pinned to {nodes}", volume.volume.meta.name))
     };
-    let mut found: Vec<String> = member.reattached().filter_map(out_of_reach).collect();
-    let drivers: BTreeSet<&str> = member.reattached().filter_map(|held| driver(situation, member, held)).collect();
+    let mut found: Vec<String> = member.reattached().filter_map(affinity_conflict).collect();
+    let drivers: BTreeSet<&str> =
+        member.reattached().filter_map(|member_volume| driver(situation, member, member_volume)).collect();
     found.extend(drivers.into_iter().filter_map(|driver| attach_limit_reached(situation, member, node, driver)));
     found
 }
@@ -153,33 +159,34 @@ fn attach_limit_reached(
     node: &Node,
     name: &str,
 ) -> Option<String> {
-    let seen = situation.snapshot;
-    let drivers = seen.csi_nodes.iter().find(|one| one.meta.name == node.meta.name).map(|one| &one.drivers);
+    let snapshot = situation.snapshot;
+    let drivers = snapshot.csi_nodes.iter().find(|one| one.meta.name == node.meta.name).map(|one| &one.drivers);
     let Some(CsiDriver { limit, .. }) = drivers.into_iter().flatten().find(|one| one.name == name) else {
         return Some(format!("no CSI driver {name}"));
     };
     let limit = usize::try_from((*limit)?).ok()?;
-    let there: Vec<_> = seen.attachments.iter().filter(|one| one.driver == name && one.node == node.name()).collect();
-    let comes = |volume: &&MemberVolume<'_>| {
+    let attached: Vec<_> =
+        snapshot.attachments.iter().filter(|one| one.driver == name && one.node == node.name()).collect();
+    let needs_attaching = |volume: &&MemberVolume<'_>| {
         driver(situation, member, volume) == Some(name)
-            && !there.iter().any(|one| one.volume.as_ref() == Some(&volume.volume.name()))
+            && !attached.iter().any(|one| one.volume.as_ref() == Some(&volume.volume.name()))
     };
-    let more = member.reattached().filter(comes).count();
-    (there.len() + more > limit).then(|| format!("{} of {limit} volumes of {name} are attached", there.len()))
+    let more = member.reattached().filter(needs_attaching).count();
+    (attached.len() + more > limit).then(|| format!("{} of {limit} volumes of {name} are attached", attached.len()))
 }
 
 /// A note that the scheduler chooses the node.
-pub(super) fn chosen(candidates: &[&Node], member: &PodName) -> String {
-    let could: Vec<String> = candidates.iter().map(|node| node.meta.name.clone()).collect();
+pub(super) fn scheduler_note(candidates: &[&Node], member: &PodName) -> String {
+    let names: Vec<String> = candidates.iter().map(|node| node.meta.name.clone()).collect();
     format!(
         "the scheduler chooses the node, because only it knows the free resources: {} could run {member}",
-        name_list(&could)
+        name_list(&names)
     )
 }
 
 /// Lists names, only the first ones if there are many.
 pub(super) fn name_list(names: &[String]) -> String {
-    match names.split_at_checked(NAMES_TOLD) {
+    match names.split_at_checked(MAX_LISTED_NAMES) {
         Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
         Some(_) | None => list(names),
     }

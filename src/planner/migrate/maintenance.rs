@@ -1,4 +1,4 @@
-//! What the engine needs before and after the downtime of a member.
+//! The engine's steps before and after the downtime of a member.
 
 use super::MemberVolumes;
 use crate::analyze::report::PodState;
@@ -6,7 +6,7 @@ use crate::engine::{Maintenance, RemovalRequest};
 use crate::plan::{Check, Objection, Step, Undo};
 use crate::planner::Situation;
 
-/// What the engine needs before and after the downtime of a member.
+/// The engine's steps before and after the downtime of a member.
 pub(super) struct MaintenanceSteps {
     /// Steps before the node is cordoned, so that they are undone after it is uncordoned.
     pub(super) before: Vec<Step>,
@@ -18,23 +18,23 @@ pub(super) struct MaintenanceSteps {
 }
 
 impl MaintenanceSteps {
-    /// Asks the engine what it needs.
+    /// Gets the maintenance steps from the engine.
     pub(super) fn of(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Self {
         let request = maintenance_request(situation, member);
         let Maintenance { objections: _, mut before, rejoined_when, after } =
             situation.with_answers(|answers| situation.engine.prepare_maintenance(answers, &request));
         let healthy_when = all_healthy(situation, member);
         // If the member was not ready before, the undo does not wait for it.
-        let again = if member.row.state == PodState::Ready { healthy_when.clone() } else { Vec::new() };
-        let back = match before.first_mut() {
+        let healthy_after_undo = if member.row.state == PodState::Ready { healthy_when.clone() } else { Vec::new() };
+        let rejoined = match before.first_mut() {
             // The undo of the first step runs last, and waits for all members. Before that, a member may not be ready.
             Some(Step { undo: Undo::Reverse(last), .. }) => {
-                last.ensures.extend(again);
+                last.ensures.extend(healthy_after_undo);
                 rejoined_when
             }
-            Some(_) | None => again,
+            Some(_) | None => healthy_after_undo,
         };
-        Self { before, rejoined_when: back, healthy_when, after }
+        Self { before, rejoined_when: rejoined, healthy_when, after }
     }
 
     /// Returns the steps after the downtime. `wait` ends as soon as the member has rejoined. Its other checks move to the last step: the
@@ -60,8 +60,8 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
 /// Holds once all members are ready and have caught up, as far as the engine can tell.
 pub(super) fn all_healthy(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
     let request = maintenance_request(situation, member);
-    let back = situation.with_answers(|answers| situation.engine.removal(answers, &request)).rejoined_when;
-    std::iter::once(Check::Ready { ordinals: situation.workload.replicas }).chain(back).collect()
+    let rejoined = situation.with_answers(|answers| situation.engine.removal(answers, &request)).rejoined_when;
+    std::iter::once(Check::Ready { ordinals: situation.workload.replicas }).chain(rejoined).collect()
 }
 
 fn maintenance_request<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<'_>) -> RemovalRequest<'s> {

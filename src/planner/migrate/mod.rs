@@ -20,7 +20,7 @@ mod volumes;
 
 use jiff::Timestamp;
 
-use super::objections::{node_off_unconfirmed, overruled};
+use super::objections::{node_off_unconfirmed, without_overridden};
 use super::{Refusal, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, PodName};
 use crate::plan::{
@@ -30,7 +30,7 @@ use crate::plan::{
 pub use finish::finish;
 use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;
-pub(super) use objections::objections_now;
+pub(super) use objections::recheck;
 pub(super) use reattached::is_reattached;
 pub use strategy::Strategy;
 pub(super) use unreachable::is_unreachable;
@@ -39,8 +39,8 @@ use volumes::{MemberVolume, MemberVolumes};
 /// Time that a member may need to become ready, in seconds.
 const START_SECONDS: u64 = 600;
 
-/// The same as a timeout.
-const START_LIMIT: Limit = Limit::seconds(START_SECONDS);
+/// [`START_SECONDS`] as a step timeout.
+const START_TIMEOUT: Limit = Limit::seconds(START_SECONDS);
 
 /// The default grace period of a pod, in seconds.
 const DEFAULT_GRACE_SECONDS: u64 = 30;
@@ -62,7 +62,7 @@ pub struct Migrate {
     /// The maximum downtime for copying the last changes, in seconds.
     pub max_downtime_seconds: u64,
     /// How long to retry an eviction that a PDB refuses.
-    pub evict_limit: Option<Limit>,
+    pub evict_timeout: Option<Limit>,
     /// The image of the copy pods; `None` for that of the member.
     pub image: Option<String>,
     /// The bandwidth limit, in bytes per second.
@@ -77,48 +77,53 @@ pub struct Migrate {
 /// If any check refuses it.
 pub fn migrate(
     situation: &Situation<'_>,
-    member: &PodName,
-    wanted: &Migrate,
+    pod_name: &PodName,
+    request: &Migrate,
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
-    let refused = |objections| Refusal { wanted: format!("{}, migrate {member}", situation.display()), objections };
-    let holding = MemberVolumes::of(situation, member).map_err(|objection| refused(vec![objection]))?;
-    let found = strategy::objections(&holding, wanted.strategy);
+    let refused =
+        |objections| Refusal { operation: format!("{}, migrate {pod_name}", situation.display()), objections };
+    let member = MemberVolumes::of(situation, pod_name).map_err(|objection| refused(vec![objection]))?;
+    let found = strategy::objections(&member, request.strategy);
     if !found.is_empty() {
         return Err(refused(found));
     }
-    let to = target::choose(situation, &holding, wanted.to.as_ref()).map_err(refused)?;
-    let empty = wanted.strategy == Strategy::Rebuild;
-    let manner = MoveKind::of(&holding, empty);
-    let mut found = objections::objections(situation, &holding, to, manner, &wanted.allowed);
-    if !manner.off && !empty {
-        found.extend(maintenance::objections(situation, &holding));
+    let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
+    let empty = request.strategy == Strategy::Rebuild;
+    let move_kind = MoveKind::of(&member, empty);
+    let mut found = objections::objections(situation, &member, to, move_kind, &request.allowed);
+    if !move_kind.node_off && !empty {
+        found.extend(maintenance::objections(situation, &member));
     }
     if let (Destination::Node(target), false) = (to, empty) {
-        found.extend(copy::objections(&holding, target));
+        found.extend(copy::objections(&member, target));
     }
     if !found.is_empty() {
         return Err(refused(found));
     }
     let MoveSteps { to, summary, notes, confirmations, write_pause, steps } = match to {
-        Destination::Node(target) if empty => rebuild::plan_rebuild(situation, &holding, target, wanted),
-        Destination::Node(target) => copy::plan_copy(situation, &holding, target, wanted),
-        Destination::Free(named) if manner.off => {
-            out_of_service::plan_out_of_service(situation, &holding, named, wanted)
+        Destination::Node(target) if empty => rebuild::plan_rebuild(situation, &member, target, request),
+        Destination::Node(target) => copy::plan_copy(situation, &member, target, request),
+        Destination::SchedulerChoice(requested_node) if move_kind.node_off => {
+            out_of_service::plan_out_of_service(situation, &member, requested_node, request)
         }
-        Destination::Free(named) => reattach::plan_reattach(situation, &holding, named, wanted),
+        Destination::SchedulerChoice(requested_node) => {
+            reattach::plan_reattach(situation, &member, requested_node, request)
+        }
     };
-    if !confirmations.is_empty() && !wanted.interactive {
+    if !confirmations.is_empty() && !request.interactive {
         let limit = "the node must be off: a pod that still runs would write to a detached volume";
-        let unsaid =
-            overruled(vec![node_off_unconfirmed(&holding.node.meta.name, member.as_str(), limit)], &wanted.allowed);
-        if !unsaid.is_empty() {
-            return Err(refused(unsaid));
+        let unconfirmed = without_overridden(
+            vec![node_off_unconfirmed(&member.node.meta.name, pod_name.as_str(), limit)],
+            &request.allowed,
+        );
+        if !unconfirmed.is_empty() {
+            return Err(refused(unconfirmed));
         }
     }
-    let goal = Goal::Migrate { pod: member.clone(), from: holding.node.name(), to, empty };
-    Ok(Plan { summary, notes, confirmations, write_pause, steps, ..situation.plan(id, now, goal, &wanted.allowed) })
+    let goal = Goal::Migrate { pod: pod_name.clone(), from: member.node.name(), to, empty };
+    Ok(Plan { summary, notes, confirmations, write_pause, steps, ..situation.plan(id, now, goal, &request.allowed) })
 }
 
 /// The target of a migration.
@@ -127,7 +132,7 @@ enum Destination<'a> {
     /// This node, because volumes are copied to it.
     Node(&'a Node),
     /// The scheduler chooses, because all volumes are reattached; with the node of `--to`, if it can only choose that one.
-    Free(Option<&'a Node>),
+    SchedulerChoice(Option<&'a Node>),
 }
 
 /// The parts of a plan that depend on how the volumes are migrated.
@@ -140,7 +145,7 @@ struct MoveSteps {
     steps: Vec<Step>,
 }
 
-fn cordon(member: &MemberVolumes<'_>, well: Vec<Check>) -> Step {
+fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
     let node = Pin::of(&member.node.meta);
     let is = |cordoned| Check::Cordoned { node: node.clone(), cordoned };
     let effect = |cordoned| Effect::Cordon { node: node.clone(), cordoned };
@@ -150,24 +155,24 @@ fn cordon(member: &MemberVolumes<'_>, well: Vec<Check>) -> Step {
         effect: effect(true),
         applied_when: AppliedWhen::Observed(is(true)),
         ensures: Vec::new(),
-        undo: Undo::by(effect(false), AppliedWhen::Observed(is(false)), well),
-        limit: START_LIMIT,
+        undo: Undo::by(effect(false), AppliedWhen::Observed(is(false)), healthy_when),
+        limit: START_TIMEOUT,
     }
 }
 
 /// Time that the member's pod may need to stop, in seconds.
-fn end_seconds(situation: &Situation<'_>) -> u64 {
+fn pod_stop_seconds(situation: &Situation<'_>) -> u64 {
     let grace = situation.workload.template.grace_seconds.and_then(|seconds| u64::try_from(seconds).ok());
     grace.unwrap_or(DEFAULT_GRACE_SECONDS) + SLACK_SECONDS
 }
 
-/// Evicts the member's pod; `again` says what happens to it if the step is undone.
+/// Evicts the member's pod; `undo_note` explains why the step needs no undo.
 fn evict(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     to: Option<NodeName>,
-    wanted: &Migrate,
-    again: &str,
+    request: &Migrate,
+    undo_note: &str,
 ) -> Step {
     Step {
         when: When::Always,
@@ -176,40 +181,40 @@ fn evict(
         applied_when: AppliedWhen::Observed(Check::PodGone { pod: member.pod.clone() }),
         // The next step waits for the deletion, with a timeout of its own.
         ensures: Vec::new(),
-        undo: Undo::NotNeeded { why: again.to_owned() },
-        limit: wanted.evict_limit.unwrap_or_else(|| Limit::seconds(end_seconds(situation))),
+        undo: Undo::NotNeeded { why: undo_note.to_owned() },
+        limit: request.evict_timeout.unwrap_or_else(|| Limit::seconds(pod_stop_seconds(situation))),
     }
 }
 
 /// A note that the node stays cordoned.
-fn stays_cordoned(member: &MemberVolumes<'_>) -> String {
+fn stays_cordoned_note(member: &MemberVolumes<'_>) -> String {
     let source = &member.node.meta.name;
     format!("{source} stays cordoned: run `kubectl uncordon {source}` when it may accept pods again")
 }
 
-/// Notes on what is lost or must not be done.
-fn ephemeral_volume_notes(situation: &Situation<'_>, holding: &MemberVolumes<'_>) -> Vec<String> {
-    let member = &holding.row.pod;
+/// Notes on lost emptyDir data, the PVC retention policy and closed sessions.
+fn ephemeral_volume_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
+    let pod_name = &member.row.pod;
     let volumes = situation.workload.template.ephemeral_volumes.iter();
     let empty = volumes
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
-        .map(|volume| format!("the data of {member} in emptyDir {} is deleted with the pod, as always", volume.name));
+        .map(|volume| format!("the data of {pod_name} in emptyDir {} is deleted with the pod, as always", volume.name));
     let mut notes: Vec<String> = empty.collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
         notes.push("do not change the replicas during the migration: whenScaled is Delete".to_owned());
     }
-    if holding.row.sessions.value().is_some_and(|sessions| sessions.total() > 0) {
-        notes.push(format!("client sessions on {member} end"));
+    if member.row.sessions.value().is_some_and(|sessions| sessions.total() > 0) {
+        notes.push(format!("client sessions on {pod_name} end"));
     }
     notes
 }
 
 /// Notes on the volumes that are reattached.
-fn reattach_notes(situation: &Situation<'_>, holding: &MemberVolumes<'_>) -> Vec<String> {
-    let source = &holding.node.meta.name;
-    let note = |held: &MemberVolume<'_>| {
-        let (claim, volume) = (&held.claim.meta.name, &held.volume.meta.name);
-        match holding.attachment(situation, held) {
+fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
+    let source = &member.node.meta.name;
+    let note = |member_volume: &MemberVolume<'_>| {
+        let (claim, volume) = (&member_volume.claim.meta.name, &member_volume.volume.meta.name);
+        match member.attachment(situation, member_volume) {
             Some(attachment) => format!(
                 "pvc/{claim} is reattached: {} detaches pv/{volume} from {source}, and attaches it to the new node",
                 attachment.driver
@@ -219,5 +224,5 @@ fn reattach_notes(situation: &Situation<'_>, holding: &MemberVolumes<'_>) -> Vec
             }
         }
     };
-    holding.reattached().map(note).collect()
+    member.reattached().map(note).collect()
 }

@@ -5,28 +5,28 @@ use crate::analyze::report::{PodState, Safe};
 use crate::model::{EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
 use crate::plan::{Goal, Objection, ObjectionKind, Plan};
 use crate::planner::Situation;
-use crate::planner::objections::{autoscalers, deleting, overruled, rollout};
+use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout, without_overridden};
 
 /// Reasons in the `SAFE` column of `status` that do not matter here: the migration itself cordons the node, and has its own checks for a
 /// member that is already down.
-const OF_ANOTHER_KIND: &[&str] = &["node", "alreadyDown"];
+const IGNORED_BLOCKERS: &[&str] = &["node", "alreadyDown"];
 
 /// Reasons that only mean that clients wait.
-const CLIENTS_WAIT: &[&str] = &["primary", "lastCopy"];
+const DOWNTIME_BLOCKERS: &[&str] = &["primary", "lastCopy"];
 
-/// What happens to a member's volumes, and whether its node is off.
+/// The properties of a migration that select its checks.
 #[derive(Clone, Copy)]
 pub(super) struct MoveKind {
     /// The volumes are not moved: the member starts with empty ones, and resyncs.
     pub(super) empty: bool,
     /// The node is down: no step waits for its kubelet.
-    pub(super) off: bool,
+    pub(super) node_off: bool,
 }
 
 impl MoveKind {
-    /// Derives it from the state of the node, and from whether the member starts with empty volumes.
+    /// A copy needs the source node, so only a rebuild or a reattach can treat it as off.
     pub(super) fn of(member: &MemberVolumes<'_>, empty: bool) -> Self {
-        Self { empty, off: !member.node.is_ready() && (empty || member.all_reattach()) }
+        Self { empty, node_off: !member.node.is_ready() && (empty || member.all_reattach()) }
     }
 }
 
@@ -35,62 +35,62 @@ pub(super) fn objections(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
     to: Destination<'_>,
-    manner: MoveKind,
+    move_kind: MoveKind,
     allowed: &[String],
 ) -> Vec<Objection> {
     let mut found = Vec::new();
-    found.extend(deleting(situation));
-    found.extend(owner(situation));
-    found.extend(autoscalers(situation, "the replicas must not change during the migration"));
-    found.extend(rollout(situation));
-    found.extend(on_delete(situation));
-    found.extend(tolerations(situation, to, manner));
-    found.extend(host_paths(situation));
+    found.extend(check_not_deleting(situation));
+    found.extend(check_owner(situation));
+    found.extend(check_autoscalers(situation, "the replicas must not change during the migration"));
+    found.extend(check_rollout(situation));
+    found.extend(check_update_strategy(situation));
+    found.extend(check_tolerations(situation, to, move_kind));
+    found.extend(check_host_paths(situation));
     found.extend(match to {
         Destination::Node(target) => target::objections(situation, member, target),
-        Destination::Free(named) => fit::objections(situation, member, named),
+        Destination::SchedulerChoice(requested_node) => fit::objections(situation, member, requested_node),
     });
-    found.extend(target::leaving(member));
+    found.extend(target::source_objections(member));
     found.extend(member.volumes.iter().flat_map(|volume| claims::objections(situation, member, volume)));
-    if manner.empty {
+    if move_kind.empty {
         found.extend(rebuild::objections(situation, member));
     }
-    if manner.off {
+    if move_kind.node_off {
         found.extend(unreachable::objections(situation, member));
     } else {
-        found.extend((!member.node.is_ready()).then(|| target::down(member)));
-        found.extend(state(member));
-        found.extend(budgets(situation));
-        found.extend(safety(situation, member));
+        found.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
+        found.extend(check_ready(member));
+        found.extend(check_pdb_overlap(situation));
+        found.extend(check_safe_to_stop(situation, member));
     }
-    overruled(found, allowed)
+    without_overridden(found, allowed)
 }
 
 /// Runs all checks again, immediately before the member is taken down.
-pub(in crate::planner) fn objections_now(
+pub(in crate::planner) fn recheck(
     situation: &Situation<'_>,
-    member: &PodName,
+    pod_name: &PodName,
     to: Option<&NodeName>,
     plan: &Plan,
 ) -> Vec<Objection> {
-    let holding = match MemberVolumes::of(situation, member) {
-        Ok(holding) => holding,
+    let member = match MemberVolumes::of(situation, pod_name) {
+        Ok(member) => member,
         Err(objection) => return vec![objection],
     };
-    match (target::choose(situation, &holding, to), to) {
+    match (target::choose(situation, &member, to), to) {
         (Ok(Destination::Node(_)), None) => {
-            let measured = format!("volumes of {member} are now pinned to its node");
+            let measured = format!("volumes of {pod_name} are now pinned to its node");
             vec![Objection::new("volume", ObjectionKind::Permanent, measured, "the new node must be able to use them")]
         }
         (Ok(destination), _) => {
             let empty = matches!(plan.goal, Goal::Migrate { empty: true, .. });
-            objections(situation, &holding, destination, MoveKind::of(&holding, empty), &plan.overrides)
+            objections(situation, &member, destination, MoveKind::of(&member, empty), &plan.overrides)
         }
         (Err(objections), _) => objections,
     }
 }
 
-fn owner(situation: &Situation<'_>) -> Option<Objection> {
+fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && !owner.delivers)?;
     Some(
         Objection::new(
@@ -103,45 +103,48 @@ fn owner(situation: &Situation<'_>) -> Option<Objection> {
     )
 }
 
-fn on_delete(situation: &Situation<'_>) -> Option<Objection> {
+fn check_update_strategy(situation: &Situation<'_>) -> Option<Objection> {
     let other = match &situation.workload.update {
         UpdateStrategy::RollingUpdate { .. } => return None,
         UpdateStrategy::OnDelete => "OnDelete",
         UpdateStrategy::Other(name) => name.as_str(),
     };
-    let is_new = situation.report.head.update_revision.is_empty();
-    let limit =
-        if is_new { "its current revision must be known" } else { "the pod must return with the same revision" };
+    let revision_unknown = situation.report.head.update_revision.is_empty();
+    let limit = if revision_unknown {
+        "its current revision must be known"
+    } else {
+        "the pod must return with the same revision"
+    };
     Some(
         Objection::new("onDelete", ObjectionKind::Permanent, format!("the update strategy is {other}"), limit)
-            .way_out("check that there is no newer revision: a pod that is created again gets the newest one")
+            .hint("check that there is no newer revision: a pod that is created again gets the newest one")
             .allow("on-delete"),
     )
 }
 
 /// The cordon must keep the pod off its old node: during a copy until the PVCs have their new volumes, otherwise for good.
-fn tolerations(situation: &Situation<'_>, to: Destination<'_>, manner: MoveKind) -> Option<Objection> {
-    let placing = &situation.workload.template.scheduling;
+fn check_tolerations(situation: &Situation<'_>, to: Destination<'_>, move_kind: MoveKind) -> Option<Objection> {
+    let scheduling = &situation.workload.template.scheduling;
     // A node that is off is not cordoned: nothing can start on it.
-    if manner.off {
+    if move_kind.node_off {
         return None;
     }
-    let (bears, measured, limit) = match to {
+    let (tolerates, measured, limit) = match to {
         Destination::Node(_) => (
-            placing.tolerates_everything(),
+            scheduling.tolerates_everything(),
             "its pods tolerate all taints",
             "taints must keep the member off its node while the last changes are copied",
         ),
-        Destination::Free(_) => (
-            placing.tolerates_cordon(),
+        Destination::SchedulerChoice(_) => (
+            scheduling.tolerates_cordon(),
             "its pods tolerate the taint of a cordoned node",
             "the cordon must keep the member off its old node",
         ),
     };
-    bears.then(|| Objection::new("tolerations", ObjectionKind::Permanent, measured, limit))
+    tolerates.then(|| Objection::new("tolerations", ObjectionKind::Permanent, measured, limit))
 }
 
-fn host_paths(situation: &Situation<'_>) -> Vec<Objection> {
+fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
     let volumes = situation.workload.template.ephemeral_volumes.iter();
     let paths = volumes.filter(|volume| volume.kind == EphemeralKind::HostPath);
     paths
@@ -157,23 +160,22 @@ fn host_paths(situation: &Situation<'_>) -> Vec<Objection> {
         .collect()
 }
 
-fn state(member: &MemberVolumes<'_>) -> Option<Objection> {
+fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
     (member.row.state != PodState::Ready).then(|| {
         let measured = format!("{} is not ready", member.row.pod);
         Objection::new("notReady", ObjectionKind::Transient, measured, "only a ready member is migrated")
-            .way_out("fix it first, unless it cannot start on its current node")
+            .hint("fix it first, unless it cannot start on its current node")
             .allow("not-ready")
     })
 }
 
-fn budgets(situation: &Situation<'_>) -> Option<Objection> {
+fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {
     let set = situation.workload;
-    let over = |budget: &&Pdb| {
-        budget.meta.namespace == set.meta.namespace
-            && budget.has_selector
-            && budget.selector.matches(&set.template.labels)
+    let covers_pods = |pdb: &&Pdb| {
+        pdb.meta.namespace == set.meta.namespace && pdb.has_selector && pdb.selector.matches(&set.template.labels)
     };
-    let names: Vec<&str> = situation.snapshot.budgets.iter().filter(over).map(|one| one.meta.name.as_str()).collect();
+    let names: Vec<&str> =
+        situation.snapshot.pdbs.iter().filter(covers_pods).map(|one| one.meta.name.as_str()).collect();
     (names.len() > 1).then(|| {
         Objection::new(
             "budget",
@@ -185,27 +187,27 @@ fn budgets(situation: &Situation<'_>) -> Option<Objection> {
 }
 
 /// The reasons in the `SAFE` column of `status` against taking the member down.
-fn safety(situation: &Situation<'_>, holding: &MemberVolumes<'_>) -> Vec<Objection> {
-    let (holds, weight) = match &holding.row.safe {
+fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
+    let (blockers, kind) = match &member.row.safe {
         Safe::Yes => return Vec::new(),
-        Safe::No(holds) => (holds, ObjectionKind::Permanent),
-        Safe::Unknown(holds) => (holds, ObjectionKind::Unknown),
+        Safe::No(blockers) => (blockers, ObjectionKind::Permanent),
+        Safe::Unknown(blockers) => (blockers, ObjectionKind::Unknown),
     };
-    let member = &holding.row.pod;
-    let found = holds.iter().filter(|hold| !OF_ANOTHER_KIND.contains(&hold.code)).map(|hold| {
+    let pod_name = &member.row.pod;
+    let found = blockers.iter().filter(|blocker| !IGNORED_BLOCKERS.contains(&blocker.code)).map(|blocker| {
         let objection = Objection::new(
             "unsafe",
-            weight,
-            format!("{member}: {}", hold.why),
+            kind,
+            format!("{pod_name}: {}", blocker.why),
             "the other members must work without it while it is down",
         );
-        let objection = match &hold.next {
-            Some(next) => objection.way_out(format!("`{next}`")),
-            None if hold.code == "primary" => objection.way_out("run a switchover first: `kubectl stateful promote`"),
+        let objection = match &blocker.next {
+            Some(next) => objection.hint(format!("`{next}`")),
+            None if blocker.code == "primary" => objection.hint("run a switchover first: `kubectl stateful promote`"),
             None => objection,
         };
-        match hold.code {
-            code if CLIENTS_WAIT.contains(&code) => objection.allow("downtime"),
+        match blocker.code {
+            code if DOWNTIME_BLOCKERS.contains(&code) => objection.allow("downtime"),
             // With a known engine, the role must be determined: it cannot be overridden.
             "roleUnknown" if situation.report.head.engine.engine == "generic" => objection.allow("unknown-role"),
             _ => objection,

@@ -1,8 +1,8 @@
 //! The plan of a member whose volumes are all reattached: its node is cordoned, it is evicted, and the scheduler chooses another node.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, end_seconds, ephemeral_volume_notes,
-    evict, fit, reattach_notes, stays_cordoned,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, ephemeral_volume_notes, evict, fit,
+    pod_stop_seconds, reattach_notes, stays_cordoned_note,
 };
 use crate::model::Node;
 use crate::phrase::list;
@@ -15,34 +15,34 @@ const ATTACH_SECONDS: u64 = 600;
 /// Plans the migration of a member whose volumes are all reattached.
 pub(super) fn plan_reattach(
     situation: &Situation<'_>,
-    holding: &MemberVolumes<'_>,
-    named: Option<&Node>,
-    wanted: &Migrate,
+    member: &MemberVolumes<'_>,
+    requested_node: Option<&Node>,
+    request: &Migrate,
 ) -> MoveSteps {
-    let (source, member) = (&holding.node.meta.name, &holding.row.pod);
-    let candidates = fit::candidates(situation, holding);
-    let only = fit::only(named, &candidates);
-    let mut away = MaintenanceSteps::of(situation, holding);
-    let mut steps = std::mem::take(&mut away.before);
-    if !holding.node.unschedulable {
-        steps.push(cordon(holding, away.rejoined_when.clone()));
+    let (source, pod_name) = (&member.node.meta.name, &member.row.pod);
+    let candidates = fit::candidates(situation, member);
+    let only = fit::sole_candidate(requested_node, &candidates);
+    let mut maintenance = MaintenanceSteps::of(situation, member);
+    let mut steps = std::mem::take(&mut maintenance.before);
+    if !member.node.unschedulable {
+        steps.push(cordon(member, maintenance.rejoined_when.clone()));
     }
     let first = steps.len();
-    let again = "the StatefulSet creates it again, and the scheduler chooses its node";
-    steps.push(evict(situation, holding, named.map(Node::name), wanted, again));
-    let mut wait = wait(situation, holding, only, away.healthy_when.clone());
-    let after = away.after(&mut wait);
+    let undo_note = "the StatefulSet creates it again, and the scheduler chooses its node";
+    steps.push(evict(situation, member, requested_node.map(Node::name), request, undo_note));
+    let mut wait = wait_reattached_step(situation, member, only, maintenance.healthy_when.clone());
+    let after = maintenance.after(&mut wait);
     steps.extend(std::iter::once(wait).chain(after));
     let pause = WritePause { first, last: first + 1, batch_from: None };
-    let mut notes = reattach_notes(situation, holding);
-    notes.push(fit::chosen(&candidates, member));
-    notes.extend(ignored_flags_note(wanted));
-    notes.push(stays_cordoned(holding));
-    notes.extend(ephemeral_volume_notes(situation, holding));
+    let mut notes = reattach_notes(situation, member);
+    notes.push(fit::scheduler_note(&candidates, pod_name));
+    notes.extend(ignored_flags_note(request));
+    notes.push(stays_cordoned_note(member));
+    notes.extend(ephemeral_volume_notes(situation, member));
     MoveSteps {
         to: only.map(Node::name),
         summary: format!(
-            "Only {member} is down: while it stops and starts, and while its volumes are detached from {source} and \
+            "Only {pod_name} is down: while it stops and starts, and while its volumes are detached from {source} and \
              attached to its new node. Nothing is copied."
         ),
         notes,
@@ -53,30 +53,32 @@ pub(super) fn plan_reattach(
 }
 
 /// A note on flags that only matter for copies.
-pub(super) fn ignored_flags_note(wanted: &Migrate) -> Option<String> {
-    let asked = wanted.image.is_some() || wanted.bytes_per_second.is_some() || wanted.verify_all;
-    asked.then(|| "nothing is copied: --helper-image, --bwlimit and --verify have no effect".to_owned())
+pub(super) fn ignored_flags_note(request: &Migrate) -> Option<String> {
+    let has_copy_flags = request.image.is_some() || request.bytes_per_second.is_some() || request.verify_all;
+    has_copy_flags.then(|| "nothing is copied: --helper-image, --bwlimit and --verify have no effect".to_owned())
 }
 
 /// Waits for the member on another node. Detaching is never forced: the old node might still write to the volume.
-pub(super) fn wait(
+pub(super) fn wait_reattached_step(
     situation: &Situation<'_>,
-    holding: &MemberVolumes<'_>,
+    member: &MemberVolumes<'_>,
     only: Option<&Node>,
-    well: Vec<Check>,
+    healthy_when: Vec<Check>,
 ) -> Step {
-    let member = &holding.row.pod;
-    let place = only.map_or_else(|| "another node".to_owned(), |node| node.meta.name.clone());
-    let followed = holding.reattached_check(situation, only.map(Node::name));
+    let pod_name = &member.row.pod;
+    let destination = only.map_or_else(|| "another node".to_owned(), |node| node.meta.name.clone());
+    let reattached = member.reattached_check(situation, only.map(Node::name));
     let replicas = Check::Replicas { are: situation.workload.replicas };
-    let claims: Vec<String> = holding.volumes.iter().map(|volume| volume.claim.meta.name.clone()).collect();
+    let claims: Vec<String> = member.volumes.iter().map(|volume| volume.claim.meta.name.clone()).collect();
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: Effect::Wait { words: format!("wait for {member} to be ready on {place} with {}", list(&claims)) },
+        effect: Effect::Wait {
+            description: format!("wait for {pod_name} to be ready on {destination} with {}", list(&claims)),
+        },
         applied_when: AppliedWhen::Idempotent,
-        ensures: [followed, replicas].into_iter().chain(well).collect(),
-        undo: Undo::NotNeeded { why: format!("{member} stays on its new node") },
-        limit: Limit::seconds(end_seconds(situation) + ATTACH_SECONDS + START_SECONDS),
+        ensures: [reattached, replicas].into_iter().chain(healthy_when).collect(),
+        undo: Undo::NotNeeded { why: format!("{pod_name} stays on its new node") },
+        limit: Limit::seconds(pod_stop_seconds(situation) + ATTACH_SECONDS + START_SECONDS),
     }
 }

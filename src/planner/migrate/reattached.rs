@@ -13,8 +13,8 @@ pub(in crate::planner) fn is_reattached(
     to: Option<&NodeName>,
     volumes: &[Pin],
 ) -> Verdict {
-    let seen = situation.snapshot;
-    if let Some(gap) = seen.gap(Resource::Pods) {
+    let snapshot = situation.snapshot;
+    if let Some(gap) = snapshot.gap(Resource::Pods) {
         return Verdict::unknown(format!("pods are unknown ({})", gap.why));
     }
     let name = &before.name;
@@ -26,7 +26,7 @@ pub(in crate::planner) fn is_reattached(
     }
     let Some(node) = &pod.node else {
         let scheduled = pod.condition("PodScheduled").map(|condition| condition.message.as_str());
-        return Verdict::not_yet(format!("{name} is not scheduled yet{}", aside(scheduled)));
+        return Verdict::not_yet(format!("{name} is not scheduled yet{}", in_parentheses(scheduled)));
     };
     if node.0 == from.name {
         return Verdict::broken(format!("{name} is on {node} again: another user or controller made it schedulable"));
@@ -36,36 +36,39 @@ pub(in crate::planner) fn is_reattached(
             "{name} is on {node}, not on {to}: another user or controller made it schedulable"
         ));
     }
-    if let Some(gap) = seen.gap(Resource::Attachments).filter(|_| !volumes.is_empty()) {
+    if let Some(gap) = snapshot.gap(Resource::Attachments).filter(|_| !volumes.is_empty()) {
         return Verdict::unknown(format!("VolumeAttachments are unknown ({})", gap.why));
     }
-    let attached = volumes.iter().map(|volume| attached(seen, volume, from, node));
-    attached.fold(Verdict::Holds, Verdict::and).and(ready(pod, node))
+    let attached = volumes.iter().map(|volume| is_attachment_moved(snapshot, volume, from, node));
+    attached.fold(Verdict::Holds, Verdict::and).and(is_ready_on(pod, node))
 }
 
 /// Whether a volume is detached from one node and attached to another.
-fn attached(seen: &Snapshot, volume: &Pin, from: &Pin, to: &NodeName) -> Verdict {
-    let on = |node: &str| {
-        let mut of_it = seen.attachments.iter().filter(|one| one.volume.as_ref().is_some_and(|it| it.0 == volume.name));
-        of_it.find(|one| one.node.0 == node)
+fn is_attachment_moved(snapshot: &Snapshot, volume: &Pin, from: &Pin, to: &NodeName) -> Verdict {
+    let attachment_on = |node: &str| {
+        let mut attachments =
+            snapshot.attachments.iter().filter(|one| one.volume.as_ref().is_some_and(|it| it.0 == volume.name));
+        attachments.find(|one| one.node.0 == node)
     };
     let name = &volume.name;
-    if let Some(old) = on(&from.name) {
-        let said = aside(old.problem.as_deref());
+    if let Some(old) = attachment_on(&from.name) {
+        let detail = in_parentheses(old.problem.as_deref());
         return Verdict::not_yet(if old.meta.deleting.is_some() {
-            format!("pv/{name} is being detached from {}{said}", from.name)
+            format!("pv/{name} is being detached from {}{detail}", from.name)
         } else {
-            format!("pv/{name} is still attached to {}, and not yet to {to} (Multi-Attach){said}", from.name)
+            format!("pv/{name} is still attached to {}, and not yet to {to} (Multi-Attach){detail}", from.name)
         });
     }
-    match on(to.as_str()) {
+    match attachment_on(to.as_str()) {
         Some(new) if new.attached => Verdict::Holds,
-        Some(new) => Verdict::not_yet(format!("pv/{name} is being attached to {to}{}", aside(new.problem.as_deref()))),
+        Some(new) => {
+            Verdict::not_yet(format!("pv/{name} is being attached to {to}{}", in_parentheses(new.problem.as_deref())))
+        }
         None => Verdict::not_yet(format!("pv/{name} is not attached to {to} yet")),
     }
 }
 
-fn ready(pod: &Pod, node: &NodeName) -> Verdict {
+fn is_ready_on(pod: &Pod, node: &NodeName) -> Verdict {
     if pod.is_ready() {
         return Verdict::Holds;
     }
@@ -73,10 +76,10 @@ fn ready(pod: &Pod, node: &NodeName) -> Verdict {
         Phase::Waiting { reason, .. } => Some(reason.as_str()),
         Phase::Running { .. } | Phase::Ended(_) | Phase::Unknown => None,
     });
-    Verdict::not_yet(format!("{} is starting on {node}{}", pod.meta.name, aside(waiting)))
+    Verdict::not_yet(format!("{} is starting on {node}{}", pod.meta.name, in_parentheses(waiting)))
 }
 
 /// A reported reason in parentheses, if there is one.
-fn aside(said: Option<&str>) -> String {
-    said.filter(|said| !said.is_empty()).map(|said| format!(" ({said})")).unwrap_or_default()
+fn in_parentheses(detail: Option<&str>) -> String {
+    detail.filter(|detail| !detail.is_empty()).map(|detail| format!(" ({detail})")).unwrap_or_default()
 }

@@ -23,31 +23,31 @@ pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<
     match strategy {
         Strategy::Auto => Vec::new(),
         Strategy::Reattach => {
-            let cannot = |held: &MemberVolume<'_>| {
-                let node = held.pinned_to.as_deref().unwrap_or_default();
-                let measured = format!("{} is pinned to {node}", name(held));
+            let refuse = |member_volume: &MemberVolume<'_>| {
+                let node = member_volume.pinned_to.as_deref().unwrap_or_default();
+                let measured = format!("{} is pinned to {node}", name(member_volume));
                 Objection::new(
                     "strategy",
                     ObjectionKind::Permanent,
                     measured,
                     "only a volume that other nodes can use is reattached",
                 )
-                .way_out("omit --strategy to copy it")
+                .hint("omit --strategy to copy it")
             };
-            member.copied().map(cannot).collect()
+            member.copied().map(refuse).collect()
         }
         Strategy::Copy | Strategy::Rebuild => {
-            let cannot = |held: &MemberVolume<'_>| {
-                let measured = format!("{} is not pinned to a node", name(held));
+            let refuse = |member_volume: &MemberVolume<'_>| {
+                let measured = format!("{} is not pinned to a node", name(member_volume));
                 Objection::new(
                     "strategy",
                     ObjectionKind::Permanent,
                     measured,
                     "only volumes pinned to a node are copied or rebuilt",
                 )
-                .way_out("omit --strategy to reattach it")
+                .hint("omit --strategy to reattach it")
             };
-            member.reattached().map(cannot).collect()
+            member.reattached().map(refuse).collect()
         }
     }
 }

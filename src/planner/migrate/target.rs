@@ -1,8 +1,8 @@
 //! The target node of a migration, and whether the member can leave its node.
 
 use super::{Destination, MemberVolumes, fit};
+use crate::analyze::accepts_pods;
 use crate::analyze::report::Row;
-use crate::analyze::takes_pods;
 use crate::model::{Node, NodeName};
 use crate::phrase::{agree, list};
 use crate::plan::{Objection, ObjectionKind};
@@ -12,13 +12,13 @@ use crate::planner::Situation;
 pub(super) fn choose<'a>(
     situation: &'a Situation<'a>,
     member: &MemberVolumes<'_>,
-    named: Option<&NodeName>,
+    requested_node: Option<&NodeName>,
 ) -> Result<Destination<'a>, Vec<Objection>> {
     let nodes = &situation.snapshot.nodes;
-    let named = match named {
+    let requested_node = match requested_node {
         None => None,
         Some(name) => Some(nodes.iter().find(|node| node.meta.name == name.0).ok_or_else(|| {
-            let there: Vec<String> = nodes.iter().map(|node| node.meta.name.clone()).collect();
+            let names: Vec<String> = nodes.iter().map(|node| node.meta.name.clone()).collect();
             let measured = format!("node/{name} does not exist");
             vec![
                 Objection::new(
@@ -27,24 +27,25 @@ pub(super) fn choose<'a>(
                     measured,
                     "the target must be a node of this cluster",
                 )
-                .way_out(format!("the nodes are {}", list(&there))),
+                .hint(format!("the nodes are {}", list(&names))),
             ]
         })?),
     };
     if member.all_reattach() {
-        return Ok(Destination::Free(named));
+        return Ok(Destination::SchedulerChoice(requested_node));
     }
-    if let Some(node) = named {
+    if let Some(node) = requested_node {
         return Ok(Destination::Node(node));
     }
     let members = |node: &Node| {
         let here = |row: &&Row| row.node.as_ref().is_some_and(|name| name.0 == node.meta.name);
         situation.report.rows.iter().filter(here).count()
     };
-    let takes = |node: &&Node| node.meta.uid != member.node.meta.uid && takes_pods(node);
-    let reach = nodes.iter().filter(takes).filter(|node| fit::of_volumes(situation, member, node).is_empty());
-    reach.min_by_key(|node| (members(node), node.meta.name.clone())).map(Destination::Node).ok_or_else(|| {
-        if nodes.iter().any(|node| takes(&node)) {
+    let is_schedulable = |node: &&Node| node.meta.uid != member.node.meta.uid && accepts_pods(node);
+    let eligible =
+        nodes.iter().filter(is_schedulable).filter(|node| fit::volume_conflicts(situation, member, node).is_empty());
+    eligible.min_by_key(|node| (members(node), node.meta.name.clone())).map(Destination::Node).ok_or_else(|| {
+        if nodes.iter().any(|node| is_schedulable(&node)) {
             return fit::rejected_nodes(situation, member);
         }
         let measured = format!("no node except {} accepts pods", member.node.meta.name);
@@ -62,8 +63,8 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, 
     let name = &target.meta.name;
     let mut found = Vec::new();
     if target.meta.uid == member.node.meta.uid {
-        found.push(already(member));
-    } else if !takes_pods(target) {
+        found.push(already_on_node(member));
+    } else if !accepts_pods(target) {
         let why = if target.is_ready() { "does not accept new pods" } else { "is NotReady" };
         found.push(
             Objection::new(
@@ -72,22 +73,24 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, 
                 format!("node/{name} {why}"),
                 "the target must be ready and accept pods",
             )
-            .way_out(format!("`kubectl describe node {name}` shows why")),
+            .hint(format!("`kubectl describe node {name}` shows why")),
         );
     } else {
-        found.extend(fit::of_volumes(situation, member, target).iter().map(|why| fit::unfit(name, why)));
+        found.extend(
+            fit::volume_conflicts(situation, member, target).iter().map(|why| fit::unsuitable_nodes(name, why)),
+        );
     }
     found
 }
 
 /// Refuses the node on which the member already is.
-pub(super) fn already(member: &MemberVolumes<'_>) -> Objection {
+pub(super) fn already_on_node(member: &MemberVolumes<'_>) -> Objection {
     let measured = format!("{} is already on {}", member.row.pod, member.node.meta.name);
     Objection::new("target", ObjectionKind::Permanent, measured, "the target must be another node")
 }
 
 /// Reasons why the member cannot leave its node.
-pub(super) fn leaving(member: &MemberVolumes<'_>) -> Vec<Objection> {
+pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.node.meta.name;
     let mut found = Vec::new();
     for volume in member.copied() {
@@ -104,22 +107,22 @@ pub(super) fn leaving(member: &MemberVolumes<'_>) -> Vec<Objection> {
         let measured = format!("{} has no PVC", member.row.pod);
         found.push(
             Objection::new("noClaim", ObjectionKind::Permanent, measured, "there must be a volume to migrate")
-                .way_out(format!("use `kubectl drain {name}` for pods without volumes")),
+                .hint(format!("use `kubectl drain {name}` for pods without volumes")),
         );
     }
     found
 }
 
 /// Refuses to migrate volumes that are pinned to a node that is not ready.
-pub(super) fn down(member: &MemberVolumes<'_>) -> Objection {
+pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
     let name = &member.node.meta.name;
-    let kept: Vec<String> = member.copied().map(|volume| volume.volume.meta.name.clone()).collect();
-    let what = if kept.is_empty() {
+    let pinned: Vec<String> = member.copied().map(|volume| volume.volume.meta.name.clone()).collect();
+    let pinned_note = if pinned.is_empty() {
         String::new()
     } else {
-        format!(", and {} {}", list(&kept), agree(kept.len(), "is pinned to it"))
+        format!(", and {} {}", list(&pinned), agree(pinned.len(), "is pinned to it"))
     };
     let limit = "volumes are copied on their node, and only its kubelet can confirm that a pod has stopped";
-    Objection::new("source", ObjectionKind::Transient, format!("node/{name} is NotReady{what}"), limit)
-        .way_out(format!("bring {name} back, or use --strategy rebuild if the member can resync from the others"))
+    Objection::new("source", ObjectionKind::Transient, format!("node/{name} is NotReady{pinned_note}"), limit)
+        .hint(format!("bring {name} back, or use --strategy rebuild if the member can resync from the others"))
 }

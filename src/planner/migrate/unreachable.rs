@@ -19,8 +19,8 @@ pub(super) fn taint() -> Taint {
 
 /// The time of a node's last heartbeat, by its own clock.
 pub(super) fn last_heartbeat(situation: &Situation<'_>, node: &Node) -> Option<Timestamp> {
-    let own = situation.snapshot.heartbeats.iter().find(|one| one.node.0 == node.meta.name);
-    own.and_then(|heartbeat| heartbeat.renewed)
+    let lease = situation.snapshot.heartbeats.iter().find(|one| one.node.0 == node.meta.name);
+    lease.and_then(|heartbeat| heartbeat.renewed)
 }
 
 /// The seconds since a heartbeat.
@@ -44,7 +44,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     if member.node.is_out_of_service() {
         return found;
     }
-    found.extend(recently_seen(situation, member.node));
+    found.extend(check_node_off(situation, member.node));
     if let Some(gap) = situation.snapshot.gap(Resource::Neighbours) {
         let measured = format!("the pods on {} are unknown ({})", member.node.meta.name, gap.why);
         let limit = "all pods that the taint deletes must be known";
@@ -54,21 +54,29 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
 }
 
 /// Reasons why a node may still be running.
-fn recently_seen(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
+fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let name = &node.meta.name;
-    let no = |weight, measured: String, limit: &str| Some(Objection::new("source", weight, measured, limit));
+    let objection = |kind, measured: String, limit: &str| Some(Objection::new("source", kind, measured, limit));
     let limit = "volumes are only detached by force if the node is off";
     let readiness = node.readiness().filter(|ready| ready.status != "Unknown");
     if let Some(ready) = readiness {
         let measured = format!("the kubelet of {name} reports that it is not ready ({})", ready.reason);
-        return no(ObjectionKind::Transient, measured, limit)
-            .map(|one| one.way_out(format!("fix {name}, or power it off: `kubectl describe node {name}`")));
+        return objection(ObjectionKind::Transient, measured, limit)
+            .map(|one| one.hint(format!("fix {name}, or power it off: `kubectl describe node {name}`")));
     }
     if let Some(gap) = situation.snapshot.gap(Resource::Heartbeats) {
-        return no(ObjectionKind::Unknown, format!("the last heartbeat of {name} is unknown ({})", gap.why), limit);
+        return objection(
+            ObjectionKind::Unknown,
+            format!("the last heartbeat of {name} is unknown ({})", gap.why),
+            limit,
+        );
     }
     let Some(since) = last_heartbeat(situation, node) else {
-        return no(ObjectionKind::Unknown, format!("the last heartbeat of {name} is unknown (it has no lease)"), limit);
+        return objection(
+            ObjectionKind::Unknown,
+            format!("the last heartbeat of {name} is unknown (it has no lease)"),
+            limit,
+        );
     };
     let seconds = unreachable_seconds(situation, since);
     if seconds >= UNREACHABLE_SECONDS {
@@ -76,20 +84,20 @@ fn recently_seen(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     }
     let measured = format!("the last heartbeat of {name} was {} s ago", seconds.max(0));
     let limit = format!("a node counts as off after {UNREACHABLE_SECONDS} s without heartbeat");
-    let way_out = format!("power it off, and try again in {} s", UNREACHABLE_SECONDS - seconds.max(0));
-    no(ObjectionKind::Transient, measured, &limit).map(|one| one.way_out(way_out))
+    let hint = format!("power it off, and try again in {} s", UNREACHABLE_SECONDS - seconds.max(0));
+    objection(ObjectionKind::Transient, measured, &limit).map(|one| one.hint(hint))
 }
 
 /// Whether a node has sent no heartbeat since the plan was made. The times are only compared for equality, so clocks do not matter.
 pub(in crate::planner) fn is_unreachable(situation: &Situation<'_>, pin: &Pin, since: Timestamp) -> Verdict {
-    let seen = situation.snapshot;
+    let snapshot = situation.snapshot;
     let name = &pin.name;
     for resource in [Resource::Nodes, Resource::Heartbeats] {
-        if let Some(gap) = seen.gap(resource) {
+        if let Some(gap) = snapshot.gap(resource) {
             return Verdict::unknown(format!("the last heartbeat of {name} is unknown ({})", gap.why));
         }
     }
-    let Some(node) = seen.nodes.iter().find(|node| node.meta.uid == pin.uid) else {
+    let Some(node) = snapshot.nodes.iter().find(|node| node.meta.uid == pin.uid) else {
         return Verdict::broken(format!("node/{name} no longer exists"));
     };
     if node.is_ready() {

@@ -32,15 +32,15 @@ pub(super) struct MemberVolume<'a> {
 impl<'a> MemberVolumes<'a> {
     /// Finds a member with its volumes and its node.
     pub(super) fn of(situation: &'a Situation<'a>, member: &PodName) -> Result<Self, Objection> {
-        let seen = situation.snapshot;
-        read(seen, &NEEDED)?;
+        let snapshot = situation.snapshot;
+        require_resources(snapshot, &NEEDED)?;
         let row = situation.report.rows.iter().find(|row| row.pod == *member && row.wanted);
         let pod = situation.pod(member);
-        let placed = pod.and_then(|pod| {
+        let current_node = pod.and_then(|pod| {
             let node = pod.node.as_ref()?;
-            seen.nodes.iter().find(|one| one.meta.name == node.0)
+            snapshot.nodes.iter().find(|one| one.meta.name == node.0)
         });
-        let (Some(row), Some(pod), Some(node)) = (row, pod, placed) else {
+        let (Some(row), Some(pod), Some(node)) = (row, pod, current_node) else {
             let measured = format!("{member} is not scheduled on a node");
             return Err(Objection::new(
                 "notRunning",
@@ -53,12 +53,12 @@ impl<'a> MemberVolumes<'a> {
         let mut volumes = Vec::new();
         for template in &set.claim_templates {
             let name = format!("{}-{member}", template.name);
-            let found = seen
+            let found = snapshot
                 .claims
                 .iter()
                 .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
                 .and_then(|claim| {
-                    let volume = seen.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
+                    let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
                     let reference = volume.claim.as_ref()?;
                     (reference.uid == claim.meta.uid).then_some((claim, volume))
                 });
@@ -71,12 +71,12 @@ impl<'a> MemberVolumes<'a> {
                     "PVC and PV must refer to each other",
                 ));
             };
-            let pinned_to = bound_node(seen, volume);
+            let pinned_to = bound_node(snapshot, volume);
             volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to });
         }
         let found = Self { row, pod: Pin::of(&pod.meta), node, volumes };
         if found.reattached().next().is_some() {
-            read(seen, &NEEDED_TO_REATTACH)?;
+            require_resources(snapshot, &NEEDED_TO_REATTACH)?;
         }
         Ok(found)
     }
@@ -102,8 +102,9 @@ impl<'a> MemberVolumes<'a> {
         situation: &'s Situation<'_>,
         volume: &MemberVolume<'_>,
     ) -> Option<&'s Attachment> {
-        let is = |one: &&Attachment| one.volume.as_ref() == Some(&volume.volume.name()) && one.node == self.node.name();
-        situation.snapshot.attachments.iter().find(is)
+        let is_match =
+            |one: &&Attachment| one.volume.as_ref() == Some(&volume.volume.name()) && one.node == self.node.name();
+        situation.snapshot.attachments.iter().find(is_match)
     }
 
     /// The check that the member's volumes are detached from its old node, and attached to the new one.
@@ -113,14 +114,14 @@ impl<'a> MemberVolumes<'a> {
             pod: self.pod.clone(),
             from: Pin::of(&self.node.meta),
             to,
-            volumes: attached.map(|held| Pin::of(&held.volume.meta)).collect(),
+            volumes: attached.map(|member_volume| Pin::of(&member_volume.volume.meta)).collect(),
         }
     }
 }
 
 /// Refuses if one of these resources could not be read.
-fn read(seen: &Snapshot, needed: &[Resource]) -> Result<(), Objection> {
+fn require_resources(snapshot: &Snapshot, needed: &[Resource]) -> Result<(), Objection> {
     let unread =
         |gap: &Gap| Objection::new("notRead", ObjectionKind::Unknown, gap.to_string(), "unknown counts as unsafe");
-    needed.iter().find_map(|resource| seen.gap(*resource)).map_or(Ok(()), |gap| Err(unread(gap)))
+    needed.iter().find_map(|resource| snapshot.gap(*resource)).map_or(Ok(()), |gap| Err(unread(gap)))
 }

@@ -8,10 +8,15 @@ use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
 /// The checks of one candidate, those of the engine last.
-pub(super) fn against(situation: &Situation<'_>, row: &Row, wanted: &Promote, parts: PlanParts) -> Vec<Objection> {
+pub(super) fn candidate_objections(
+    situation: &Situation<'_>,
+    row: &Row,
+    request: &Promote,
+    parts: PlanParts,
+) -> Vec<Objection> {
     let mut found = Vec::new();
     // A replica may be NotReady only because it has no primary to replicate from. Promoting it resolves that.
-    let orphaned = wanted.failover.is_some() && parts.promotion.moves_clients;
+    let orphaned = request.failover.is_some() && parts.promotion.moves_clients;
     if row.state != PodState::Ready && !(orphaned && matches!(row.state, PodState::NotReady(_))) {
         let why = match &row.state {
             PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => why,
@@ -26,8 +31,8 @@ pub(super) fn against(situation: &Situation<'_>, row: &Row, wanted: &Promote, pa
             "Services only send clients to ready pods",
         ));
     }
-    if wanted.failover.is_none() {
-        found.extend(behind(situation, row));
+    if request.failover.is_none() {
+        found.extend(check_lag(situation, row));
     }
     found.extend(parts.clients.objections);
     found.extend(parts.promotion.objections);
@@ -35,7 +40,7 @@ pub(super) fn against(situation: &Situation<'_>, row: &Row, wanted: &Promote, pa
 }
 
 /// The lag matters in a switchover: writes pause until the candidate has caught up.
-fn behind(situation: &Situation<'_>, row: &Row) -> Option<Objection> {
+fn check_lag(situation: &Situation<'_>, row: &Row) -> Option<Objection> {
     let limit = situation.max_lag_bytes;
     match row.lag.as_ref().map(|lag| &lag.bytes) {
         Some(Known::Value(lag)) if *lag > limit => Some(
@@ -45,7 +50,7 @@ fn behind(situation: &Situation<'_>, row: &Row) -> Option<Objection> {
                 format!("{} is {} behind the primary", row.pod, bytes(*lag)),
                 format!("at most {} (--max-lag): writes pause until it has caught up", bytes(limit)),
             )
-            .way_out("wait, or raise --max-lag"),
+            .hint("wait, or raise --max-lag"),
         ),
         Some(Known::Value(_)) => None,
         Some(Known::Unknown(why)) => Some(unknown_lag(row, why)),

@@ -3,11 +3,11 @@
 use crate::analyze::report::{PodState, Row, RowClaim, Safe};
 use crate::model::{Known, Lag, Role, Sessions, SyncState};
 use crate::phrase;
-use crate::view::style::{BAD, CARE, GOOD, PLAIN};
+use crate::view::style::{BAD, GOOD, PLAIN, WARNING};
 use crate::view::table::Cell;
 
 /// Whether the pod is ready, else its state.
-pub(super) fn ready(row: &Row, sign: &str) -> Cell {
+pub(super) fn ready(row: &Row, marker: &str) -> Cell {
     let (word, style) = match &row.state {
         PodState::Ready => ("yes", PLAIN),
         PodState::NotReady(_) => ("no", BAD),
@@ -15,18 +15,18 @@ pub(super) fn ready(row: &Row, sign: &str) -> Cell {
         PodState::Terminating => ("terminating", BAD),
         PodState::Failed(_) => ("failed", BAD),
         PodState::Missing => ("missing", BAD),
-        PodState::Unknown(_) => ("unknown", CARE),
+        PodState::Unknown(_) => ("unknown", WARNING),
     };
     let range = if row.wanted { "" } else { ", out of range" };
-    Cell::styled(format!("{word}{range}{sign}"), style)
+    Cell::styled(format!("{word}{range}{marker}"), style)
 }
 
 /// Whether the pod is safe to stop.
-pub(super) fn safe(row: &Row, sign: &str) -> Cell {
+pub(super) fn safe(row: &Row, marker: &str) -> Cell {
     match &row.safe {
         Safe::Yes => Cell::styled("yes", GOOD),
-        Safe::No(_) => Cell::styled(format!("no{sign}"), CARE),
-        Safe::Unknown(_) => Cell::styled(format!("unknown{sign}"), CARE),
+        Safe::No(_) => Cell::styled(format!("no{marker}"), WARNING),
+        Safe::Unknown(_) => Cell::styled(format!("unknown{marker}"), WARNING),
     }
 }
 
@@ -39,7 +39,7 @@ pub(super) fn role(row: &Row, engine_known: bool) -> Cell {
         (Known::Value(Role::Replica), Some(SyncState::Sync)) => Cell::new("sync replica"),
         (Known::Value(Role::Replica), Some(SyncState::Quorum)) => Cell::new("quorum replica"),
         (Known::Value(role), _) => Cell::new(role.word()),
-        (Known::Unknown(_), _) if engine_known => Cell::styled("unknown", CARE),
+        (Known::Unknown(_), _) if engine_known => Cell::styled("unknown", WARNING),
         (Known::Unknown(_), _) => Cell::none(),
     }
 }
@@ -74,7 +74,7 @@ fn active(sessions: Sessions) -> String {
 }
 
 /// Like [`sessions`], with those that are idle in a transaction and may hold locks.
-pub(super) fn sessions_at_length(sessions: Sessions) -> String {
+pub(super) fn sessions_wide(sessions: Sessions) -> String {
     let idle = match sessions.idle_in_transaction {
         0 => String::new(),
         some => format!(", {some} idle in tx"),
@@ -82,7 +82,7 @@ pub(super) fn sessions_at_length(sessions: Sessions) -> String {
     format!("{} ({}{idle})", sessions.total(), active(sessions))
 }
 
-pub(super) fn sessions_in_words(sessions: Sessions) -> String {
+pub(super) fn describe_sessions(sessions: Sessions) -> String {
     let idle = match sessions.idle_in_transaction {
         0 => String::new(),
         some => format!(", {some} idle in transaction"),
@@ -102,15 +102,17 @@ pub(super) fn claim(claim: &RowClaim, more: usize) -> Cell {
 }
 
 pub(super) fn used(claim: &RowClaim) -> Cell {
-    let of = claim.file_system_bytes.or(claim.size_bytes);
-    let share = claim.used_bytes.value().zip(of).and_then(|(used, of)| phrase::percent(*used, of));
+    let capacity = claim.file_system_bytes.or(claim.size_bytes);
+    let share = claim.used_bytes.value().zip(capacity).and_then(|(used, capacity)| phrase::percent(*used, capacity));
     share.map_or_else(Cell::unknown, Cell::new)
 }
 
 pub(super) fn used_in_bytes(claim: &RowClaim) -> Cell {
     let Some(used) = claim.used_bytes.value() else { return used(claim) };
-    let of = claim.file_system_bytes.or(claim.size_bytes);
-    let share = of.and_then(|of| phrase::percent(*used, of)).map_or_else(String::new, |share| format!(" ({share})"));
+    let capacity = claim.file_system_bytes.or(claim.size_bytes);
+    let share = capacity
+        .and_then(|capacity| phrase::percent(*used, capacity))
+        .map_or_else(String::new, |share| format!(" ({share})"));
     Cell::new(format!("{}{share}", phrase::bytes(*used)))
 }
 

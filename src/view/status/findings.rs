@@ -3,7 +3,7 @@
 use crate::analyze::report::Report;
 use crate::model::Severity;
 use crate::view::paragraph::{self, Paragraph};
-use crate::view::style::{CARE, CRITICAL, PLAIN, QUIET};
+use crate::view::style::{CRITICAL, DIM, PLAIN, WARNING};
 use crate::view::{Layout, Screen, Width};
 
 pub(super) fn write(out: &mut String, report: &Report, layout: Layout, screen: &Screen) {
@@ -12,19 +12,19 @@ pub(super) fn write(out: &mut String, report: &Report, layout: Layout, screen: &
     let indent = longest + 2;
     let blank = " ".repeat(indent);
     for finding in &report.findings {
-        let lead = format!("{:indent$}", finding.severity.word());
-        let lead_style = match finding.severity {
+        let prefix = format!("{:indent$}", finding.severity.word());
+        let prefix_style = match finding.severity {
             Severity::Critical => CRITICAL,
-            Severity::Warning => CARE,
-            Severity::Note => QUIET,
+            Severity::Warning => WARNING,
+            Severity::Note => DIM,
         };
         let message = match layout.width {
             Width::Default => finding.message.clone(),
             Width::Wide => format!("{} [{}]", finding.message, finding.code.as_str()),
         };
-        Paragraph { lead: &lead, lead_style, body: &message, body_style: PLAIN, indent }.write(out, screen);
+        Paragraph { prefix: &prefix, prefix_style, body: &message, body_style: PLAIN, indent }.write(out, screen);
         if !finding.why.is_empty() {
-            Paragraph { lead: &blank, lead_style: PLAIN, body: &finding.why, body_style: QUIET, indent }
+            Paragraph { prefix: &blank, prefix_style: PLAIN, body: &finding.why, body_style: DIM, indent }
                 .write(out, screen);
         }
         if let Some(next) = &finding.next {

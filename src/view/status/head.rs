@@ -6,31 +6,31 @@ use crate::model::{Code, Known, PodName, Role};
 use crate::phrase;
 use crate::view::Screen;
 use crate::view::paragraph::Paragraph;
-use crate::view::style::{HEADLINE, PLAIN, QUIET};
+use crate::view::style::{DIM, HEADLINE, PLAIN};
 
 const INDENT: usize = 12;
 
 pub(super) fn write(out: &mut String, report: &Report, screen: &Screen) {
     let body = headline(report);
-    Paragraph { lead: "", lead_style: PLAIN, body: &body, body_style: HEADLINE, indent: 2 }.write(out, screen);
+    Paragraph { prefix: "", prefix_style: PLAIN, body: &body, body_style: HEADLINE, indent: 2 }.write(out, screen);
     let lines = [
-        ("engine", role(report)),
+        ("engine", describe_engine(report)),
         ("commits", commits(&report.head)),
         ("storage", storage(report)),
-        ("network", identity(report)),
+        ("network", describe_network(report)),
         ("sessions", sessions(report)),
         ("rollout", rollout(report)),
         ("managed", report.head.owner.as_ref().map(owner).unwrap_or_default()),
     ];
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
-        let lead = format!("{:INDENT$}", format!("  {label}"));
-        Paragraph { lead: &lead, lead_style: QUIET, body, body_style: PLAIN, indent: INDENT }.write(out, screen);
+        let prefix = format!("{:INDENT$}", format!("  {label}"));
+        Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: INDENT }.write(out, screen);
     }
 }
 
 fn headline(report: &Report) -> String {
     let head = &report.head;
-    let place = if head.namespace.is_empty() { String::new() } else { format!(" in {}", head.namespace) };
+    let location = if head.namespace.is_empty() { String::new() } else { format!(" in {}", head.namespace) };
     let ready = match head.replicas {
         // The verdict is "scaled to 0" then.
         0 => None,
@@ -38,7 +38,7 @@ fn headline(report: &Report) -> String {
     };
     let verdict = (!head.verdict.is_empty()).then(|| head.verdict.clone());
     let parts: Vec<String> = [ready, verdict].into_iter().flatten().collect();
-    format!("statefulset/{}{place}: {}", head.name, parts.join("; "))
+    format!("statefulset/{}{location}: {}", head.name, parts.join("; "))
 }
 
 fn standby_leader(report: &Report) -> Option<&str> {
@@ -46,7 +46,7 @@ fn standby_leader(report: &Report) -> Option<&str> {
     Some(leader.pod.as_str())
 }
 
-fn role(report: &Report) -> String {
+fn describe_engine(report: &Report) -> String {
     let head = &report.head;
     let version = head.version.value().map_or_else(String::new, |version| format!(" {version}"));
     let engine = format!("{}{version} ({})", head.engine.title, head.engine.by);
@@ -99,8 +99,8 @@ fn storage(report: &Report) -> String {
         Known::Value(false) => {}
         Known::Unknown(why) => parts.push(format!("unknown whether volumes are pinned to nodes: {why}")),
     }
-    let place = parts.join(", ");
-    let fate = match (head.when_scaled.as_str(), head.when_deleted.as_str()) {
+    let location = parts.join(", ");
+    let retention = match (head.when_scaled.as_str(), head.when_deleted.as_str()) {
         ("Retain", "Retain") => "PVCs kept on scale-down and deletion".to_owned(),
         ("Delete", "Delete") => "PVCs are DELETED on scale-down and when the StatefulSet is deleted".to_owned(),
         ("Delete", _) => "PVCs are DELETED on scale-down, kept when the StatefulSet is deleted".to_owned(),
@@ -113,7 +113,7 @@ fn storage(report: &Report) -> String {
         sizes.is_some_and(|(file_system, size)| file_system > size.saturating_add(size / 10))
     });
     let measured = shared.then(|| "USED is that of the node's disk".to_owned());
-    [Some(place), Some(fate), measured]
+    [Some(location), Some(retention), measured]
         .into_iter()
         .flatten()
         .filter(|part| !part.is_empty())
@@ -121,7 +121,7 @@ fn storage(report: &Report) -> String {
         .join("; ")
 }
 
-fn identity(report: &Report) -> String {
+fn describe_network(report: &Report) -> String {
     let head = &report.head;
     let last = head.first_ordinal.saturating_add(head.replicas.saturating_sub(1));
     let ordinals = match head.replicas {
@@ -142,7 +142,7 @@ fn identity(report: &Report) -> String {
 fn sessions(report: &Report) -> String {
     let head = &report.head;
     match &head.sessions {
-        Known::Value(sessions) => cells::sessions_in_words(*sessions),
+        Known::Value(sessions) => cells::describe_sessions(*sessions),
         // The line about the engine has the same reason.
         Known::Unknown(why) if head.primaries.why() == Some(why) || !knows_engine(report) => String::new(),
         Known::Unknown(_) if head.replicas == 0 => String::new(),
@@ -152,15 +152,19 @@ fn sessions(report: &Report) -> String {
 
 fn rollout(report: &Report) -> String {
     let head = &report.head;
-    let of = |updated: &u32| format!("{updated} of {} updated", head.replicas);
+    let progress = |updated: &u32| format!("{updated} of {} updated", head.replicas);
     let mut parts = Vec::new();
     if head.replicas > 0 {
         parts.push(match &head.rollout {
             Rollout::Complete => "complete".to_owned(),
-            Rollout::InProgress { updated } => of(updated),
-            Rollout::Stuck { updated, pod } => format!("stuck at {pod}, {}", of(updated)),
-            Rollout::Partitioned { updated, partition } => format!("{}, stops at partition {partition}", of(updated)),
-            Rollout::WaitsForDeletion { updated } => format!("{}, the other pods wait to be deleted", of(updated)),
+            Rollout::InProgress { updated } => progress(updated),
+            Rollout::Stuck { updated, pod } => format!("stuck at {pod}, {}", progress(updated)),
+            Rollout::Partitioned { updated, partition } => {
+                format!("{}, stops at partition {partition}", progress(updated))
+            }
+            Rollout::WaitsForDeletion { updated } => {
+                format!("{}, the other pods wait to be deleted", progress(updated))
+            }
         });
         let revision = head.update_revision.strip_prefix(head.name.as_str()).unwrap_or(&head.update_revision);
         if let Some(state) = parts.last_mut().filter(|_| !revision.is_empty()) {
@@ -175,22 +179,22 @@ fn rollout(report: &Report) -> String {
     }
     // 1 is the default.
     parts.extend(head.max_unavailable.as_ref().filter(|max| *max != "1").map(|max| format!("maxUnavailable {max}")));
-    [parts.join(", "), budgets(report)].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
+    [parts.join(", "), describe_pdbs(report)].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
 }
 
-fn budgets(report: &Report) -> String {
+fn describe_pdbs(report: &Report) -> String {
     match &report.head.budgets {
         Known::Unknown(why) => format!("PDBs unknown: {why}"),
-        Known::Value(budgets) if budgets.is_empty() => {
-            let reported = report.findings.iter().any(|finding| finding.code == Code::BudgetMissing);
+        Known::Value(pdbs) if pdbs.is_empty() => {
+            let reported = report.findings.iter().any(|finding| finding.code == Code::PdbMissing);
             if reported || report.head.replicas == 0 { String::new() } else { "no PDB".to_owned() }
         }
-        Known::Value(budgets) => budgets.iter().map(budget).collect::<Vec<_>>().join(", "),
+        Known::Value(pdbs) => pdbs.iter().map(describe_pdb).collect::<Vec<_>>().join(", "),
     }
 }
 
-fn budget(budget: &PdbSummary) -> String {
-    format!("pdb/{} ({}) allows {}", budget.name, budget.rule, budget.disruptions_allowed)
+fn describe_pdb(pdb: &PdbSummary) -> String {
+    format!("pdb/{} ({}) allows {}", pdb.name, pdb.rule, pdb.disruptions_allowed)
 }
 
 fn owner(owner: &Owner) -> String {

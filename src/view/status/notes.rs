@@ -2,7 +2,7 @@
 
 use crate::analyze::report::{PodState, Report, Row, Safe};
 use crate::view::paragraph::{self, Paragraph};
-use crate::view::style::{PLAIN, QUIET};
+use crate::view::style::{DIM, PLAIN};
 use crate::view::{Screen, text};
 
 /// The notes of one table.
@@ -24,7 +24,7 @@ impl<'a> Notes<'a> {
         let explained = report.findings.iter().filter_map(|finding| finding.subject.strip_prefix("pod/")).collect();
         let mut gathered = Self { notes: Vec::new(), explained };
         for row in &report.rows {
-            for note in gathered.state_note(row).into_iter().chain(holds(row)) {
+            for note in gathered.state_note(row).into_iter().chain(blocker_notes(row)) {
                 if !gathered.notes.contains(&note) {
                     gathered.notes.push(note);
                 }
@@ -34,13 +34,13 @@ impl<'a> Notes<'a> {
     }
 
     /// The note numbers for a pod's state: ` (2)`, or nothing.
-    pub(super) fn state_sign(&self, row: &'a Row) -> String {
-        self.sign(self.state_note(row).into_iter())
+    pub(super) fn state_marker(&self, row: &'a Row) -> String {
+        self.marker(self.state_note(row).into_iter())
     }
 
     /// The note numbers for the SAFE column: ` (1,2)`, or nothing.
-    pub(super) fn safe_sign(&self, row: &'a Row) -> String {
-        self.sign(holds(row))
+    pub(super) fn safe_marker(&self, row: &'a Row) -> String {
+        self.marker(blocker_notes(row))
     }
 
     fn state_note(&self, row: &'a Row) -> Option<Note<'a>> {
@@ -54,7 +54,7 @@ impl<'a> Notes<'a> {
         (!explained).then_some(Note { why, next: None })
     }
 
-    fn sign(&self, notes: impl Iterator<Item = Note<'a>>) -> String {
+    fn marker(&self, notes: impl Iterator<Item = Note<'a>>) -> String {
         let mut numbers: Vec<usize> =
             notes.filter_map(|note| self.notes.iter().position(|known| *known == note)).map(|at| at + 1).collect();
         numbers.sort_unstable();
@@ -68,9 +68,10 @@ impl<'a> Notes<'a> {
             out.push('\n');
         }
         for (at, note) in self.notes.iter().enumerate() {
-            let lead = format!("({}) ", at + 1);
-            let indent = text::width(&lead);
-            Paragraph { lead: &lead, lead_style: QUIET, body: note.why, body_style: PLAIN, indent }.write(out, screen);
+            let prefix = format!("({}) ", at + 1);
+            let indent = text::width(&prefix);
+            Paragraph { prefix: &prefix, prefix_style: DIM, body: note.why, body_style: PLAIN, indent }
+                .write(out, screen);
             if let Some(next) = note.next {
                 paragraph::command(out, indent, next, screen);
             }
@@ -78,10 +79,10 @@ impl<'a> Notes<'a> {
     }
 }
 
-fn holds(row: &Row) -> impl Iterator<Item = Note<'_>> {
-    let holds = match &row.safe {
+fn blocker_notes(row: &Row) -> impl Iterator<Item = Note<'_>> {
+    let blockers = match &row.safe {
         Safe::Yes => [].as_slice(),
-        Safe::No(holds) | Safe::Unknown(holds) => holds.as_slice(),
+        Safe::No(blockers) | Safe::Unknown(blockers) => blockers.as_slice(),
     };
-    holds.iter().map(|hold| Note { why: &hold.why, next: hold.next.as_deref() })
+    blockers.iter().map(|blocker| Note { why: &blocker.why, next: blocker.next.as_deref() })
 }

@@ -4,7 +4,7 @@ use super::notes::Notes;
 use super::{cells, knows_engine};
 use crate::analyze::report::{Report, Row, RowClaim};
 use crate::model::{Known, NodeName, Sessions, VolumeName};
-use crate::view::table::{self, Cell, Column, NICE_TO_HAVE};
+use crate::view::table::{self, Cell, Column, OPTIONAL_RANK};
 use crate::view::{Layout, Screen, Width};
 
 /// A line of the table: an ordinal, or a further PVC of the ordinal above.
@@ -13,26 +13,26 @@ struct Line<'a> {
     claim: Option<&'a RowClaim>,
     /// Number of further PVCs that are not shown.
     more: usize,
-    goes_on: bool,
+    is_continuation: bool,
 }
 
 pub(super) fn write(out: &mut String, report: &Report, notes: &Notes, layout: Layout, screen: &Screen) {
     let lines = lines(&report.rows, layout.width);
-    let maker = Maker { report, notes, signs: !layout.no_headers, lines: &lines };
+    let builder = ColumnBuilder { report, notes, show_markers: !layout.no_headers, lines: &lines };
     let mut columns = match layout.width {
-        Width::Default => maker.default_columns(),
-        Width::Wide => maker.wide_columns(),
+        Width::Default => builder.default_columns(),
+        Width::Wide => builder.wide_columns(),
     };
     // Scripts count columns: without headers, the columns must always be the same.
-    let room = layout.room(screen).filter(|_| !layout.no_headers);
+    let max_width = layout.available_width(screen).filter(|_| !layout.no_headers);
     if !layout.no_headers {
         columns.retain(|column| column.rank == 0 || column.is_filled());
     }
-    if layout.width == Width::Default && room.is_none() {
+    if layout.width == Width::Default && max_width.is_none() {
         columns.retain(|column| column.title != "PV");
     }
-    table::fit(&mut columns, room);
-    table::write(out, &columns, !layout.no_headers, room, screen);
+    table::fit(&mut columns, max_width);
+    table::write(out, &columns, !layout.no_headers, max_width, screen);
 }
 
 fn lines(rows: &[Row], width: Width) -> Vec<Line<'_>> {
@@ -40,9 +40,9 @@ fn lines(rows: &[Row], width: Width) -> Vec<Line<'_>> {
     for row in rows {
         let further = row.claims.iter().skip(1);
         let more = if width == Width::Default { further.len() } else { 0 };
-        lines.push(Line { row, claim: shown_claim(row, width), more, goes_on: false });
+        lines.push(Line { row, claim: shown_claim(row, width), more, is_continuation: false });
         if width == Width::Wide {
-            lines.extend(further.map(|claim| Line { row, claim: Some(claim), more: 0, goes_on: true }));
+            lines.extend(further.map(|claim| Line { row, claim: Some(claim), more: 0, is_continuation: true }));
         }
     }
     lines
@@ -50,26 +50,26 @@ fn lines(rows: &[Row], width: Width) -> Vec<Line<'_>> {
 
 /// The PVC to show for an ordinal: the first that is not bound, else the first.
 fn shown_claim(row: &Row, width: Width) -> Option<&RowClaim> {
-    let troubled = row.claims.iter().find(|claim| claim.phase != "Bound" && width == Width::Default);
-    troubled.or(row.claims.first())
+    let unbound = row.claims.iter().find(|claim| claim.phase != "Bound" && width == Width::Default);
+    unbound.or(row.claims.first())
 }
 
-struct Maker<'a> {
+struct ColumnBuilder<'a> {
     report: &'a Report,
     notes: &'a Notes<'a>,
-    signs: bool,
+    show_markers: bool,
     lines: &'a [Line<'a>],
 }
 
-impl<'a> Maker<'a> {
+impl<'a> ColumnBuilder<'a> {
     /// A column with values of the ordinal.
-    fn of_row(&self, title: &'static str, rank: u8, cell: impl Fn(&'a Row) -> Cell) -> Column {
-        let cells = self.lines.iter().map(|line| if line.goes_on { Cell::blank() } else { cell(line.row) });
+    fn row_column(&self, title: &'static str, rank: u8, cell: impl Fn(&'a Row) -> Cell) -> Column {
+        let cells = self.lines.iter().map(|line| if line.is_continuation { Cell::blank() } else { cell(line.row) });
         Column { title, rank, cells: cells.collect() }
     }
 
     /// A column with values of a PVC.
-    fn of_claim(&self, title: &'static str, rank: u8, cell: impl Fn(&RowClaim) -> Cell) -> Column {
+    fn claim_column(&self, title: &'static str, rank: u8, cell: impl Fn(&RowClaim) -> Cell) -> Column {
         let cells = self.lines.iter().map(|line| line.claim.map_or_else(Cell::none, &cell));
         Column { title, rank, cells: cells.collect() }
     }
@@ -82,8 +82,8 @@ impl<'a> Maker<'a> {
             self.lag(),
             self.sessions(cells::sessions),
             self.claim(),
-            self.of_claim("USED", 8, cells::used),
-            self.of_claim("SIZE", NICE_TO_HAVE, cells::size),
+            self.claim_column("USED", 8, cells::used),
+            self.claim_column("SIZE", OPTIONAL_RANK, cells::size),
             self.node(),
             self.zone(),
             self.volume(),
@@ -98,24 +98,24 @@ impl<'a> Maker<'a> {
             self.role(),
             self.share(),
             self.lag(),
-            self.of_row("POSITION", 1, |row| cells::or_none(row.position.as_deref())),
-            self.of_row("TIMELINE", 1, |row| {
+            self.row_column("POSITION", 1, |row| cells::or_none(row.position.as_deref())),
+            self.row_column("TIMELINE", 1, |row| {
                 cells::or_none(row.timeline.map(|timeline| timeline.to_string()).as_deref())
             }),
-            self.sessions(cells::sessions_at_length),
+            self.sessions(cells::sessions_wide),
             self.claim(),
-            self.of_claim("CLASS", 1, |claim| cells::or_none(claim.class.as_deref())),
-            self.of_claim("ACCESS", 1, |claim| cells::or_none(Some(&claim.access_modes))),
-            self.of_claim("RECLAIM", 1, |claim| cells::or_none(claim.reclaim_policy.as_deref())),
-            self.of_claim("USED", 8, cells::used_in_bytes),
-            self.of_claim("SIZE", NICE_TO_HAVE, cells::size),
+            self.claim_column("CLASS", 1, |claim| cells::or_none(claim.class.as_deref())),
+            self.claim_column("ACCESS", 1, |claim| cells::or_none(Some(&claim.access_modes))),
+            self.claim_column("RECLAIM", 1, |claim| cells::or_none(claim.reclaim_policy.as_deref())),
+            self.claim_column("USED", 8, cells::used_in_bytes),
+            self.claim_column("SIZE", OPTIONAL_RANK, cells::size),
             self.volume(),
             self.node(),
             self.zone(),
-            self.of_row("IP", 1, |row| cells::or_none(row.ip.as_deref())),
-            self.of_row("DNS", 1, |row| cells::or_none(row.dns.as_deref())),
-            self.of_row("REVISION", 1, |row| cells::or_none(row.revision.as_deref())),
-            self.of_row("RESTARTS", 1, |row| Cell::new(row.restarts.to_string())),
+            self.row_column("IP", 1, |row| cells::or_none(row.ip.as_deref())),
+            self.row_column("DNS", 1, |row| cells::or_none(row.dns.as_deref())),
+            self.row_column("REVISION", 1, |row| cells::or_none(row.revision.as_deref())),
+            self.row_column("RESTARTS", 1, |row| Cell::new(row.restarts.to_string())),
             self.safe(),
         ]);
         columns
@@ -123,33 +123,33 @@ impl<'a> Maker<'a> {
 
     fn pod_columns(&self) -> Vec<Column> {
         vec![
-            self.of_row("POD", 0, |row| Cell::new(row.pod.as_str())),
-            self.of_row("READY", 0, |row| {
-                cells::ready(row, &if self.signs { self.notes.state_sign(row) } else { String::new() })
+            self.row_column("POD", 0, |row| Cell::new(row.pod.as_str())),
+            self.row_column("READY", 0, |row| {
+                cells::ready(row, &if self.show_markers { self.notes.state_marker(row) } else { String::new() })
             }),
         ]
     }
 
     fn safe(&self) -> Column {
-        self.of_row("SAFE", 0, |row| {
-            cells::safe(row, &if self.signs { self.notes.safe_sign(row) } else { String::new() })
+        self.row_column("SAFE", 0, |row| {
+            cells::safe(row, &if self.show_markers { self.notes.safe_marker(row) } else { String::new() })
         })
     }
 
     fn role(&self) -> Column {
-        self.of_row("ROLE", 2, |row| cells::role(row, knows_engine(self.report)))
+        self.row_column("ROLE", 2, |row| cells::role(row, knows_engine(self.report)))
     }
 
     fn share(&self) -> Column {
-        self.of_row("SHARE", 4, |row| cells::or_none(row.share.as_deref()))
+        self.row_column("SHARE", 4, |row| cells::or_none(row.share.as_deref()))
     }
 
     fn lag(&self) -> Column {
-        self.of_row("LAG", 3, |row| cells::lag(row, knows_engine(self.report)))
+        self.row_column("LAG", 3, |row| cells::lag(row, knows_engine(self.report)))
     }
 
     fn sessions(&self, write: fn(Sessions) -> String) -> Column {
-        self.of_row("SESSIONS", 7, |row| match &row.sessions {
+        self.row_column("SESSIONS", 7, |row| match &row.sessions {
             Known::Value(sessions) => Cell::new(write(*sessions)),
             Known::Unknown(_) if knows_engine(self.report) => Cell::unknown(),
             Known::Unknown(_) => Cell::none(),
@@ -158,21 +158,23 @@ impl<'a> Maker<'a> {
 
     /// A PVC's name follows from the pod's name. Its column is more important only if a PVC is not bound.
     fn claim(&self) -> Column {
-        let troubled = self.report.rows.iter().flat_map(|row| &row.claims).any(|claim| claim.phase != "Bound");
+        let unbound = self.report.rows.iter().flat_map(|row| &row.claims).any(|claim| claim.phase != "Bound");
         let cells =
             self.lines.iter().map(|line| line.claim.map_or_else(Cell::none, |claim| cells::claim(claim, line.more)));
-        Column { title: "PVC", rank: if troubled { 3 } else { 6 }, cells: cells.collect() }
+        Column { title: "PVC", rank: if unbound { 3 } else { 6 }, cells: cells.collect() }
     }
 
     fn node(&self) -> Column {
-        self.of_row("NODE", 5, |row| cells::or_none(row.node.as_ref().map(NodeName::as_str)))
+        self.row_column("NODE", 5, |row| cells::or_none(row.node.as_ref().map(NodeName::as_str)))
     }
 
     fn zone(&self) -> Column {
-        self.of_row("ZONE", NICE_TO_HAVE + 1, |row| cells::or_none(row.zone.as_deref()))
+        self.row_column("ZONE", OPTIONAL_RANK + 1, |row| cells::or_none(row.zone.as_deref()))
     }
 
     fn volume(&self) -> Column {
-        self.of_claim("PV", NICE_TO_HAVE + 2, |claim| cells::or_none(claim.volume.as_ref().map(VolumeName::as_str)))
+        self.claim_column("PV", OPTIONAL_RANK + 2, |claim| {
+            cells::or_none(claim.volume.as_ref().map(VolumeName::as_str))
+        })
     }
 }

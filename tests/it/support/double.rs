@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_stateful::cluster::ClusterError;
-use kubectl_stateful::execute::{SendError, World};
+use kubectl_stateful::execute::{ExecutionTarget, SendError};
 use kubectl_stateful::journal::{Journal, JournalError};
 use kubectl_stateful::model::{
     Condition, Gap, Meta, OwnerReference, Pod, PodTemplate, REVISION_LABEL, Resource, Selector, Snapshot, Workload,
@@ -26,7 +26,7 @@ pub(crate) enum Fault {
     /// The operation is applied, then the process dies.
     DiesAfter,
     /// The operation is applied, but the response is lost.
-    AnswerLost,
+    ResponseLost,
     /// The operation is not applied because the server is busy.
     Busy,
     /// The operation is refused permanently.
@@ -34,65 +34,66 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 5] = [Self::DiesBefore, Self::DiesAfter, Self::AnswerLost, Self::Busy, Self::Refused];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::DiesBefore, Self::DiesAfter, Self::ResponseLost, Self::Busy, Self::Refused];
 }
 
 /// An in-memory cluster with the journal of one run.
-pub(crate) struct Double {
+pub(crate) struct FakeCluster {
     replicas: Cell<u32>,
     /// The UIDs of the existing pods by ordinal.
     pods: RefCell<BTreeMap<u32, u32>>,
-    born: Cell<u32>,
-    notes: RefCell<BTreeMap<String, String>>,
+    last_uid: Cell<u32>,
+    annotations: RefCell<BTreeMap<String, String>>,
     /// The number of applied changes to replicas and annotations.
     pub(crate) changes: Cell<u32>,
     /// The entries in the journal.
-    pub(crate) lines: RefCell<Vec<JournalEntry>>,
+    pub(crate) entries: RefCell<Vec<JournalEntry>>,
     operations: Cell<usize>,
     fault: Cell<Option<(usize, Fault)>>,
     /// Whether pods cannot be listed.
     pub(crate) hides_pods: Cell<bool>,
     /// Whether another process has taken over the lock.
-    pub(crate) is_overtaken: Cell<bool>,
+    pub(crate) is_taken_over: Cell<bool>,
     /// The response time of reads.
-    pub(crate) slowness: Cell<Duration>,
+    pub(crate) read_latency: Cell<Duration>,
     dead: Cell<bool>,
     death: Notify,
 }
 
-impl Double {
+impl FakeCluster {
     /// Creates a cluster with a StatefulSet and this many ready pods.
     pub(crate) fn new(replicas: u32) -> Self {
         Self {
             replicas: Cell::new(replicas),
             pods: RefCell::new((0..replicas).map(|ordinal| (ordinal, ordinal)).collect()),
-            born: Cell::new(replicas),
-            notes: RefCell::default(),
+            last_uid: Cell::new(replicas),
+            annotations: RefCell::default(),
             changes: Cell::default(),
-            lines: RefCell::default(),
+            entries: RefCell::default(),
             operations: Cell::default(),
             fault: Cell::default(),
             hides_pods: Cell::default(),
-            is_overtaken: Cell::default(),
-            slowness: Cell::default(),
+            is_taken_over: Cell::default(),
+            read_latency: Cell::default(),
             dead: Cell::default(),
             death: Notify::new(),
         }
     }
 
     /// Injects a fault into one operation, counted from 0.
-    pub(crate) fn breaks(&self, at: usize, fault: Fault) {
+    pub(crate) fn inject_fault(&self, at: usize, fault: Fault) {
         self.fault.set(Some((at, fault)));
     }
 
     /// Removes the fault and starts a new process.
-    pub(crate) fn heals(&self) {
+    pub(crate) fn clear_fault(&self) {
         self.fault.set(None);
         self.dead.set(false);
     }
 
     /// Changes the replicas as another user.
-    pub(crate) fn is_scaled_by_another_user(&self, replicas: u32) {
+    pub(crate) fn scale_as_another_user(&self, replicas: u32) {
         self.replicas.set(replicas);
     }
 
@@ -101,8 +102,8 @@ impl Double {
     }
 
     /// Lists the annotations of the StatefulSet.
-    pub(crate) fn noted(&self) -> Vec<String> {
-        self.notes.borrow().keys().cloned().collect()
+    pub(crate) fn annotation_keys(&self) -> Vec<String> {
+        self.annotations.borrow().keys().cloned().collect()
     }
 
     pub(crate) fn operations(&self) -> usize {
@@ -111,26 +112,26 @@ impl Double {
 
     /// Waits until the process dies.
     pub(crate) async fn died(&self) {
-        let bell = self.death.notified();
+        let notified = self.death.notified();
         if !self.dead.get() {
-            bell.await;
+            notified.await;
         }
     }
 
-    /// Performs one operation with `take`, or injects its fault. `Err` means that no successful response arrives.
-    async fn operate(&self, take: impl FnOnce()) -> Result<(), Fault> {
+    /// Performs one operation with `apply`, or injects its fault. `Err` means that no successful response arrives.
+    async fn operate(&self, apply: impl FnOnce()) -> Result<(), Fault> {
         let at = self.operations.get();
         self.operations.set(at + 1);
         match self.fault.get().filter(|(when, _)| *when == at).map(|(_, fault)| fault) {
-            None => take(),
+            None => apply(),
             Some(Fault::DiesBefore) => self.die().await,
             Some(Fault::DiesAfter) => {
-                take();
+                apply();
                 self.die().await;
             }
-            Some(Fault::AnswerLost) => {
-                take();
-                return Err(Fault::AnswerLost);
+            Some(Fault::ResponseLost) => {
+                apply();
+                return Err(Fault::ResponseLost);
             }
             Some(fault @ (Fault::Busy | Fault::Refused)) => return Err(fault),
         }
@@ -144,14 +145,14 @@ impl Double {
     }
 
     /// Applies the changes of controllers and kubelets since the last read.
-    fn play(&self) {
+    fn reconcile(&self) {
         let replicas = self.replicas.get();
         let mut pods = self.pods.borrow_mut();
         pods.retain(|ordinal, _| *ordinal < replicas);
         for ordinal in 0..replicas {
             pods.entry(ordinal).or_insert_with(|| {
-                self.born.set(self.born.get() + 1);
-                self.born.get()
+                self.last_uid.set(self.last_uid.get() + 1);
+                self.last_uid.get()
             });
         }
     }
@@ -161,7 +162,7 @@ impl Double {
         let pods = self.pods.borrow();
         let snapshot = Snapshot {
             taken_at: Timestamp::UNIX_EPOCH,
-            workloads: vec![set(self.replicas.get(), self.notes.borrow().clone())],
+            workloads: vec![set(self.replicas.get(), self.annotations.borrow().clone())],
             pods: pods.iter().map(|(ordinal, uid)| pod(*ordinal, *uid)).collect(),
             ..Snapshot::default()
         };
@@ -215,26 +216,26 @@ fn pod(ordinal: u32, uid: u32) -> Pod {
     Pod { meta, phase: "Running".to_owned(), conditions: vec![ready], ..Pod::default() }
 }
 
-impl World for Double {
-    async fn observe(&self, _reading: RequiredReads) -> Result<Snapshot, ClusterError> {
-        tokio::time::sleep(self.slowness.get()).await;
-        let mut seen = self.snapshot();
+impl ExecutionTarget for FakeCluster {
+    async fn observe(&self, _reads: RequiredReads) -> Result<Snapshot, ClusterError> {
+        tokio::time::sleep(self.read_latency.get()).await;
+        let mut snapshot = self.snapshot();
         if self.hides_pods.get() {
-            seen.pods.clear();
-            seen.miss(Gap { resource: Resource::Pods, why: "no response".to_owned(), asked: true });
+            snapshot.pods.clear();
+            snapshot.record_gap(Gap { resource: Resource::Pods, why: "no response".to_owned(), attempted: true });
         }
-        self.play();
-        Ok(seen)
+        self.reconcile();
+        Ok(snapshot)
     }
 
     async fn send(&self, effect: &Effect) -> Result<(), SendError> {
-        let take = || {
+        let apply = || {
             if let Effect::SetReplicas { to, .. } = effect {
                 self.replicas.set(*to);
             } else if let Effect::Annotate { key, value } = effect {
-                self.notes.borrow_mut().insert(key.clone(), value.clone());
+                self.annotations.borrow_mut().insert(key.clone(), value.clone());
             } else {
-                panic!("the script knows no {effect}");
+                panic!("the fake cluster does not support {effect}");
             }
             self.changes.set(self.changes.get() + 1);
         };
@@ -243,30 +244,30 @@ impl World for Double {
         {
             return Err(SendError::Refused(format!("replicas is {}, not {from}", self.replicas.get())));
         }
-        self.operate(take).await.map_err(|fault| match fault {
+        self.operate(apply).await.map_err(|fault| match fault {
             Fault::Refused => SendError::Refused("forbidden".to_owned()),
-            Fault::DiesBefore | Fault::DiesAfter | Fault::AnswerLost | Fault::Busy => {
+            Fault::DiesBefore | Fault::DiesAfter | Fault::ResponseLost | Fault::Busy => {
                 SendError::OutcomeUnknown(format!("{fault:?}"))
             }
         })
     }
 
-    fn unanswered(&self) -> Option<String> {
-        (!self.slowness.get().is_zero()).then(|| "the cluster does not respond".to_owned())
+    fn unresponsive_server(&self) -> Option<String> {
+        (!self.read_latency.get().is_zero()).then(|| "the cluster does not respond".to_owned())
     }
 }
 
 /// The journal of the cluster. It outlives the process that writes it.
-pub(crate) struct FakeJournal<'d>(pub(crate) &'d Double);
+pub(crate) struct FakeJournal<'d>(pub(crate) &'d FakeCluster);
 
 impl Journal for FakeJournal<'_> {
-    async fn append(&mut self, what: Vec<JournalEvent>) -> Result<(), JournalError> {
-        let entry = |what| JournalEntry { at: Timestamp::UNIX_EPOCH, who: "test".to_owned(), what };
-        let take = || self.0.lines.borrow_mut().extend(what.into_iter().map(entry));
-        match self.0.operate(take).await {
+    async fn append(&mut self, events: Vec<JournalEvent>) -> Result<(), JournalError> {
+        let entry = |event| JournalEntry { at: Timestamp::UNIX_EPOCH, author: "test".to_owned(), event };
+        let apply = || self.0.entries.borrow_mut().extend(events.into_iter().map(entry));
+        match self.0.operate(apply).await {
             // After a lost response, reading again finds the entry: for the executor it is written.
-            Ok(()) | Err(Fault::AnswerLost) => Ok(()),
-            Err(_) => Err(JournalError::Overtaken),
+            Ok(()) | Err(Fault::ResponseLost) => Ok(()),
+            Err(_) => Err(JournalError::TakenOver),
         }
     }
 
@@ -275,6 +276,6 @@ impl Journal for FakeJournal<'_> {
     }
 
     async fn confirm_lock(&mut self) -> Result<(), JournalError> {
-        if self.0.is_overtaken.get() { Err(JournalError::Overtaken) } else { Ok(()) }
+        if self.0.is_taken_over.get() { Err(JournalError::TakenOver) } else { Ok(()) }
     }
 }

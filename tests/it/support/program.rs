@@ -73,8 +73,8 @@ impl Home {
         command
     }
 
-    pub(crate) fn run(&self, words: &[&str]) -> Outcome {
-        self.finish(self.command(PROGRAM).args(words))
+    pub(crate) fn run(&self, args: &[&str]) -> Outcome {
+        self.finish(self.command(PROGRAM).args(args))
     }
 
     pub(crate) fn finish(&self, command: &mut Command) -> Outcome {
@@ -147,7 +147,7 @@ users:
 }
 
 /// Finds a program that a test requires.
-pub(crate) fn needed(name: &str) -> PathBuf {
+pub(crate) fn require_program(name: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).map(|directory| directory.join(name)).find(|file| file.is_file());
     found.unwrap_or_else(|| {

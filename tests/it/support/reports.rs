@@ -92,7 +92,7 @@ pub(crate) fn broken() -> Report {
         },
         Finding {
             severity: Severity::Warning,
-            code: Code::ClaimsLeftOver,
+            code: Code::ClaimsOrphaned,
             subject: "persistentvolumeclaim/data-db-3".to_owned(),
             message: "pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2".to_owned(),
             why: "db-3 would start with this old data after a scale-up".to_owned(),
@@ -179,7 +179,7 @@ pub(crate) fn empty() -> Report {
 }
 
 /// A database whose members do not respond to queries.
-pub(crate) fn silent() -> Report {
+pub(crate) fn unresponsive() -> Report {
     let why = "no response within 5s";
     let mut report = healthy();
     report.head.version = Known::unknown(why);
@@ -368,5 +368,5 @@ pub(crate) fn busy() -> Report {
 
 /// Every report of this file.
 pub(crate) fn all() -> Vec<Report> {
-    vec![healthy(), broken(), generic(), empty(), silent(), twelve(), long_names(), hostile(), busy()]
+    vec![healthy(), broken(), generic(), empty(), unresponsive(), twelve(), long_names(), hostile(), busy()]
 }

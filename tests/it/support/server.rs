@@ -20,38 +20,38 @@ pub(crate) struct Request {
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
     /// Status code, content type and body.
-    Answer(u16, &'static str, String),
+    Response(u16, &'static str, String),
     /// These bytes, valid or not, before the connection is closed.
     Bytes(&'static [u8]),
     /// No response within any timeout.
-    Silence,
+    Hang,
 }
 
 impl Reply {
     pub(crate) fn json(body: impl Into<String>) -> Self {
-        Self::Answer(200, "application/json", body.into())
+        Self::Response(200, "application/json", body.into())
     }
 }
 
 /// Responds on its own port until the test ends.
 pub(crate) struct Server {
     port: u16,
-    asked: Arc<Mutex<Vec<Request>>>,
+    requests: Arc<Mutex<Vec<Request>>>,
 }
 
 impl Server {
     pub(crate) fn start(reply: impl Fn(&Request) -> Reply + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let (reply, log) = (Arc::new(reply), Arc::clone(&asked));
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let (reply, log) = (Arc::new(reply), Arc::clone(&requests));
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let (reply, log) = (Arc::clone(&reply), Arc::clone(&log));
                 std::thread::spawn(move || serve(stream, &*reply, &log));
             }
         });
-        Self { port, asked }
+        Self { port, requests }
     }
 
     /// Sends the same response to every request.
@@ -63,8 +63,8 @@ impl Server {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    pub(crate) fn asked(&self) -> Vec<Request> {
-        self.asked.lock().unwrap().clone()
+    pub(crate) fn requests(&self) -> Vec<Request> {
+        self.requests.lock().unwrap().clone()
     }
 }
 
@@ -76,13 +76,13 @@ fn serve(mut stream: TcpStream, reply: &dyn Fn(&Request) -> Reply, log: &Mutex<V
     log.lock().unwrap().push(request.clone());
     // The client may have closed the connection.
     let _ = match reply(&request) {
-        Reply::Answer(code, kind, body) => write!(
+        Reply::Response(code, kind, body) => write!(
             stream,
             "HTTP/1.1 {code} X\r\ncontent-type: {kind}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
             body.len()
         ),
         Reply::Bytes(bytes) => stream.write_all(bytes),
-        Reply::Silence => {
+        Reply::Hang => {
             std::thread::sleep(Duration::from_secs(120));
             Ok(())
         }

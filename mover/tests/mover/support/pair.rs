@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
-use kubectl_stateful_mover::key::OneTime;
+use kubectl_stateful_mover::key::KeyPair;
 use kubectl_stateful_mover::order::{Extent, PassKind, ReceiveOrder, SendOrder, VERSION};
 use tempfile::TempDir;
 
@@ -42,13 +42,13 @@ pub(crate) struct Mover {
 
 /// The keys of one session.
 pub(crate) struct Keys {
-    pub(crate) sender: OneTime,
-    pub(crate) receiver: OneTime,
+    pub(crate) sender: KeyPair,
+    pub(crate) receiver: KeyPair,
 }
 
 impl Keys {
     pub(crate) fn new() -> Self {
-        Self { sender: OneTime::generate().unwrap(), receiver: OneTime::generate().unwrap() }
+        Self { sender: KeyPair::generate().unwrap(), receiver: KeyPair::generate().unwrap() }
     }
 }
 

@@ -1,10 +1,10 @@
 # Returns the replication user and password of this replica, in hexadecimal digits.
 if [ "$family" = mariadb ]; then
-  file=$(run 'SELECT @@datadir;')/master.info
+  file=$(sql 'SELECT @@datadir;')/master.info
   hex() { sed -n "$1p" "$file" | tr -d '\n' | od -An -v -tx1 | tr -d ' \n'; }
   name=$(hex 5)
   password=$(hex 6)
   ok "$name $password"
 fi
-account=$(run "SELECT CONCAT(HEX(User_name), ' ', HEX(User_password)) FROM mysql.slave_master_info WHERE Channel_name = '';")
+account=$(sql "SELECT CONCAT(HEX(User_name), ' ', HEX(User_password)) FROM mysql.slave_master_info WHERE Channel_name = '';")
 ok "$account"

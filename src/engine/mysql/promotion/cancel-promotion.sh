@@ -1,4 +1,4 @@
 # Restarts replication on a candidate that was not promoted.
-if [ "$(run 'SELECT @@GLOBAL.read_only;')" = 0 ]; then failed "the server is writable already"; fi
-run "$start;"
+if [ "$(sql 'SELECT @@GLOBAL.read_only;')" = 0 ]; then failed "the server is writable already"; fi
+sql "$start_replica;"
 ok

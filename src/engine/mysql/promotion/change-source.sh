@@ -1,3 +1,3 @@
 # Changes the source of a replica, which keeps its replication credentials. $1 host, $2 port.
-run "$stop; $change = '$1', $port = $2, $gtid; $start;"
+sql "$stop_replica; $change_source = '$1', $port = $2, $gtid; $start_replica;"
 ok

@@ -1,16 +1,16 @@
 //! Judges the checks of a switchover or failover.
 
 use crate::engine::ProbeAnswers;
-use crate::engine::mysql::history::History;
+use crate::engine::mysql::history::Gtids;
 use crate::engine::mysql::probed_pod::{ProbedPod, source};
 use crate::engine::mysql::server::Server;
 use crate::engine::mysql::{group, read_pods, semi_sync, topology};
 use crate::model::Role;
 use crate::plan::{Check, EngineCheck, Verdict};
 
-/// Makes a check of this engine.
-pub(super) fn check(code: &str, about: &[(&str, &str)], words: String) -> Check {
-    Check::Engine(EngineCheck::new(code, about, words))
+/// Builds a check of this engine.
+pub(super) fn check(code: &str, params: &[(&str, &str)], description: String) -> Check {
+    Check::Engine(EngineCheck::new(code, params, description))
 }
 
 /// Judges a check of a switchover; `None` for any other check.
@@ -18,17 +18,17 @@ pub(in crate::engine::mysql) fn judge(check: &EngineCheck, answers: &ProbeAnswer
     let judge: fn(&EngineCheck, &Server, &[ProbedPod<'_>]) -> Verdict = match check.code.as_str() {
         "primary" => is_primary,
         "fenced" => is_fenced,
-        "follows" => follows,
-        "received" => received,
-        "contained" => contained,
-        "rejoined" => rejoined,
-        "waits" => waits,
-        "confirms" => confirms,
-        "confirmed" => confirmed,
+        "replicates-from" => replicates_from,
+        "ready-to-promote" => ready_to_promote,
+        "fully-replicated" => has_no_unreplicated_transactions,
+        "rejoined" => has_rejoined,
+        "semi-sync-source" => is_semi_sync_source,
+        "semi-sync-replica" => is_semi_sync_replica,
+        "enough-acks" => has_enough_acks,
         _ => return None,
     };
     let probed_pods = read_pods(answers.pods, answers.outputs);
-    let pod = check.name("pod");
+    let pod = check.param("pod");
     let Some(probed) = probed_pods.iter().find(|one| one.name() == pod) else {
         return Some(Verdict::unknown(format!("pod {pod} not found")));
     };
@@ -39,26 +39,26 @@ pub(in crate::engine::mysql) fn judge(check: &EngineCheck, answers: &ProbeAnswer
 }
 
 fn is_primary(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let role = if server.is_of_group() { group::role(server) } else { topology::role(probed_pods, server) };
+    let role = if server.is_group_member() { group::role(server) } else { topology::role(probed_pods, server) };
     match role {
         Role::Primary => Verdict::Holds,
         other @ (Role::Replica | Role::StandbyLeader | Role::Peer | Role::Detached) => {
-            Verdict::not_yet(format!("{} is a {}", check.name("pod"), other.word()))
+            Verdict::not_yet(format!("{} is a {}", check.param("pod"), other.word()))
         }
     }
 }
 
 /// The old primary must stay read-only. If it is writable, it was restarted or somebody else changed it.
-fn is_fenced(check: &EngineCheck, server: &Server, _subjects: &[ProbedPod<'_>]) -> Verdict {
+fn is_fenced(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>]) -> Verdict {
     if server.is_writable {
-        return Verdict::broken(format!("{} is writable again: undo the switchover", check.name("pod")));
+        return Verdict::broken(format!("{} is writable again: undo the switchover", check.param("pod")));
     }
     Verdict::Holds
 }
 
 /// The replica receives and applies transactions of the new primary.
-fn follows(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, primary) = (check.name("pod"), check.name("primary"));
+fn replicates_from(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let (pod, primary) = (check.param("pod"), check.param("primary"));
     if server.is_writable {
         return Verdict::broken(format!("{pod} is writable, although {primary} is the primary"));
     }
@@ -73,62 +73,62 @@ fn follows(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) 
 }
 
 /// Returns the unreplicated transactions of a failed primary, or the reason why they are unknown.
-fn unreplicated_on(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Result<History, String> {
-    let primary = check.name("primary");
+fn unreplicated_on(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Result<Gtids, String> {
+    let primary = check.param("primary");
     let probed = probed_pods.iter().find(|one| one.name() == primary);
-    let successor = probed.ok_or_else(|| format!("pod {primary} not found"))?;
-    let successor = successor.server.as_ref().map_err(|why| format!("{primary} does not respond ({why})"))?;
+    let new_primary = probed.ok_or_else(|| format!("pod {primary} not found"))?;
+    let new_primary = new_primary.server.as_ref().map_err(|why| format!("{primary} does not respond ({why})"))?;
     let unknown =
-        || format!("it is unknown whether {} has transactions that {primary} does not have", check.name("pod"));
-    server.beyond(successor).ok_or_else(unknown)
+        || format!("it is unknown whether {} has transactions that {primary} does not have", check.param("pod"));
+    server.difference(new_primary).ok_or_else(unknown)
 }
 
 /// A failed primary may rejoin only if the new primary has all of its transactions.
-fn contained(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+fn has_no_unreplicated_transactions(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
     match unreplicated_on(check, server, probed_pods) {
         Err(why) => Verdict::unknown(why),
-        Ok(rest) if rest.is_empty() => Verdict::Holds,
-        Ok(rest) => {
-            let (pod, primary) = (check.name("pod"), check.name("primary"));
+        Ok(missing) if missing.is_empty() => Verdict::Holds,
+        Ok(missing) => {
+            let (pod, primary) = (check.param("pod"), check.param("primary"));
             Verdict::broken(format!(
-                "{pod} has transactions that {primary} does not have, and must be re-cloned: {rest}"
+                "{pod} has transactions that {primary} does not have, and must be re-cloned: {missing}"
             ))
         }
     }
 }
 
 /// A failed primary replicates again, or stays read-only because it has unreplicated transactions.
-fn rejoined(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+fn has_rejoined(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
     match unreplicated_on(check, server, probed_pods) {
-        Ok(rest) if !rest.is_empty() => is_fenced(check, server, probed_pods),
-        Ok(_) | Err(_) => follows(check, server, probed_pods),
+        Ok(missing) if !missing.is_empty() => is_fenced(check, server, probed_pods),
+        Ok(_) | Err(_) => replicates_from(check, server, probed_pods),
     }
 }
 
 /// Semi-synchronous replication is enabled on the server.
-fn waits(check: &EngineCheck, server: &Server, _subjects: &[ProbedPod<'_>]) -> Verdict {
-    if semi_sync::is_on(semi_sync::waits(server)) {
+fn is_semi_sync_source(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    if semi_sync::is_on(semi_sync::source_flag(server)) {
         return Verdict::Holds;
     }
-    Verdict::not_yet(format!("commits on {} do not wait for replicas", check.name("pod")))
+    Verdict::not_yet(format!("commits on {} do not wait for replicas", check.param("pod")))
 }
 
 /// The replica acknowledges received transactions.
-fn confirms(check: &EngineCheck, server: &Server, _subjects: &[ProbedPod<'_>]) -> Verdict {
-    if semi_sync::confirms_now(server) {
+fn is_semi_sync_replica(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    if semi_sync::is_replica_active(server) {
         return Verdict::Holds;
     }
-    Verdict::not_yet(format!("{} does not acknowledge received transactions yet", check.name("pod")))
+    Verdict::not_yet(format!("{} does not acknowledge received transactions yet", check.param("pod")))
 }
 
 /// Enough replicas acknowledge the commits of a server.
-fn confirmed(check: &EngineCheck, server: &Server, _subjects: &[ProbedPod<'_>]) -> Verdict {
-    let pod = check.name("pod");
-    match semi_sync::confirming_now(server) {
-        Some(number) if number >= semi_sync::wanted(server) => Verdict::Holds,
+fn has_enough_acks(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let pod = check.param("pod");
+    match semi_sync::client_count(server) {
+        Some(number) if number >= semi_sync::required_acks(server) => Verdict::Holds,
         Some(number) => Verdict::not_yet(format!(
             "{number} of {} required replicas acknowledge commits of {pod}",
-            semi_sync::wanted(server)
+            semi_sync::required_acks(server)
         )),
         None => Verdict::unknown(format!("{pod} does not report how many replicas acknowledge its commits")),
     }
@@ -136,9 +136,9 @@ fn confirmed(check: &EngineCheck, server: &Server, _subjects: &[ProbedPod<'_>]) 
 
 /// Right before the candidate becomes writable in a failover: no member may be connected to the failed primary, and the
 /// candidate must have executed all transactions that any member has.
-fn received(check: &EngineCheck, candidate: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, from) = (check.name("pod"), check.name("from"));
-    let Some(has) = candidate.history() else {
+fn ready_to_promote(check: &EngineCheck, candidate: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let (pod, from) = (check.param("pod"), check.param("from"));
+    let Some(executed) = candidate.executed_gtids() else {
         return Verdict::unknown(format!("the executed transactions of {pod} are unknown"));
     };
     for probed in probed_pods.iter().filter(|one| one.name() != from) {
@@ -151,11 +151,13 @@ fn received(check: &EngineCheck, candidate: &Server, probed_pods: &[ProbedPod<'_
         if server.channels.iter().any(|channel| channel.is_receiving() && is_from(channel)) {
             return Verdict::not_yet(format!("{name} is still connected to {from}"));
         }
-        match server.known().and_then(|known| known.beyond(&has)) {
+        match server.received_and_executed_gtids().and_then(|known| known.difference(&executed)) {
             None => return Verdict::unknown(format!("the transactions of {name} are unknown")),
-            Some(rest) if rest.is_empty() => {}
-            Some(rest) if name == pod => return Verdict::not_yet(format!("{pod} has not executed {rest} yet")),
-            Some(rest) => return Verdict::broken(format!("{name} has transactions that {pod} does not have: {rest}")),
+            Some(missing) if missing.is_empty() => {}
+            Some(missing) if name == pod => return Verdict::not_yet(format!("{pod} has not executed {missing} yet")),
+            Some(missing) => {
+                return Verdict::broken(format!("{name} has transactions that {pod} does not have: {missing}"));
+            }
         }
     }
     Verdict::Holds

@@ -1,4 +1,4 @@
-# Deletes the credentials that `keep.sh` saved.
-file=$(kept)
+# Deletes the credentials that `save-credentials.sh` saved.
+file=$(credentials_file)
 rm -f "$file"
 ok

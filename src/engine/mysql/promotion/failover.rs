@@ -4,14 +4,14 @@
 //! ```text
 //! before   without other replicas, save the replication credentials of the candidate
 //! (fence)  stop the failed primary's pod and keep it from starting
-//! lead     once no member is connected to the failed primary and the candidate has applied everything, make it writable
+//! promote  once no member is connected to the failed primary and the candidate has applied everything, make it writable
 //! after    make the other replicas replicate from it
 //! (rejoin) a helper pod configures the failed primary to start read-only; then its pod may start again, and it replicates
 //!          from the new primary unless it has unreplicated transactions
 //! ```
 
-use super::eligibility::{self, no};
-use super::{read_pods, semi_sync_settings, server_of, steps};
+use super::eligibility::{self, permanent_objection};
+use super::{read_pods, semi_sync_settings, server_state, steps};
 use crate::engine::mysql::server::Server;
 use crate::engine::script::probe_argv;
 use crate::engine::{
@@ -25,12 +25,12 @@ use crate::plan::{Limit, Objection, ObjectionKind};
 /// Identifies the answer about unreplicated transactions.
 const DATA_LOSS_PROBE: &str = "mysql-remains";
 
-/// Limit for starting a helper pod and writing one small file.
-const HELPER_POD_LIMIT: Limit = Limit::seconds(300);
+/// Timeout for starting a helper pod and writing one small file.
+const HELPER_POD_TIMEOUT: Limit = Limit::seconds(300);
 
 /// The remaining members.
 struct Failover<'a> {
-    promoting: &'a PromotionRequest<'a>,
+    request: &'a PromotionRequest<'a>,
     failed_primary: &'a FailedPrimary,
     candidate: Server,
     siblings: Vec<(&'a MemberServer, Server)>,
@@ -43,10 +43,10 @@ pub(super) fn promotion(
     failed: &FailedPrimary,
 ) -> Promotion {
     let failover = match Failover::new(answers, request, failed) {
-        Ok(survivors) => survivors,
+        Ok(failover) => failover,
         Err(objection) => return Promotion { objections: vec![objection], ..Promotion::default() },
     };
-    if let Some(promotion) = failover.of_group() {
+    if let Some(promotion) = failover.refuse_group_replication() {
         return promotion;
     }
     let objections = failover.objections(answers);
@@ -61,13 +61,21 @@ pub(in crate::engine::mysql) fn measure_data_loss(
     answers: &ProbeAnswers<'_>,
     request: &PromotionRequest<'_>,
 ) -> Option<Probe> {
-    let OldPrimary::Failed(FailedPrimary { server: Some(place), .. }) = &request.old_primary else { return None };
-    let candidate = server_of(answers, &request.candidate).ok()?;
+    let OldPrimary::Failed(FailedPrimary { server: Some(member), .. }) = &request.old_primary else { return None };
+    let candidate = server_state(answers, &request.candidate).ok()?;
     let (file, _) = candidate.logs.last()?;
     let (name, _) = file.rsplit_once('.')?;
-    let has = candidate.known()?.to_string();
-    let script = if candidate.is_mariadb() { include_str!("measure-data-loss-mariadb.sh") } else { include_str!("measure-data-loss.sh") };
-    Some(Probe { id: DATA_LOSS_PROBE, container: place.container.clone(), argv: probe_argv(script, &[name, &has]) })
+    let candidate_gtids = candidate.received_and_executed_gtids()?.to_string();
+    let script = if candidate.is_mariadb() {
+        include_str!("measure-data-loss-mariadb.sh")
+    } else {
+        include_str!("measure-data-loss.sh")
+    };
+    Some(Probe {
+        id: DATA_LOSS_PROBE,
+        container: member.container.clone(),
+        argv: probe_argv(script, &[name, &candidate_gtids]),
+    })
 }
 
 impl<'a> Failover<'a> {
@@ -76,29 +84,29 @@ impl<'a> Failover<'a> {
         request: &'a PromotionRequest<'a>,
         failed: &'a FailedPrimary,
     ) -> Result<Self, Objection> {
-        let read = |place: &MemberServer| {
-            server_of(answers, place).map_err(|why| {
-                let measured = format!("{} does not respond: {why}", place.pod.name);
+        let read = |member: &MemberServer| {
+            server_state(answers, member).map_err(|why| {
+                let measured = format!("{} does not respond: {why}", member.pod.name);
                 Objection::new("silent", ObjectionKind::Unknown, measured, "all remaining members must respond")
             })
         };
         let candidate = read(&request.candidate)?;
-        let siblings = request.siblings.iter().map(|place| Ok((place, read(place)?))).collect::<Result<_, _>>()?;
-        Ok(Self { promoting: request, failed_primary: failed, candidate, siblings })
+        let siblings = request.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
+        Ok(Self { request, failed_primary: failed, candidate, siblings })
     }
 
-    fn name(&self) -> &str {
-        &self.promoting.candidate.pod.name
+    fn candidate_name(&self) -> &str {
+        &self.request.candidate.pod.name
     }
 
-    fn all(&self) -> impl Iterator<Item = (&MemberServer, &Server)> + Clone {
-        let siblings = self.siblings.iter().map(|(place, server)| (*place, server));
-        std::iter::once((&self.promoting.candidate, &self.candidate)).chain(siblings)
+    fn members(&self) -> impl Iterator<Item = (&MemberServer, &Server)> + Clone {
+        let siblings = self.siblings.iter().map(|(member, server)| (*member, server));
+        std::iter::once((&self.request.candidate, &self.candidate)).chain(siblings)
     }
 
     /// Refuses for Group Replication, which elects its primary itself.
-    fn of_group(&self) -> Option<Promotion> {
-        self.candidate.is_of_group().then(|| {
+    fn refuse_group_replication(&self) -> Option<Promotion> {
+        self.candidate.is_group_member().then(|| {
             Promotion::none(
                 "Group Replication elects a new primary by itself as long as a majority of members is online",
                 "without a majority, an administrator must decide which members remain",
@@ -110,24 +118,24 @@ impl<'a> Failover<'a> {
     }
 
     fn objections(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
-        let mut found = eligibility::numbered(self.all());
-        found.extend(self.rejoin_objection());
-        found.extend(self.replicates(answers));
-        if found.is_empty() {
-            found.extend(self.most_advanced());
+        let mut objections = eligibility::check_gtids(self.members());
+        objections.extend(self.rejoin_objection());
+        objections.extend(self.check_replication(answers));
+        if objections.is_empty() {
+            objections.extend(self.check_most_advanced());
         }
-        found.extend(eligibility::can_lead(self.promoting, &self.candidate, &self.siblings));
-        found.extend(eligibility::versions(&self.candidate, self.all()));
-        found
+        objections.extend(eligibility::check_promotable(self.request, &self.candidate, &self.siblings));
+        objections.extend(eligibility::check_versions(&self.candidate, self.members()));
+        objections
     }
 
     /// A file on the failed primary's volume must be able to keep it read-only. Its server cannot be probed; the candidate's
     /// can, and both have the same pod template.
     fn rejoin_objection(&self) -> Option<Objection> {
-        if self.candidate.may_stay_read_only() {
+        if self.candidate.can_persist_read_only() {
             return None;
         }
-        let (name, version) = (self.name(), self.candidate.short_version());
+        let (name, version) = (self.candidate_name(), self.candidate.short_version());
         let measured = if self.candidate.is_mariadb() {
             format!(
                 "{version} does not persist read_only, and was not found to read option files in its data directory \
@@ -136,21 +144,21 @@ impl<'a> Failover<'a> {
         } else {
             format!("{version} does not persist read_only across restarts")
         };
-        let objection = no("comesBack", measured, "the failed primary must not come back writable");
-        Some(objection.way_out(
+        let objection = permanent_objection("comesBack", measured, "the failed primary must not come back writable");
+        Some(objection.hint(
             "fail over manually: make sure that the failed primary cannot start; on the most advanced replica, run \
              `STOP SLAVE; RESET SLAVE ALL` and set read_only = OFF; on the others, run `CHANGE MASTER TO MASTER_HOST`",
         ))
     }
 
     /// The failed primary must be the only source of every replica. Replicas must apply transactions and be read-only.
-    fn replicates(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
+    fn check_replication(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
         let probed_pods = read_pods(answers.pods, answers.outputs);
-        let mut found = Vec::new();
-        for (place, server) in self.all() {
-            let name = &place.pod.name;
+        let mut objections = Vec::new();
+        for (member, server) in self.members() {
+            let name = &member.pod.name;
             if server.is_writable {
-                found.push(no(
+                objections.push(permanent_objection(
                     "writable",
                     format!("{name} is writable: read_only is off"),
                     "only the primary may be writable",
@@ -158,25 +166,41 @@ impl<'a> Failover<'a> {
             }
             let [channel] = server.channels.as_slice() else {
                 let measured = format!("{name} has {} sources", server.channels.len());
-                found.push(no("source", measured, "the primary must be the only source of every replica"));
+                objections.push(permanent_objection(
+                    "source",
+                    measured,
+                    "the primary must be the only source of every replica",
+                ));
                 continue;
             };
             let source = eligibility::source_of(&probed_pods, channel);
             if source != self.failed_primary.pod.as_str() {
                 let measured = format!("{name} replicates from {source}, not from {}", self.failed_primary.pod);
-                found.push(no("source", measured, "all replicas must replicate from the failed primary"));
+                objections.push(permanent_objection(
+                    "source",
+                    measured,
+                    "all replicas must replicate from the failed primary",
+                ));
             }
             if channel.delay_seconds > 0 {
                 let measured = format!("{name} applies transactions with a delay of {}s", channel.delay_seconds);
-                found.push(no("replayDelayed", measured, "replicas must not have a configured delay"));
+                objections.push(permanent_objection(
+                    "replayDelayed",
+                    measured,
+                    "replicas must not have a configured delay",
+                ));
             }
             if !channel.is_applying() {
                 let measured = format!("{name} does not apply transactions ({})", channel.state());
-                found.push(no("notApplying", measured, "received transactions must be applied before the promotion"));
+                objections.push(permanent_objection(
+                    "notApplying",
+                    measured,
+                    "received transactions must be applied before the promotion",
+                ));
             }
             if !self.failed_primary.node_ready && channel.is_receiving() {
                 let node = &self.failed_primary.node.name;
-                found.push(
+                objections.push(
                     Objection::new(
                         "alive",
                         ObjectionKind::Transient,
@@ -186,49 +210,55 @@ impl<'a> Failover<'a> {
                             self.failed_primary.pod
                         ),
                     )
-                    .way_out(format!(
-                        "wait for replica_net_timeout (60 s by default); if the connection stays, {} still runs",
+                    .hint(format!(
+                        "wait for replica_net_timeout (60 s by default); if the connection persists, {} is still running",
                         self.failed_primary.pod
                     )),
                 );
             }
         }
-        found
+        objections
     }
 
     /// The candidate must have, or have received, all transactions that any member has.
-    fn most_advanced(&self) -> Vec<Objection> {
-        let name = self.name();
-        let own = self.candidate.known();
-        let others = self.siblings.iter().filter_map(|(place, server)| {
-            let other = &place.pod.name;
-            let Some(rest) = own.as_ref().and_then(|own| server.known()?.beyond(own)) else {
+    fn check_most_advanced(&self) -> Vec<Objection> {
+        let name = self.candidate_name();
+        let candidate_gtids = self.candidate.received_and_executed_gtids();
+        let others = self.siblings.iter().filter_map(|(member, server)| {
+            let other = &member.pod.name;
+            let Some(missing) = candidate_gtids
+                .as_ref()
+                .and_then(|candidate_gtids| server.received_and_executed_gtids()?.difference(candidate_gtids))
+            else {
                 let measured = format!("it is unknown whether {other} has transactions that {name} does not have");
                 return Some(Objection::new("position", ObjectionKind::Unknown, measured, "unknown counts as unsafe"));
             };
-            (!rest.is_empty()).then(|| {
-                no(
+            (!missing.is_empty()).then(|| {
+                permanent_objection(
                     "behind",
-                    format!("{other} has transactions that {name} does not have: {rest}"),
+                    format!("{other} has transactions that {name} does not have: {missing}"),
                     "the most advanced replica must be promoted",
                 )
-                .way_out(format!("use --to {other}"))
+                .hint(format!("use --to {other}"))
             })
         });
         others.collect()
     }
 
     fn promotion(&self, answers: &ProbeAnswers<'_>) -> Promotion {
-        let (to, from) = (&self.promoting.candidate, self.failed_primary.pod.as_str());
-        let loss = self.loss(answers);
-        let own = loss.transactions.value().copied().filter(|number| *number > 0);
+        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
+        let loss = self.data_loss(answers);
+        let unreplicated = loss.transactions.value().copied().filter(|number| *number > 0);
         // The promotion deletes the candidate's replication credentials.
-        let connects =
-            self.siblings.first().map_or_else(|| steps::saved_credentials(to), |(place, _)| steps::credentials(place));
-        let rejoin = own.is_none().then(|| steps::rejoin(self.failed_primary, connects, to, &self.candidate));
-        let keeps = rejoin.is_some() && self.siblings.is_empty();
+        let read_credentials = self
+            .siblings
+            .first()
+            .map_or_else(|| steps::saved_credentials(to), |(member, _)| steps::credentials(member));
+        let rejoin =
+            unreplicated.is_none().then(|| steps::rejoin(self.failed_primary, read_credentials, to, &self.candidate));
+        let saves_credentials = rejoin.is_some() && self.siblings.is_empty();
         let name = &to.pod.name;
-        let back = match own {
+        let rejoin_note = match unreplicated {
             Some(number) => format!(
                 "{from} comes back read-only and must be re-cloned: it has {} that {name} does not have",
                 transactions(number),
@@ -238,26 +268,33 @@ impl<'a> Failover<'a> {
                  otherwise it must be re-cloned: `kubectl stateful status` lists its unreplicated transactions"
             ),
         };
-        let kept =
+        let credentials_note =
             || format!("the replication credentials of {name} are saved in its data directory until {from} rejoins");
-        let waiting = semi_sync_settings::failover_note(name, &self.candidate, &self.siblings);
+        let semi_sync_note = semi_sync_settings::failover_note(name, &self.candidate, &self.siblings);
         Promotion {
-            summary: manner(from, name, &loss),
-            notes: [back].into_iter().chain(keeps.then(kept)).chain(waiting).collect(),
-            before: keeps.then(|| steps::save_credentials(to, from)).into_iter().collect(),
+            summary: describe_data_loss(from, name, &loss),
+            notes: [rejoin_note]
+                .into_iter()
+                .chain(saves_credentials.then(credentials_note))
+                .chain(semi_sync_note)
+                .collect(),
+            before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
             promote: vec![steps::promote_without_primary(to, from)],
-            after: self.siblings.iter().map(|(place, _)| steps::follow(place, to, &self.candidate)).collect(),
+            after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, &self.candidate)).collect(),
             failover: Some(FailoverEffects {
                 loss,
                 rejoin: Some(Rejoin {
-                    words: format!("configure {from} to start read-only, in a helper pod"),
+                    description: format!("configure {from} to start read-only, in a helper pod"),
                     argv: steps::start_read_only(&self.candidate),
                     input: steps::describe(to),
                     port: None,
-                    limit: HELPER_POD_LIMIT,
+                    limit: HELPER_POD_TIMEOUT,
                     why: format!("{from} must not be writable while {name} is the primary"),
                     rejoined_when: vec![steps::fenced(from)],
-                    after: rejoin.into_iter().chain(keeps.then(|| steps::delete_saved_credentials(to))).collect(),
+                    after: rejoin
+                        .into_iter()
+                        .chain(saves_credentials.then(|| steps::delete_saved_credentials(to)))
+                        .collect(),
                 }),
             }),
             ..Promotion::default()
@@ -265,45 +302,46 @@ impl<'a> Failover<'a> {
     }
 
     /// Returns the unreplicated transactions of the failed primary, as far as they could be measured.
-    fn loss(&self, answers: &ProbeAnswers<'_>) -> DataLoss {
+    fn data_loss(&self, answers: &ProbeAnswers<'_>) -> DataLoss {
         let pod = answers.pods.iter().find(|pod| pod.meta.name == self.failed_primary.pod.0);
-        let printed = match (&self.failed_primary.server, pod) {
+        let measured = match (&self.failed_primary.server, pod) {
             (Some(_), Some(pod)) => {
                 answer::stdout_of(answers.outputs, pod, DATA_LOSS_PROBE).and_then(|text| self.count_missing(text))
             }
             (None, _) | (_, None) => Err(format!("no container is running in {}", self.failed_primary.pod)),
         };
-        let (bytes, transactions) = match printed {
+        let (bytes, transactions) = match measured {
             Ok(0) => (Known::Value(0), Known::Value(0)),
             Ok(number) => {
                 (Known::unknown(format!("{}, size not measured", transactions(number))), Known::Value(number))
             }
             Err(why) => (Known::unknown(why.clone()), Known::Unknown(why)),
         };
-        DataLoss { bytes, transactions, bound: None }
+        DataLoss { bytes, transactions, estimate: None }
     }
 
-    /// Counts the transactions in the output of `remains.sh` that the candidate does not have.
+    /// Counts the transactions in the output of `measure-data-loss.sh` that the candidate does not have.
     fn count_missing(&self, text: &str) -> Result<u64, String> {
-        let line = |word: &str| {
-            let found = text.lines().find_map(|line| line.strip_prefix(word));
-            found.map(str::trim).ok_or_else(not_understood)
+        let line = |prefix: &str| {
+            let found = text.lines().find_map(|line| line.strip_prefix(prefix));
+            found.map(str::trim).ok_or_else(unexpected_output)
         };
         let (before, lost) = (line("before")?, line("lost")?);
-        let own = self.candidate.known().ok_or("the transactions of the candidate are unknown")?;
-        let before = self.candidate.read_history(before).ok_or_else(not_understood)?;
-        if before.beyond(&own).is_none_or(|rest| !rest.is_empty()) {
+        let candidate_gtids =
+            self.candidate.received_and_executed_gtids().ok_or("the transactions of the candidate are unknown")?;
+        let before = self.candidate.parse_gtids(before).ok_or_else(unexpected_output)?;
+        if before.difference(&candidate_gtids).is_none_or(|missing| !missing.is_empty()) {
             return Err(format!(
                 "{} lacks more than the last two binary log files of the failed primary contain",
-                self.name()
+                self.candidate_name()
             ));
         }
         // The candidate may have received more since the probe.
-        own.lacks(lost).ok_or_else(not_understood)
+        candidate_gtids.count_missing(lost).ok_or_else(unexpected_output)
     }
 }
 
-fn not_understood() -> String {
+fn unexpected_output() -> String {
     "unexpected output".to_owned()
 }
 
@@ -311,7 +349,7 @@ fn transactions(number: u64) -> String {
     count(number, "committed transaction")
 }
 
-fn manner(from: &str, to: &str, loss: &DataLoss) -> String {
+fn describe_data_loss(from: &str, to: &str, loss: &DataLoss) -> String {
     match &loss.transactions {
         Known::Value(0) => format!("failover from {from} without data loss: {to} has all of its transactions"),
         Known::Value(number) => format!("failover discards data that exists only on {from}: {}", transactions(*number)),

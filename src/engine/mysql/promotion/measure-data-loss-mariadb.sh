@@ -3,12 +3,12 @@
 set -eu
 dir=/var/lib/mysql
 for process in /proc/[0-9]*; do
-  words=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
-  case "${words%%
+  cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
+  case "${cmdline%%
 *}" in
     mariadbd | */mariadbd | mysqld | */mysqld)
-      given=$(printf '%s\n' "$words" | sed -n 's/^--datadir=//p')
-      dir=${given:-$dir}
+      datadir_flag=$(printf '%s\n' "$cmdline" | sed -n 's/^--datadir=//p')
+      dir=${datadir_flag:-$dir}
       ;;
   esac
 done

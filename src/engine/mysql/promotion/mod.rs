@@ -1,11 +1,11 @@
 //! Switchover between a primary and a replica, without data loss.
 //!
 //! ```text
-//! before  check that the old primary can connect to the candidate with the candidate's replication credentials
-//! fence   make the old primary read-only and disconnect its clients; wait for the candidate to apply everything; make the
-//!         old primary replicate from the candidate, which is still read-only; keep semi-synchronous replication enabled
-//! lead    stop replication on the candidate and make it writable
-//! after   make the other replicas replicate from it
+//! before   check that the old primary can connect to the candidate with the candidate's replication credentials
+//! fence    make the old primary read-only and disconnect its clients; wait for the candidate to apply everything; make the
+//!          old primary replicate from the candidate, which is still read-only; keep semi-synchronous replication enabled
+//! promote  stop replication on the candidate and make it writable
+//! after    make the other replicas replicate from it
 //! ```
 //!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a failover (`failover`).
@@ -31,8 +31,8 @@ pub(super) use failover::measure_data_loss;
 
 /// The members of a switchover, with their servers.
 struct Switchover<'a> {
-    promoting: &'a PromotionRequest<'a>,
-    subjects: Vec<ProbedPod<'a>>,
+    request: &'a PromotionRequest<'a>,
+    probed_pods: Vec<ProbedPod<'a>>,
     from: &'a MemberServer,
     primary: Server,
     candidate: Server,
@@ -51,8 +51,8 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 }
 
 /// Parses the answer of a member.
-fn server_of(answers: &ProbeAnswers<'_>, place: &MemberServer) -> Result<Server, String> {
-    let pod = answers.pods.iter().find(|pod| pod.meta.name == place.pod.name).ok_or("no pod")?;
+fn server_state(answers: &ProbeAnswers<'_>, member: &MemberServer) -> Result<Server, String> {
+    let pod = answers.pods.iter().find(|pod| pod.meta.name == member.pod.name).ok_or("no pod")?;
     Server::read(answers.outputs, pod)
 }
 
@@ -60,13 +60,13 @@ impl<'a> Switchover<'a> {
     fn new(answers: &ProbeAnswers<'a>, request: &'a PromotionRequest<'a>) -> Result<Self, Objection> {
         let probed_pods = read_pods(answers.pods, answers.outputs);
         let MemberAnswers { from, primary, candidate, siblings } =
-            request.read_all(|place| server_of(answers, place))?;
-        Ok(Self { promoting: request, subjects: probed_pods, from, primary, candidate, siblings })
+            request.read_all(|member| server_state(answers, member))?;
+        Ok(Self { request, probed_pods, from, primary, candidate, siblings })
     }
 
     fn promotion(&self) -> Promotion {
-        if self.primary.is_of_group() {
-            return steps::of_group(self);
+        if self.primary.is_group_member() {
+            return steps::group_switchover(self);
         }
         let objections = eligibility::objections(self);
         if !objections.is_empty() {
@@ -76,10 +76,10 @@ impl<'a> Switchover<'a> {
             summary: "no data loss; writes pause for a few seconds while the candidate applies the last transactions"
                 .to_owned(),
             notes: eligibility::notes(self),
-            before: vec![steps::rehearse(self)],
+            before: vec![steps::test_connection(self)],
             fence: [steps::fence(self), steps::catch_up(self)]
                 .into_iter()
-                .chain(steps::wait(self))
+                .chain(steps::enable_semi_sync(self))
                 .chain([steps::demote(self)])
                 .collect(),
             promote: vec![steps::promote(self)],

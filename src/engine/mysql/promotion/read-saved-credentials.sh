@@ -1,4 +1,4 @@
-# Returns the credentials that `keep.sh` saved.
-file=$(kept)
+# Returns the credentials that `save-credentials.sh` saved.
+file=$(credentials_file)
 saved=$(cat "$file")
 ok "$saved"

@@ -1,4 +1,4 @@
 # Removes the replication source. Arguments: variables and their values.
-run "$stop; $forget;"
-switch "$@"
+sql "$stop_replica; $reset_replica;"
+set_variables "$@"
 ok

@@ -1,3 +1,3 @@
 # Sets variables: names and values alternate.
-switch "$@"
+set_variables "$@"
 ok

@@ -1,14 +1,14 @@
 # Configures a failed primary to start read-only, from a helper pod: through the persisted variables in its data directory.
 # $1 file with the output of `describe.sh` from the new primary.
 until [ -e "$1" ]; do sleep 0.1; done
-read -r version loads dir <"$1" || [ -n "$dir" ]
+read -r version loads_persisted dir <"$1" || [ -n "$dir" ]
 dir=${dir%/}
-if [ "$loads" != 1 ]; then failed "persisted_globals_load is off: the server would start writable"; fi
+if [ "$loads_persisted" != 1 ]; then failed "persisted_globals_load is off: the server would start writable"; fi
 file=$dir/mysqld-auto.cnf
 if [ ! -d "$dir/mysql" ]; then failed "no MySQL data found in $dir"; fi
 # In microseconds: with a smaller number the server considers the file corrupt and ignores it.
 now=$(date +%s)000000
-on() { printf '"%s": {"Value": "ON", "Metadata": {"Timestamp": %s, "User": "", "Host": ""}}' "$1" "$now"; }
+enabled_entry() { printf '"%s": {"Value": "ON", "Metadata": {"Timestamp": %s, "User": "", "Host": ""}}' "$1" "$now"; }
 text=
 if [ -s "$file" ]; then text=$(tr -d '\n' <"$file"); fi
 if [ -z "$text" ]; then
@@ -21,11 +21,11 @@ for name in read_only super_read_only; do
   text=$(printf '%s' "$text" | sed -E "s/\"$name\" *: *\{[^{}]*(\{[^{}]*\})?[^{}]*\} *,? *//g")
   case $text in
     *'"mysql_dynamic_variables"'* | *'"mysql_server"'*)
-      text=$(printf '%s' "$text" | sed -E "s/\"(mysql_dynamic_variables|mysql_server)\" *: *\{/&$(on "$name"), /") ;;
-    *) text=$(printf '%s' "$text" | sed -E "s/\"Version\" *: *[0-9]+/&, \"mysql_dynamic_variables\": {$(on "$name")}/") ;;
+      text=$(printf '%s' "$text" | sed -E "s/\"(mysql_dynamic_variables|mysql_server)\" *: *\{/&$(enabled_entry "$name"), /") ;;
+    *) text=$(printf '%s' "$text" | sed -E "s/\"Version\" *: *[0-9]+/&, \"mysql_dynamic_variables\": {$(enabled_entry "$name")}/") ;;
   esac
   text=$(printf '%s' "$text" | sed -E 's/, *\}/}/g')
-  case $text in *"$(on "$name")"*) ;; *) failed "unexpected format of $file" ;; esac
+  case $text in *"$(enabled_entry "$name")"*) ;; *) failed "unexpected format of $file" ;; esac
 done
 printf '%s\n' "$text" >"$file.new"
 chown "$(stat -c %u:%g "$dir/mysql")" "$file.new"

@@ -2,9 +2,9 @@
 
 use super::Switchover;
 use super::check::check;
-use super::semi_sync_settings::{self, Switches};
+use super::semi_sync_settings::{self, Flags};
 use crate::engine::mysql::group;
-use crate::engine::mysql::probe::change;
+use crate::engine::mysql::probe::script_argv;
 use crate::engine::mysql::probed_pod::ProbedPod;
 use crate::engine::mysql::server::Server;
 use crate::engine::script::change_argv;
@@ -13,254 +13,270 @@ use crate::plan::{
     AppliedWhen, Check, Effect, HELPER_INPUT, Limit, Objection, ObjectionKind, Process, Reversal, Step, Undo, When,
 };
 
-/// Limit of a command that changes roles.
-const COMMAND_LIMIT: Limit = Limit::seconds(60);
+/// Timeout of a command that changes roles.
+const COMMAND_TIMEOUT: Limit = Limit::seconds(60);
 
-/// Limit for a replica to connect to its new source.
-const FOLLOW_LIMIT: Limit = Limit::seconds(120);
+/// Timeout for a replica to connect to its new source.
+const REPLICATION_TIMEOUT: Limit = Limit::seconds(120);
 
 /// How long Group Replication waits for running transactions, in seconds.
-const GROUP_SECONDS: u32 = 30;
+const GROUP_TIMEOUT_SECONDS: u32 = 30;
 
 fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, limit: Limit) -> Step {
     Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, limit }
 }
 
-fn name(place: &MemberServer) -> &str {
-    &place.pod.name
+fn name(member: &MemberServer) -> &str {
+    &member.pod.name
 }
 
-fn primary(place: &MemberServer) -> Check {
-    check("primary", &[("pod", name(place))], format!("{} is the primary", name(place)))
+fn is_primary(member: &MemberServer) -> Check {
+    check("primary", &[("pod", name(member))], format!("{} is the primary", name(member)))
 }
 
 pub(super) fn fenced(pod: &str) -> Check {
     check("fenced", &[("pod", pod)], format!("{pod} is read-only"))
 }
 
-fn follows(place: &MemberServer, leader: &MemberServer) -> Check {
-    let about = [("pod", name(place)), ("primary", name(leader))];
-    check("follows", &about, format!("{} replicates from {}", name(place), name(leader)))
+fn replicates_from(member: &MemberServer, source: &MemberServer) -> Check {
+    let params = [("pod", name(member)), ("primary", name(source))];
+    check("replicates-from", &params, format!("{} replicates from {}", name(member), name(source)))
 }
 
-fn confirmed(place: &MemberServer, count: u32) -> Check {
-    let words = format!("{count} or more replicas acknowledge commits of {}", name(place));
-    check("confirmed", &[("pod", name(place))], words)
+fn has_enough_acks(member: &MemberServer, count: u32) -> Check {
+    let description = format!("{count} or more replicas acknowledge commits of {}", name(member));
+    check("enough-acks", &[("pod", name(member))], description)
 }
 
 /// Returns host and port of the candidate, for its future replicas.
-fn address_of<'c>(switchover: &'c Switchover<'_>) -> (&'c str, &'c str) {
-    let host = switchover.promoting.candidate.host.as_deref().unwrap_or_default();
+fn candidate_address<'c>(switchover: &'c Switchover<'_>) -> (&'c str, &'c str) {
+    let host = switchover.request.candidate.host.as_deref().unwrap_or_default();
     (host, switchover.candidate.variable("port").unwrap_or("3306"))
 }
 
 /// The old primary tests the candidate's replication credentials before anything is changed.
-pub(super) fn rehearse(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.promoting.candidate);
-    let (host, port) = address_of(switchover);
+pub(super) fn test_connection(switchover: &Switchover<'_>) -> Step {
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let (host, port) = candidate_address(switchover);
     let effect = Effect::Pipe {
-        from: to.process(change(include_str!("account.sh"), &[])),
-        into: from.process(change(include_str!("test-connection.sh"), &[host, port])),
-        words: format!("check that {} can connect to {} as its replica", name(from), name(to)),
+        from: to.process(script_argv(include_str!("account.sh"), &[])),
+        into: from.process(script_argv(include_str!("test-connection.sh"), &[host, port])),
+        description: format!("check that {} can connect to {} as its replica", name(from), name(to)),
     };
     step(
         effect,
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::NotNeeded { why: "it only tests the connection".to_owned() },
-        COMMAND_LIMIT,
+        COMMAND_TIMEOUT,
     )
 }
 
 /// Makes the primary read-only.
 pub(super) fn fence(switchover: &Switchover<'_>) -> Step {
     let from = switchover.from;
-    let words = format!("make {} read-only and disconnect its clients", name(from));
-    let back = from.command(format!("make {} writable again", name(from)), change(include_str!("unfence.sh"), &[]));
+    let description = format!("make {} read-only and disconnect its clients", name(from));
+    let revert =
+        from.command(format!("make {} writable again", name(from)), script_argv(include_str!("unfence.sh"), &[]));
     step(
-        from.command(words, change(include_str!("fence.sh"), &[])),
+        from.command(description, script_argv(include_str!("fence.sh"), &[])),
         AppliedWhen::Idempotent,
         vec![fenced(name(from))],
-        Undo::by(back, AppliedWhen::Idempotent, vec![primary(from)]),
-        COMMAND_LIMIT,
+        Undo::by(revert, AppliedWhen::Idempotent, vec![is_primary(from)]),
+        COMMAND_TIMEOUT,
     )
 }
 
 /// The candidate applies all transactions of the primary.
 pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.promoting.candidate);
+    let (from, to) = (switchover.from, &switchover.request.candidate);
     let effect = Effect::Pipe {
-        from: from.process(change(include_str!("executed-gtids.sh"), &[])),
-        into: to.process(change(include_str!("catch-up.sh"), &[])),
-        words: format!("wait for {} to apply all transactions of {}", name(to), name(from)),
+        from: from.process(script_argv(include_str!("executed-gtids.sh"), &[])),
+        into: to.process(script_argv(include_str!("catch-up.sh"), &[])),
+        description: format!("wait for {} to apply all transactions of {}", name(to), name(from)),
     };
     step(
         effect,
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
-        COMMAND_LIMIT,
+        COMMAND_TIMEOUT,
     )
 }
 
-/// Enables semi-synchronous replication on the candidate, as on the primary. It has no own commits yet that would block.
-pub(super) fn wait(switchover: &Switchover<'_>) -> Option<Step> {
-    let to = &switchover.promoting.candidate;
-    let switch = semi_sync_settings::of_candidate(switchover)?;
-    let set = |is_on| change(include_str!("set-variables.sh"), &semi_sync_settings::arguments(&[(switch.name, is_on)]));
-    let words = format!("enable semi-synchronous replication on {}, as on {}", name(to), name(switchover.from));
-    let back = to.command(format!("disable semi-synchronous replication on {}", name(to)), set(false));
-    let waits =
-        check("waits", &[("pod", name(to))], format!("semi-synchronous replication is enabled on {}", name(to)));
-    let undo = Undo::by(back, AppliedWhen::Idempotent, Vec::new());
-    Some(step(to.command(words, set(true)), AppliedWhen::Idempotent, vec![waits], undo, COMMAND_LIMIT))
+/// Enables semi-synchronous replication on the candidate, as on the primary. As a replica it has no commits that could block.
+pub(super) fn enable_semi_sync(switchover: &Switchover<'_>) -> Option<Step> {
+    let to = &switchover.request.candidate;
+    let flag = semi_sync_settings::candidate_flag(switchover)?;
+    let set =
+        |is_on| script_argv(include_str!("set-variables.sh"), &semi_sync_settings::to_args(&[(flag.name, is_on)]));
+    let description = format!("enable semi-synchronous replication on {}, as on {}", name(to), name(switchover.from));
+    let revert = to.command(format!("disable semi-synchronous replication on {}", name(to)), set(false));
+    let enabled = check(
+        "semi-sync-source",
+        &[("pod", name(to))],
+        format!("semi-synchronous replication is enabled on {}", name(to)),
+    );
+    let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
+    Some(step(to.command(description, set(true)), AppliedWhen::Idempotent, vec![enabled], undo, COMMAND_TIMEOUT))
 }
 
 /// The old primary replicates from the candidate, which is still read-only: a restart now cannot create a second primary.
 pub(super) fn demote(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.promoting.candidate);
-    let (host, port) = address_of(switchover);
-    let after = semi_sync_settings::of_old_primary(switchover);
-    let before: Switches = after.iter().map(|(name, is_on)| (*name, !is_on)).collect();
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let (host, port) = candidate_address(switchover);
+    let after = semi_sync_settings::old_primary_flags(switchover);
+    let before: Flags = after.iter().map(|(name, is_on)| (*name, !is_on)).collect();
     let effect = Effect::Pipe {
         from: credentials(to),
-        into: from.process(change(include_str!("demote.sh"), &demote_arguments(host, port, &after))),
-        words: format!("make {} replicate from {}{}", name(from), name(to), semi_sync_settings::words(&after)),
+        into: from.process(script_argv(include_str!("demote.sh"), &demote_args(host, port, &after))),
+        description: format!("make {} replicate from {}{}", name(from), name(to), semi_sync_settings::describe(&after)),
     };
-    let words = format!("stop replication on {}{}", name(from), semi_sync_settings::words(&before));
-    let back = from.command(words, change(include_str!("reset-replica.sh"), &semi_sync_settings::arguments(&before)));
-    let undo = Undo::by(back, AppliedWhen::Idempotent, Vec::new());
-    let confirms =
-        || check("confirms", &[("pod", name(from))], format!("{} acknowledges received transactions", name(from)));
-    let ensures =
-        [follows(from, to)].into_iter().chain(semi_sync_settings::count(switchover).map(|_| confirms())).collect();
-    step(effect, AppliedWhen::Idempotent, ensures, undo, FOLLOW_LIMIT)
+    let description = format!("stop replication on {}{}", name(from), semi_sync_settings::describe(&before));
+    let revert =
+        from.command(description, script_argv(include_str!("reset-replica.sh"), &semi_sync_settings::to_args(&before)));
+    let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
+    let acknowledges = || {
+        check("semi-sync-replica", &[("pod", name(from))], format!("{} acknowledges received transactions", name(from)))
+    };
+    let ensures = [replicates_from(from, to)]
+        .into_iter()
+        .chain(semi_sync_settings::required_acks(switchover).map(|_| acknowledges()))
+        .collect();
+    step(effect, AppliedWhen::Idempotent, ensures, undo, REPLICATION_TIMEOUT)
 }
 
-/// Builds the arguments of `turn.sh`.
-fn demote_arguments<'t>(host: &'t str, port: &'t str, switches: &[(&'static str, bool)]) -> Vec<&'t str> {
-    [host, port].into_iter().chain(semi_sync_settings::arguments(switches)).collect()
+/// Builds the arguments of `demote.sh`.
+fn demote_args<'t>(host: &'t str, port: &'t str, flags: &[(&'static str, bool)]) -> Vec<&'t str> {
+    [host, port].into_iter().chain(semi_sync_settings::to_args(flags)).collect()
 }
 
 /// The candidate becomes writable.
 pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.promoting.candidate);
-    let effect = to.command(format!("promote {}", name(to)), change(include_str!("promote.sh"), &[]));
-    let stay = Reversal {
-        effect: to.command(format!("keep {} as a replica", name(to)), change(include_str!("cancel-promotion.sh"), &[])),
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let effect = to.command(format!("promote {}", name(to)), script_argv(include_str!("promote.sh"), &[]));
+    let reversal = Reversal {
+        effect: to
+            .command(format!("keep {} as a replica", name(to)), script_argv(include_str!("cancel-promotion.sh"), &[])),
         applied_when: AppliedWhen::Idempotent,
-        ensures: vec![follows(to, from)],
+        ensures: vec![replicates_from(to, from)],
     };
     let why = format!("switch back with `kubectl stateful promote --to {}`", name(from));
-    let undo = Undo::PointOfNoReturn { by: Box::new(stay), why };
-    let step = step(effect, AppliedWhen::Observed(primary(to)), vec![primary(to)], undo, COMMAND_LIMIT);
+    let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
+    let step = step(effect, AppliedWhen::Observed(is_primary(to)), vec![is_primary(to)], undo, COMMAND_TIMEOUT);
     Step { requires: vec![fenced(name(from))], ..step }
 }
 
 /// The other replicas replicate from the new primary.
 pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
-    let to = &switchover.promoting.candidate;
+    let to = &switchover.request.candidate;
     let mut steps: Vec<Step> =
-        switchover.siblings.iter().map(|(place, _)| follow(place, to, &switchover.candidate)).collect();
+        switchover.siblings.iter().map(|(member, _)| replicate_from(member, to, &switchover.candidate)).collect();
     if let Some(last) = steps.last_mut() {
-        last.ensures.push(follows(switchover.from, to));
-        last.ensures.extend(semi_sync_settings::count(switchover).map(|count| confirmed(to, count)));
+        last.ensures.push(replicates_from(switchover.from, to));
+        last.ensures.extend(semi_sync_settings::required_acks(switchover).map(|count| has_enough_acks(to, count)));
     }
     steps
 }
 
 /// A replica changes its source. It keeps its replication credentials.
-pub(super) fn follow(place: &MemberServer, to: &MemberServer, server: &Server) -> Step {
-    let words = format!("make {} replicate from {}", name(place), name(to));
+pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &Server) -> Step {
+    let description = format!("make {} replicate from {}", name(member), name(to));
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
     step(
-        place.command(words, change(include_str!("change-source.sh"), &[host, port])),
+        member.command(description, script_argv(include_str!("change-source.sh"), &[host, port])),
         AppliedWhen::Idempotent,
-        vec![follows(place, to)],
+        vec![replicates_from(member, to)],
         Undo::NotNeeded { why: "replicas always replicate from the current primary".to_owned() },
-        FOLLOW_LIMIT,
+        REPLICATION_TIMEOUT,
     )
 }
 
 /// The candidate becomes writable in a failover, once it has all transactions that any remaining member has.
 pub(super) fn promote_without_primary(to: &MemberServer, from: &str) -> Step {
-    let stay = Reversal {
-        effect: to.command(format!("keep {} as a replica", name(to)), change(include_str!("cancel-promotion.sh"), &[])),
+    let reversal = Reversal {
+        effect: to
+            .command(format!("keep {} as a replica", name(to)), script_argv(include_str!("cancel-promotion.sh"), &[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![fenced(name(to))],
     };
-    let about = [("pod", name(to)), ("from", from)];
-    let words = format!(
+    let params = [("pod", name(to)), ("from", from)];
+    let description = format!(
         "{} has applied all received transactions, no replica is ahead of it, and none is connected to {from}",
         name(to)
     );
     let why = format!("transactions that exist only on {from} are lost, and {from} stays read-only");
     Step {
-        requires: vec![check("received", &about, words)],
+        requires: vec![check("ready-to-promote", &params, description)],
         ..step(
-            to.command(format!("promote {}", name(to)), change(include_str!("promote.sh"), &[])),
-            AppliedWhen::Observed(primary(to)),
-            vec![primary(to)],
-            Undo::PointOfNoReturn { by: Box::new(stay), why },
-            FOLLOW_LIMIT,
+            to.command(format!("promote {}", name(to)), script_argv(include_str!("promote.sh"), &[])),
+            AppliedWhen::Observed(is_primary(to)),
+            vec![is_primary(to)],
+            Undo::PointOfNoReturn { by: Box::new(reversal), why },
+            REPLICATION_TIMEOUT,
         )
     }
 }
 
 /// Builds the command of the helper pod that configures a failed primary to start read-only.
 pub(super) fn start_read_only(family: &Server) -> Vec<String> {
-    let text =
-        if family.is_mariadb() { include_str!("start-read-only-mariadb.sh") } else { include_str!("start-read-only.sh") };
+    let text = if family.is_mariadb() {
+        include_str!("start-read-only-mariadb.sh")
+    } else {
+        include_str!("start-read-only.sh")
+    };
     change_argv(text, &[HELPER_INPUT])
 }
 
 /// Builds the command that prints the replication credentials and connection options of a replica.
 pub(super) fn credentials(replica: &MemberServer) -> Process {
-    replica.process(change(include_str!("credentials.sh"), &[]))
+    replica.process(script_argv(include_str!("credentials.sh"), &[]))
 }
 
-/// Builds the command that prints the credentials that `keep.sh` saved.
-pub(super) fn saved_credentials(place: &MemberServer) -> Process {
-    place.process(change(include_str!("read-saved-credentials.sh"), &[]))
+/// Builds the command that prints the credentials that `save-credentials.sh` saved.
+pub(super) fn saved_credentials(member: &MemberServer) -> Process {
+    member.process(script_argv(include_str!("read-saved-credentials.sh"), &[]))
 }
 
 /// Saves the replication credentials of the only replica: its promotion deletes them, and no other member has them.
 pub(super) fn save_credentials(to: &MemberServer, from: &str) -> Step {
     let effect = Effect::Pipe {
         from: credentials(to),
-        into: to.process(change(include_str!("save-credentials.sh"), &[])),
-        words: format!("save the replication credentials of {} for {from}", name(to)),
+        into: to.process(script_argv(include_str!("save-credentials.sh"), &[])),
+        description: format!("save the replication credentials of {} for {from}", name(to)),
     };
     let undo = Undo::by(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new());
-    step(effect, AppliedWhen::Idempotent, Vec::new(), undo, COMMAND_LIMIT)
+    step(effect, AppliedWhen::Idempotent, Vec::new(), undo, COMMAND_TIMEOUT)
 }
 
 /// Deletes the saved replication credentials after the failed primary has rejoined.
 pub(super) fn delete_saved_credentials(to: &MemberServer) -> Step {
     let undo = Undo::NotNeeded { why: "the credentials are no longer needed".to_owned() };
-    step(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new(), undo, COMMAND_LIMIT)
+    step(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new(), undo, COMMAND_TIMEOUT)
 }
 
 fn delete_saved_effect(to: &MemberServer) -> Effect {
-    let words = format!("delete the saved replication credentials on {}", name(to));
-    to.command(words, change(include_str!("delete-saved-credentials.sh"), &[]))
+    let description = format!("delete the saved replication credentials on {}", name(to));
+    to.command(description, script_argv(include_str!("delete-saved-credentials.sh"), &[]))
 }
 
 /// The failed primary replicates from the new one once its pod runs again. With unreplicated transactions it is left alone.
-pub(super) fn rejoin(failed: &FailedPrimary, connects: Process, to: &MemberServer, server: &Server) -> Step {
+pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &MemberServer, server: &Server) -> Step {
     let from = failed.pod.as_str();
-    let about = [("pod", from), ("primary", name(to))];
-    let contained = check("contained", &about, format!("{from} has no transactions that {} does not have", name(to)));
-    let words = format!("{from} replicates from {}, or stays read-only because of unreplicated transactions", name(to));
-    let rejoined = check("rejoined", &about, words);
+    let params = [("pod", from), ("primary", name(to))];
+    let contained =
+        check("fully-replicated", &params, format!("{from} has no transactions that {} does not have", name(to)));
+    let description =
+        format!("{from} replicates from {}, or stays read-only because of unreplicated transactions", name(to));
+    let rejoined = check("rejoined", &params, description);
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
-    let switches = semi_sync_settings::of_failed_primary(server);
+    let flags = semi_sync_settings::failed_primary_flags(server);
     let effect = Effect::PipeToNewPod {
-        from: connects,
+        from: read_credentials,
         member: failed.pod.clone(),
         container: failed.container.clone(),
-        words: format!("make {from} replicate from {}{}", name(to), semi_sync_settings::words(&switches)),
-        argv: change(include_str!("demote.sh"), &demote_arguments(host, port, &switches)),
+        description: format!("make {from} replicate from {}{}", name(to), semi_sync_settings::describe(&flags)),
+        argv: script_argv(include_str!("demote.sh"), &demote_args(host, port, &flags)),
     };
     Step {
         when: When::UnlessApplied,
@@ -269,39 +285,48 @@ pub(super) fn rejoin(failed: &FailedPrimary, connects: Process, to: &MemberServe
         applied_when: AppliedWhen::Observed(rejoined.clone()),
         ensures: vec![rejoined],
         undo: Undo::NotNeeded { why: "replicas always replicate from the current primary".to_owned() },
-        limit: FOLLOW_LIMIT,
+        limit: REPLICATION_TIMEOUT,
     }
 }
 
-/// Builds the command that prints what the helper pod needs to know.
-pub(super) fn describe(place: &MemberServer) -> Process {
-    place.process(change(include_str!("describe.sh"), &[]))
+/// Builds the command that prints the input of the helper pod: version, `persisted_globals_load` and data directory.
+pub(super) fn describe(member: &MemberServer) -> Process {
+    member.process(script_argv(include_str!("describe.sh"), &[]))
 }
 
 /// Group Replication changes its primary itself.
-pub(super) fn of_group(switchover: &Switchover<'_>) -> Promotion {
-    let (from, to) = (switchover.from, &switchover.promoting.candidate);
-    let probed = switchover.subjects.iter().find(|one| one.name() == name(to));
-    let objections = probed.map(|subject| unfit(&switchover.subjects, subject)).unwrap_or_default();
+pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let probed = switchover.probed_pods.iter().find(|one| one.name() == name(to));
+    let objections = probed.map(|probed| group_objections(&switchover.probed_pods, probed)).unwrap_or_default();
     let uuids = (switchover.primary.uuid(), switchover.candidate.uuid());
     let (Some(old), Some(new)) = uuids else {
         return Promotion::none("a member has no server_uuid", "the group identifies its members by UUID", None);
     };
-    let choose = |place: &MemberServer, uuid: &str| {
-        let words = format!("make {} the primary of the group", name(place));
-        place.command(words, change(include_str!("set-group-primary.sh"), &[uuid, &GROUP_SECONDS.to_string()]))
+    let set_primary = |member: &MemberServer, uuid: &str| {
+        let description = format!("make {} the primary of the group", name(member));
+        member.command(
+            description,
+            script_argv(include_str!("set-group-primary.sh"), &[uuid, &GROUP_TIMEOUT_SECONDS.to_string()]),
+        )
     };
-    let undo = Undo::by(choose(from, old), AppliedWhen::Observed(primary(from)), vec![primary(from)]);
-    let lead = step(choose(to, new), AppliedWhen::Observed(primary(to)), vec![primary(to)], undo, FOLLOW_LIMIT);
+    let undo = Undo::by(set_primary(from, old), AppliedWhen::Observed(is_primary(from)), vec![is_primary(from)]);
+    let promote = step(
+        set_primary(to, new),
+        AppliedWhen::Observed(is_primary(to)),
+        vec![is_primary(to)],
+        undo,
+        REPLICATION_TIMEOUT,
+    );
     Promotion {
         objections,
         summary: "no data loss; the group changes its primary itself after running transactions have ended".to_owned(),
-        promote: vec![lead],
+        promote: vec![promote],
         ..Promotion::default()
     }
 }
 
-fn unfit(probed_pods: &[ProbedPod<'_>], candidate: &ProbedPod<'_>) -> Vec<Objection> {
+fn group_objections(probed_pods: &[ProbedPod<'_>], candidate: &ProbedPod<'_>) -> Vec<Objection> {
     let online = candidate.server.as_ref().is_ok_and(|server| server.own_row().is_some_and(group::is_online));
     let offline = (!online).then(|| {
         let measured = format!("{} is not online in its group", candidate.name());

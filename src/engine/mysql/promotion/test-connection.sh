@@ -1,7 +1,7 @@
 # Connects to another server with the replication user and password from standard input. $1 host, $2 port.
 receive
-name=$(run "SELECT UNHEX('${received%% *}');")
-MYSQL_PWD=$(run "SELECT UNHEX('${received#* }');")
+name=$(sql "SELECT UNHEX('${received%% *}');")
+MYSQL_PWD=$(sql "SELECT UNHEX('${received#* }');")
 if [ -z "$name" ]; then failed "the candidate has no replication credentials"; fi
 export MYSQL_PWD
 if [ "$family" = mysql ]; then set -- "$1" "$2" --get-server-public-key; fi

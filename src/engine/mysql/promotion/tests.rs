@@ -1,28 +1,28 @@
 use super::super::MYSQL;
 use super::super::probe;
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
-use crate::engine::tests::{printed, recorded};
+use crate::engine::tests::{probe_stdout, recorded};
 use crate::engine::{
     Engine, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
 use crate::plan::{EngineCheck, Pin, Step, Undo, Verdict, When};
 
-fn place(name: &str) -> MemberServer {
+fn member_server(name: &str) -> MemberServer {
     let pod = Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
     MemberServer { pod, container: "main".into(), host: Some(format!("{name}.db")) }
 }
 
 /// Returns the promotion of db-1, given these probe outputs.
 fn promotion_of(outputs: &[ProbeOutput]) -> Promotion {
-    promotion_by(outputs, OldPrimary::Healthy(place("db-0")))
+    plan_promotion(outputs, OldPrimary::Healthy(member_server("db-0")))
 }
 
-fn promotion_by(outputs: &[ProbeOutput], handing: OldPrimary) -> Promotion {
-    promotion_beside(&["db-2"], outputs, handing)
+fn plan_promotion(outputs: &[ProbeOutput], old_primary: OldPrimary) -> Promotion {
+    promotion_with_siblings(&["db-2"], outputs, old_primary)
 }
 
-fn promotion_beside(siblings: &[&str], outputs: &[ProbeOutput], old_primary: OldPrimary) -> Promotion {
+fn promotion_with_siblings(siblings: &[&str], outputs: &[ProbeOutput], old_primary: OldPrimary) -> Promotion {
     let pods = pods();
     let pods: Vec<&Pod> = pods.iter().collect();
     let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
@@ -30,9 +30,9 @@ fn promotion_beside(siblings: &[&str], outputs: &[ProbeOutput], old_primary: Old
     let topology = MYSQL.read(&workload, &pods, &outputs);
     let request = PromotionRequest {
         workload: &workload,
-        candidate: place("db-1"),
+        candidate: member_server("db-1"),
         old_primary,
-        siblings: siblings.iter().map(|name| place(name)).collect(),
+        siblings: siblings.iter().map(|name| member_server(name)).collect(),
         max_lag_bytes: 0,
         path: SwitchoverPath::Auto,
         restart_is_safe: false,
@@ -46,7 +46,7 @@ fn promotion(folder: &str, scene: &str) -> Promotion {
     promotion_of(&NAMES.map(|name| answer(folder, scene, name)))
 }
 
-fn against(promotion: &Promotion) -> Vec<(&'static str, &str)> {
+fn objections(promotion: &Promotion) -> Vec<(&'static str, &str)> {
     promotion.objections.iter().map(|one| (one.code, one.measured.as_str())).collect()
 }
 
@@ -54,18 +54,18 @@ fn against(promotion: &Promotion) -> Vec<(&'static str, &str)> {
 fn a_replica_is_promoted_after_the_old_primary_is_fenced_and_replicates_from_it() {
     for folder in BOTH {
         let promotion = promotion(folder, "healthy");
-        assert_eq!(against(&promotion), [], "{folder}");
+        assert_eq!(objections(&promotion), [], "{folder}");
         let parts = [&promotion.before, &promotion.fence, &promotion.promote, &promotion.after];
-        let said = parts.map(|steps| steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>());
-        assert_eq!(said[0], ["check that db-0 can connect to db-1 as its replica"]);
+        let descriptions = parts.map(|steps| steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>());
+        assert_eq!(descriptions[0], ["check that db-0 can connect to db-1 as its replica"]);
         let fence = [
             "make db-0 read-only and disconnect its clients",
             "wait for db-1 to apply all transactions of db-0",
             "make db-0 replicate from db-1",
         ];
-        assert_eq!(said[1], fence);
+        assert_eq!(descriptions[1], fence);
         assert_eq!(
-            (said[2].clone(), said[3].clone()),
+            (descriptions[2].clone(), descriptions[3].clone()),
             (vec!["promote db-1".to_owned()], vec!["make db-2 replicate from db-1".to_owned()])
         );
         assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
@@ -76,7 +76,7 @@ fn a_replica_is_promoted_after_the_old_primary_is_fenced_and_replicates_from_it(
 
 #[test]
 fn unfit_candidates_are_refused_with_the_reason() {
-    let codes = |folder, scene| against(&promotion(folder, scene)).iter().map(|(code, _)| *code).collect::<Vec<_>>();
+    let codes = |folder, scene| objections(&promotion(folder, scene)).iter().map(|(code, _)| *code).collect::<Vec<_>>();
     assert_eq!(codes(MY, "stopped"), ["notReplicating"], "db-2 would miss transactions");
     assert_eq!(codes(MY, "cut"), ["notReplicating"]);
     assert_eq!(codes(MY, "delayed"), ["replayDelayed"]);
@@ -87,7 +87,7 @@ fn unfit_candidates_are_refused_with_the_reason() {
     let with = |name: &str, from: &str, to: &str| {
         let text = |one: &str| recorded(&format!("mysql/9.7.4/healthy-{one}.txt"));
         let changed = |one: &str| if one == name { text(one).replace(from, to) } else { text(one) };
-        let promotion = promotion_of(&NAMES.map(|one| printed(one, probe::ID, &changed(one))));
+        let promotion = promotion_of(&NAMES.map(|one| probe_stdout(one, probe::ID, &changed(one))));
         promotion.objections.iter().map(|one| one.code).collect::<Vec<_>>()
     };
     assert_eq!(with("db-0", "gtid_mode\tON", "gtid_mode\tOFF"), ["gtid"]);
@@ -100,41 +100,41 @@ fn unfit_candidates_are_refused_with_the_reason() {
 #[test]
 fn group_replication_changes_its_primary_itself() {
     let group = promotion(MY, "group-healthy");
-    assert_eq!((against(&group), group.fence.len(), group.promote.len()), (vec![], 0, 1));
+    assert_eq!((objections(&group), group.fence.len(), group.promote.len()), (vec![], 0, 1));
     assert_eq!(group.promote[0].effect.to_string(), "make db-1 the primary of the group");
-    let silent = promotion_of(&[answer(MY, "healthy", "db-0"), answer(MY, "healthy", "db-1")]);
-    assert_eq!(against(&silent), [("silent", "db-2 does not respond: not queried")]);
+    let unresponsive = promotion_of(&[answer(MY, "healthy", "db-0"), answer(MY, "healthy", "db-1")]);
+    assert_eq!(objections(&unresponsive), [("silent", "db-2 does not respond: not queried")]);
 }
 
 #[test]
 fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
-    let waits = |name: &&str| {
+    let semi_sync_source = |name: &&str| {
         let text = recorded(&format!("mariadb/10.11.18/healthy-{name}.txt"));
         let word = if *name == "db-0" { "master" } else { "slave" };
         let (off, on) = (format!("{word}_enabled\tOFF"), format!("{word}_enabled\tON"));
         assert!(text.contains(&off), "{name}");
-        printed(name, probe::ID, &if *name == "db-1" { text } else { text.replace(&off, &on) })
+        probe_stdout(name, probe::ID, &if *name == "db-1" { text } else { text.replace(&off, &on) })
     };
-    let waiting = promotion_of(&NAMES.iter().map(waits).collect::<Vec<_>>());
-    assert_eq!(against(&waiting), []);
-    let fence: Vec<String> = waiting.fence.iter().map(|step| step.effect.to_string()).collect();
-    let turn =
+    let semi_sync = promotion_of(&NAMES.iter().map(semi_sync_source).collect::<Vec<_>>());
+    assert_eq!(objections(&semi_sync), []);
+    let fence: Vec<String> = semi_sync.fence.iter().map(|step| step.effect.to_string()).collect();
+    let demote =
         "make db-0 replicate from db-1, with rpl_semi_sync_slave_enabled = ON and rpl_semi_sync_master_enabled = OFF";
-    assert_eq!(fence[2..], ["enable semi-synchronous replication on db-1, as on db-0", turn]);
+    assert_eq!(fence[2..], ["enable semi-synchronous replication on db-1, as on db-0", demote]);
     let ensured = |steps: &[Step], at: usize| steps[at].ensures.iter().map(ToString::to_string).collect::<Vec<_>>();
-    assert_eq!(ensured(&waiting.fence, 3), ["db-0 replicates from db-1", "db-0 acknowledges received transactions"]);
-    assert_eq!(ensured(&waiting.after, 0)[2], "1 or more replicas acknowledge commits of db-1");
-    let back = |step: &Step| {
-        let Undo::Reverse(back) = &step.undo else { panic!("{:?}", step.undo) };
-        back.effect.to_string()
+    assert_eq!(ensured(&semi_sync.fence, 3), ["db-0 replicates from db-1", "db-0 acknowledges received transactions"]);
+    assert_eq!(ensured(&semi_sync.after, 0)[2], "1 or more replicas acknowledge commits of db-1");
+    let reversal = |step: &Step| {
+        let Undo::Reverse(reversal) = &step.undo else { panic!("{:?}", step.undo) };
+        reversal.effect.to_string()
     };
-    let unturn =
+    let undo_demote =
         "stop replication on db-0, with rpl_semi_sync_slave_enabled = OFF and rpl_semi_sync_master_enabled = ON";
     assert_eq!(
-        [back(&waiting.fence[2]), back(&waiting.fence[3])],
-        ["disable semi-synchronous replication on db-1", unturn]
+        [reversal(&semi_sync.fence[2]), reversal(&semi_sync.fence[3])],
+        ["disable semi-synchronous replication on db-1", undo_demote]
     );
-    assert!(waiting.notes.concat().contains("commits on db-1 wait for 1 of 2 replicas"), "{:?}", waiting.notes);
+    assert!(semi_sync.notes.concat().contains("commits on db-1 wait for 1 of 2 replicas"), "{:?}", semi_sync.notes);
 
     let refused = |promotion: &Promotion| {
         let objections = promotion.objections.iter().filter(|one| one.code == "semiSync");
@@ -144,8 +144,8 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
     assert_eq!(refused(&promotion(MY, "semisync")), without);
     let two = |name: &&str| {
         let text = recorded(&format!("mysql/9.7.4/semisync-{name}.txt"));
-        let switches = "rpl_semi_sync_source_enabled\tON\nrpl_semi_sync_source_wait_for_replica_count\t2\nversion\t";
-        printed(name, probe::ID, &if *name == "db-1" { text.replace("version\t", switches) } else { text })
+        let flags = "rpl_semi_sync_source_enabled\tON\nrpl_semi_sync_source_wait_for_replica_count\t2\nversion\t";
+        probe_stdout(name, probe::ID, &if *name == "db-1" { text.replace("version\t", flags) } else { text })
     };
     let few = promotion_of(&NAMES.iter().map(two).collect::<Vec<_>>());
     assert_eq!(refused(&few), ["1 of 2 required replicas would acknowledge commits of db-1"]);
@@ -153,14 +153,14 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
 
 #[test]
 fn a_failover_notes_the_semi_synchronous_replication_of_the_new_primary() {
-    let note = |said| failover(orphans(MARIA, "orphaned", said), None, true).notes.concat();
-    let waits = ("db-1", "rpl_semi_sync_master_enabled\tOFF", "rpl_semi_sync_master_enabled\tON");
-    let says = "(replicas required: 1, available: 0): they block for the configured timeout";
-    assert!(note(waits).contains(says), "{}", note(waits));
-    let confirms = ("db-1", "rpl_semi_sync_slave_enabled\tOFF", "rpl_semi_sync_slave_enabled\tON");
-    let says = "commits on db-1 do not wait for replicas, even if they did on the old primary";
-    assert!(note(confirms).contains(says), "{}", note(confirms));
-    assert!(!note(SAME).contains("commits"), "{}", note(SAME));
+    let note = |replacement| failover(without_primary(MARIA, "orphaned", replacement), None, true).notes.concat();
+    let semi_sync_source = ("db-1", "rpl_semi_sync_master_enabled\tOFF", "rpl_semi_sync_master_enabled\tON");
+    let expected = "(replicas required: 1, available: 0): they block for the configured timeout";
+    assert!(note(semi_sync_source).contains(expected), "{}", note(semi_sync_source));
+    let semi_sync_replica = ("db-1", "rpl_semi_sync_slave_enabled\tOFF", "rpl_semi_sync_slave_enabled\tON");
+    let expected = "commits on db-1 do not wait for replicas, even if they did on the old primary";
+    assert!(note(semi_sync_replica).contains(expected), "{}", note(semi_sync_replica));
+    assert!(!note(UNCHANGED).contains("commits"), "{}", note(UNCHANGED));
 }
 
 #[test]
@@ -178,35 +178,35 @@ fn checks_of_a_switchover_are_judged_from_the_members_answers() {
     assert!(matches!(judge("primary", "db-1", "healthy"), Verdict::NotYet { .. }));
     assert_eq!(judge("fenced", "db-1", "healthy"), Verdict::Holds);
     assert!(matches!(judge("fenced", "db-0", "healthy"), Verdict::Broken { .. }));
-    assert_eq!(judge("follows", "db-1", "healthy"), Verdict::Holds);
-    assert!(matches!(judge("follows", "db-1", "cut"), Verdict::NotYet { .. }));
-    assert!(matches!(judge("follows", "db-2", "chained"), Verdict::NotYet { .. }));
-    assert!(matches!(judge("follows", "db-2", "split"), Verdict::Broken { .. }));
+    assert_eq!(judge("replicates-from", "db-1", "healthy"), Verdict::Holds);
+    assert!(matches!(judge("replicates-from", "db-1", "cut"), Verdict::NotYet { .. }));
+    assert!(matches!(judge("replicates-from", "db-2", "chained"), Verdict::NotYet { .. }));
+    assert!(matches!(judge("replicates-from", "db-2", "split"), Verdict::Broken { .. }));
 }
 
 /// Executed and received GTIDs of the recorded members.
 const ALL: &str = "1542aa7d-e5b4-11f1-a545-30ba163deffa:1-3";
 
 /// Answers of the remaining members without db-0. In the answer of member `name`, `from` is replaced with `to`.
-fn orphans(folder: &str, scene: &str, (name, from, to): (&str, &str, &str)) -> Vec<ProbeOutput> {
-    let said = |one: &&str| {
+fn without_primary(folder: &str, scene: &str, (name, from, to): (&str, &str, &str)) -> Vec<ProbeOutput> {
+    let output = |one: &&str| {
         let text = recorded(&format!("{folder}/{scene}-{one}.txt"));
         assert!(*one != name || text.contains(from), "{one} does not contain {from}");
-        printed(one, probe::ID, &if *one == name { text.replace(from, to) } else { text })
+        probe_stdout(one, probe::ID, &if *one == name { text.replace(from, to) } else { text })
     };
-    NAMES[1..].iter().map(said).collect()
+    NAMES[1..].iter().map(output).collect()
 }
 
 /// The failover to db-1; `remains` is the answer about unreplicated transactions of db-0.
-fn failover(mut outputs: Vec<ProbeOutput>, remains: Option<&str>, node_ready: bool) -> Promotion {
-    outputs.extend(remains.map(|remains| printed("db-0", "mysql-remains", remains)));
-    promotion_by(&outputs, failed_primary(remains.is_some(), node_ready))
+fn failover(mut outputs: Vec<ProbeOutput>, loss_output: Option<&str>, node_ready: bool) -> Promotion {
+    outputs.extend(loss_output.map(|loss_output| probe_stdout("db-0", "mysql-remains", loss_output)));
+    plan_promotion(&outputs, failed_primary(loss_output.is_some(), node_ready))
 }
 
 fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
     OldPrimary::Failed(FailedPrimary {
         pod: "db-0".into(),
-        server: runs.then(|| place("db-0")),
+        server: runs.then(|| member_server("db-0")),
         container: "main".into(),
         claims: Vec::new(),
         node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
@@ -214,12 +214,12 @@ fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
     })
 }
 
-const SAME: (&str, &str, &str) = ("", "", "");
+const UNCHANGED: (&str, &str, &str) = ("", "", "");
 
 #[test]
 fn a_failed_primary_is_configured_to_start_read_only() {
-    let promotion = failover(orphans(MY, "healthy", SAME), None, true);
-    assert_eq!(against(&promotion), []);
+    let promotion = failover(without_primary(MY, "healthy", UNCHANGED), None, true);
+    assert_eq!(objections(&promotion), []);
     assert!(promotion.before.is_empty() && promotion.fence.is_empty(), "the planner fences");
     assert_eq!(promotion.promote[0].effect.to_string(), "promote db-1");
     let needs: Vec<String> = promotion.promote[0].requires.iter().map(ToString::to_string).collect();
@@ -242,43 +242,43 @@ fn a_failed_primary_is_configured_to_start_read_only() {
 #[test]
 fn a_failed_primary_with_unreplicated_transactions_does_not_rejoin() {
     let source = ALL.split(':').next().expect("a source");
-    let of = |remains: &str| {
-        let promotion = failover(orphans(MY, "healthy", SAME), Some(remains), true);
+    let plan_rejoin = |loss_output: &str| {
+        let promotion = failover(without_primary(MY, "healthy", UNCHANGED), Some(loss_output), true);
         let rejoin = promotion.failover.expect("a failover").rejoin.expect("a helper");
         (promotion.notes.concat(), rejoin.after.len())
     };
-    let (note, steps) = of(&format!("before {ALL}\nlost {source}:4,{source}:5\n"));
+    let (note, steps) = plan_rejoin(&format!("before {ALL}\nlost {source}:4,{source}:5\n"));
     assert_eq!(steps, 0);
     assert!(note.ends_with("must be re-cloned: it has 2 committed transactions that db-1 does not have"), "{note}");
-    let (note, steps) = of(&format!("before {ALL}\nlost \n"));
+    let (note, steps) = plan_rejoin(&format!("before {ALL}\nlost \n"));
     assert_eq!(steps, 1);
     assert!(note.contains("replicates from db-1 if db-1 has all of its transactions"), "{note}");
 }
 
 #[test]
 fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
-    let said = |steps: &[Step]| steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>();
-    let alone = promotion_beside(&[], &[answer(MY, "healthy", "db-1")], failed_primary(false, true));
-    assert_eq!(against(&alone), []);
-    assert_eq!(said(&alone.before), ["save the replication credentials of db-1 for db-0"]);
-    let Undo::Reverse(back) = &alone.before[0].undo else { panic!("{:?}", alone.before[0].undo) };
-    assert_eq!(back.effect.to_string(), "delete the saved replication credentials on db-1");
+    let descriptions = |steps: &[Step]| steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>();
+    let alone = promotion_with_siblings(&[], &[answer(MY, "healthy", "db-1")], failed_primary(false, true));
+    assert_eq!(objections(&alone), []);
+    assert_eq!(descriptions(&alone.before), ["save the replication credentials of db-1 for db-0"]);
+    let Undo::Reverse(reversal) = &alone.before[0].undo else { panic!("{:?}", alone.before[0].undo) };
+    assert_eq!(reversal.effect.to_string(), "delete the saved replication credentials on db-1");
     assert!(alone.notes[1].contains("are saved in its data directory until db-0 rejoins"), "{:?}", alone.notes);
     let rejoin = alone.failover.expect("a failover").rejoin.expect("a helper");
     assert_eq!(
-        said(&rejoin.after),
+        descriptions(&rejoin.after),
         ["make db-0 replicate from db-1", "delete the saved replication credentials on db-1"]
     );
 
     let source = ALL.split(':').next().expect("a source");
-    let own = printed("db-0", "mysql-remains", &format!("before {ALL}\nlost {source}:4\n"));
-    let left = promotion_beside(&[], &[answer(MY, "healthy", "db-1"), own], failed_primary(true, true));
-    assert_eq!((said(&left.before), left.notes.len()), (vec![], 1), "db-0 must not rejoin");
+    let old_primary = probe_stdout("db-0", "mysql-remains", &format!("before {ALL}\nlost {source}:4\n"));
+    let left = promotion_with_siblings(&[], &[answer(MY, "healthy", "db-1"), old_primary], failed_primary(true, true));
+    assert_eq!((descriptions(&left.before), left.notes.len()), (vec![], 1), "db-0 must not rejoin");
     assert!(left.failover.expect("a failover").rejoin.expect("a helper").after.is_empty());
 }
 
 /// Judges a check about `pod` replicating from `primary`.
-fn of_return(code: &str, pod: &str, primary: &str, outputs: &[ProbeOutput]) -> Verdict {
+fn judge_rejoin(code: &str, pod: &str, primary: &str, outputs: &[ProbeOutput]) -> Verdict {
     let pods = pods();
     let pods: Vec<&Pod> = pods.iter().collect();
     let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
@@ -291,30 +291,33 @@ fn of_return(code: &str, pod: &str, primary: &str, outputs: &[ProbeOutput]) -> V
 fn a_failed_primary_rejoins_only_without_unreplicated_transactions() {
     let with = |number: u32| {
         let text = recorded("mysql/9.7.4/healthy-db-0.txt").replace("read_only\tOFF", "read_only\tON");
-        let own = printed("db-0", probe::ID, &text.replace(ALL, &ALL.replace("1-3", &format!("1-{number}"))));
-        [own, answer(MY, "healthy", "db-1"), answer(MY, "healthy", "db-2")]
+        let old_primary =
+            probe_stdout("db-0", probe::ID, &text.replace(ALL, &ALL.replace("1-3", &format!("1-{number}"))));
+        [old_primary, answer(MY, "healthy", "db-1"), answer(MY, "healthy", "db-2")]
     };
-    let judge = |code, number| of_return(code, "db-0", "db-1", &with(number));
-    assert_eq!(judge("contained", 3), Verdict::Holds);
+    let judge = |code, number| judge_rejoin(code, "db-0", "db-1", &with(number));
+    assert_eq!(judge("fully-replicated", 3), Verdict::Holds);
     assert_eq!(judge("rejoined", 3), Verdict::not_yet("db-0 does not replicate from db-1 yet"));
     let rest = ALL.replace("1-3", "4-5");
     let why = format!("db-0 has transactions that db-1 does not have, and must be re-cloned: {rest}");
-    assert_eq!((judge("contained", 5), judge("rejoined", 5)), (Verdict::broken(why), Verdict::Holds));
-    let silent = of_return("contained", "db-0", "db-1", &with(3)[..1]);
-    assert_eq!(silent, Verdict::unknown("db-1 does not respond (not queried)"));
+    assert_eq!((judge("fully-replicated", 5), judge("rejoined", 5)), (Verdict::broken(why), Verdict::Holds));
+    let unresponsive = judge_rejoin("fully-replicated", "db-0", "db-1", &with(3)[..1]);
+    assert_eq!(unresponsive, Verdict::unknown("db-1 does not respond (not queried)"));
     let following = NAMES.map(|name| answer(MY, "healthy", name));
-    assert_eq!(of_return("rejoined", "db-1", "db-0", &following), Verdict::Holds);
+    assert_eq!(judge_rejoin("rejoined", "db-1", "db-0", &following), Verdict::Holds);
 }
 
 #[test]
 fn transactions_of_a_failed_mariadb_primary_are_looked_up_in_the_new_primarys_binary_log() {
-    let contained = |pod, primary, said| of_return("contained", pod, primary, &orphans(MARIA, "orphaned", said));
-    assert_eq!(contained("db-2", "db-1", SAME), Verdict::Holds);
+    let contained = |pod, primary, replacement| {
+        judge_rejoin("fully-replicated", pod, primary, &without_primary(MARIA, "orphaned", replacement))
+    };
+    assert_eq!(contained("db-2", "db-1", UNCHANGED), Verdict::Holds);
     let why = "db-1 has transactions that db-2 does not have, and must be re-cloned: 0-100-8";
-    assert_eq!(contained("db-1", "db-2", SAME), Verdict::broken(why));
+    assert_eq!(contained("db-1", "db-2", UNCHANGED), Verdict::broken(why));
     // A higher number of another server proves nothing.
-    let parted = ("db-1", "gtid_binlog_state\t0-100-8", "gtid_binlog_state\t0-100-2,0-101-9");
-    assert!(matches!(contained("db-2", "db-1", parted), Verdict::Broken { .. }));
+    let diverged = ("db-1", "gtid_binlog_state\t0-100-8", "gtid_binlog_state\t0-100-2,0-101-9");
+    assert!(matches!(contained("db-2", "db-1", diverged), Verdict::Broken { .. }));
     let unknown = ("db-1", "gtid_binlog_state\t0-100-8", "other\t");
     let why = "it is unknown whether db-2 has transactions that db-1 does not have";
     assert_eq!(contained("db-2", "db-1", unknown), Verdict::unknown(why));
@@ -322,43 +325,43 @@ fn transactions_of_a_failed_mariadb_primary_are_looked_up_in_the_new_primarys_bi
 
 #[test]
 fn unreplicated_transactions_are_counted_in_the_failed_primarys_binary_log() {
-    let lost = |remains: &str| {
-        let promotion = failover(orphans(MY, "healthy", SAME), Some(remains), true);
+    let lost = |loss_output: &str| {
+        let promotion = failover(without_primary(MY, "healthy", UNCHANGED), Some(loss_output), true);
         let loss = promotion.failover.expect("a failover").loss;
         (promotion.summary, loss.transactions.value().copied(), loss.bytes.value().copied())
     };
     let source = ALL.split(':').next().expect("a source");
-    let (manner, transactions, bytes) = lost(&format!("before {ALL}\nlost {source}:3,{source}:4,{source}:5\n"));
+    let (summary, transactions, bytes) = lost(&format!("before {ALL}\nlost {source}:3,{source}:4,{source}:5\n"));
     assert_eq!((transactions, bytes), (Some(2), None), "the candidate received one of them meanwhile");
-    assert!(manner.ends_with("discards data that exists only on db-0: 2 committed transactions"), "{manner}");
+    assert!(summary.ends_with("discards data that exists only on db-0: 2 committed transactions"), "{summary}");
     assert_eq!((lost(&format!("before {ALL}\nlost \n")).1, lost("before \nlost \n").2), (Some(0), Some(0)));
-    let (manner, transactions, _) = lost(&format!("before {source}:1-9\nlost \n"));
+    let (summary, transactions, _) = lost(&format!("before {source}:1-9\nlost \n"));
     assert_eq!(transactions, None);
-    assert!(manner.contains("db-1 lacks more than the last two binary log files"), "{manner}");
+    assert!(summary.contains("db-1 lacks more than the last two binary log files"), "{summary}");
     assert_eq!(lost("mysqlbinlog: not found").1, None);
 }
 
 #[test]
 fn unreplicated_transactions_of_mariadb_are_counted_one_by_one() {
-    let lost = |remains: &str, said: (&str, &str, &str)| {
-        let promotion = failover(orphans(MARIA, "orphaned", said), Some(remains), true);
+    let lost = |loss_output: &str, replacement: (&str, &str, &str)| {
+        let promotion = failover(without_primary(MARIA, "orphaned", replacement), Some(loss_output), true);
         let loss = promotion.failover.expect("a failover").loss;
         (promotion.summary, loss.transactions.value().copied(), loss.bytes.value().copied())
     };
     let recorded = recorded("mariadb/10.11.18/orphaned-remains.txt");
-    let (manner, transactions, bytes) = lost(&recorded, SAME);
+    let (summary, transactions, bytes) = lost(&recorded, UNCHANGED);
     assert_eq!((transactions, bytes), (Some(2), None));
-    assert_eq!(manner, "failover discards data that exists only on db-0: 2 committed transactions");
+    assert_eq!(summary, "failover discards data that exists only on db-0: 2 committed transactions");
     let since = ("db-1", "Slave_Pos\t0-100-8", "Slave_Pos\t0-100-10");
     assert_eq!(
         (lost(&recorded, since).1, lost(&recorded, since).2),
         (Some(0), Some(0)),
         "the candidate received them meanwhile"
     );
-    let (manner, transactions, _) = lost("before 0-100-9\nlost 0-100-10\n", SAME);
+    let (summary, transactions, _) = lost("before 0-100-9\nlost 0-100-10\n", UNCHANGED);
     assert_eq!(transactions, None);
-    assert!(manner.contains("db-1 lacks more than the last two binary log files"), "{manner}");
-    assert_eq!(lost("before \nlost none\n", SAME).1, None);
+    assert!(summary.contains("db-1 lacks more than the last two binary log files"), "{summary}");
+    assert_eq!(lost("before \nlost none\n", UNCHANGED).1, None);
 }
 
 #[test]
@@ -366,19 +369,23 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
     let codes =
         |outputs, ready| failover(outputs, None, ready).objections.into_iter().map(|one| one.code).collect::<Vec<_>>();
     let more = ALL.replace("1-3", "1-4");
-    assert_eq!(codes(orphans(MY, "healthy", ("db-2", ALL, &more)), true), ["behind"]);
-    assert_eq!(codes(orphans(MY, "healthy", ("db-1", ALL, &more)), true), [] as [&str; 0]);
-    assert_eq!(codes(orphans(MY, "healthy", SAME), false), ["alive", "alive"]);
-    assert_eq!(codes(orphans(MY, "healthy", ("db-1", "log_bin\tON", "log_bin\tOFF")), true), ["log"]);
-    assert_eq!(codes(orphans(MY, "healthy", ("db-2", "gtid_mode\tON", "gtid_mode\tOFF")), true)[0], "gtid");
-    assert_eq!(codes(orphans(MY, "delayed", SAME), true), ["replayDelayed"]);
-    assert_eq!(codes(orphans(MY, "group-healthy", SAME), true), ["noPromotion"]);
-    assert_eq!(codes(orphans(MARIA, "healthy", SAME), true), ["comesBack"], "this recording has no home directory");
-    assert_eq!(codes(orphans(MARIA, "orphaned", SAME), true), [] as [&str; 0]);
+    assert_eq!(codes(without_primary(MY, "healthy", ("db-2", ALL, &more)), true), ["behind"]);
+    assert_eq!(codes(without_primary(MY, "healthy", ("db-1", ALL, &more)), true), [] as [&str; 0]);
+    assert_eq!(codes(without_primary(MY, "healthy", UNCHANGED), false), ["alive", "alive"]);
+    assert_eq!(codes(without_primary(MY, "healthy", ("db-1", "log_bin\tON", "log_bin\tOFF")), true), ["log"]);
+    assert_eq!(codes(without_primary(MY, "healthy", ("db-2", "gtid_mode\tON", "gtid_mode\tOFF")), true)[0], "gtid");
+    assert_eq!(codes(without_primary(MY, "delayed", UNCHANGED), true), ["replayDelayed"]);
+    assert_eq!(codes(without_primary(MY, "group-healthy", UNCHANGED), true), ["noPromotion"]);
+    assert_eq!(
+        codes(without_primary(MARIA, "healthy", UNCHANGED), true),
+        ["comesBack"],
+        "this recording has no home directory"
+    );
+    assert_eq!(codes(without_primary(MARIA, "orphaned", UNCHANGED), true), [] as [&str; 0]);
     let elsewhere = ("db-1", "home\t/var/lib/mysql", "home\t/home/mysql");
-    assert_eq!(codes(orphans(MARIA, "orphaned", elsewhere), true), ["comesBack"]);
+    assert_eq!(codes(without_primary(MARIA, "orphaned", elsewhere), true), ["comesBack"]);
     let further = ("db-2", "Slave_Pos\t0-100-3", "Slave_Pos\t0-100-9");
-    assert_eq!(codes(orphans(MARIA, "orphaned", further), true), ["behind"]);
+    assert_eq!(codes(without_primary(MARIA, "orphaned", further), true), ["behind"]);
     assert!(codes(vec![answer(MY, "healthy", "db-1")], true) == ["silent"]);
 }
 
@@ -389,10 +396,10 @@ fn a_failover_candidate_must_have_executed_everything_it_received() {
         let pods: Vec<&Pod> = pods.iter().collect();
         let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
         let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
-        let check = EngineCheck::new("received", &[("pod", "db-1"), ("from", "db-0")], "");
+        let check = EngineCheck::new("ready-to-promote", &[("pod", "db-1"), ("from", "db-0")], "");
         MYSQL.judge(&check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
     };
-    let receiving = orphans(MY, "healthy", SAME);
+    let receiving = without_primary(MY, "healthy", UNCHANGED);
     assert_eq!(judge(&receiving), Verdict::not_yet("db-1 is still connected to db-0"));
     let cut = |name: &str, from: &str, to: &str| {
         let mut outputs = receiving.clone();

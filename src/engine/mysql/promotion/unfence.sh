@@ -1,4 +1,4 @@
 # Makes the old primary writable again.
-release
-run "$stop; $unlock;"
+remove_read_only_option
+sql "$stop_replica; $set_writable;"
 ok

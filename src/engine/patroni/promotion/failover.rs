@@ -2,18 +2,18 @@
 //! automatically, because it is paused or finds no suitable member.
 //!
 //! ```text
-//! before  an empty request tests whether Patroni accepts requests from inside the candidate's container
-//! (fence) the old leader's pod is deleted: a paused Patroni lets a server run that has lost the leader lock
-//! lead    the failover is requested once
-//! after   all available members stream from the new leader
+//! before   an empty request tests whether Patroni accepts requests from inside the candidate's container
+//! (fence)  the old leader's pod is deleted: a paused Patroni lets a server run that has lost the leader lock
+//! promote  the failover is requested once
+//! after    all available members stream from the new leader
 //! ```
 //!
 //! The old leader's pod may restart at once: Patroni promotes its server only if it holds the lock, and rewinds it otherwise.
 
-use super::{eligibility, rest, steps};
+use super::{eligibility, read_api_state, steps};
 use crate::engine::answer::one_line;
-use crate::engine::patroni::rest::{Cluster, Listed, Rest};
-use crate::engine::postgres::{Failover, manner};
+use crate::engine::patroni::rest::{ApiState, Cluster, ClusterMember};
+use crate::engine::postgres::{Failover, describe_data_loss};
 use crate::engine::{
     DataLoss, FailedPrimary, FailoverEffects, MemberServer, ProbeAnswers, Promotion, PromotionRequest,
 };
@@ -22,10 +22,10 @@ use crate::plan::{Objection, ObjectionKind};
 
 /// The members without the failed leader, as Patroni reports them.
 pub(super) struct PatroniFailover<'a> {
-    pub(super) promoting: &'a PromotionRequest<'a>,
-    pub(super) lost: &'a FailedPrimary,
+    pub(super) request: &'a PromotionRequest<'a>,
+    pub(super) failed_primary: &'a FailedPrimary,
     cluster: Cluster,
-    rests: Vec<Rest>,
+    api_states: Vec<ApiState>,
     /// The candidate's name in Patroni.
     pub(super) candidate: String,
 }
@@ -37,19 +37,20 @@ pub(super) fn promotion(
     failed: &FailedPrimary,
 ) -> Promotion {
     let refused = |objections| Promotion { objections, ..Promotion::default() };
-    let left = PatroniFailover::new(answers, request, failed);
-    let (left, failover) = match left.and_then(|left| Ok((left, Failover::new(answers, request, failed)?))) {
+    let patroni = PatroniFailover::new(answers, request, failed);
+    let (patroni, failover) = match patroni.and_then(|patroni| Ok((patroni, Failover::new(answers, request, failed)?)))
+    {
         Ok(both) => both,
         Err(objection) => return refused(vec![objection]),
     };
-    let mut objections = left.objections();
-    objections.extend(eligibility::replays(answers.topology, &request.candidate.name()));
-    objections.extend(failover.most_advanced());
-    objections.extend(failover.still_streaming());
+    let mut objections = patroni.objections();
+    objections.extend(eligibility::check_replay_active(answers.topology, &request.candidate.name()));
+    objections.extend(failover.check_most_advanced());
+    objections.extend(failover.check_disconnected());
     if !objections.is_empty() {
         return refused(objections);
     }
-    left.promotion(DataLoss { bound: left.bound(), ..failover.loss(answers) })
+    patroni.promotion(DataLoss { estimate: patroni.loss_estimate(), ..failover.data_loss(answers) })
 }
 
 impl<'a> PatroniFailover<'a> {
@@ -58,61 +59,62 @@ impl<'a> PatroniFailover<'a> {
         request: &'a PromotionRequest<'a>,
         failed: &'a FailedPrimary,
     ) -> Result<Self, Objection> {
-        let places = std::iter::once(&request.candidate).chain(&request.siblings);
-        let rests: Vec<Rest> = places.map(|place| rest(answers, place)).collect::<Result<_, _>>()?;
-        let own = rests.first();
-        let cluster = own.and_then(|rest| rest.cluster.clone()).ok_or_else(|| {
+        let members = std::iter::once(&request.candidate).chain(&request.siblings);
+        let api_states: Vec<ApiState> =
+            members.map(|member| read_api_state(answers, member)).collect::<Result<_, _>>()?;
+        let candidate_state = api_states.first();
+        let cluster = candidate_state.and_then(|api_state| api_state.cluster.clone()).ok_or_else(|| {
             let measured = format!("Patroni on {} cannot reach its DCS", request.candidate.pod.name);
             let limit = "the DCS must respond: it stores the leader";
-            Objection::new("store", ObjectionKind::Unknown, measured, limit).way_out("restore the DCS first")
+            Objection::new("store", ObjectionKind::Unknown, measured, limit).hint("restore the DCS first")
         })?;
-        let candidate = own.and_then(Rest::name).unwrap_or(&request.candidate.pod.name).to_owned();
-        Ok(Self { promoting: request, lost: failed, cluster, rests, candidate })
+        let candidate = candidate_state.and_then(ApiState::name).unwrap_or(&request.candidate.pod.name).to_owned();
+        Ok(Self { request, failed_primary: failed, cluster, api_states, candidate })
     }
 
-    fn own(&self) -> Option<&Listed> {
+    fn candidate_member(&self) -> Option<&ClusterMember> {
         self.cluster.members.iter().find(|listed| listed.name == self.candidate)
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        self.rests.iter().any(Rest::is_paused)
+        self.api_states.iter().any(ApiState::is_paused)
     }
 
     fn objections(&self) -> Vec<Objection> {
-        let mut found: Vec<Objection> = eligibility::closed(self.promoting.workload).into_iter().collect();
-        found.extend(eligibility::scheduled(&self.cluster));
-        found.extend(self.locked());
-        found.extend(eligibility::choosable(self.own(), &self.candidate));
-        found
+        let mut objections: Vec<Objection> = eligibility::check_not_pgo(self.request.workload).into_iter().collect();
+        objections.extend(eligibility::check_none_scheduled(&self.cluster));
+        objections.extend(self.check_lock_expired());
+        objections.extend(eligibility::check_promotable(self.candidate_member(), &self.candidate));
+        objections
     }
 
     /// No member may hold the leader lock: its holder may accept writes until the lock expires.
-    fn locked(&self) -> Option<Objection> {
-        let leader = self.cluster.members.iter().find(|listed| listed.leads())?;
+    fn check_lock_expired(&self) -> Option<Objection> {
+        let leader = self.cluster.members.iter().find(|listed| listed.is_leader())?;
         let measured = format!("Patroni still has {} as the leader", one_line(&leader.name));
         let limit = "the leader lock must have expired; its ttl is 30 s by default";
-        let way_out = if self.is_paused() {
+        let hint = if self.is_paused() {
             "wait until it has expired"
         } else {
             "wait until it has expired: Patroni then promotes another member itself, if it finds a suitable one"
         };
-        Some(Objection::new("leader", ObjectionKind::Transient, measured, limit).way_out(way_out))
+        Some(Objection::new("leader", ObjectionKind::Transient, measured, limit).hint(hint))
     }
 
     /// Returns the lag that Patroni last recorded: a lower bound, because it records the leader's position periodically.
-    fn bound(&self) -> Option<String> {
-        let own = self.own()?;
-        let behind = match own.lag.as_ref()?.as_u64()? {
+    fn loss_estimate(&self) -> Option<String> {
+        let member = self.candidate_member()?;
+        let behind = match member.lag.as_ref()?.as_u64()? {
             0 => format!("{} has all WAL that Patroni last recorded", self.candidate),
             lag => format!("{} lacks at least {} of the WAL that Patroni last recorded", self.candidate, bytes(lag)),
         };
-        let confirmed = matches!(own.role.as_deref(), Some("sync_standby"));
-        Some(if confirmed { format!("{behind}; it was the synchronous standby") } else { behind })
+        let is_sync = matches!(member.role.as_deref(), Some("sync_standby"));
+        Some(if is_sync { format!("{behind}; it was the synchronous standby") } else { behind })
     }
 
     fn promotion(&self, loss: DataLoss) -> Promotion {
-        let (from, to) = (self.lost.pod.as_str(), &self.promoting.candidate.pod.name);
-        let summary = manner(from, to, &loss);
+        let (from, to) = (self.failed_primary.pod.as_str(), &self.request.candidate.pod.name);
+        let summary = describe_data_loss(from, to, &loss);
         let mut notes = vec![
             "Patroni updates its Services and pod labels itself".to_owned(),
             format!(
@@ -128,9 +130,9 @@ impl<'a> PatroniFailover<'a> {
         Promotion {
             summary,
             notes,
-            before: vec![steps::rehearse(&self.promoting.candidate)],
-            promote: vec![steps::take_over(self)],
-            after: vec![steps::follow_without(self)],
+            before: vec![steps::test_api_access(&self.request.candidate)],
+            promote: vec![steps::request_failover(self)],
+            after: vec![steps::wait_for_remaining_replicas(self)],
             moves_clients: true,
             failover: Some(FailoverEffects { loss, rejoin: None }),
             ..Promotion::default()
@@ -138,12 +140,12 @@ impl<'a> PatroniFailover<'a> {
     }
 
     /// Lists the members that must stream from the new leader: also the old one, if Patroni can restart it.
-    pub(super) fn followers(&self) -> Vec<&str> {
-        let siblings = self.promoting.siblings.iter().map(|place: &MemberServer| place.pod.name.as_str());
-        siblings.chain(self.rejoins().then_some(self.lost.pod.as_str())).collect()
+    pub(super) fn future_replicas(&self) -> Vec<&str> {
+        let siblings = self.request.siblings.iter().map(|member: &MemberServer| member.pod.name.as_str());
+        siblings.chain(self.rejoins().then_some(self.failed_primary.pod.as_str())).collect()
     }
 
     pub(super) fn rejoins(&self) -> bool {
-        self.lost.node_ready && !self.is_paused()
+        self.failed_primary.node_ready && !self.is_paused()
     }
 }

@@ -1,25 +1,25 @@
-# Defines `leader`, which prints the leader in the DCS, and `runs`, which checks that the server here runs as the primary.
-leader() {
+# Defines `read_leader`, which prints the leader in the DCS, and `is_running_primary`, which checks the role of the local server.
+read_leader() {
   fetch "$base/cluster" | tr '{' '\n' | sed -n '/"role": *"leader"/s/.*"name": *"\([^"]*\)".*/\1/p'
 }
-runs() {
+is_running_primary() {
   case $(fetch "$base/patroni") in *'"state": "running"'*'"role": "'[pm]*) return 0 ;; esac
   return 1
 }
-# Waits for the leader, at most until the time in $until, and sets $leads: `new` for $2; `other` for neither $1 nor $2; `old` when $1 has
+# Waits for the leader, until $deadline, and sets $outcome: `new` for $2; `other` for neither $1 nor $2; `old` when $1 has
 # remained the leader, with its server running, for 5 s: an accepted request would have stopped that server at once; else `unknown`.
-settle() {
-  since= leads=unknown
-  while now=$(date +%s) && [ "$now" -lt "$until" ]; do
-    who=$(leader)
-    case $who in
-      "$2") leads=new && return ;;
-      "$1") if runs; then since=${since:-$now}; else since=; fi ;;
+wait_for_leader() {
+  since= outcome=unknown
+  while now=$(date +%s) && [ "$now" -lt "$deadline" ]; do
+    current_leader=$(read_leader)
+    case $current_leader in
+      "$2") outcome=new && return ;;
+      "$1") if is_running_primary; then since=${since:-$now}; else since=; fi ;;
       '') since= ;;
-      *) leads=other && return ;;
+      *) outcome=other && return ;;
     esac
-    if [ -n "$since" ] && [ $((now - since)) -ge 5 ]; then leads=old && return; fi
+    if [ -n "$since" ] && [ $((now - since)) -ge 5 ]; then outcome=old && return; fi
     sleep 0.3
   done
 }
-until=$(($(date +%s) + 50))
+deadline=$(($(date +%s) + 50))

@@ -1,9 +1,9 @@
 //! A switchover by Patroni, requested through its REST API.
 //!
 //! ```text
-//! before  an empty request tests whether Patroni accepts requests from inside the leader's container
-//! lead    the switchover is requested once; the leader in the DCS afterwards decides whether it succeeded
-//! after   all other members stream from the new leader
+//! before   an empty request tests whether Patroni accepts requests from inside the leader's container
+//! promote  the switchover is requested once; the leader in the DCS afterwards decides whether it succeeded
+//! after    all other members stream from the new leader
 //! ```
 //!
 //! Patroni shuts down PostgreSQL on the leader, and releases the leader key when the candidate has all WAL. None of that is
@@ -19,7 +19,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use super::rest::{Cluster, Listed, Rest};
+use super::rest::{ApiState, Cluster, ClusterMember};
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
 use crate::model::Topology;
 use crate::plan::{Objection, ObjectionKind};
@@ -28,12 +28,12 @@ pub(super) use check::judge;
 
 /// The members of a switchover, with their names in Patroni.
 struct Switchover<'a> {
-    promoting: &'a PromotionRequest<'a>,
-    now: &'a Topology,
+    request: &'a PromotionRequest<'a>,
+    topology: &'a Topology,
     from: &'a MemberServer,
     cluster: Cluster,
     /// The state of each member: the leader, the candidate, then the others.
-    rests: Vec<(&'a MemberServer, Rest)>,
+    api_states: Vec<(&'a MemberServer, ApiState)>,
     leader: String,
     candidate: String,
 }
@@ -50,11 +50,11 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 }
 
 /// Reads the REST API output of a member.
-fn rest(answers: &ProbeAnswers<'_>, place: &MemberServer) -> Result<Rest, Objection> {
-    let pod = answers.pods.iter().find(|pod| pod.meta.name == place.pod.name);
-    let rest = pod.map_or_else(|| Err("pod not found".to_owned()), |pod| Rest::read(answers.outputs, pod));
-    rest.map_err(|why| {
-        let measured = format!("Patroni on {} does not respond: {why}", place.pod.name);
+fn read_api_state(answers: &ProbeAnswers<'_>, member: &MemberServer) -> Result<ApiState, Objection> {
+    let pod = answers.pods.iter().find(|pod| pod.meta.name == member.pod.name);
+    let api_state = pod.map_or_else(|| Err("pod not found".to_owned()), |pod| ApiState::read(answers.outputs, pod));
+    api_state.map_err(|why| {
+        let measured = format!("Patroni on {} does not respond: {why}", member.pod.name);
         Objection::new("silent", ObjectionKind::Unknown, measured, "every member must respond")
     })
 }
@@ -62,23 +62,23 @@ fn rest(answers: &ProbeAnswers<'_>, place: &MemberServer) -> Result<Rest, Object
 impl<'a> Switchover<'a> {
     fn new(answers: &ProbeAnswers<'a>, request: &'a PromotionRequest<'a>) -> Result<Self, Objection> {
         let from = request.healthy_primary()?;
-        let read = |place: &'a MemberServer| Ok((place, rest(answers, place)?));
-        let places = [from, &request.candidate].into_iter().chain(&request.siblings);
-        let rests = places.map(read).collect::<Result<Vec<_>, Objection>>()?;
-        let cluster = rests.first().and_then(|(_, rest)| rest.cluster.clone()).ok_or_else(|| {
+        let read = |member: &'a MemberServer| Ok((member, read_api_state(answers, member)?));
+        let members = [from, &request.candidate].into_iter().chain(&request.siblings);
+        let api_states = members.map(read).collect::<Result<Vec<_>, Objection>>()?;
+        let cluster = api_states.first().and_then(|(_, api_state)| api_state.cluster.clone()).ok_or_else(|| {
             let measured = format!("Patroni on {} lists no members: its DCS does not respond", from.pod.name);
             Objection::new("store", ObjectionKind::Unknown, measured, "the DCS must respond: it stores the leader")
         })?;
         let name = |at: usize| {
-            let (place, rest) = rests.get(at)?;
-            Some(rest.name().unwrap_or(&place.pod.name).to_owned())
+            let (member, api_state) = api_states.get(at)?;
+            Some(api_state.name().unwrap_or(&member.pod.name).to_owned())
         };
         let (leader, candidate) = (name(0).unwrap_or_default(), name(1).unwrap_or_default());
-        Ok(Self { promoting: request, now: answers.topology, from, cluster, rests, leader, candidate })
+        Ok(Self { request, topology: answers.topology, from, cluster, api_states, leader, candidate })
     }
 
     /// Finds a member in Patroni's list.
-    fn listed(&self, name: &str) -> Option<&Listed> {
+    fn find_member(&self, name: &str) -> Option<&ClusterMember> {
         self.cluster.members.iter().find(|listed| listed.name == name)
     }
 
@@ -87,16 +87,16 @@ impl<'a> Switchover<'a> {
         if !objections.is_empty() {
             return Promotion { objections, ..Promotion::default() };
         }
-        let (from, to) = (&self.from.pod.name, &self.promoting.candidate.pod.name);
+        let (from, to) = (&self.from.pod.name, &self.request.candidate.pod.name);
         Promotion {
             summary: format!(
                 "no data loss; writes pause for a few seconds: Patroni shuts down PostgreSQL on {from}, and promotes {to} \
                  once it has all WAL"
             ),
             notes: vec!["Patroni updates its Services and pod labels itself".to_owned()],
-            before: vec![steps::rehearse(self.from)],
-            promote: vec![steps::switch(self)],
-            after: vec![steps::follow(self)],
+            before: vec![steps::test_api_access(self.from)],
+            promote: vec![steps::request_switchover(self)],
+            after: vec![steps::wait_for_replicas(self)],
             moves_clients: true,
             ..Promotion::default()
         }

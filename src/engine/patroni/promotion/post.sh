@@ -1,8 +1,8 @@
-# Defines `order`, which sends the request body $2 to the path $1 once, and prints the response and, on the last line, its status:
+# Defines `post`, which sends the request body $2 to the path $1 once, and prints the response and, on the last line, its status:
 # 000 for no response. The credentials reach the client by stdin or by its environment.
-name=$(given PATRONI_RESTAPI_USERNAME)
-password=$(given PATRONI_RESTAPI_PASSWORD)
-order() {
+name=$(env_or_file PATRONI_RESTAPI_USERNAME)
+password=$(env_or_file PATRONI_RESTAPI_PASSWORD)
+post() {
   if command -v curl >/dev/null 2>&1; then
     quoted=$(printf %s "$name:$password" | sed 's/[\\"]/\\&/g')
     if [ -n "$name" ]; then printf 'user = "%s"\n' "$quoted"; fi |
@@ -13,12 +13,12 @@ order() {
 import base64, os, ssl, sys, urllib.error, urllib.request as web
 lax = ssl._create_unverified_context()
 opener = web.build_opener(web.ProxyHandler({}), web.HTTPSHandler(context=lax))
-order = web.Request(sys.argv[1], sys.argv[2].encode(), {"Content-Type": "application/json"}, method="POST")
-who = os.environ["NAME"] + ":" + os.environ["PASSWORD"]
+request = web.Request(sys.argv[1], sys.argv[2].encode(), {"Content-Type": "application/json"}, method="POST")
+credentials = os.environ["NAME"] + ":" + os.environ["PASSWORD"]
 if os.environ["NAME"]:
-    order.add_header("Authorization", "Basic " + base64.b64encode(who.encode()).decode())
+    request.add_header("Authorization", "Basic " + base64.b64encode(credentials.encode()).decode())
 try:
-    answer = opener.open(order, timeout=45)
+    answer = opener.open(request, timeout=45)
 except urllib.error.HTTPError as refused:
     answer = refused
 except OSError:
@@ -28,9 +28,9 @@ print(answer.read().decode(errors="replace"), answer.status, sep="\n")' "$base$1
   fi
 }
 # Prints the text of a response in one line.
-words() { printf '%s\n' "$1" | sed '$d' | sed 's/<[^>]*>//g' | tr -s ' \n' ' '; }
+response_text() { printf '%s\n' "$1" | sed '$d' | sed 's/<[^>]*>//g' | tr -s ' \n' ' '; }
 # Ends the script if the status $1 means that no requests are accepted from here.
-taken() {
+check_authorized() {
   case $1 in
     401) failed "Patroni rejected the credentials of this container (PATRONI_RESTAPI_USERNAME, PATRONI_RESTAPI_PASSWORD)" ;;
     403) failed "Patroni rejects API requests from inside this container (restapi.allowlist, restapi.verify_client)" ;;

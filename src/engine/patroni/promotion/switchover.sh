@@ -1,13 +1,13 @@
 # Requests a switchover from $1, which runs here, to $2, with the request body $3. The request is sent once. The leader in the DCS
 # decides the result: after status 503 the switchover may continue, and 412 may refer to one that was requested before.
-if [ "$(leader)" = "$2" ]; then ok; fi
-response=$(order /switchover "$3")
+if [ "$(read_leader)" = "$2" ]; then ok; fi
+response=$(post /switchover "$3")
 status=$(printf '%s\n' "$response" | tail -n 1)
-taken "$status"
-settle "$1" "$2"
-case $leads in
-  old) failed "$1 remains the leader; Patroni returned status $status: $(words "$response")" ;;
-  other) failed "the leader is now $who, neither $1 nor $2; Patroni returned status $status: $(words "$response")" ;;
+check_authorized "$status"
+wait_for_leader "$1" "$2"
+case $outcome in
+  old) failed "$1 remains the leader; Patroni returned status $status: $(response_text "$response")" ;;
+  other) failed "the leader is now $current_leader, neither $1 nor $2; Patroni returned status $status: $(response_text "$response")" ;;
   # Without a leader, the switchover may still succeed: the plan waits for its result.
   *) ok ;;
 esac

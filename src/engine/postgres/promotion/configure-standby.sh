@@ -1,8 +1,9 @@
 # Configures the primary to restart as a standby. Reads the candidate's primary_conninfo from stdin.
-# $1 host, $2 port, $3 application_name, $4 its slot there or empty, $5 "fast" if the new primary will not wait for the restart.
+# $1 host, $2 port, $3 application_name, $4 slot name on the new primary or empty,
+# $5 "fast" if the new primary will not wait for the restart.
 receive
 if [ -z "$received" ]; then failed "the candidate has no primary_conninfo"; fi
-conninfo=$(lead "$received" "host='$1' hostaddr='' port='$2' application_name='$3'")
+conninfo=$(rewrite_conninfo "$received" "host='$1' hostaddr='' port='$2' application_name='$3'")
 if [ -z "$conninfo" ]; then failed "the candidate's primary_conninfo cannot be changed: it is a URI, or too long"; fi
 # Test the connection as the WAL receiver will make it: without this script's password and options.
 CONNINFO="$conninfo replication=true" connect <<'END' || failed
@@ -12,14 +13,14 @@ CONNINFO="$conninfo replication=true" connect <<'END' || failed
 \connect :conninfo
 IDENTIFY_SYSTEM;
 END
-for name in primary_conninfo primary_slot_name default_transaction_read_only; do keep "$name"; done
-put primary_conninfo "$conninfo"
-put primary_slot_name "$4"
-# If the container's startup removes standby.signal after the failover, this keeps clients from writing to a second primary,
+for name in primary_conninfo primary_slot_name default_transaction_read_only; do save_setting "$name"; done
+set_setting primary_conninfo "$conninfo"
+set_setting primary_slot_name "$4"
+# If the container's startup removes standby.signal after the switchover, this keeps clients from writing to a second primary,
 # unless they override it. It takes effect with the restart.
-if [ "$5" = fast ]; then put default_transaction_read_only on; fi
+if [ "$5" = fast ]; then set_setting default_transaction_read_only on; fi
 : >"$dir/standby.signal"
-own "$dir/standby.signal"
+chown_to_server "$dir/standby.signal"
 sync "$dir/standby.signal" 2>/dev/null || sync
-on -c CHECKPOINT
+sql -c CHECKPOINT
 ok

@@ -5,16 +5,17 @@ use crate::engine::postgres::server::Server;
 use crate::model::{Known, Workload};
 use crate::plan::{Objection, ObjectionKind};
 
-/// More WAL files than this delay the shutdown: a clean shutdown archives all of them first.
-const UNARCHIVED_LIMIT: u64 = 16;
+/// Maximum number of unarchived WAL files: a clean shutdown archives all of them first.
+const MAX_UNARCHIVED_FILES: u64 = 16;
 
-/// From this age on, in milliseconds, the plan mentions a transaction that the switchover rolls back.
+/// The plan warns about open transactions at least this old (ms): the switchover rolls them back.
 const LONG_TRANSACTION_MS: i64 = 30_000;
 
-/// Settings of which a standby needs at least its primary's value: otherwise it does not start.
+/// Reads one setting of a server.
 pub(super) type Setting = fn(&Server) -> Option<&str>;
 
-pub(super) const AT_LEAST: &[(&str, Setting)] = &[
+/// Settings that must be at least as high on a standby as on its primary.
+pub(super) const STANDBY_MINIMUM_SETTINGS: &[(&str, Setting)] = &[
     ("max_connections", |server| server.settings.max_connections.as_deref()),
     ("max_locks_per_transaction", |server| server.settings.max_locks_per_transaction.as_deref()),
     ("max_prepared_transactions", |server| server.settings.max_prepared_transactions.as_deref()),
@@ -24,108 +25,131 @@ pub(super) const AT_LEAST: &[(&str, Setting)] = &[
 
 /// Lists all objections to the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 9] =
-        [version, data, replay, settings, connections, sync, slots, archive, start_up];
+    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 9] = [
+        check_version,
+        check_system_id_and_timeline,
+        check_streaming,
+        check_settings,
+        check_connections,
+        check_sync_standbys,
+        check_logical_slots,
+        check_archiver,
+        check_image,
+    ];
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
 
-pub(super) fn no(code: &'static str, measured: impl Into<String>, limit: impl Into<String>) -> Objection {
+pub(super) fn permanent_objection(
+    code: &'static str,
+    measured: impl Into<String>,
+    limit: impl Into<String>,
+) -> Objection {
     Objection::new(code, ObjectionKind::Permanent, measured, limit)
 }
 
-fn version(switchover: &Switchover<'_>) -> Vec<Objection> {
+fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
     let old = switchover.primary.major().filter(|major| *major < 12);
-    old.map(|major| no("version", format!("PostgreSQL {major}"), "12 or later, for standby.signal and pg_promote()"))
-        .into_iter()
-        .collect()
+    old.map(|major| {
+        permanent_objection(
+            "version",
+            format!("PostgreSQL {major}"),
+            "12 or later, for standby.signal and pg_promote()",
+        )
+    })
+    .into_iter()
+    .collect()
 }
 
 /// The candidate has the primary's data and timeline.
-fn data(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let name = &switchover.promoting.candidate.pod.name;
-    let mut found = Vec::new();
+fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let name = &switchover.request.candidate.pod.name;
+    let mut objections = Vec::new();
     let ids = (&switchover.candidate.system_identifier, &switchover.primary.system_identifier);
     match ids {
-        (Some(own), Some(other)) if own == other => {}
+        (Some(candidate_value), Some(other)) if candidate_value == other => {}
         (Some(_), Some(_)) => {
             let measured = format!("system identifier of {name} differs from the primary's");
-            found.push(no("otherData", measured, "the candidate must be a copy of the primary"));
+            objections.push(permanent_objection("otherData", measured, "the candidate must be a copy of the primary"));
         }
-        (_, _) => found.push(Objection::new(
+        (_, _) => objections.push(Objection::new(
             "otherData",
             ObjectionKind::Unknown,
             format!("system identifier of {name} or of the primary is unknown (`pg_control_system()`)"),
             "unknown counts as unsafe",
         )),
     }
-    let lines = (switchover.candidate.timeline(), switchover.primary.timeline());
-    if lines.0 != lines.1 || lines.0.is_none() {
-        let word = |line: Option<u32>| {
-            line.map_or_else(|| "an unknown timeline".to_owned(), |line| format!("timeline {line}"))
+    let timelines = (switchover.candidate.timeline(), switchover.primary.timeline());
+    if timelines.0 != timelines.1 || timelines.0.is_none() {
+        let describe = |timeline: Option<u32>| {
+            timeline.map_or_else(|| "an unknown timeline".to_owned(), |timeline| format!("timeline {timeline}"))
         };
-        found.push(no(
+        objections.push(permanent_objection(
             "timeline",
-            format!("{name} is on {}, the primary on {}", word(lines.0), word(lines.1)),
+            format!("{name} is on {}, the primary on {}", describe(timelines.0), describe(timelines.1)),
             "the candidate must be on the primary's timeline",
         ));
     }
-    found
+    objections
 }
 
 /// The candidate streams, and replays what it receives.
-fn replay(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let name = &switchover.promoting.candidate.pod.name;
-    let mut found = applies(name, &switchover.candidate);
-    let streams = switchover.candidate.wal_receiver.as_ref().and_then(|receiver| receiver.status.as_deref());
-    if streams != Some("streaming") {
-        let state = streams.unwrap_or("no WAL receiver");
-        found.push(Objection::new(
+fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let name = &switchover.request.candidate.pod.name;
+    let mut objections = check_replay_active(name, &switchover.candidate);
+    let status = switchover.candidate.wal_receiver.as_ref().and_then(|receiver| receiver.status.as_deref());
+    if status != Some("streaming") {
+        let state = status.unwrap_or("no WAL receiver");
+        objections.push(Objection::new(
             "notStreaming",
             ObjectionKind::Transient,
-            format!("{name} does not stream ({state})"),
+            format!("{name} is not streaming ({state})"),
             "only a streaming standby receives all WAL when the primary shuts down",
         ));
     }
-    found
+    objections
 }
 
 /// The candidate replays WAL without pause or delay.
-pub(super) fn applies(name: &str, candidate: &Server) -> Vec<Objection> {
-    let mut found = Vec::new();
+pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objection> {
+    let mut objections = Vec::new();
     if candidate.replay_paused != Some(false) {
-        found.push(
-            no("replayPaused", format!("WAL replay is paused on {name}"), "the candidate must replay all WAL first")
-                .way_out(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
+        objections.push(
+            permanent_objection(
+                "replayPaused",
+                format!("WAL replay is paused on {name}"),
+                "the candidate must replay all WAL first",
+            )
+            .hint(format!("run `SELECT pg_wal_replay_resume()` on {name}")),
         );
     }
     let delay = candidate.settings.recovery_min_apply_delay.as_deref().and_then(|delay| delay.parse::<i64>().ok());
     match delay {
         Some(0) => {}
-        Some(delay) => found.push(no(
+        Some(delay) => objections.push(permanent_objection(
             "replayDelayed",
-            format!("{name} replays WAL {delay}ms late (recovery_min_apply_delay)"),
+            format!("{name} delays WAL replay by {delay} ms (recovery_min_apply_delay)"),
             "the candidate must replay WAL without delay",
         )),
-        None => found.push(Objection::new(
+        None => objections.push(Objection::new(
             "replayDelayed",
             ObjectionKind::Unknown,
             format!("recovery_min_apply_delay of {name} is unknown"),
             "unknown counts as unsafe",
         )),
     }
-    found
+    objections
 }
 
-/// Future standbys need at least the candidate's values, and the candidate needs at least the old primary's.
-fn settings(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let name = &switchover.promoting.candidate.pod.name;
-    let mut found = Vec::new();
+/// Checks max_connections and similar settings: future standbys >= candidate >= old primary.
+fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let name = &switchover.request.candidate.pod.name;
+    let mut objections = Vec::new();
     let number = |server: &Server, read: Setting| read(server).and_then(|value| value.parse::<i64>().ok());
-    let others = switchover.siblings.iter().map(|(place, server)| (&place.pod.name, server));
+    let others = switchover.siblings.iter().map(|(member, server)| (&member.pod.name, server));
     let all: Vec<_> = std::iter::once((&switchover.from.pod.name, &switchover.primary)).chain(others).collect();
-    for (setting, read) in AT_LEAST {
-        let Some(own) = number(&switchover.candidate, *read) else {
-            found.push(Objection::new(
+    for (setting, read) in STANDBY_MINIMUM_SETTINGS {
+        let Some(candidate_value) = number(&switchover.candidate, *read) else {
+            objections.push(Objection::new(
                 "settings",
                 ObjectionKind::Unknown,
                 format!("{setting} of {name} is unknown"),
@@ -135,115 +159,128 @@ fn settings(switchover: &Switchover<'_>) -> Vec<Objection> {
         };
         for (other, server) in &all {
             let Some(value) = number(server, *read) else { continue };
-            if **other == switchover.from.pod.name && own < value {
-                found.push(
-                    no(
+            if **other == switchover.from.pod.name && candidate_value < value {
+                objections.push(
+                    permanent_objection(
                         "settings",
-                        format!("{setting} is {own} on {name} and {value} on {other}"),
+                        format!("{setting} is {candidate_value} on {name} and {value} on {other}"),
                         "a lower value than on the old primary would reject clients",
                     )
-                    .way_out(format!("raise {setting} on {name} and restart it")),
+                    .hint(format!("raise {setting} on {name} and restart it")),
                 );
-            } else if value < own {
-                found.push(
-                    no(
+            } else if value < candidate_value {
+                objections.push(
+                    permanent_objection(
                         "settings",
-                        format!("{setting} is {value} on {other} and {own} on {name}"),
+                        format!("{setting} is {value} on {other} and {candidate_value} on {name}"),
                         "a standby does not start with a lower value than its primary",
                     )
-                    .way_out(format!("raise {setting} on {other} and restart it")),
+                    .hint(format!("raise {setting} on {other} and restart it")),
                 );
             }
         }
     }
     let settings = &switchover.candidate.settings;
     if settings.wal_level.as_deref() == Some("minimal") {
-        found.push(no("settings", format!("wal_level is minimal on {name}"), "standbys need replica or logical"));
+        objections.push(permanent_objection(
+            "settings",
+            format!("wal_level is minimal on {name}"),
+            "replication requires wal_level = replica or logical",
+        ));
     }
     if settings.default_transaction_read_only.as_deref() != Some("off") {
-        found.push(
-            no("settings", format!("default_transaction_read_only is not off on {name}"), "writes there would fail")
-                .way_out(format!("run `ALTER SYSTEM RESET default_transaction_read_only` on {name}, then reload")),
+        objections.push(
+            permanent_objection(
+                "settings",
+                format!("default_transaction_read_only is not off on {name}"),
+                "writes there would fail",
+            )
+            .hint(format!("run `ALTER SYSTEM RESET default_transaction_read_only` on {name}, then reload")),
         );
     }
-    found
+    objections
 }
 
 /// The candidate has enough WAL senders and replication slots, and a stable name.
-fn connections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let name = &switchover.promoting.candidate.pod.name;
-    let mut found = Vec::new();
-    let followers = switchover.siblings.len() + 1;
+fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let name = &switchover.request.candidate.pod.name;
+    let mut objections = Vec::new();
+    let future_standbys = switchover.siblings.len() + 1;
     let senders =
         switchover.candidate.settings.max_wal_senders.as_deref().and_then(|value| value.parse::<usize>().ok());
-    let taken = switchover.candidate.standbys.len();
-    if let Some(senders) = senders.filter(|senders| *senders < taken + followers) {
-        found.push(
-            no(
+    let used_senders = switchover.candidate.standbys.len();
+    if let Some(senders) = senders.filter(|senders| *senders < used_senders + future_standbys) {
+        objections.push(
+            permanent_objection(
                 "walSenders",
-                format!("{name} allows {senders} WAL senders, {taken} are in use"),
-                format!("the new primary needs {followers} more"),
+                format!("{name} allows {senders} WAL senders, {used_senders} are in use"),
+                format!("the new primary needs {future_standbys} more"),
             )
-            .way_out(format!("raise max_wal_senders on {name} and restart it")),
+            .hint(format!("raise max_wal_senders on {name} and restart it")),
         );
     }
     let slots =
         switchover.candidate.settings.max_replication_slots.as_deref().and_then(|value| value.parse::<usize>().ok());
-    let wanted = switchover.missing_slots().len();
+    let required = switchover.missing_slots().len();
     let used = switchover.candidate.slots.len();
-    if let Some(slots) = slots.filter(|slots| *slots < used + wanted) {
-        found.push(
-            no(
+    if let Some(slots) = slots.filter(|slots| *slots < used + required) {
+        objections.push(
+            permanent_objection(
                 "slots",
                 format!("{name} allows {slots} replication slots, {used} are in use"),
-                format!("the new primary needs {wanted} more"),
+                format!("the new primary needs {required} more"),
             )
-            .way_out(format!("raise max_replication_slots on {name} and restart it")),
+            .hint(format!("raise max_replication_slots on {name} and restart it")),
         );
     }
     if switchover.host().is_none() {
-        found.push(no("host", format!("{name} has no DNS name"), "standbys need a stable name to connect to"));
+        objections.push(permanent_objection(
+            "host",
+            format!("{name} has no DNS name"),
+            "standbys need a stable name to connect to",
+        ));
     }
     if switchover.primary.standbys.iter().any(|row| row.state.as_deref() == Some("backup")) {
-        found.push(Objection::new(
+        objections.push(Objection::new(
             "backup",
             ObjectionKind::Transient,
             format!("a base backup of {} is running", switchover.from.pod.name),
             "the switchover would abort it",
         ));
     }
-    found
+    objections
 }
 
 /// Enough future standbys are named in `synchronous_standby_names`: otherwise all commits hang.
-fn sync(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let rule = switchover
-        .rule()
+fn check_sync_standbys(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let setting = switchover
+        .new_synchronous_standby_names()
         .or_else(|| switchover.candidate.settings.synchronous_standby_names.clone())
         .unwrap_or_default();
-    let names = names::names(&rule);
+    let names = names::parse_standby_names(&setting);
     if names.is_empty() || names.iter().any(|name| name == "*") {
         return Vec::new();
     }
-    let wanted = crate::engine::postgres::sync::wanted(&rule) as usize;
-    let old = switchover.name_of_old();
+    let required = crate::engine::postgres::sync::required_standbys(&setting) as usize;
+    let old = switchover.old_primary_application_name();
     let siblings = switchover.primary.standbys.iter().filter_map(|row| row.application_name.as_deref());
-    let there = siblings.filter(|name| switchover.application_name.as_deref() != Some(*name)).chain([old.as_str()]);
-    let confirming = there.filter(|name| names.iter().any(|one| one.eq_ignore_ascii_case(name))).count();
-    if confirming >= wanted {
+    let future_standby_names =
+        siblings.filter(|name| switchover.application_name.as_deref() != Some(*name)).chain([old.as_str()]);
+    let matching = future_standby_names.filter(|name| names.iter().any(|one| one.eq_ignore_ascii_case(name))).count();
+    if matching >= required {
         return Vec::new();
     }
     vec![
-        no(
+        permanent_objection(
             "syncStandby",
-            format!("synchronous_standby_names = '{rule}' matches {confirming} of the future standbys"),
-            format!("commits wait for {wanted}, and would hang"),
+            format!("synchronous_standby_names = '{setting}' matches {matching} of the future standbys"),
+            format!("commits would hang (synchronous standbys required: {required})"),
         )
-        .way_out("change synchronous_standby_names first"),
+        .hint("change synchronous_standby_names first"),
     ]
 }
 
-fn slots(switchover: &Switchover<'_>) -> Vec<Objection> {
+fn check_logical_slots(switchover: &Switchover<'_>) -> Vec<Objection> {
     let logical: Vec<&str> = switchover
         .primary
         .slots
@@ -255,7 +292,7 @@ fn slots(switchover: &Switchover<'_>) -> Vec<Objection> {
         return Vec::new();
     }
     vec![
-        no(
+        permanent_objection(
             "logicalSlots",
             format!("{} has logical slots: {}", switchover.from.pod.name, logical.join(", ")),
             "logical slots do not move to the new primary: subscribers would miss changes",
@@ -265,15 +302,15 @@ fn slots(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// A clean shutdown waits until all WAL is archived.
-fn archive(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let waits = switchover.primary.unarchived().filter(|files| *files > UNARCHIVED_LIMIT);
-    let fails = switchover.primary.archiver.as_ref().is_some_and(|archiver| archiver.fails == Some(true));
-    let archives = matches!(switchover.primary.settings.archive_mode.as_deref(), Some("on" | "always"));
-    if !archives || (waits.is_none() && !fails) {
+fn check_archiver(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let backlog = switchover.primary.unarchived_files().filter(|files| *files > MAX_UNARCHIVED_FILES);
+    let is_failing = switchover.primary.archiver.as_ref().is_some_and(|archiver| archiver.fails == Some(true));
+    let is_enabled = matches!(switchover.primary.settings.archive_mode.as_deref(), Some("on" | "always"));
+    if !is_enabled || (backlog.is_none() && !is_failing) {
         return Vec::new();
     }
-    let measured = match waits {
-        Some(files) => format!("{files} WAL files wait for the archiver of {}", switchover.from.pod.name),
+    let measured = match backlog {
+        Some(files) => format!("{files} WAL files are waiting to be archived on {}", switchover.from.pod.name),
         None => format!("{} cannot archive its WAL", switchover.from.pod.name),
     };
     vec![
@@ -281,31 +318,31 @@ fn archive(switchover: &Switchover<'_>) -> Vec<Objection> {
             "archive",
             ObjectionKind::Transient,
             measured,
-            format!("at most {UNARCHIVED_LIMIT} files and no failures: a clean shutdown archives all WAL first"),
+            format!("at most {MAX_UNARCHIVED_FILES} files and no failures: a clean shutdown archives all WAL first"),
         )
-        .way_out("repair archive_command first")
+        .hint("repair archive_command first")
         .allow("archive"),
     ]
 }
 
 /// The image does not set the role.
-fn start_up(switchover: &Switchover<'_>) -> Vec<Objection> {
-    decides_by_itself(switchover.promoting.workload)
+fn check_image(switchover: &Switchover<'_>) -> Vec<Objection> {
+    check_role_set_by_image(switchover.request.workload)
 }
 
 /// Refuses images that set each member's role at every start.
-pub(super) fn decides_by_itself(workload: &Workload) -> Vec<Objection> {
-    let decides = |name: &&String| name.starts_with("POSTGRESQL_REPLICATION_") || name.starts_with("REPMGR_");
+pub(super) fn check_role_set_by_image(workload: &Workload) -> Vec<Objection> {
+    let sets_role = |name: &&String| name.starts_with("POSTGRESQL_REPLICATION_") || name.starts_with("REPMGR_");
     let containers = &workload.template.containers;
-    let found = containers.iter().flat_map(|container| &container.env_names).find(decides);
-    found
+    let variable = containers.iter().flat_map(|container| &container.env_names).find(sets_role);
+    variable
         .map(|name| {
-            no(
+            permanent_objection(
                 "startUp",
                 format!("the image sets the role at every start (variable {name})"),
                 "a promoted member would restart in its old role",
             )
-            .way_out("change the primary in the chart's values")
+            .hint("change the primary in the chart's values")
         })
         .into_iter()
         .collect()
@@ -321,16 +358,16 @@ pub(super) fn notes(switchover: &Switchover<'_>, fast: bool) -> Vec<String> {
     if let Some(prepared) = switchover.primary.prepared.as_ref().filter(|prepared| prepared.count > 0) {
         notes.push(format!("prepared transactions that keep their locks on the new primary: {}", prepared.count));
     }
-    if let Some(rule) = switchover.rule() {
-        let to = &switchover.promoting.candidate.pod.name;
-        notes.push(format!("commits on {to} will follow synchronous_standby_names = '{rule}'"));
+    if let Some(setting) = switchover.new_synchronous_standby_names() {
+        let to = &switchover.request.candidate.pod.name;
+        notes.push(format!("commits on {to} will use synchronous_standby_names = '{setting}'"));
     }
-    // On the fast path, writes continue meanwhile with one copy less.
-    match &switchover.promoting.restart_backoff {
+    // On the fast path, writes resume with one standby fewer until the old primary rejoins.
+    match &switchover.request.restart_backoff {
         Known::Value(seconds @ 1..) if fast => notes.push(format!(
-            "{from} will be back as a standby after about {seconds} s: it restarted recently, so its kubelet delays the restart"
+            "{from} will rejoin as a standby in about {seconds} s: it restarted recently, so its kubelet delays the restart"
         )),
-        Known::Unknown(why) if fast => notes.push(format!("it is unknown when {from} will be back as a standby: {why}")),
+        Known::Unknown(why) if fast => notes.push(format!("cannot estimate when {from} will rejoin as a standby: {why}")),
         Known::Value(_) | Known::Unknown(_) => {}
     }
     notes

@@ -17,13 +17,13 @@ done
 # /proc/PID/cwd of another user's process may not be readable; its command line is.
 if [ -z "$dir" ]; then
   for process in /proc/[0-9]*; do
-    words=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
-    case "${words%%
+    cmdline=$(tr '\0' '\n' 2>/dev/null <"$process/cmdline") || continue
+    case "${cmdline%%
 *}" in
       */postgres)
-        bin=${words%%/postgres
+        bin=${cmdline%%/postgres
 *}
-        dir=$(printf '%s\n' "$words" | sed -n -e '/^-D$/{n;p;q;}' -e 's/^-D\(.\)/\1/p')
+        dir=$(printf '%s\n' "$cmdline" | sed -n -e '/^-D$/{n;p;q;}' -e 's/^-D\(.\)/\1/p')
         if [ -e "$dir/PG_VERSION" ]; then break; fi
         dir=
         ;;
@@ -34,14 +34,14 @@ if [ -z "$dir" ]; then
   dir=${PGDATA:?data directory unknown}
   bin=$(dirname "$(command -v postgres)")
 fi
-# The newest timeline of the WAL files: the control file has it only after the first checkpoint.
+# Read the timeline from the WAL file names: pg_control is updated only at the next checkpoint.
 newest=$(find "$dir/pg_wal/" -name '[0-9A-F]*' | sed -n 's/.*\/\([0-9A-F]\{8\}\)[0-9A-F]\{16\}$/\1/p' | sort | tail -n 1)
-line=$(printf %d "0x${newest:?no WAL found}")
-# pg_waldump always ends with an error: its message has the end of the WAL.
-log=$("$bin/pg_waldump" -p "$dir/pg_wal" -t "$line" -s "$1" 2>&1 |
-  sed -n -e 's/.*rmgr: Transaction .*desc: COMMIT.*/commit/p' -e 's/^pg_waldump: *\(error\|fatal\): */said /p' -e 's/^pg_waldump: FATAL: */said /p') || true
+timeline=$(printf %d "0x${newest:?no WAL found}")
+# pg_waldump always ends with an error: the message contains the end-of-WAL LSN.
+log=$("$bin/pg_waldump" -p "$dir/pg_wal" -t "$timeline" -s "$1" 2>&1 |
+  sed -n -e 's/.*rmgr: Transaction .*desc: COMMIT.*/commit/p' -e 's/^pg_waldump: *\(error\|fatal\): */message /p' -e 's/^pg_waldump: FATAL: */message /p') || true
 commits=$(printf '%s\n' "$log" | grep -c '^commit$' || true)
-said=$(printf '%s\n' "$log" | sed -n 's/^said //p' | tail -n 1 | tr -d '"\\')
-end=$(printf '%s\n' "$said" | sed -n 's/.* at \([0-9A-F]*\/[0-9A-F]*\).*/\1/p')
-case "$said" in *'could not find a valid record after'*) end=$1 ;; esac
-printf '{"from":"%s","end":%s,"commits":%s,"said":"%s"}\n' "$1" "$(if [ -n "$end" ]; then printf '"%s"' "$end"; else printf null; fi)" "$commits" "$said"
+message=$(printf '%s\n' "$log" | sed -n 's/^message //p' | tail -n 1 | tr -d '"\\')
+end=$(printf '%s\n' "$message" | sed -n 's/.* at \([0-9A-F]*\/[0-9A-F]*\).*/\1/p')
+case "$message" in *'could not find a valid record after'*) end=$1 ;; esac
+printf '{"from":"%s","end":%s,"commits":%s,"said":"%s"}\n' "$1" "$(if [ -n "$end" ]; then printf '"%s"' "$end"; else printf null; fi)" "$commits" "$message"

@@ -1,10 +1,10 @@
 //! A planned switchover, without data loss, rewind or re-clone.
 //!
 //! ```text
-//! before  create replication slots on the candidate; configure the primary to restart as a standby
-//! fence   safe path only: shut the primary down, and wait until it is back as a standby
-//! lead    promote the candidate once it has all of the primary's WAL; the fast path shuts the primary down here
-//! after   the old primary and the other standbys stream from the new one; obsolete slots are dropped
+//! before   create replication slots on the candidate; configure the primary to restart as a standby
+//! fence    safe path only: shut the primary down, and wait until it has restarted as a standby
+//! promote  promote the candidate once it has all of the primary's WAL; the fast path shuts the primary down here
+//! after    the old primary and the other standbys stream from the new one; obsolete slots are dropped
 //! ```
 
 mod check;
@@ -23,19 +23,19 @@ use crate::plan::Objection;
 mod tests;
 
 pub(super) use check::judge;
-pub(in crate::engine) use failover::{Failover, manner, measure_data_loss};
+pub(in crate::engine) use failover::{Failover, describe_data_loss, measure_data_loss};
 
 /// Major versions on which the fast path's detection of the end of WAL was tested.
 const FAST_PATH_MAJORS: std::ops::RangeInclusive<u32> = 15..=17;
 
 /// The members of a switchover, with the state of each server.
 struct Switchover<'a> {
-    promoting: &'a PromotionRequest<'a>,
+    request: &'a PromotionRequest<'a>,
     from: &'a MemberServer,
     primary: Server,
     candidate: Server,
     siblings: Vec<(&'a MemberServer, Server)>,
-    /// The candidate's `application_name` on the primary, if it has a name of its own.
+    /// The candidate's `application_name` on the primary, unless empty or the default `walreceiver`.
     application_name: Option<String>,
 }
 
@@ -51,7 +51,7 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 }
 
 /// Reads the state of a pod's server.
-fn server(answers: &ProbeAnswers<'_>, pod: &str) -> Result<Server, String> {
+fn server_state(answers: &ProbeAnswers<'_>, pod: &str) -> Result<Server, String> {
     let pod: &Pod = answers.pods.iter().find(|one| one.meta.name == pod).ok_or("pod not found")?;
     let outputs: Vec<&ProbeOutput> = answers.outputs.to_vec();
     Server::read(&outputs, pod)
@@ -60,68 +60,67 @@ fn server(answers: &ProbeAnswers<'_>, pod: &str) -> Result<Server, String> {
 impl<'a> Switchover<'a> {
     fn new(answers: &ProbeAnswers<'_>, request: &'a PromotionRequest<'a>) -> Result<Self, Objection> {
         let MemberAnswers { from, primary, candidate, siblings } =
-            request.read_all(|place| server(answers, &place.pod.name))?;
-        let application_name = names::called(answers, &primary, &request.candidate.pod.name);
-        Ok(Self { promoting: request, from, primary, candidate, siblings, application_name })
+            request.read_all(|member| server_state(answers, &member.pod.name))?;
+        let application_name = names::application_name(answers, &primary, &request.candidate.pod.name);
+        Ok(Self { request, from, primary, candidate, siblings, application_name })
     }
 
     /// Whether the candidate is promoted without waiting for the old primary to restart, and why.
-    fn is_fast(&self) -> (bool, String) {
+    fn choose_path(&self) -> (bool, String) {
         let from = &self.from.pod.name;
         let major = self.primary.major();
         if !major.is_some_and(|major| FAST_PATH_MAJORS.contains(&major)) {
             return (false, format!("fast path not tested on this PostgreSQL version: {from} must restart first"));
         }
-        match self.promoting.path {
+        match self.request.path {
             SwitchoverPath::Safe => (false, format!("--path safe: {from} must restart as a standby first")),
-            SwitchoverPath::Fast => (true, format!("--path fast: no wait for {from} to restart")),
-            SwitchoverPath::Auto if self.promoting.restart_is_safe => {
-                (true, format!("pods of this revision have restarted as standbys before: no wait for {from}"))
+            SwitchoverPath::Fast => (true, format!("--path fast: not waiting for {from} to restart")),
+            SwitchoverPath::Auto if self.request.restart_is_safe => {
+                (true, format!("pods of this revision have restarted as standbys before: not waiting for {from}"))
             }
-            SwitchoverPath::Auto if self.keeps_signal() => {
-                (true, format!("the image's entrypoint keeps standby.signal: no wait for {from} to restart"))
+            SwitchoverPath::Auto if self.keeps_standby_signal() => {
+                (true, format!("the image's entrypoint keeps standby.signal: not waiting for {from} to restart"))
             }
-            SwitchoverPath::Auto => (
-                false,
-                format!("it is unknown whether pods of this revision restart as standbys: {from} must do so first"),
-            ),
+            SwitchoverPath::Auto => {
+                (false, format!("{from} must restart as a standby first: not yet verified for this revision"))
+            }
         }
     }
 
     /// Describes how long writes pause while the old primary restarts.
-    fn start(&self) -> String {
-        let start = format!("until {} has restarted", self.from.pod.name);
-        match &self.promoting.restart_backoff {
-            Known::Value(0) => format!("{start}, about 2 s"),
+    fn describe_write_pause(&self) -> String {
+        let until = format!("until {} has restarted", self.from.pod.name);
+        match &self.request.restart_backoff {
+            Known::Value(0) => format!("{until}, about 2 s"),
             Known::Value(seconds) => {
-                format!("{start}, about {} s: it restarted recently, so its kubelet delays the restart", seconds + 2)
+                format!("{until}, about {} s: it restarted recently, so its kubelet delays the restart", seconds + 2)
             }
-            Known::Unknown(why) => format!("{start}, 2 s to 5 min: {why}"),
+            Known::Unknown(why) => format!("{until}, 2 s to 5 min: {why}"),
         }
     }
 
     /// Whether the container starts with the official image's entrypoint, which keeps `standby.signal`.
-    fn keeps_signal(&self) -> bool {
-        let containers = &self.promoting.workload.template.containers;
+    fn keeps_standby_signal(&self) -> bool {
+        let containers = &self.request.workload.template.containers;
         let container = containers.iter().find(|container| container.name == self.from.container);
-        container.is_some_and(|container| container.image_base() == "postgres" && container.own_entrypoint)
+        container.is_some_and(|container| container.image_base() == "postgres" && container.uses_image_entrypoint)
     }
 
     fn promotion(&self) -> Promotion {
-        let (fast, why) = self.is_fast();
-        let pause = if fast { "for about half a second".to_owned() } else { self.start() };
+        let (fast, why) = self.choose_path();
+        let pause = if fast { "for about half a second".to_owned() } else { self.describe_write_pause() };
         Promotion {
-            // Objections can be overridden: the steps are needed in any case.
+            // Build the steps even if a safety check fails: the user can override it.
             objections: eligibility::objections(self),
             summary: format!("no data loss; writes pause {pause} ({why})"),
             notes: eligibility::notes(self, fast),
             before: steps::before(self, fast),
             fence: if fast { Vec::new() } else { vec![steps::stop(self)] },
-            promote: vec![if fast { steps::stop_and_promote(self) } else { steps::take_over(self) }],
+            promote: vec![if fast { steps::stop_and_promote(self) } else { steps::promote_after_fencing(self) }],
             after: steps::after(self),
-            verify_write: steps::verify(self.promoting, &steps::address_of(self).1),
+            verify_write: steps::verify_write(self.request, &steps::candidate_address(self).1),
             in_one_batch: true,
-            records_safe_restart: !self.promoting.restart_is_safe,
+            records_safe_restart: !self.request.restart_is_safe,
             ..Promotion::default()
         }
     }

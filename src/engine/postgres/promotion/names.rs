@@ -5,79 +5,81 @@ use crate::engine::ProbeAnswers;
 use crate::engine::postgres::server::Server;
 use crate::engine::postgres::topology::ProbedPod;
 
-/// Returns a standby's `application_name` on its primary; `None` if it has no name of its own.
-pub(super) fn called(answers: &ProbeAnswers<'_>, primary: &Server, pod: &str) -> Option<String> {
+/// Returns a standby's `application_name` on its primary; `None` if it is empty or the default `walreceiver`.
+pub(super) fn application_name(answers: &ProbeAnswers<'_>, primary: &Server, pod: &str) -> Option<String> {
     let pod = answers.pods.iter().find(|one| one.meta.name == pod)?;
     let probed = ProbedPod { pod, alias: None, server: Err(String::new()) };
     let row = primary.standbys.iter().find(|row| {
-        row.application_name.as_deref().is_some_and(|name| probed.is_called(name))
-            || row.client_addr.as_deref().is_some_and(|address| probed.is_at(address))
+        row.application_name.as_deref().is_some_and(|name| probed.has_name(name))
+            || row.client_addr.as_deref().is_some_and(|address| probed.has_address(address))
     })?;
     row.application_name.clone().filter(|name| !name.is_empty() && name != "walreceiver")
 }
 
 impl Switchover<'_> {
     /// Returns the old primary's `application_name` as a standby, in the style of the candidate's.
-    pub(super) fn name_of_old(&self) -> String {
-        let (old, new) = (&self.from.pod.name, &self.promoting.candidate.pod.name);
+    pub(super) fn old_primary_application_name(&self) -> String {
+        let (old, new) = (&self.from.pod.name, &self.request.candidate.pod.name);
         match &self.application_name {
-            Some(called) if *called == new.replace('-', "_") => old.replace('-', "_"),
+            Some(name) if *name == new.replace('-', "_") => old.replace('-', "_"),
             Some(_) | None => old.clone(),
         }
     }
 
     /// Returns the slot for the old primary; `None` if the standbys use no slots.
-    pub(super) fn slot_of_old(&self) -> Option<String> {
-        let uses = |server: &Server| server.slot().is_some();
-        let any = uses(&self.candidate) || self.siblings.iter().any(|(_, server)| uses(server));
+    pub(super) fn old_primary_slot(&self) -> Option<String> {
+        let uses_slot = |server: &Server| server.slot().is_some();
+        let any = uses_slot(&self.candidate) || self.siblings.iter().any(|(_, server)| uses_slot(server));
         any.then(|| self.from.pod.name.replace('-', "_"))
     }
 
     /// Lists the slots that still have to be created on the candidate.
     pub(super) fn missing_slots(&self) -> Vec<String> {
         let siblings = self.siblings.iter().filter_map(|(_, server)| server.slot().map(str::to_owned));
-        let wanted = self.slot_of_old().into_iter().chain(siblings);
-        wanted.filter(|name| !self.candidate.slots.iter().any(|slot| slot.slot_name == *name)).collect()
+        let required = self.old_primary_slot().into_iter().chain(siblings);
+        required.filter(|name| !self.candidate.slots.iter().any(|slot| slot.slot_name == *name)).collect()
     }
 
-    /// Lists the members' slots on the old primary: unused, they would retain WAL for ever.
-    pub(super) fn leftover_slots(&self) -> Vec<String> {
-        let own = self.candidate.slot().into_iter().chain(self.siblings.iter().filter_map(|(_, server)| server.slot()));
-        let there = |name: &&str| self.primary.slots.iter().any(|slot| slot.slot_name == **name);
-        own.filter(there).map(str::to_owned).collect()
+    /// Lists the members' slots on the old primary: after the switchover they are inactive and would retain WAL indefinitely.
+    pub(super) fn obsolete_slots(&self) -> Vec<String> {
+        let member_slots =
+            self.candidate.slot().into_iter().chain(self.siblings.iter().filter_map(|(_, server)| server.slot()));
+        let exists_on_primary = |name: &&str| self.primary.slots.iter().any(|slot| slot.slot_name == **name);
+        member_slots.filter(exists_on_primary).map(str::to_owned).collect()
     }
 
     /// Returns the host name under which standbys reach the candidate. It has the domain that the candidate uses for its
     /// primary, so that certificates match.
     pub(super) fn host(&self) -> Option<String> {
-        let (old, new) = (&self.from.pod.name, &self.promoting.candidate.pod.name);
+        let (old, new) = (&self.from.pod.name, &self.request.candidate.pod.name);
         let upstream = self.candidate.wal_receiver.as_ref().and_then(|receiver| receiver.sender_host.as_deref());
-        let styled = upstream.and_then(|host| host.strip_prefix(old.as_str())).filter(|rest| rest.starts_with('.'));
-        styled.map(|rest| format!("{new}{rest}")).or_else(|| self.promoting.candidate.host.clone())
+        let domain_suffix =
+            upstream.and_then(|host| host.strip_prefix(old.as_str())).filter(|rest| rest.starts_with('.'));
+        domain_suffix.map(|rest| format!("{new}{rest}")).or_else(|| self.request.candidate.host.clone())
     }
 
     /// Returns `synchronous_standby_names` for the new roles, with the old primary in place of the candidate. `None` if the
     /// candidate has that value already.
-    pub(super) fn rule(&self) -> Option<String> {
-        let rule = self.primary.settings.synchronous_standby_names.as_deref()?.trim();
+    pub(super) fn new_synchronous_standby_names(&self) -> Option<String> {
+        let setting = self.primary.settings.synchronous_standby_names.as_deref()?.trim();
         let new = match &self.application_name {
-            Some(called) => swap(rule, called, &self.name_of_old()),
-            None => rule.to_owned(),
+            Some(name) => replace_standby_name(setting, name, &self.old_primary_application_name()),
+            None => setting.to_owned(),
         };
-        let own = self.candidate.settings.synchronous_standby_names.as_deref().unwrap_or_default().trim();
-        (own != new).then_some(new)
+        let current = self.candidate.settings.synchronous_standby_names.as_deref().unwrap_or_default().trim();
+        (current != new).then_some(new)
     }
 }
 
-/// Replaces one name in a rule.
-fn swap(rule: &str, from: &str, to: &str) -> String {
+/// Replaces one standby name in a `synchronous_standby_names` value.
+fn replace_standby_name(setting: &str, from: &str, to: &str) -> String {
     let plain = |name: &str| {
         name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
             && !name.starts_with(|first: char| first.is_ascii_digit())
     };
-    let written = if plain(to) { to.to_owned() } else { format!("\"{}\"", to.replace('"', "\"\"")) };
+    let replacement = if plain(to) { to.to_owned() } else { format!("\"{}\"", to.replace('"', "\"\"")) };
     let mut out = String::new();
-    let mut rest = rule;
+    let mut rest = setting;
     while let Some(first) = rest.chars().next() {
         let length = if first == '"' {
             rest[1..].find('"').map_or(rest.len(), |end| end + 2)
@@ -87,18 +89,18 @@ fn swap(rule: &str, from: &str, to: &str) -> String {
             first.len_utf8()
         };
         let (word, after) = rest.split_at(length);
-        let is_it = word == from || word.eq_ignore_ascii_case(from) || word.trim_matches('"') == from;
-        out.push_str(if is_it { &written } else { word });
+        let matches = word == from || word.eq_ignore_ascii_case(from) || word.trim_matches('"') == from;
+        out.push_str(if matches { &replacement } else { word });
         rest = after;
     }
     out
 }
 
-/// Lists the names in a rule; `*` matches every standby.
-pub(super) fn names(rule: &str) -> Vec<String> {
-    let list = match rule.split_once('(') {
+/// Lists the names in a `synchronous_standby_names` value; `*` matches every standby.
+pub(super) fn parse_standby_names(setting: &str) -> Vec<String> {
+    let list = match setting.split_once('(') {
         Some((_, rest)) => rest.trim_end().trim_end_matches(')'),
-        None => rule,
+        None => setting,
     };
     list.split(',').map(|name| name.trim().trim_matches('"').to_owned()).filter(|name| !name.is_empty()).collect()
 }
@@ -108,8 +110,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_old_primary_replaces_the_candidate_in_a_rule() {
-        for (rule, from, to, new) in [
+    fn the_old_primary_replaces_the_candidate_in_synchronous_standby_names() {
+        for (setting, from, to, new) in [
             ("ANY 1 (db_1, db_2)", "db_1", "db_0", "ANY 1 (db_0, db_2)"),
             ("db_1,db_2", "db_1", "db_0", "db_0,db_2"),
             ("FIRST 1 (\"db-1\", \"db-10\")", "db-1", "db-0", "FIRST 1 (\"db-0\", \"db-10\")"),
@@ -118,15 +120,15 @@ mod tests {
             ("DB_1", "db_1", "db_0", "db_0"),
             ("", "db_1", "db_0", ""),
         ] {
-            assert_eq!(swap(rule, from, to), new, "{rule}");
+            assert_eq!(replace_standby_name(setting, from, to), new, "{setting}");
         }
     }
 
     #[test]
-    fn names_of_a_rule_are_listed() {
-        assert_eq!(names("ANY 1 (db_1, \"db-2\")"), ["db_1", "db-2"]);
-        assert_eq!(names("a, b"), ["a", "b"]);
-        assert_eq!(names("*"), ["*"]);
-        assert_eq!(names(""), [""; 0]);
+    fn standby_names_are_parsed() {
+        assert_eq!(parse_standby_names("ANY 1 (db_1, \"db-2\")"), ["db_1", "db-2"]);
+        assert_eq!(parse_standby_names("a, b"), ["a", "b"]);
+        assert_eq!(parse_standby_names("*"), ["*"]);
+        assert_eq!(parse_standby_names(""), [""; 0]);
     }
 }

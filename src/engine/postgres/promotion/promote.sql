@@ -2,7 +2,7 @@ DO $promote$
 -- Returns as soon as this server accepts writes. pg_promote() itself checks that only every 100 ms.
 DECLARE
   deadline timestamptz := clock_timestamp() + interval '{seconds} s';
-  asked timestamptz := clock_timestamp();
+  last_request_at timestamptz := clock_timestamp();
 BEGIN
   IF pg_is_in_recovery() THEN
     PERFORM pg_promote(false);
@@ -12,8 +12,8 @@ BEGIN
       RAISE EXCEPTION 'promotion requested, but not completed within {seconds} s';
     END IF;
     -- If the startup process gets the request while it reconnects to the old primary, it sleeps for wal_retrieve_retry_interval
-    -- (5 s) first. Another request wakes it up. A promote file that this may leave behind is removed at the next start.
-    IF clock_timestamp() > asked + interval '50 ms' AND EXISTS (
+    -- (5 s) first. Another request wakes it up. The extra request may leave a promote file, which PostgreSQL removes at startup.
+    IF clock_timestamp() > last_request_at + interval '50 ms' AND EXISTS (
       SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval'
     ) THEN
       BEGIN
@@ -21,7 +21,7 @@ BEGIN
       EXCEPTION WHEN object_not_in_prerequisite_state THEN
         NULL; -- It was promoted in the meantime.
       END;
-      asked := clock_timestamp();
+      last_request_at := clock_timestamp();
     END IF;
     PERFORM pg_sleep(0.005);
   END LOOP;

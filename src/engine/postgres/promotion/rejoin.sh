@@ -1,14 +1,15 @@
-# Runs in a helper pod: turns the data of a failed primary into those of a standby, by pg_rewind or by a new base backup. The old data
-# are deleted only when the new ones are complete.
-# $1 data directory, $2 host and $3 port of the primary, $4 its slot there or empty, $5 the file that will have the primary_conninfo.
+# Runs in a helper pod: rewinds (pg_rewind) or re-clones (pg_basebackup) a failed primary. The old data
+# is deleted only after the base backup completes.
+# $1 data directory, $2 host and $3 port of the primary, $4 slot name on the new primary or empty,
+# $5 the file that will have the primary_conninfo.
 export LC_ALL=C
 unset PGOPTIONS
 until [ -e "$5" ]; do sleep 0.1; done
-follow=$(cat "$5")
+conninfo=$(cat "$5")
 dir=$1 server="host='$2' port='$3' user='${user:-postgres}' dbname=postgres"
 owner=$(stat -c %u "$dir")
 # pg_rewind and pg_basebackup must run as the owner of the data directory.
-as() {
+as_owner() {
   if [ "$(id -u)" = "$owner" ]; then "$@"
   elif command -v gosu >/dev/null; then gosu "$owner" "$@"
   elif command -v su-exec >/dev/null; then su-exec "$owner" "$@"
@@ -19,41 +20,41 @@ if ! command -v pg_rewind >/dev/null; then
     if [ -x "$bin/pg_rewind" ]; then PATH="$bin:$PATH"; fi
   done
 fi
-# A NetworkPolicy or pg_hba.conf may keep this pod from the primary: nothing is changed before it is reachable. The network of a new
+# A NetworkPolicy or pg_hba.conf may block connections to the primary, so test the connection before changing anything. The network of a new
 # pod may need some seconds.
 tries=10
-until said=$(psql -XAtw -d "$follow replication=true" -c IDENTIFY_SYSTEM 2>&1); do
+until output=$(psql -XAtw -d "$conninfo replication=true" -c IDENTIFY_SYSTEM 2>&1); do
   tries=$((tries - 1))
-  if [ "$tries" = 0 ]; then refused 1 "$said"; fi
+  if [ "$tries" = 0 ]; then exit_on_error 1 "$output"; fi
   sleep 1
 done
 
-control() { as pg_controldata -D "$dir" | sed -n "s/^$1: *//p"; }
-# pg_rewind would complete the crash recovery itself, but without the arguments of the member's pod: it refuses if only they set
-# wal_log_hints. And it needs the WAL since the last common checkpoint, which the recovery would recycle.
+control_data() { as_owner pg_controldata -D "$dir" | sed -n "s/^$1: *//p"; }
+# pg_rewind would complete the crash recovery itself, but without the arguments of the member's pod: it fails if only those arguments set
+# wal_log_hints. pg_rewind also needs the WAL since the last common checkpoint, which the recovery would recycle.
 recover() {
-  case $(control 'Database cluster state') in 'in production' | 'in crash recovery' | 'shutting down') ;; *) return 0 ;; esac
+  case $(control_data 'Database cluster state') in 'in production' | 'in crash recovery' | 'shutting down') ;; *) return 0 ;; esac
   rm -f "$dir/standby.signal"
-  as postgres --single -F -D "$dir" -c wal_keep_size=1TB -c "wal_log_hints=$(control 'wal_log_hints setting')" template1 </dev/null
+  as_owner postgres --single -F -D "$dir" -c wal_keep_size=1TB -c "wal_log_hints=$(control_data 'wal_log_hints setting')" template1 </dev/null
 }
-# The trial changes nothing, and fails if the data cannot be rewound.
+# The dry run changes nothing, and fails if the data cannot be rewound.
 rewind() {
-  [ -e "$dir/PG_VERSION" ] && recover && as pg_rewind --dry-run -D "$dir" --source-server="$server" &&
-    as pg_rewind -D "$dir" --source-server="$server"
+  [ -e "$dir/PG_VERSION" ] && recover && as_owner pg_rewind --dry-run -D "$dir" --source-server="$server" &&
+    as_owner pg_rewind -D "$dir" --source-server="$server"
 }
-# The steps of an exchange; each is repeated if the script was interrupted during it.
+# These paths mark the phases of a re-clone, so that an interrupted phase can be repeated.
 new=$dir/kubectl-stateful.new   # the copy is incomplete
-copy=$dir/kubectl-stateful.copy # the copy is complete, and the old files are moved to $leaves
-full=$dir/kubectl-stateful.full # all old files are there, and the new ones are moved to $dir
-leaves=$dir/kubectl-stateful.leaves
-converted=$dir/kubectl-stateful.converted # the data are those of a standby
-move() {
+copy=$dir/kubectl-stateful.copy # the copy is complete, and the old files are moved to $old_data
+installing=$dir/kubectl-stateful.full # all old files are in $old_data; the new files are being moved to $dir
+old_data=$dir/kubectl-stateful.leaves
+converted=$dir/kubectl-stateful.converted # the rewind or re-clone is complete
+move_files() {
   for file in "$1"/* "$1"/.[!.]*; do
     case ${file##*/} in kubectl-stateful.* | lost+found | '*' | '.[!.]*') ;; *) mv "$file" "$2" ;; esac
   done
 }
 clone() {
-  if [ ! -e "$full" ]; then
+  if [ ! -e "$installing" ]; then
     if [ ! -e "$copy" ]; then
       rm -rf "$new"
       needed=$(psql -XAtw -d "$server" -c 'SELECT sum(pg_database_size(oid))::bigint / 1024 FROM pg_database')
@@ -61,47 +62,47 @@ clone() {
       if [ "$free" -le "$needed" ]; then
         failed "$free KiB free, but a copy beside the old data needs $needed KiB: expand the volume, or delete the old data"
       fi
-      as pg_basebackup -D "$new" -X stream -c fast ${4:+-S "$4"} -d "$follow"
+      as_owner pg_basebackup -D "$new" -X stream -c fast ${4:+-S "$4"} -d "$conninfo"
       mv "$new" "$copy"
     fi
-    mkdir -p "$leaves"
-    move "$dir" "$leaves"
-    mv "$copy" "$full"
+    mkdir -p "$old_data"
+    move_files "$dir" "$old_data"
+    mv "$copy" "$installing"
   fi
-  move "$full" "$dir"
+  move_files "$installing" "$dir"
   : >"$converted"
-  rmdir "$full"
+  rmdir "$installing"
 }
-how=unchanged
-# A finished run leaves both files until the server starts. Recovery without standby.signal would make its own WAL.
+method=unchanged
+# backup_label plus standby.signal means an earlier attempt finished. Crash recovery would now write divergent WAL.
 if [ -e "$dir/backup_label" ] && [ -e "$dir/standby.signal" ]; then : >"$converted"; fi
-if [ -e "$copy" ] || [ -e "$full" ]; then
+if [ -e "$copy" ] || [ -e "$installing" ]; then
   clone "$@"
-  how=re-cloned
+  method=re-cloned
 elif [ ! -e "$converted" ]; then
   if rewind; then
-    how=rewound
+    method=rewound
   else
     clone "$@"
-    how=re-cloned
+    method=re-cloned
   fi
   : >"$converted"
 fi
 
-quoted() { printf %s "$1" | sed -e 's/\\/\\\\/g' -e "s/'/''/g"; }
-own() { chown "$(stat -c %u:%g "$dir/PG_VERSION")" "$1"; }
+escape() { printf %s "$1" | sed -e 's/\\/\\\\/g' -e "s/'/''/g"; }
+chown_to_server() { chown "$(stat -c %u:%g "$dir/PG_VERSION")" "$1"; }
 auto="$dir/postgresql.auto.conf"
 {
   grep -vE '^ *(primary_conninfo|primary_slot_name|default_transaction_read_only) *=' "$auto" || true
-  printf "primary_conninfo = '%s'\n" "$(quoted "$follow")"
+  printf "primary_conninfo = '%s'\n" "$(escape "$conninfo")"
   printf "primary_slot_name = '%s'\n" "$4"
 } >"$auto.new"
-own "$auto.new"
+chown_to_server "$auto.new"
 chmod 600 "$auto.new"
 mv "$auto.new" "$auto"
 rm -f "$dir/recovery.signal"
 : >"$dir/standby.signal"
-own "$dir/standby.signal"
+chown_to_server "$dir/standby.signal"
 rm -rf "$dir"/kubectl-stateful.*
 sync
-ok "$how"
+ok "$method"

@@ -1,7 +1,7 @@
-# Makes a server the primary again that was configured as a standby.
-for name in primary_conninfo primary_slot_name default_transaction_read_only; do back "$name"; done
+# Reverts the standby configuration, so that the server is the primary again.
+for name in primary_conninfo primary_slot_name default_transaction_read_only; do restore_setting "$name"; done
 rm -f "$dir/standby.signal"
-if [ "$standby" = true ]; then
+if [ "$is_standby" = true ]; then
   kill -INT "$(head -n 1 "$dir/postmaster.pid")"
   again "restarting as the primary"
 fi

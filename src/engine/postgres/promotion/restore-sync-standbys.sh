@@ -1,4 +1,4 @@
 # Restores synchronous_standby_names.
-back synchronous_standby_names
+restore_setting synchronous_standby_names
 reload
 ok

@@ -1,14 +1,14 @@
-# Shuts a primary down that will restart as a standby. A fast shutdown closes client sessions and sends all WAL to the standbys.
-# With the argument "told" it prepares everything, and waits for a line on stdin.
-if [ "$standby" = true ]; then
+# Shuts down a primary that is configured to restart as a standby. A fast shutdown closes client sessions and sends all WAL to the standbys.
+# With "on-request", reports ready and waits for a line on stdin before the shutdown.
+if [ "$is_standby" = true ]; then
   ready
   ok
 fi
 if [ ! -e "$dir/standby.signal" ]; then failed "standby.signal is missing: the server would restart as a primary"; fi
-server=$(head -n 1 "$dir/postmaster.pid")
-if [ "${1-}" = told ]; then
+postmaster_pid=$(head -n 1 "$dir/postmaster.pid")
+if [ "${1-}" = on-request ]; then
   ready
-  read -r _ || failed "no request to shut down received: the primary keeps running"
+  read -r _ || failed "no shutdown request received: the primary keeps running"
 fi
-kill -INT "$server"
+kill -INT "$postmaster_pid"
 ok

@@ -4,17 +4,17 @@ use serde_json::{Value, json};
 
 use super::{check, promotion};
 use crate::engine::postgres::{ENGINE, probe};
-use crate::engine::tests::{pod, printed, recorded};
+use crate::engine::tests::{pod, probe_stdout, recorded};
 use crate::engine::{
     Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
 };
 use crate::model::{ContainerSpec, Known, Pod, ProbeOutput, Workload};
 use crate::plan::{Check, Effect, EngineCheck, Pin, Undo, Verdict};
 
-/// The state of the three servers, to be modified, and the output of `remains.sh`.
+/// The state of the three servers, to be modified, and the output of `measure-data-loss.sh`.
 struct Scene([Value; 3], Option<String>);
 
-fn place(name: &str) -> MemberServer {
+fn member_server(name: &str) -> MemberServer {
     MemberServer {
         pod: Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() },
         container: "postgres".into(),
@@ -26,10 +26,10 @@ const NAMES: [&str; 3] = ["db-0", "db-1", "db-2"];
 
 impl Scene {
     fn new() -> Self {
-        let said = NAMES.map(|name| {
+        let state = NAMES.map(|name| {
             serde_json::from_str(&recorded(&format!("postgres/17/promote-{name}.json"))).expect("a recording")
         });
-        Self(said, None)
+        Self(state, None)
     }
 
     /// Changes one field in the state of one server.
@@ -38,32 +38,32 @@ impl Scene {
         self
     }
 
-    fn asked<T>(&self, use_it: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
+    fn with_answers<T>(&self, f: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
         let pods: Vec<Pod> = NAMES.map(pod).to_vec();
         let pods: Vec<&Pod> = pods.iter().collect();
         let mut outputs: Vec<ProbeOutput> =
-            NAMES.iter().zip(&self.0).map(|(name, said)| printed(name, probe::ID, &said.to_string())).collect();
-        outputs.extend(self.1.iter().map(|remains| printed("db-0", "postgres-remains", remains)));
+            NAMES.iter().zip(&self.0).map(|(name, state)| probe_stdout(name, probe::ID, &state.to_string())).collect();
+        outputs.extend(self.1.iter().map(|loss_output| probe_stdout("db-0", "postgres-remains", loss_output)));
         let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
         let topology = ENGINE.read(&Workload::default(), &pods, &outputs);
-        use_it(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
+        f(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
     }
 
     fn promotion(&self, path: SwitchoverPath, image: &str) -> Promotion {
-        self.promotion_of(path, image, Known::Value(0))
+        self.promotion_with_backoff(path, image, Known::Value(0))
     }
 
-    fn promotion_of(&self, path: SwitchoverPath, image: &str, held_back: Known<u64>) -> Promotion {
-        self.promotion_by(OldPrimary::Healthy(place("db-0")), path, image, held_back)
+    fn promotion_with_backoff(&self, path: SwitchoverPath, image: &str, backoff: Known<u64>) -> Promotion {
+        self.promotion_by(OldPrimary::Healthy(member_server("db-0")), path, image, backoff)
     }
 
-    /// The failover to db-1 while db-0 does not respond; `remains` is the output of `remains.sh`.
-    fn failover(mut self, remains: &str, node_ready: bool) -> Promotion {
+    /// The failover to db-1 while db-0 does not respond; `remains` is the output of `measure-data-loss.sh`.
+    fn failover(mut self, loss_output: &str, node_ready: bool) -> Promotion {
         self.0[0] = Value::Null;
-        self.1 = Some(remains.to_owned());
+        self.1 = Some(loss_output.to_owned());
         let failed = FailedPrimary {
             pod: "db-0".into(),
-            server: Some(place("db-0")),
+            server: Some(member_server("db-0")),
             container: "postgres".into(),
             claims: Vec::new(),
             node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
@@ -83,34 +83,34 @@ impl Scene {
         workload.template.containers = vec![ContainerSpec {
             name: "postgres".into(),
             image: image.to_owned(),
-            own_entrypoint: true,
+            uses_image_entrypoint: true,
             ..ContainerSpec::default()
         }];
         let request = PromotionRequest {
             workload: &workload,
-            candidate: place("db-1"),
+            candidate: member_server("db-1"),
             old_primary,
-            siblings: vec![place("db-2")],
+            siblings: vec![member_server("db-2")],
             max_lag_bytes: 1 << 24,
             path,
             restart_is_safe: false,
             verify_host: Some("db-rw".to_owned()),
             restart_backoff,
         };
-        self.asked(|answers| promotion(answers, &request))
+        self.with_answers(|answers| promotion(answers, &request))
     }
 
-    fn refused(&self) -> Vec<&'static str> {
+    fn objection_codes(&self) -> Vec<&'static str> {
         self.promotion(SwitchoverPath::Auto, "postgres:17").objections.iter().map(|objection| objection.code).collect()
     }
 
-    fn judge(&self, code: &str, about: &[(&str, &str)]) -> Verdict {
-        let check = EngineCheck::new(code, about, "");
-        self.asked(|answers| check::judge(&check, answers)).expect("a check of a switchover")
+    fn judge(&self, code: &str, params: &[(&str, &str)]) -> Verdict {
+        let check = EngineCheck::new(code, params, "");
+        self.with_answers(|answers| check::judge(&check, answers)).expect("a check of a switchover")
     }
 }
 
-fn words(promotion: &Promotion) -> Vec<String> {
+fn step_descriptions(promotion: &Promotion) -> Vec<String> {
     let Promotion { before, fence, promote, after, .. } = promotion;
     [before, fence, promote, after].into_iter().flatten().map(|step| step.effect.to_string()).collect()
 }
@@ -120,7 +120,7 @@ fn the_fast_path_is_used_with_the_official_image() {
     let promotion = Scene::new().promotion(SwitchoverPath::Auto, "docker.io/library/postgres:17");
     assert_eq!(promotion.objections, []);
     assert_eq!(
-        words(&promotion),
+        step_descriptions(&promotion),
         [
             "create replication slots db_0, db_2 on db-1",
             "configure db-0 to restart as a standby of db-1",
@@ -151,14 +151,14 @@ fn with_other_images_the_old_primary_must_restart_as_a_standby_before_the_promot
 
 #[test]
 fn a_delay_by_the_kubelets_back_off_is_shown_in_seconds() {
-    let held = |path, seconds| Scene::new().promotion_of(path, "postgres:17", seconds);
-    let safe = held(SwitchoverPath::Safe, Known::Value(40));
+    let with_backoff = |path, seconds| Scene::new().promotion_with_backoff(path, "postgres:17", seconds);
+    let safe = with_backoff(SwitchoverPath::Safe, Known::Value(40));
     assert!(safe.summary.contains("writes pause until db-0 has restarted, about 42 s"), "{safe:?}");
-    let fast = held(SwitchoverPath::Auto, Known::Value(40));
-    assert!(fast.summary.contains("about half a second") && fast.notes[0].contains("after about 40 s"), "{fast:?}");
-    let unknown = held(SwitchoverPath::Safe, Known::Unknown("no status".to_owned()));
+    let fast = with_backoff(SwitchoverPath::Auto, Known::Value(40));
+    assert!(fast.summary.contains("about half a second") && fast.notes[0].contains("in about 40 s"), "{fast:?}");
+    let unknown = with_backoff(SwitchoverPath::Safe, Known::Unknown("no status".to_owned()));
     assert!(unknown.summary.contains("2 s to 5 min: no status"), "{unknown:?}");
-    assert_eq!(held(SwitchoverPath::Auto, Known::Value(0)).notes, [""; 0]);
+    assert_eq!(with_backoff(SwitchoverPath::Auto, Known::Value(0)).notes, [""; 0]);
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn candidates_that_are_unfit_as_primary_are_refused() {
         ("version", 0, "/settings/server_version_num", json!("110009")),
     ];
     for (code, server, path, value) in cases {
-        let refused = Scene::new().with(server, path, value.clone()).refused();
+        let refused = Scene::new().with(server, path, value.clone()).objection_codes();
         assert!(refused.contains(&code), "{code} by {path} = {value}: {refused:?}");
     }
 }
@@ -211,57 +211,61 @@ fn an_archiving_backlog_is_refused_unless_overridden() {
     let archive = promotion.objections.iter().find(|objection| objection.code == "archive").expect("an objection");
     assert_eq!(
         (archive.measured.as_str(), archive.allow),
-        ("46 WAL files wait for the archiver of db-0", Some("archive"))
+        ("46 WAL files are waiting to be archived on db-0", Some("archive"))
     );
 }
 
 #[test]
 fn synchronous_standby_names_that_would_make_commits_hang_are_refused() {
     let rule = |rule: &str| Scene::new().with(0, "/settings/synchronous_standby_names", json!(rule));
-    assert_eq!(rule("ANY 1 (\"db-1\", \"db-2\")").refused(), [""; 0]);
-    assert_eq!(rule("*").refused(), [""; 0]);
-    assert_eq!(rule("\"db-1\"").refused(), [""; 0], "the old primary replaces the candidate");
-    assert_eq!(rule("2 (\"db-1\", elsewhere)").refused(), ["syncStandby"]);
+    assert_eq!(rule("ANY 1 (\"db-1\", \"db-2\")").objection_codes(), [""; 0]);
+    assert_eq!(rule("*").objection_codes(), [""; 0]);
+    assert_eq!(rule("\"db-1\"").objection_codes(), [""; 0], "the old primary replaces the candidate");
+    assert_eq!(rule("2 (\"db-1\", elsewhere)").objection_codes(), ["syncStandby"]);
     let planned = rule("\"db-1\"").promotion(SwitchoverPath::Auto, "postgres:17");
-    assert!(words(&planned).contains(&"set synchronous_standby_names = '\"db-0\"' on db-1".to_owned()), "{planned:?}");
+    assert!(
+        step_descriptions(&planned).contains(&"set synchronous_standby_names = '\"db-0\"' on db-1".to_owned()),
+        "{planned:?}"
+    );
 }
 
 #[test]
 fn a_switchover_is_refused_while_a_member_does_not_respond() {
     let mut scene = Scene::new();
     scene.0[2] = json!({});
-    assert_eq!(scene.refused(), ["silent"]);
+    assert_eq!(scene.objection_codes(), ["silent"]);
 }
 
 #[test]
-fn the_old_primary_counts_as_back_once_the_candidate_has_all_of_its_wal() {
-    let about = [("pod", "db-0"), ("candidate", "db-1"), ("started", "1")];
-    let stopping = Scene::new().with(0, "/started", json!(1)).judge("standby-back", &about);
+fn the_old_primary_is_fenced_once_the_candidate_has_all_of_its_wal() {
+    let params = [("pod", "db-0"), ("candidate", "db-1"), ("started", "1")];
+    let stopping = Scene::new().with(0, "/started", json!(1)).judge("restarted-as-standby", &params);
     assert_eq!(stopping, Verdict::not_yet("db-0 is stopping"));
-    let writable = Scene::new().judge("standby-back", &about);
+    let writable = Scene::new().judge("restarted-as-standby", &params);
     assert!(matches!(writable, Verdict::Broken { .. }), "{writable:?}");
-    let back = |end: &str, old: &str, new: &str| {
+    let judge_restart = |end: &str, old: &str, new: &str| {
         Scene::new()
             .with(0, "/in_recovery", json!(true))
             .with(0, "/checkpoint/lsn", json!(end))
             .with(0, "/replay_lsn", json!(old))
             .with(1, "/receive_lsn", json!("0/0"))
             .with(1, "/replay_lsn", json!(new))
-            .judge("standby-back", &about)
+            .judge("restarted-as-standby", &params)
     };
-    assert_eq!(back("0/4027C38", "0/4027CB0", "0/4027CB0"), Verdict::Holds);
+    assert_eq!(judge_restart("0/4027C38", "0/4027CB0", "0/4027CB0"), Verdict::Holds);
     for (end, old, new) in [("0/4027C38", "0/4027CB0", "0/4027C38"), ("0/4027C38", "0/4027CB0", "0/4027CA8")] {
-        assert!(matches!(back(end, old, new), Verdict::NotYet { .. }), "{new} is not all of {old}");
+        assert!(matches!(judge_restart(end, old, new), Verdict::NotYet { .. }), "{new} is not all of {old}");
     }
 }
 
 #[test]
 fn a_switchover_ends_with_one_primary_that_all_others_stream_from() {
-    assert_eq!(Scene::new().judge("settled", &[("primary", "db-0")]), Verdict::Holds);
-    let two = Scene::new().with(2, "/in_recovery", json!(false)).judge("settled", &[("primary", "db-0")]);
+    assert_eq!(Scene::new().judge("all-streaming", &[("primary", "db-0")]), Verdict::Holds);
+    let two = Scene::new().with(2, "/in_recovery", json!(false)).judge("all-streaming", &[("primary", "db-0")]);
     assert_eq!(two, Verdict::broken("db-2 accepts writes: there are two primaries"));
-    let loose = Scene::new().with(2, "/wal_receiver", json!(null)).judge("settled", &[("primary", "db-0")]);
-    assert!(matches!(loose, Verdict::NotYet { .. }), "{loose:?}");
+    let disconnected =
+        Scene::new().with(2, "/wal_receiver", json!(null)).judge("all-streaming", &[("primary", "db-0")]);
+    assert!(matches!(disconnected, Verdict::NotYet { .. }), "{disconnected:?}");
     assert!(matches!(Scene::new().judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]), Verdict::Holds));
     let gone = Scene::new().with(0, "/in_recovery", json!(true));
     assert!(matches!(gone.judge("ready-to-stop", &[("pod", "db-0"), ("candidate", "db-1")]), Verdict::Broken { .. }));
@@ -279,7 +283,7 @@ fn the_last_step_names_its_slots_and_the_new_primary() {
 }
 
 /// Standbys that lost their primary: no WAL receivers, and db-1 is ahead of db-2.
-fn orphans() -> Scene {
+fn without_primary() -> Scene {
     Scene::new()
         .with(1, "/wal_receiver", json!(null))
         .with(2, "/wal_receiver", json!(null))
@@ -289,13 +293,18 @@ fn orphans() -> Scene {
         .with(2, "/replay_lsn", json!("0/5000000"))
 }
 
-const REMAINS: &str =
+const LOSS_OUTPUT: &str =
     r#"{"from":"0/5000100","end":"0/5000238","commits":3,"said":"invalid record length at 0/5000238"}"#;
 
 #[test]
 fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
     let cases = [
-        (REMAINS, Known::Value(312), Known::Value(3), "3 committed transactions (312B of WAL) that exist only on db-0"),
+        (
+            LOSS_OUTPUT,
+            Known::Value(312),
+            Known::Value(3),
+            "3 committed transactions (312B of WAL) that exist only on db-0",
+        ),
         (
             r#"{"from":"0/5000100","end":"0/5000100","commits":0,"said":"could not find a valid record after 0/5000100"}"#,
             Known::Value(0),
@@ -303,17 +312,17 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
             "without data loss: db-1 has all of its WAL",
         ),
     ];
-    for (remains, bytes, transactions, words) in cases {
-        let promotion = orphans().failover(remains, true);
+    for (loss_output, bytes, transactions, expected) in cases {
+        let promotion = without_primary().failover(loss_output, true);
         assert_eq!(promotion.objections, []);
         let loss = promotion.failover.expect("a failover").loss;
         assert_eq!((loss.bytes, loss.transactions), (bytes, transactions));
-        assert!(promotion.summary.contains(words), "{}", promotion.summary);
+        assert!(promotion.summary.contains(expected), "{}", promotion.summary);
     }
-    for remains in ["", "{", r#"{"from":"0/5000100","end":null,"commits":9,"said":"could not find file"}"#] {
-        let promotion = orphans().failover(remains, true);
+    for loss_output in ["", "{", r#"{"from":"0/5000100","end":null,"commits":9,"said":"could not find file"}"#] {
+        let promotion = without_primary().failover(loss_output, true);
         let loss = promotion.failover.expect("a failover").loss;
-        assert!(loss.bytes.value().is_none() && loss.transactions.value().is_none(), "{remains}: {loss:?}");
+        assert!(loss.bytes.value().is_none() && loss.transactions.value().is_none(), "{loss_output}: {loss:?}");
         assert!(promotion.summary.contains("cannot be measured"), "{}", promotion.summary);
     }
 }
@@ -321,17 +330,17 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
 #[test]
 fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
     let codes = |scene: Scene, node_ready| -> Vec<_> {
-        scene.failover(REMAINS, node_ready).objections.iter().map(|objection| objection.code).collect()
+        scene.failover(LOSS_OUTPUT, node_ready).objections.iter().map(|objection| objection.code).collect()
     };
-    assert_eq!(codes(orphans().with(2, "/replay_lsn", json!("0/5000108")), true), ["behind"]);
-    assert_eq!(codes(orphans().with(2, "/recovery_timeline", json!(9)), true), ["behind"]);
-    assert_eq!(codes(orphans().with(1, "/replay_paused", json!(true)), true), ["replayPaused"]);
-    assert_eq!(codes(orphans().with(2, "/settings/max_connections", json!("50")), true), ["settings"]);
-    assert_eq!(codes(orphans().with(2, "/system_identifier", json!("1")), true), ["otherData"]);
+    assert_eq!(codes(without_primary().with(2, "/replay_lsn", json!("0/5000108")), true), ["behind"]);
+    assert_eq!(codes(without_primary().with(2, "/recovery_timeline", json!(9)), true), ["behind"]);
+    assert_eq!(codes(without_primary().with(1, "/replay_paused", json!(true)), true), ["replayPaused"]);
+    assert_eq!(codes(without_primary().with(2, "/settings/max_connections", json!("50")), true), ["settings"]);
+    assert_eq!(codes(without_primary().with(2, "/system_identifier", json!("1")), true), ["otherData"]);
     let receiving = || {
         let receiver = Scene::new().0[2]["wal_receiver"].clone();
-        let line = receiver["received_tli"].clone();
-        orphans().with(2, "/wal_receiver", receiver).with(1, "/recovery_timeline", line)
+        let timeline = receiver["received_tli"].clone();
+        without_primary().with(2, "/wal_receiver", receiver).with(1, "/recovery_timeline", timeline)
     };
     assert_eq!(codes(receiving(), false), ["alive"], "a node that is down cannot confirm that it has stopped");
     assert_eq!(codes(receiving(), true), [""; 0], "the kubelet reports when it has stopped");
@@ -339,24 +348,24 @@ fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
 
 #[test]
 fn a_failover_waits_until_no_standby_streams_and_all_wal_is_replayed() {
-    let about = [("pod", "db-1"), ("from", "db-0")];
+    let params = [("pod", "db-1"), ("from", "db-0")];
     let gone = |mut scene: Scene| {
         scene.0[0] = Value::Null;
-        scene.judge("received", &about)
+        scene.judge("ready-to-promote", &params)
     };
-    assert_eq!(gone(orphans()), Verdict::Holds);
+    assert_eq!(gone(without_primary()), Verdict::Holds);
     let receiver = Scene::new().0[2]["wal_receiver"].clone();
-    assert!(matches!(gone(orphans().with(2, "/wal_receiver", receiver)), Verdict::NotYet { .. }));
-    assert!(matches!(gone(orphans().with(1, "/replay_lsn", json!("0/50000F8"))), Verdict::NotYet { .. }));
-    assert!(matches!(gone(orphans().with(2, "/replay_lsn", json!("0/5000200"))), Verdict::Broken { .. }));
-    assert!(matches!(gone(orphans().with(1, "/in_recovery", json!(false))), Verdict::Broken { .. }));
+    assert!(matches!(gone(without_primary().with(2, "/wal_receiver", receiver)), Verdict::NotYet { .. }));
+    assert!(matches!(gone(without_primary().with(1, "/replay_lsn", json!("0/50000F8"))), Verdict::NotYet { .. }));
+    assert!(matches!(gone(without_primary().with(2, "/replay_lsn", json!("0/5000200"))), Verdict::Broken { .. }));
+    assert!(matches!(gone(without_primary().with(1, "/in_recovery", json!(false))), Verdict::Broken { .. }));
 }
 
 #[test]
 fn a_failover_clears_synchronous_standby_names_that_would_make_commits_hang() {
     let steps = |rule: &str| {
-        let scene = orphans().with(1, "/settings/synchronous_standby_names", json!(rule));
-        let before = scene.failover(REMAINS, true).before;
+        let scene = without_primary().with(1, "/settings/synchronous_standby_names", json!(rule));
+        let before = scene.failover(LOSS_OUTPUT, true).before;
         before.iter().any(|step| step.effect.to_string().starts_with("set synchronous_standby_names = ''"))
     };
     assert!(!steps("") && !steps("*") && !steps("ANY 1 (db_0, db_2)"));
@@ -365,7 +374,7 @@ fn a_failover_clears_synchronous_standby_names_that_would_make_commits_hang() {
 
 #[test]
 fn a_write_is_tested_through_the_service_of_the_clients() {
-    let tried = |promotion: Promotion| promotion.verify_write.expect("a step").effect.to_string();
-    assert_eq!(tried(Scene::new().promotion(SwitchoverPath::Auto, "postgres:17")), "test a write through db-rw");
-    assert_eq!(tried(orphans().failover(REMAINS, true)), "test a write through db-rw");
+    let verify_step = |promotion: Promotion| promotion.verify_write.expect("a step").effect.to_string();
+    assert_eq!(verify_step(Scene::new().promotion(SwitchoverPath::Auto, "postgres:17")), "test a write through db-rw");
+    assert_eq!(verify_step(without_primary().failover(LOSS_OUTPUT, true)), "test a write through db-rw");
 }

@@ -1,7 +1,7 @@
 # Keeps this server the master: cancels a failover that still waits for the replica. A later one completes by itself.
-case $(replication) in
+case $(replication_info) in
   *master_failover_state:waiting-for-sync*)
-    ask FAILOVER ABORT
+    cli FAILOVER ABORT
     again "the failover is being cancelled" ;;
   *master_failover_state:failover-in-progress*) again "the failover is in progress" ;;
   *role:master*) ok ;;

@@ -1,4 +1,4 @@
 # Makes this server a replica of $2:$3.
-order REPLICAOF "$2" "$3"
-keep
+expect_ok REPLICAOF "$2" "$3"
+rewrite_config
 ok

@@ -1,5 +1,5 @@
 # Succeeds if this server is still a replica, and fails if it was promoted.
-case $(replication) in
+case $(replication_info) in
   *role:slave*) ok ;;
   *role:master*) failed "this server is already a master" ;;
 esac

@@ -1,126 +1,134 @@
-//! Makes and judges the checks of a switchover or failover.
+//! Builds and judges the checks of a switchover or failover.
 
-use crate::engine::redis::sentinel::WatchedMaster;
+use crate::engine::redis::sentinel::MonitoredMaster;
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::{MemberServer, ProbeAnswers};
 use crate::plan::{Check, EngineCheck, Verdict};
 
-/// Makes the check that a member is the master: the only one, or in a cluster that of its slots.
-pub(super) fn leads(place: &MemberServer) -> Check {
-    let pod = &place.pod.name;
-    Check::Engine(EngineCheck::new("leads", &[("pod", pod)], format!("{pod} is the master")))
+/// Builds the check that a member is the master: the only one, or in a cluster that of its slots.
+pub(super) fn is_master(member: &MemberServer) -> Check {
+    let pod = &member.pod.name;
+    Check::Engine(EngineCheck::new("is-master", &[("pod", pod)], format!("{pod} is the master")))
 }
 
-/// Makes the check that a member replicates from another one.
-pub(super) fn follows(place: &MemberServer, master: &MemberServer) -> Check {
-    follows_by_name(&place.pod.name, master)
+/// Builds the check that a member replicates from another one.
+pub(super) fn replicates_from(member: &MemberServer, master: &MemberServer) -> Check {
+    pod_replicates_from(&member.pod.name, master)
 }
 
-/// Makes the same check by name: the pod may not exist yet.
-pub(super) fn follows_by_name(pod: &str, master: &MemberServer) -> Check {
+/// Builds the same check by name: the pod may not exist yet.
+pub(super) fn pod_replicates_from(pod: &str, master: &MemberServer) -> Check {
     let master = master.pod.name.as_str();
-    let words = format!("{pod} replicates from {master}");
-    Check::Engine(EngineCheck::new("follows-master", &[("pod", pod), ("master", master)], words))
+    let description = format!("{pod} replicates from {master}");
+    Check::Engine(EngineCheck::new("replicates-from", &[("pod", pod), ("master", master)], description))
 }
 
-/// Makes the check that no replica is connected to the failed master, and that none is ahead of this one.
-pub(super) fn furthest(place: &MemberServer, from: &str) -> Check {
-    let pod = place.pod.name.as_str();
-    let words = format!("no replica is connected to {from}, and none is ahead of {pod}");
-    Check::Engine(EngineCheck::new("furthest", &[("pod", pod), ("from", from)], words))
+/// Builds the check that no replica is connected to the failed master, and that none is ahead of this one.
+pub(super) fn is_most_advanced(member: &MemberServer, from: &str) -> Check {
+    let pod = member.pod.name.as_str();
+    let description = format!("no replica is connected to {from}, and none is ahead of {pod}");
+    Check::Engine(EngineCheck::new("most-advanced", &[("pod", pod), ("from", from)], description))
 }
 
-/// Makes the check that all sentinels would promote a member first.
-pub(super) fn preferred(place: &MemberServer, priority: &str) -> Check {
-    let pod = &place.pod.name;
-    let words = format!("all sentinels prefer {pod} in a failover");
-    Check::Engine(EngineCheck::new("preferred", &[("pod", pod), ("priority", priority)], words))
+/// Builds the check that all sentinels would promote a member first.
+pub(super) fn sentinels_prefer(member: &MemberServer, priority: &str) -> Check {
+    let pod = &member.pod.name;
+    let description = format!("all sentinels prefer {pod} in a failover");
+    Check::Engine(EngineCheck::new("preferred", &[("pod", pod), ("priority", priority)], description))
 }
 
-/// Makes the check that the sentinel of one pod would promote a member first.
-pub(super) fn preferred_by(place: &MemberServer, priority: &str, sentinel: &str) -> Check {
-    let pod = place.pod.name.as_str();
-    let words = format!("the sentinel of {sentinel} prefers {pod} in a failover");
-    let about = [("pod", pod), ("priority", priority), ("sentinel", sentinel)];
-    Check::Engine(EngineCheck::new("preferred", &about, words))
+/// Builds the check that the sentinel of one pod would promote a member first.
+pub(super) fn sentinel_prefers(member: &MemberServer, priority: &str, sentinel: &str) -> Check {
+    let pod = member.pod.name.as_str();
+    let description = format!("the sentinel of {sentinel} prefers {pod} in a failover");
+    let params = [("pod", pod), ("priority", priority), ("sentinel", sentinel)];
+    Check::Engine(EngineCheck::new("preferred", &params, description))
 }
 
-/// Makes the check that the sentinel of one pod reports a member as the master, and runs no failover.
-pub(super) fn watched_by(place: &MemberServer, sentinel: &str) -> Check {
-    let pod = place.pod.name.as_str();
-    let words = format!("the sentinel of {sentinel} reports {pod} as the master");
-    Check::Engine(EngineCheck::new("watched", &[("pod", pod), ("sentinel", sentinel)], words))
+/// Builds the check that the sentinel of one pod reports a member as the master, and runs no failover.
+pub(super) fn sentinel_reports_master(member: &MemberServer, sentinel: &str) -> Check {
+    let pod = member.pod.name.as_str();
+    let description = format!("the sentinel of {sentinel} reports {pod} as the master");
+    Check::Engine(EngineCheck::new("reported-as-master", &[("pod", pod), ("sentinel", sentinel)], description))
 }
 
-/// Makes the check that all sentinels report a member as the master, and run no failover.
-pub(super) fn watched(place: &MemberServer) -> Check {
-    let pod = &place.pod.name;
-    Check::Engine(EngineCheck::new("watched", &[("pod", pod)], format!("all sentinels report {pod} as the master")))
+/// Builds the check that all sentinels report a member as the master, and run no failover.
+pub(super) fn sentinels_report_master(member: &MemberServer) -> Check {
+    let pod = &member.pod.name;
+    Check::Engine(EngineCheck::new(
+        "reported-as-master",
+        &[("pod", pod)],
+        format!("all sentinels report {pod} as the master"),
+    ))
 }
 
 /// Judges a check of a switchover; `None` for any other check.
 pub(in crate::engine::redis) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
     let judge: fn(&EngineCheck, &ProbedPod<'_>, &[ProbedPod<'_>]) -> Verdict = match check.code.as_str() {
-        "leads" => is_master,
-        "follows-master" => is_behind,
-        "furthest" => is_furthest,
-        "preferred" => |check, probed, all| sentinels(check, all, |watched| is_preferred(check, probed, watched)),
-        "watched" => |check, subject, all| sentinels(check, all, |watched| is_watched(subject, watched)),
+        "is-master" => judge_master,
+        "replicates-from" => judge_replicates_from,
+        "most-advanced" => judge_most_advanced,
+        "preferred" => {
+            |check, probed, all| judge_sentinels(check, all, |monitored| is_preferred(check, probed, monitored))
+        }
+        "reported-as-master" => {
+            |check, probed, all| judge_sentinels(check, all, |monitored| reports_master(probed, monitored))
+        }
         _ => return None,
     };
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let pod = check.name("pod");
-    let Some(subject) = probed_pods.iter().find(|one| one.name() == pod) else {
+    let pod = check.param("pod");
+    let Some(probed) = probed_pods.iter().find(|one| one.name() == pod) else {
         return Some(Verdict::unknown(format!("pod {pod} not found")));
     };
-    Some(match &subject.server {
-        Ok(_) => judge(check, subject, &probed_pods),
+    Some(match &probed.server {
+        Ok(_) => judge(check, probed, &probed_pods),
         Err(why) => Verdict::unknown(format!("{pod} does not respond ({why})")),
     })
 }
 
 /// Judges the state that all sentinels report, or only the one that the check names.
-fn sentinels(
+fn judge_sentinels(
     check: &EngineCheck,
     probed_pods: &[ProbedPod<'_>],
-    judge: impl Fn(&WatchedMaster) -> Result<(), String>,
+    judge: impl Fn(&MonitoredMaster) -> Result<(), String>,
 ) -> Verdict {
-    let named = check.name("sentinel");
+    let named = check.param("sentinel");
     let one = |probed: &ProbedPod<'_>| {
-        let of = |why: String| Verdict::not_yet(format!("the sentinel of {} {why}", probed.name()));
+        let not_yet = |why: String| Verdict::not_yet(format!("the sentinel of {} {why}", probed.name()));
         match &probed.sentinel {
             None => Verdict::Holds,
-            Some(Err(why)) => of(format!("does not respond ({why})")),
-            Some(Ok(all)) if all.is_empty() => of("monitors no master".to_owned()),
+            Some(Err(why)) => not_yet(format!("does not respond ({why})")),
+            Some(Ok(all)) if all.is_empty() => not_yet("monitors no master".to_owned()),
             Some(Ok(all)) => match all.iter().try_for_each(&judge) {
                 Ok(()) => Verdict::Holds,
-                Err(why) => of(why),
+                Err(why) => not_yet(why),
             },
         }
     };
-    let asked = probed_pods.iter().filter(|subject| named.is_empty() || subject.name() == named);
-    asked.map(one).fold(Verdict::Holds, Verdict::and)
+    let selected = probed_pods.iter().filter(|probed| named.is_empty() || probed.name() == named);
+    selected.map(one).fold(Verdict::Holds, Verdict::and)
 }
 
-fn is_preferred(check: &EngineCheck, probed: &ProbedPod<'_>, watched: &WatchedMaster) -> Result<(), String> {
-    let replica = watched.replicas.iter().find(|address| probed.is_at(&address.host));
+fn is_preferred(check: &EngineCheck, probed: &ProbedPod<'_>, monitored: &MonitoredMaster) -> Result<(), String> {
+    let replica = monitored.replicas.iter().find(|address| probed.is_host(&address.host));
     match replica.and_then(|address| address.priority) {
-        Some(priority) if priority.to_string() == check.name("priority") => Ok(()),
+        Some(priority) if priority.to_string() == check.param("priority") => Ok(()),
         Some(priority) => Err(format!("still reports priority {priority} for {}", probed.name())),
         None => Err(format!("does not list {}", probed.name())),
     }
 }
 
-fn is_watched(probed: &ProbedPod<'_>, watched: &WatchedMaster) -> Result<(), String> {
-    if watched.fails_over {
-        return Err(format!("is running a failover of {}", watched.name));
+fn reports_master(probed: &ProbedPod<'_>, monitored: &MonitoredMaster) -> Result<(), String> {
+    if monitored.failover_in_progress {
+        return Err(format!("is running a failover of {}", monitored.name));
     }
-    let same = probed.is_at(&watched.master.host);
-    if same { Ok(()) } else { Err(format!("reports {} as the master", watched.master.host)) }
+    let same = probed.is_host(&monitored.master.host);
+    if same { Ok(()) } else { Err(format!("reports {} as the master", monitored.master.host)) }
 }
 
-fn is_master(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let pod = check.name("pod");
+fn judge_master(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let pod = check.param("pod");
     if !probed.is_master() {
         return Verdict::not_yet(format!("{pod} is a replica"));
     }
@@ -139,26 +147,26 @@ fn is_managed(probed_pods: &[ProbedPod<'_>]) -> bool {
     is_cluster(probed_pods) || probed_pods.iter().any(|probed| probed.sentinel.is_some())
 }
 
-fn is_behind(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, master) = (check.name("pod"), check.name("master"));
+fn judge_replicates_from(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let (pod, master) = (check.param("pod"), check.param("master"));
     let upstream = probed.server().and_then(|server| server.upstream.as_ref());
-    let leader = probed_pods.iter().find(|one| one.name() == master);
-    match (upstream, leader) {
+    let master_pod = probed_pods.iter().find(|one| one.name() == master);
+    match (upstream, master_pod) {
         (None, _) if is_managed(probed_pods) => Verdict::not_yet(format!("{pod} is still a master")),
         (None, _) => Verdict::broken(format!("{pod} is a master, although {master} is the master")),
         (Some(_), None) => Verdict::unknown(format!("pod {master} not found")),
-        (Some(upstream), Some(leader)) if !leader.is_at(&upstream.host) => {
+        (Some(upstream), Some(master_pod)) if !master_pod.is_host(&upstream.host) => {
             Verdict::not_yet(format!("{pod} replicates from {}, not from {master}", upstream.host))
         }
-        (Some(upstream), Some(_)) if upstream.is_up && !upstream.copies => Verdict::Holds,
+        (Some(upstream), Some(_)) if upstream.is_up && !upstream.is_syncing => Verdict::Holds,
         (Some(_), Some(_)) => Verdict::not_yet(format!("{pod} does not replicate from {master} yet")),
     }
 }
 
-fn is_furthest(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, from) = (check.name("pod"), check.name("from"));
-    let Some(own) = probed.server() else { return Verdict::unknown(format!("{pod} does not respond")) };
-    if own.upstream.is_none() {
+fn judge_most_advanced(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let (pod, from) = (check.param("pod"), check.param("from"));
+    let Some(candidate) = probed.server() else { return Verdict::unknown(format!("{pod} does not respond")) };
+    if candidate.upstream.is_none() {
         return Verdict::broken(format!("{pod} is a master already"));
     }
     let one = |other: &ProbedPod<'_>| {
@@ -168,9 +176,9 @@ fn is_furthest(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[Probe
             Ok(server) if server.upstream.as_ref().is_some_and(|upstream| upstream.is_up) => {
                 Verdict::not_yet(format!("{name} is still connected to {from}"))
             }
-            Ok(server) => match server.offset_beside(own) {
+            Ok(server) => match server.comparable_offset(candidate) {
                 None => Verdict::broken(format!("{name} and {pod} have different replication IDs")),
-                Some(offset) if offset > own.offset => {
+                Some(offset) if offset > candidate.offset => {
                     Verdict::broken(format!("{name} is ahead of {pod}: promote {name} instead"))
                 }
                 Some(_) => Verdict::Holds,
@@ -178,7 +186,12 @@ fn is_furthest(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[Probe
         }
     };
     // In a cluster, only the replicas of the same master count.
-    let master = |subject: &ProbedPod<'_>| subject.node().and_then(|node| node.master.clone());
-    let of_it = |other: &&ProbedPod<'_>| !is_cluster(probed_pods) || master(other) == master(probed);
-    probed_pods.iter().filter(|other| other.name() != from).filter(of_it).map(one).fold(Verdict::Holds, Verdict::and)
+    let master = |probed: &ProbedPod<'_>| probed.node().and_then(|node| node.master.clone());
+    let in_same_shard = |other: &&ProbedPod<'_>| !is_cluster(probed_pods) || master(other) == master(probed);
+    probed_pods
+        .iter()
+        .filter(|other| other.name() != from)
+        .filter(in_same_shard)
+        .map(one)
+        .fold(Verdict::Holds, Verdict::and)
 }

@@ -1,87 +1,103 @@
 //! Switchover in a Redis Cluster: a replica replaces the master of its slots.
 
 use super::Switchover;
-use super::check::{follows, leads};
-use super::eligibility::{no, passing};
+use super::check::{is_master, replicates_from};
+use super::eligibility::{permanent_objection, transient_objection};
 use crate::engine::redis::cluster::{ClusterView, slots};
-use crate::engine::redis::probe::change;
+use crate::engine::redis::probe::script_argv;
 use crate::engine::{MemberServer, Promotion};
 use crate::phrase::few;
 use crate::plan::{AppliedWhen, Limit, Objection, Step, Undo, When};
 
-/// How long it may take until all nodes know the new master.
-const LIMIT: Limit = Limit::seconds(120);
+/// Timeout until all nodes report the new master.
+const STEP_TIMEOUT: Limit = Limit::seconds(120);
 
 /// Returns the objections and steps.
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
-    let view = ClusterView::of(&switchover.subjects);
+    let view = ClusterView::of(&switchover.probed_pods);
     let objections = objections(switchover, &view);
     if !objections.is_empty() {
         return Promotion { objections, ..Promotion::default() };
     }
-    let (from, to) = (switchover.from, &switchover.promoting.candidate);
+    let (from, to) = (switchover.from, &switchover.request.candidate);
     let served =
-        switchover.subject(from).and_then(|probed| probed.node()).map(|node| slots(node.slots)).unwrap_or_default();
-    let take = |place: &MemberServer| {
-        let words = format!("promote {} (CLUSTER FAILOVER)", place.pod.name);
-        place.command(words, change(include_str!("cluster-failover.sh"), &["server"]))
+        switchover.probed_pod(from).and_then(|probed| probed.node()).map(|node| slots(node.slots)).unwrap_or_default();
+    let failover_to = |member: &MemberServer| {
+        let description = format!("promote {} (CLUSTER FAILOVER)", member.pod.name);
+        member.command(description, script_argv(include_str!("cluster-failover.sh"), &["server"]))
     };
-    let undo = Undo::by(take(from), AppliedWhen::Observed(leads(from)), vec![leads(from), follows(to, from)]);
-    let lead = Step {
+    let undo = Undo::by(
+        failover_to(from),
+        AppliedWhen::Observed(is_master(from)),
+        vec![is_master(from), replicates_from(to, from)],
+    );
+    let promote = Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: take(to),
-        applied_when: AppliedWhen::Observed(leads(to)),
-        ensures: std::iter::once(leads(to)).chain(others(switchover).map(|place| follows(place, to))).collect(),
+        effect: failover_to(to),
+        applied_when: AppliedWhen::Observed(is_master(to)),
+        ensures: std::iter::once(is_master(to))
+            .chain(future_replicas(switchover).map(|member| replicates_from(member, to)))
+            .collect(),
         undo,
-        limit: LIMIT,
+        limit: STEP_TIMEOUT,
     };
     Promotion {
         summary: format!("no data loss; writes to {served} pause until {} has caught up", to.pod.name),
         notes: vec!["the nodes redirect cluster clients to the new master".to_owned()],
-        promote: vec![lead],
+        promote: vec![promote],
         moves_clients: true,
         ..Promotion::default()
     }
 }
 
 /// Returns the replicas of the new master: the old one, and its other replicas.
-fn others<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = &'c MemberServer> {
-    let id = switchover.subject(switchover.from).and_then(|probed| probed.node()).map(|node| node.id.clone());
-    let follows = move |place: &&MemberServer| {
-        let node = switchover.subject(place).and_then(|subject| subject.node());
+fn future_replicas<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = &'c MemberServer> {
+    let id = switchover.probed_pod(switchover.from).and_then(|probed| probed.node()).map(|node| node.id.clone());
+    let replicates_from = move |member: &&MemberServer| {
+        let node = switchover.probed_pod(member).and_then(|probed| probed.node());
         node.is_some_and(|node| node.master.is_some() && node.master == id)
     };
-    std::iter::once(switchover.from).chain(switchover.siblings.iter().map(|(place, _)| *place).filter(follows))
+    std::iter::once(switchover.from)
+        .chain(switchover.siblings.iter().map(|(member, _)| *member).filter(replicates_from))
 }
 
 fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Objection> {
-    let mut found = Vec::new();
-    let down = view.down_for();
+    let mut objections = Vec::new();
+    let down = view.pods_reporting_down();
     if !down.is_empty() {
         let measured = format!("the cluster is down according to {}", few(&down));
-        found.push(passing("clusterDown", measured, "a majority of masters must elect the new one"));
+        objections.push(transient_objection("clusterDown", measured, "a majority of masters must elect the new one"));
     }
-    let failing: Vec<String> =
-        view.nodes.values().filter(|seat| !seat.failing_for.is_empty()).map(|seat| view.called(seat)).collect();
+    let failing: Vec<String> = view
+        .nodes
+        .values()
+        .filter(|entry| !entry.failure_reporters.is_empty())
+        .map(|entry| view.display_name(entry))
+        .collect();
     if !failing.is_empty() {
-        found.push(passing(
+        objections.push(transient_objection(
             "nodeFails",
             format!("{} marked as failing", few(&failing)),
             "all nodes must be healthy during a switchover",
         ));
     }
-    let moving = view.moving();
+    let moving = view.pods_migrating_slots();
     if !moving.is_empty() {
         let measured = format!("slots are being migrated to or from {}", few(&moving));
-        found.push(passing("slotsMoving", measured, "slots must not be migrated during a switchover"));
+        objections.push(transient_objection("slotsMoving", measured, "slots must not be migrated during a switchover"));
     }
-    let name = &switchover.promoting.candidate.pod.name;
+    let name = &switchover.request.candidate.pod.name;
     match &switchover.candidate.upstream {
-        None => found.push(no("noReplica", format!("{name} is a master"), "only a replica can be promoted")),
-        Some(upstream) if !upstream.is_up || upstream.copies => {
-            let state = if upstream.copies { "is syncing from its master" } else { "is not connected to its master" };
-            found.push(passing(
+        None => objections.push(permanent_objection(
+            "noReplica",
+            format!("{name} is a master"),
+            "only a replica can be promoted",
+        )),
+        Some(upstream) if !upstream.is_up || upstream.is_syncing => {
+            let state =
+                if upstream.is_syncing { "is syncing from its master" } else { "is not connected to its master" };
+            objections.push(transient_objection(
                 "notReplicating",
                 format!("{name} {state}"),
                 "the candidate must be connected to its master",
@@ -89,5 +105,5 @@ fn objections(switchover: &Switchover<'_>, view: &ClusterView<'_>) -> Vec<Object
         }
         Some(_) => {}
     }
-    found
+    objections
 }

@@ -2,7 +2,7 @@
 
 use super::Switchover;
 use crate::engine::MemberServer;
-use crate::engine::redis::server::{Follower, Server};
+use crate::engine::redis::server::{ConnectedReplica, Server};
 use crate::model::{ContainerName, Known, Workload};
 use crate::phrase::{agree, count, few};
 use crate::plan::{Objection, ObjectionKind};
@@ -11,7 +11,7 @@ use crate::plan::{Objection, ObjectionKind};
 const FAILOVER_COMMAND_FROM: (u32, u32) = (6, 2);
 
 /// Environment variables that make an image set the role at every start.
-const ROLE_GIVEN: &[&str] = &[
+const ROLE_VARIABLES: &[&str] = &[
     "REDIS_REPLICATION_MODE",
     "REDIS_MASTER_HOST",
     "VALKEY_REPLICATION_MODE",
@@ -21,32 +21,49 @@ const ROLE_GIVEN: &[&str] = &[
 
 /// Returns all objections against the candidate of a switchover.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 6] = [version, under_way, replicate, listed, needed, kept];
+    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 6] = [
+        check_version,
+        check_no_failover_running,
+        check_replication,
+        check_candidate_listed,
+        check_replica_count,
+        check_image,
+    ];
     checks.iter().flat_map(|check| check(switchover)).collect()
 }
 
-pub(super) fn no(code: &'static str, measured: impl Into<String>, limit: impl Into<String>) -> Objection {
+pub(super) fn permanent_objection(
+    code: &'static str,
+    measured: impl Into<String>,
+    limit: impl Into<String>,
+) -> Objection {
     Objection::new(code, ObjectionKind::Permanent, measured, limit)
 }
 
-pub(super) fn passing(code: &'static str, measured: impl Into<String>, limit: impl Into<String>) -> Objection {
+pub(super) fn transient_objection(
+    code: &'static str,
+    measured: impl Into<String>,
+    limit: impl Into<String>,
+) -> Objection {
     Objection::new(code, ObjectionKind::Transient, measured, limit)
 }
 
-fn all<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> {
-    let two = [(switchover.from, &switchover.primary), (&switchover.promoting.candidate, &switchover.candidate)];
-    two.into_iter().chain(switchover.siblings.iter().map(|(place, server)| (*place, server)))
+fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> {
+    let two = [(switchover.from, &switchover.primary), (&switchover.request.candidate, &switchover.candidate)];
+    two.into_iter().chain(switchover.siblings.iter().map(|(member, server)| (*member, server)))
 }
 
-fn version(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let old = all(switchover)
+fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let old = members(switchover)
         .filter(|(_, server)| server.version.release().is_none_or(|release| release < FAILOVER_COMMAND_FROM));
     let limit = "a switchover needs version 6.2 or later (`FAILOVER`)";
-    old.map(|(place, server)| no("version", format!("{} runs {}", place.pod.name, server.version.number), limit))
-        .collect()
+    old.map(|(member, server)| {
+        permanent_objection("version", format!("{} runs {}", member.pod.name, server.version.number), limit)
+    })
+    .collect()
 }
 
-fn under_way(switchover: &Switchover<'_>) -> Vec<Objection> {
+fn check_no_failover_running(switchover: &Switchover<'_>) -> Vec<Objection> {
     let measured = match switchover.primary.failover.as_deref() {
         Some("no-failover") => return Vec::new(),
         Some(state) => format!("{} is already running a failover ({state})", switchover.from.pod.name),
@@ -57,7 +74,7 @@ fn under_way(switchover: &Switchover<'_>) -> Vec<Objection> {
             )];
         }
     };
-    vec![passing("failover", measured, "only one failover can run at a time")]
+    vec![transient_objection("failover", measured, "only one failover can run at a time")]
 }
 
 fn unknown(code: &'static str, measured: String) -> Objection {
@@ -65,44 +82,53 @@ fn unknown(code: &'static str, measured: String) -> Objection {
 }
 
 /// Every replica must be connected to the master and read-only.
-pub(super) fn replicate(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let mut found = Vec::new();
-    let master = switchover.subject(switchover.from);
-    for (place, server) in all(switchover).filter(|(place, _)| place.pod.name != switchover.from.pod.name) {
-        let name = &place.pod.name;
+pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let mut objections = Vec::new();
+    let master = switchover.probed_pod(switchover.from);
+    for (member, server) in members(switchover).filter(|(member, _)| member.pod.name != switchover.from.pod.name) {
+        let name = &member.pod.name;
         let Some(upstream) = &server.upstream else {
-            found.push(no("writable", format!("{name} is a master"), "only the master may be writable"));
+            objections.push(permanent_objection(
+                "writable",
+                format!("{name} is a master"),
+                "only the master may be writable",
+            ));
             continue;
         };
         if !upstream.read_only {
             let measured = format!("{name} is writable (replica-read-only no)");
-            found.push(no("writable", measured, "only the master may be writable"));
+            objections.push(permanent_objection("writable", measured, "only the master may be writable"));
         }
-        if !upstream.is_up || upstream.copies {
-            let state = if upstream.copies { "is syncing from its master" } else { "is not connected to its master" };
-            found.push(passing(
+        if !upstream.is_up || upstream.is_syncing {
+            let state =
+                if upstream.is_syncing { "is syncing from its master" } else { "is not connected to its master" };
+            objections.push(transient_objection(
                 "notReplicating",
                 format!("{name} {state}"),
                 "all replicas must be connected during a switchover",
             ));
-        } else if !master.is_some_and(|master| master.is_at(&upstream.host)) {
+        } else if !master.is_some_and(|master| master.is_host(&upstream.host)) {
             let measured = format!("{name} replicates from {}, not from {}", upstream.host, switchover.from.pod.name);
-            found.push(no("chained", measured, "all replicas must replicate from the master before a switchover"));
+            objections.push(permanent_objection(
+                "chained",
+                measured,
+                "all replicas must replicate from the master before a switchover",
+            ));
         }
     }
-    found
+    objections
 }
 
 /// Returns the candidate as its master lists it.
-pub(super) fn row<'c>(switchover: &'c Switchover<'_>) -> Option<&'c Follower> {
-    let candidate = switchover.subject(&switchover.promoting.candidate)?;
-    switchover.primary.followers.iter().find(|follower| candidate.is_at(&follower.host))
+pub(super) fn listed_candidate<'c>(switchover: &'c Switchover<'_>) -> Option<&'c ConnectedReplica> {
+    let candidate = switchover.probed_pod(&switchover.request.candidate)?;
+    switchover.primary.followers.iter().find(|follower| candidate.is_host(&follower.host))
 }
 
-fn listed(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let (from, to) = (&switchover.from.pod.name, &switchover.promoting.candidate.pod.name);
+fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
     let limit = "the master must list the candidate as online, with its replication offset";
-    let measured = match row(switchover) {
+    let measured = match listed_candidate(switchover) {
         Some(row) if row.state == "online" && row.offset.is_some() => return Vec::new(),
         Some(row) if row.state == "online" => {
             return vec![unknown("offset", format!("{from} does not report the replication offset of {to}"))];
@@ -110,22 +136,23 @@ fn listed(switchover: &Switchover<'_>) -> Vec<Objection> {
         Some(row) => format!("{from} lists {to} as {}", row.state),
         None => format!("{from} does not list {to}"),
     };
-    vec![passing("notListed", measured, limit)]
+    vec![transient_objection("notListed", measured, limit)]
 }
 
-fn needed(switchover: &Switchover<'_>) -> Vec<Objection> {
-    enough(&switchover.promoting.candidate.pod.name, &switchover.candidate, switchover.siblings.len() + 1)
+fn check_replica_count(switchover: &Switchover<'_>) -> Vec<Objection> {
+    check_min_replicas(&switchover.request.candidate.pod.name, &switchover.candidate, switchover.siblings.len() + 1)
 }
 
 /// The new master must not refuse writes because it has too few replicas.
-pub(super) fn enough(name: &str, candidate: &Server, followers: usize) -> Vec<Objection> {
+pub(super) fn check_min_replicas(name: &str, candidate: &Server, followers: usize) -> Vec<Objection> {
     let limit = "the new master must accept writes";
-    match &candidate.wants_followers {
-        Known::Value(wanted) if *wanted as usize > followers => {
-            let would = count(followers, "replica");
-            let measured =
-                format!("{name} requires {wanted} replicas for writes (min-replicas-to-write), and would have {would}");
-            vec![no("minReplicas", measured, limit)]
+    match &candidate.min_replicas {
+        Known::Value(required) if *required as usize > followers => {
+            let available = count(followers, "replica");
+            let measured = format!(
+                "{name} requires {required} replicas for writes (min-replicas-to-write), and would have {available}"
+            );
+            vec![permanent_objection("minReplicas", measured, limit)]
         }
         Known::Value(_) => Vec::new(),
         Known::Unknown(why) => {
@@ -134,20 +161,20 @@ pub(super) fn enough(name: &str, candidate: &Server, followers: usize) -> Vec<Ob
     }
 }
 
-fn kept(switchover: &Switchover<'_>) -> Vec<Objection> {
-    given(switchover.promoting.workload, &switchover.from.container)
+fn check_image(switchover: &Switchover<'_>) -> Vec<Objection> {
+    check_role_set_by_image(switchover.request.workload, &switchover.from.container)
 }
 
 /// If the pod template sets the role, the next restart restores the old roles and creates a second master.
-pub(super) fn given(workload: &Workload, container: &ContainerName) -> Vec<Objection> {
+pub(super) fn check_role_set_by_image(workload: &Workload, container: &ContainerName) -> Vec<Objection> {
     let container = workload.template.containers.iter().find(|one| one.name == *container);
     let names = container.map(|container| container.env_names.as_slice()).unwrap_or_default();
-    let given = names.iter().find(|name| ROLE_GIVEN.contains(&name.as_str()));
-    given
+    let variable = names.iter().find(|name| ROLE_VARIABLES.contains(&name.as_str()));
+    variable
         .map(|name| {
             let measured = format!("the pods start with fixed roles (environment variable {name})");
-            no("roleGiven", measured, "a restart must not create a second master")
-                .way_out("change the roles in the configuration that sets this variable")
+            permanent_objection("roleGiven", measured, "a restart must not create a second master")
+                .hint("change the roles in the configuration that sets this variable")
         })
         .into_iter()
         .collect()
@@ -155,8 +182,10 @@ pub(super) fn given(workload: &Workload, container: &ContainerName) -> Vec<Objec
 
 /// Returns the notes of the plan.
 pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
-    let without: Vec<String> =
-        all(switchover).filter(|(_, server)| server.file.is_none()).map(|(place, _)| place.pod.name.clone()).collect();
+    let without: Vec<String> = members(switchover)
+        .filter(|(_, server)| server.file.is_none())
+        .map(|(member, _)| member.pod.name.clone())
+        .collect();
     let mut notes = if without.is_empty() {
         vec![
             "each member saves its role in its configuration file; a `--replicaof` argument of the \
@@ -167,9 +196,9 @@ pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
         let have = agree(without.len(), "has no configuration file");
         vec![format!("{} {have}: the new role is lost after a restart", few(&without))]
     };
-    if let Known::Value(wanted @ 1..) = switchover.candidate.wants_followers {
+    if let Known::Value(required @ 1..) = switchover.candidate.min_replicas {
         notes.push(format!(
-            "the new master refuses writes until enough replicas are connected (min-replicas-to-write {wanted})"
+            "the new master refuses writes until enough replicas are connected (min-replicas-to-write {required})"
         ));
     }
     notes

@@ -3,20 +3,22 @@
 //! ```text
 //! before   check that the others can connect to the candidate, and that all can save their configuration
 //! (fence)  stop the failed master's pod and keep it from starting
-//! lead     once no replica is connected to it, and none is ahead of the candidate, promote the candidate
+//! promote  once no replica is connected to it, and none is ahead of the candidate, promote the candidate
 //! after    make the other replicas replicate from it
-//! (rejoin) a helper pod configures the failed master as a replica; only then its pod may start again
+//! (rejoin) a helper pod configures the failed master as a replica; only then may its pod restart
 //! ```
 //!
 //! If its configuration file is not on its volume, it comes back as a master and becomes a replica as soon as it responds
-//! (`demote`); by then the Services select the new master. With Sentinel, a sentinel runs the failover (`telling`); in a Redis
-//! Cluster a replica replaces the master of its own slots if a majority of masters votes for it (`forcing`).
+//! (`demote`); by then the Services select the new master. With Sentinel, a sentinel runs the failover (`sentinel_failover`);
+//! in a Redis Cluster a replica replaces the master of its own slots with the votes of a majority of masters (`cluster_failover_force`).
 
-use super::check::{follows_by_name, furthest, leads};
-use super::eligibility::{self, no, passing};
-use super::failover_command::{COMMAND_LIMIT, FOLLOW_LIMIT, follow, rehearse, rewrite, step};
+use super::check::{is_master, is_most_advanced, pod_replicates_from};
+use super::eligibility::{self, permanent_objection, transient_objection};
+use super::failover_command::{
+    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, step, test_config_rewrite, test_connection,
+};
 use super::{cluster_failover_force, sentinel_failover};
-use crate::engine::redis::probe::change;
+use crate::engine::redis::probe::script_argv;
 use crate::engine::redis::server::{Server, Upstream};
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::script::change_argv;
@@ -26,16 +28,16 @@ use crate::engine::{
 use crate::model::{Known, Workload, is_at};
 use crate::plan::{AppliedWhen, Effect, HELPER_INPUT, Limit, Objection, ObjectionKind, Reversal, Step, Undo};
 
-/// Limit for starting a helper pod and writing one line.
-const HELPER_POD_LIMIT: Limit = Limit::seconds(300);
+/// Timeout for starting a helper pod and writing one line.
+const HELPER_POD_TIMEOUT: Limit = Limit::seconds(300);
 
 /// The remaining members.
 pub(super) struct Failover<'a> {
-    pub(super) promoting: &'a PromotionRequest<'a>,
-    pub(super) lost: &'a FailedPrimary,
+    pub(super) request: &'a PromotionRequest<'a>,
+    pub(super) failed_primary: &'a FailedPrimary,
     /// The IP address of the failed master's pod, if it still has one.
     pub(super) ip: Option<&'a str>,
-    pub(super) subjects: Vec<ProbedPod<'a>>,
+    pub(super) probed_pods: Vec<ProbedPod<'a>>,
     pub(super) candidate: Server,
     pub(super) siblings: Vec<(&'a MemberServer, Server)>,
 }
@@ -49,19 +51,23 @@ pub(super) fn promotion(
     let refused = |objections| Promotion { objections, ..Promotion::default() };
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let failover = match Failover::new(answers, probed_pods, request, failed) {
-        Ok(survivors) => survivors,
+        Ok(failover) => failover,
         Err(objection) => return refused(vec![objection]),
     };
-    if is_cluster(&failover.subjects) {
+    if is_cluster(&failover.probed_pods) {
         return cluster_failover_force::promotion(&failover);
     }
-    if failover.subjects.iter().any(|probed| probed.sentinel.is_some()) {
+    if failover.probed_pods.iter().any(|probed| probed.sentinel.is_some()) {
         return sentinel_failover::promotion(&failover);
     }
     let mut objections = failover.objections();
     if request.candidate.host.is_none() {
-        let measured = format!("{} has no DNS name in the governing Service", failover.name());
-        objections.push(no("noName", measured, "the other members need a name that survives a restart"));
+        let measured = format!("{} has no DNS name in the governing Service", failover.candidate_name());
+        objections.push(permanent_objection(
+            "noName",
+            measured,
+            "the other members need a name that survives a restart",
+        ));
     }
     match (&request.candidate.host, &failover.candidate.upstream) {
         (Some(host), Some(upstream)) if objections.is_empty() => failover.promotion(host, upstream),
@@ -76,109 +82,120 @@ impl<'a> Failover<'a> {
         request: &'a PromotionRequest<'a>,
         failed: &'a FailedPrimary,
     ) -> Result<Self, Objection> {
-        let read = |place: &MemberServer| {
-            let found = probed_pods.iter().find(|one| one.name() == place.pod.name);
+        let read = |member: &MemberServer| {
+            let found = probed_pods.iter().find(|one| one.name() == member.pod.name);
             let server = found.map_or(Err("no pod"), |one| one.server.as_ref().map_err(String::as_str));
             server.cloned().map_err(|why| {
-                let measured = format!("{} does not respond: {why}", place.pod.name);
+                let measured = format!("{} does not respond: {why}", member.pod.name);
                 Objection::new("silent", ObjectionKind::Unknown, measured, "all remaining members must respond")
             })
         };
         let candidate = read(&request.candidate)?;
-        let siblings = request.siblings.iter().map(|place| Ok((place, read(place)?))).collect::<Result<_, _>>()?;
+        let siblings = request.siblings.iter().map(|member| Ok((member, read(member)?))).collect::<Result<_, _>>()?;
         let pod = answers.pods.iter().find(|pod| pod.meta.name == failed.pod.0);
         let ip = pod.and_then(|pod| pod.ip.as_deref());
-        Ok(Self { promoting: request, lost: failed, ip, subjects: probed_pods, candidate, siblings })
+        Ok(Self { request, failed_primary: failed, ip, probed_pods, candidate, siblings })
     }
 
-    fn name(&self) -> &str {
-        &self.promoting.candidate.pod.name
+    fn candidate_name(&self) -> &str {
+        &self.request.candidate.pod.name
     }
 
-    fn all(&self) -> impl Iterator<Item = (&MemberServer, &Server)> {
-        let siblings = self.siblings.iter().map(|(place, server)| (*place, server));
-        std::iter::once((&self.promoting.candidate, &self.candidate)).chain(siblings)
+    fn members(&self) -> impl Iterator<Item = (&MemberServer, &Server)> {
+        let siblings = self.siblings.iter().map(|(member, server)| (*member, server));
+        std::iter::once((&self.request.candidate, &self.candidate)).chain(siblings)
     }
 
     /// Whether a host name or address is the failed master's.
-    pub(super) fn is_lost(&self, host: &str) -> bool {
-        is_at(&self.promoting.workload.meta.namespace, self.lost.pod.as_str(), self.ip, host)
+    pub(super) fn is_failed_primary(&self, host: &str) -> bool {
+        is_at(&self.request.workload.meta.namespace, self.failed_primary.pod.as_str(), self.ip, host)
     }
 
-    /// Returns the member at a place.
-    pub(super) fn subject(&self, place: &MemberServer) -> Option<&ProbedPod<'a>> {
-        self.subjects.iter().find(|probed| probed.name() == place.pod.name)
+    /// Returns the probed pod of a member.
+    pub(super) fn probed_pod(&self, member: &MemberServer) -> Option<&ProbedPod<'a>> {
+        self.probed_pods.iter().find(|probed| probed.name() == member.pod.name)
     }
 
     pub(super) fn objections(&self) -> Vec<Objection> {
-        let mut found: Vec<Objection> = self.all().flat_map(|(place, server)| self.of_replica(place, server)).collect();
-        for (place, server) in self.all() {
+        let mut objections: Vec<Objection> =
+            self.members().flat_map(|(member, server)| self.check_replica(member, server)).collect();
+        for (member, server) in self.members() {
             let upstream = server.upstream.as_ref().map(|upstream| upstream.host.as_str());
-            if let Some(host) = upstream.filter(|host| !self.is_lost(host)) {
-                let measured = format!("{} replicates from {host}, not from {}", place.pod.name, self.lost.pod);
-                found.push(no("chained", measured, "all replicas must replicate from the failed master"));
+            if let Some(host) = upstream.filter(|host| !self.is_failed_primary(host)) {
+                let measured =
+                    format!("{} replicates from {host}, not from {}", member.pod.name, self.failed_primary.pod);
+                objections.push(permanent_objection(
+                    "chained",
+                    measured,
+                    "all replicas must replicate from the failed master",
+                ));
             }
         }
-        found.extend(self.most_advanced(self.siblings.iter().map(|(place, server)| (*place, server))));
+        objections.extend(self.check_most_advanced(self.siblings.iter().map(|(member, server)| (*member, server))));
         // The failed master becomes a replica of the new one in the end.
-        found.extend(eligibility::enough(self.name(), &self.candidate, self.siblings.len() + 1));
-        found.extend(eligibility::given(self.promoting.workload, &self.lost.container));
-        found
+        objections.extend(eligibility::check_min_replicas(
+            self.candidate_name(),
+            &self.candidate,
+            self.siblings.len() + 1,
+        ));
+        objections.extend(eligibility::check_role_set_by_image(self.request.workload, &self.failed_primary.container));
+        objections
     }
 
     /// Every replica must be disconnected from the failed master, have a complete copy, and be read-only.
-    pub(super) fn of_replica(&self, place: &MemberServer, server: &Server) -> Vec<Objection> {
-        let (name, from) = (&place.pod.name, &self.lost.pod);
-        let writable = |measured| vec![no("writable", measured, "only the master may be writable")];
+    pub(super) fn check_replica(&self, member: &MemberServer, server: &Server) -> Vec<Objection> {
+        let (name, from) = (&member.pod.name, &self.failed_primary.pod);
+        let writable = |measured| vec![permanent_objection("writable", measured, "only the master may be writable")];
         let Some(upstream) = &server.upstream else { return writable(format!("{name} is a master")) };
-        let mut found = Vec::new();
+        let mut objections = Vec::new();
         if !upstream.read_only {
-            found.extend(writable(format!("{name} is writable (replica-read-only no)")));
+            objections.extend(writable(format!("{name} is writable (replica-read-only no)")));
         }
-        if upstream.copies {
-            found.push(passing(
+        if upstream.is_syncing {
+            objections.push(transient_objection(
                 "notReplicating",
                 format!("{name} is syncing from {from}"),
                 "replicas must have a complete copy",
             ));
         } else if upstream.is_up {
             let measured = format!("{name} is still connected to {from}");
-            found
-                .push(passing("alive", measured, "a failover needs a master that does not respond").way_out(
-                    "wait for repl-timeout (60 s by default); if the connection stays, the master still runs",
-                ));
+            objections.push(
+                transient_objection("alive", measured, "a failover needs a master that does not respond").hint(
+                    "wait for repl-timeout (60 s by default); if the connection persists, the master is still running",
+                ),
+            );
         }
-        found
+        objections
     }
 
     /// No other replica may be ahead of the candidate.
-    pub(super) fn most_advanced<'s>(
+    pub(super) fn check_most_advanced<'s>(
         &self,
         others: impl Iterator<Item = (&'s MemberServer, &'s Server)>,
     ) -> Vec<Objection> {
-        let name = self.name();
+        let name = self.candidate_name();
         let unknown =
             |measured| Objection::new("position", ObjectionKind::Unknown, measured, "unknown counts as unsafe");
         // 1 means no offset: the replica restarted without its data, or never had any.
         if self.candidate.offset <= 1 {
             return vec![unknown(format!("the replication offset of {name} is unknown"))];
         }
-        let others = others.filter_map(|(place, server)| {
-            let other = &place.pod.name;
-            match server.offset_beside(&self.candidate) {
+        let others = others.filter_map(|(member, server)| {
+            let other = &member.pod.name;
+            match server.comparable_offset(&self.candidate) {
                 None => Some(
                     unknown(format!(
                         "{name} and {other} have different replication IDs: it is unknown which one is ahead"
                     ))
-                    .way_out(format!("bring {} back", self.lost.pod)),
+                    .hint(format!("bring {} back", self.failed_primary.pod)),
                 ),
                 Some(offset) if offset > self.candidate.offset => Some(
-                    no(
+                    permanent_objection(
                         "behind",
                         format!("{name} is at replication offset {}, {other} at {offset}", self.candidate.offset),
                         "the most advanced replica must be promoted",
                     )
-                    .way_out(format!("use --to {other}")),
+                    .hint(format!("use --to {other}")),
                 ),
                 Some(_) => None,
             }
@@ -187,31 +204,32 @@ impl<'a> Failover<'a> {
     }
 
     fn promotion(&self, host: &str, upstream: &Upstream) -> Promotion {
-        let (to, from) = (&self.promoting.candidate, self.lost.pod.as_str());
+        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
         // All servers of a StatefulSet use the same port.
         let port = upstream.port.as_str();
-        let file = self.file();
+        let file = self.persistent_config_file();
         let rejoin = file.map(|file| Rejoin {
-            words: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
+            description: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
             argv: change_argv(include_str!("configure-replica.sh"), &[HELPER_INPUT, file, host, port]),
-            input: to.process(change(include_str!("role.sh"), &["server"])),
+            input: to.process(script_argv(include_str!("role.sh"), &["server"])),
             port: None,
-            limit: HELPER_POD_LIMIT,
+            limit: HELPER_POD_TIMEOUT,
             why: format!("{from} must not start as a second master beside {}", to.pod.name),
-            rejoined_when: vec![follows_by_name(from, to)],
+            rejoined_when: vec![pod_replicates_from(from, to)],
             after: Vec::new(),
         });
         let demote_on_return = file.is_none().then(|| self.demote(host, port));
-        let places: Vec<&MemberServer> = self.siblings.iter().map(|(place, _)| *place).collect();
-        let tries = places.iter().map(|place| rehearse(place, to, host, port));
-        let words = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
-        let lead = self.promote(to.command(words, change(include_str!("promote.sh"), &["server"])), COMMAND_LIMIT);
-        let without_rejoin = self.without_steps();
+        let members: Vec<&MemberServer> = self.siblings.iter().map(|(member, _)| *member).collect();
+        let connection_tests = members.iter().map(|member| test_connection(member, to, host, port));
+        let description = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
+        let promote = self
+            .promote(to.command(description, script_argv(include_str!("promote.sh"), &["server"])), COMMAND_TIMEOUT);
+        let without_rejoin = self.base_promotion();
         Promotion {
             notes: self.notes(file.is_some()),
-            before: tries.chain([rewrite(to)]).collect(),
-            promote: vec![lead],
-            after: places.iter().map(|place| follow(place, to, host, port)).collect(),
+            before: connection_tests.chain([test_config_rewrite(to)]).collect(),
+            promote: vec![promote],
+            after: members.iter().map(|member| replicate_from(member, to, host, port)).collect(),
             failover: without_rejoin.failover.map(|failover| FailoverEffects { rejoin, ..failover }),
             demote_on_return,
             ..without_rejoin
@@ -219,20 +237,20 @@ impl<'a> Failover<'a> {
     }
 
     /// Describes the data loss, which does not depend on how the candidate is promoted.
-    pub(super) fn without_steps(&self) -> Promotion {
-        let loss = self.loss();
-        let bound = loss.bound.as_ref().map(|bound| format!("; {bound}")).unwrap_or_default();
-        let from = &self.lost.pod;
+    pub(super) fn base_promotion(&self) -> Promotion {
+        let loss = self.data_loss();
+        let estimate = loss.estimate.as_ref().map(|estimate| format!("; {estimate}")).unwrap_or_default();
+        let from = &self.failed_primary.pod;
         Promotion {
-            summary: format!("failover discards data that exists only on {from}; its size is unknown{bound}"),
+            summary: format!("failover discards data that exists only on {from}; its size is unknown{estimate}"),
             failover: Some(FailoverEffects { loss, rejoin: None }),
             ..Promotion::default()
         }
     }
 
     /// Returns the data loss. The latest offset of a master is only in its memory, so the loss is unknown.
-    fn loss(&self) -> DataLoss {
-        let why = format!("the last replication offset of {} is unknown", self.lost.pod);
+    fn data_loss(&self) -> DataLoss {
+        let why = format!("the last replication offset of {} is unknown", self.failed_primary.pod);
         let since = match self.candidate.upstream.as_ref().and_then(|upstream| upstream.down_seconds) {
             Some(seconds) => format!("lost its connection {seconds} s ago"),
             None => "does not report when it lost its connection".to_owned(),
@@ -240,20 +258,24 @@ impl<'a> Failover<'a> {
         DataLoss {
             bytes: Known::unknown(why.clone()),
             transactions: Known::Unknown(why),
-            bound: Some(format!("{} has replicated up to offset {}, and {since}", self.name(), self.candidate.offset)),
+            estimate: Some(format!(
+                "{} has replicated up to offset {}, and {since}",
+                self.candidate_name(),
+                self.candidate.offset
+            )),
         }
     }
 
     /// Returns the configuration file, if all members use the same one and it is on a volume with a PVC.
-    fn file(&self) -> Option<&str> {
+    fn persistent_config_file(&self) -> Option<&str> {
         let file = self.candidate.file.as_deref()?;
         let same = self.siblings.iter().all(|(_, server)| server.file.as_deref() == Some(file));
-        (same && is_kept(self.promoting.workload, self.lost, file)).then_some(file)
+        (same && is_on_pvc(self.request.workload, self.failed_primary, file)).then_some(file)
     }
 
-    fn notes(&self, is_kept: bool) -> Vec<String> {
-        let (to, from) = (self.name(), self.lost.pod.as_str());
-        let back = if is_kept {
+    fn notes(&self, is_on_pvc: bool) -> Vec<String> {
+        let (to, from) = (self.candidate_name(), self.failed_primary.pod.as_str());
+        let rejoin_note = if is_on_pvc {
             format!("{from} resyncs from {to} when it rejoins, and discards data that exists only on {from}")
         } else {
             format!(
@@ -262,58 +284,62 @@ impl<'a> Failover<'a> {
                  repeats after every restart of {from}"
             )
         };
-        let mut notes = vec![back];
+        let mut notes = vec![rejoin_note];
         let followers = self.siblings.len();
-        if let Known::Value(wanted) = self.candidate.wants_followers
-            && wanted as usize > followers
+        if let Known::Value(required) = self.candidate.min_replicas
+            && required as usize > followers
         {
-            notes.push(format!("{to} refuses writes until {from} replicates from it (min-replicas-to-write {wanted})"));
+            notes.push(format!(
+                "{to} refuses writes until {from} replicates from it (min-replicas-to-write {required})"
+            ));
         }
         notes
     }
 
     /// The candidate is promoted by `effect`, after the check that no other replica is ahead of it.
     pub(super) fn promote(&self, effect: Effect, limit: Limit) -> Step {
-        let (to, from) = (&self.promoting.candidate, self.lost.pod.as_str());
+        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
         let name = &to.pod.name;
-        let stay = Reversal {
-            effect: to
-                .command(format!("keep {name} as a replica"), change(include_str!("check-still-replica.sh"), &["server"])),
+        let reversal = Reversal {
+            effect: to.command(
+                format!("keep {name} as a replica"),
+                script_argv(include_str!("check-still-replica.sh"), &["server"]),
+            ),
             applied_when: AppliedWhen::Idempotent,
             ensures: Vec::new(),
         };
         let why = format!("data that exists only on {from} is lost, and {from} comes back as a replica of {name}");
-        let undo = Undo::PointOfNoReturn { by: Box::new(stay), why };
-        let step = step(effect, AppliedWhen::Observed(leads(to)), vec![leads(to)], undo, limit);
-        Step { requires: vec![furthest(to, from)], ..step }
+        let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
+        let step = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, limit);
+        Step { requires: vec![is_most_advanced(to, from)], ..step }
     }
 
     /// The old master becomes a replica as soon as it responds.
     fn demote(&self, host: &str, port: &str) -> Step {
-        let (to, from) = (&self.promoting.candidate, self.lost.pod.as_str());
+        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
         // Its DNS name is in the same Service as the candidate's.
         let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
-        let words = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
+        let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
         let arguments = ["server", &format!("{from}{domain}"), port, host, port];
         step(
-            to.poll(words, change(include_str!("demote.sh"), &arguments)),
+            to.poll(description, script_argv(include_str!("demote.sh"), &arguments)),
             AppliedWhen::Idempotent,
-            vec![follows_by_name(from, to)],
+            vec![pod_replicates_from(from, to)],
             Undo::Impossible { why: format!("{from} must not remain a second master beside {}", to.pod.name) },
-            FOLLOW_LIMIT,
+            REPLICATION_TIMEOUT,
         )
     }
 }
 
 /// Whether a file is on a volume with a PVC.
-fn is_kept(workload: &Workload, failed: &FailedPrimary, file: &str) -> bool {
+fn is_on_pvc(workload: &Workload, failed: &FailedPrimary, file: &str) -> bool {
     let container = workload.template.containers.iter().find(|one| one.name == failed.container);
     let mounts = container.map(|one| one.mounts.as_slice()).unwrap_or_default();
-    let holds = |path: &str| {
+    let contains_file = |path: &str| {
         let rest = file.strip_prefix(path.trim_end_matches('/'));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
-    let around = mounts.iter().filter(|(_, path)| holds(path));
-    let closest = around.max_by_key(|(_, path)| path.len());
+    let containing = mounts.iter().filter(|(_, path)| contains_file(path));
+    let closest = containing.max_by_key(|(_, path)| path.len());
     closest.is_some_and(|(volume, _)| workload.claim_templates.iter().any(|template| template.name == *volume))
 }

@@ -1,9 +1,9 @@
 //! Switchover between a master and a replica, without data loss.
 //!
 //! ```text
-//! before  check that the old master can connect to the candidate, and that both can save their configuration
-//! lead    `FAILOVER`: the master pauses writes until the candidate has caught up, and both change their roles
-//! after   make all others replicate from the candidate by its stable DNS name, and save that
+//! before   check that the old master can connect to the candidate, and that both can save their configuration
+//! promote  `FAILOVER`: the master pauses writes until the candidate has caught up, and both change their roles
+//! after    make all others replicate from the candidate by its stable DNS name, and save that
 //! ```
 //!
 //! With Sentinel, the sentinels promote the replica while writes are paused. In a Redis Cluster, a replica replaces the master of
@@ -32,8 +32,8 @@ pub(super) use check::judge;
 
 /// The members of a switchover, with their servers.
 struct Switchover<'a> {
-    promoting: &'a PromotionRequest<'a>,
-    subjects: Vec<ProbedPod<'a>>,
+    request: &'a PromotionRequest<'a>,
+    probed_pods: Vec<ProbedPod<'a>>,
     from: &'a MemberServer,
     primary: Server,
     candidate: Server,
@@ -57,9 +57,9 @@ pub(super) fn has_failover_manager(answers: &ProbeAnswers<'_>) -> bool {
     is_cluster(&probed_pods) || probed_pods.iter().any(|probed| probed.sentinel.is_some())
 }
 
-/// Returns what to do if more than one node of a Redis Cluster does not respond.
+/// Returns the hint for when more than one node of a Redis Cluster does not respond.
 pub(super) fn quorum_loss_hint(answers: &ProbeAnswers<'_>) -> Option<&'static str> {
-    is_cluster(&ProbedPod::all(answers.pods, answers.outputs)).then_some(cluster_failover_force::TAKEOVER)
+    is_cluster(&ProbedPod::all(answers.pods, answers.outputs)).then_some(cluster_failover_force::TAKEOVER_HINT)
 }
 
 /// Returns the master that a replica of a Redis Cluster replicates from: there are several masters.
@@ -67,34 +67,34 @@ pub(super) fn shard_primary_of(answers: &ProbeAnswers<'_>, candidate: &PodName) 
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let own = probed_pods.iter().find(|probed| probed.name() == candidate.0)?.node()?;
     let master = own.master.as_deref()?;
-    let leads = |subject: &&ProbedPod<'_>| subject.node().is_some_and(|node| node.id == master);
-    probed_pods.iter().find(leads).map(|subject| subject.pod.name())
+    let is_master = |probed: &&ProbedPod<'_>| probed.node().is_some_and(|node| node.id == master);
+    probed_pods.iter().find(is_master).map(|probed| probed.pod.name())
 }
 
 impl<'a> Switchover<'a> {
     fn new(answers: &ProbeAnswers<'a>, request: &'a PromotionRequest<'a>) -> Result<Self, Objection> {
         let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-        let read = |place: &MemberServer| {
-            let found = probed_pods.iter().find(|one| one.name() == place.pod.name);
+        let read = |member: &MemberServer| {
+            let found = probed_pods.iter().find(|one| one.name() == member.pod.name);
             let server = found.map_or(Err("no pod"), |one| one.server.as_ref().map_err(String::as_str));
             server.cloned().map_err(str::to_owned)
         };
         let MemberAnswers { from, primary, candidate, siblings } = request.read_all(read)?;
-        Ok(Self { promoting: request, subjects: probed_pods, from, primary, candidate, siblings })
+        Ok(Self { request, probed_pods, from, primary, candidate, siblings })
     }
 
     fn promotion(&self) -> Promotion {
-        if is_cluster(&self.subjects) {
+        if is_cluster(&self.probed_pods) {
             return cluster_failover::promotion(self);
         }
-        if self.subjects.iter().any(|probed| probed.sentinel.is_some()) {
+        if self.probed_pods.iter().any(|probed| probed.sentinel.is_some()) {
             return sentinel_switchover::promotion(self);
         }
         failover_command::promotion(self)
     }
 
-    /// Returns the member at a place.
-    fn subject(&self, place: &MemberServer) -> Option<&ProbedPod<'a>> {
-        self.subjects.iter().find(|probed| probed.name() == place.pod.name)
+    /// Returns the probed pod of a member.
+    fn probed_pod(&self, member: &MemberServer) -> Option<&ProbedPod<'a>> {
+        self.probed_pods.iter().find(|probed| probed.name() == member.pod.name)
     }
 }

@@ -1,7 +1,7 @@
 # Promotes this replica and saves its role.
-case $(replication) in
+case $(replication_info) in
   *role:master*) ;;
-  *) order REPLICAOF NO ONE ;;
+  *) expect_ok REPLICAOF NO ONE ;;
 esac
-keep
+rewrite_config
 ok

@@ -1,3 +1,3 @@
 # Saves the configuration of this server.
-keep
+rewrite_config
 ok

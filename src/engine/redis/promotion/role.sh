@@ -1,3 +1,3 @@
 # Returns the role of this server.
-role=$(ask ROLE | head -n 1)
+role=$(cli ROLE | head -n 1)
 ok "$role"

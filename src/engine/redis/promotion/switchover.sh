@@ -1,14 +1,14 @@
 # Switches the master role to the replica that this master lists as $2:$3. Writes pause until the replica has caught up, at most
 # $4 ms; then the failover is cancelled. Disconnects clients: they find the new master through the Service.
-case $(replication) in
+case $(replication_info) in
   *role:master*) ;;
   *"master_host:$2"*) ok ;;
   *) failed "this server is not a master" ;;
 esac
-order FAILOVER TO "$2" "$3" TIMEOUT "$4"
-until=$(($(date +%s) + 50))
-while [ "$(date +%s)" -lt "$until" ]; do
-  info=$(replication)
+expect_ok FAILOVER TO "$2" "$3" TIMEOUT "$4"
+deadline=$(($(date +%s) + 50))
+while [ "$(date +%s)" -lt "$deadline" ]; do
+  info=$(replication_info)
   case $info in *master_failover_state:no-failover*) break ;; esac
   sleep 0.05
 done
@@ -17,6 +17,6 @@ case $info in
   *master_failover_state:no-failover*) failed "$2:$3 did not take over within $4 ms; this server is still the master" ;;
   *) unknown "the failover is still in progress" ;;
 esac
-ask CLIENT KILL TYPE normal SKIPME yes
-keep
+cli CLIENT KILL TYPE normal SKIPME yes
+rewrite_config
 ok

@@ -1,15 +1,15 @@
 # Connects to $2:$3 with the replication credentials of this server, and checks that its configuration can be saved.
-name=$(ask CONFIG GET masteruser | sed -n 2p)
-secret=$(ask CONFIG GET masterauth | sed -n 2p)
+name=$(cli CONFIG GET masteruser | sed -n 2p)
+secret=$(cli CONFIG GET masterauth | sed -n 2p)
 reply=$(
   unset REDISCLI_AUTH VALKEYCLI_AUTH
   if [ -n "$secret" ]; then export REDISCLI_AUTH="$secret" VALKEYCLI_AUTH="$secret"; fi
-  ask -h "$2" -p "$3" ${name:+--user "$name"} PING 2>&1
+  cli -h "$2" -p "$3" ${name:+--user "$name"} PING 2>&1
 ) || true
 # The reply is on the last line, after warnings.
 case $reply in
   *PONG) ;;
   *) failed "cannot connect to $2:$3 with the replication credentials (masterauth): $reply" ;;
 esac
-keep
+rewrite_config
 ok

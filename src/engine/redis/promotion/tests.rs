@@ -2,88 +2,88 @@
 
 use super::super::ENGINE;
 use super::super::tests::{NODE, REDIS, SHARD, answers, pods};
-use crate::engine::tests::printed;
+use crate::engine::tests::probe_stdout;
 use crate::engine::{
     Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
 };
 use crate::model::{Answer, ClaimTemplate, ContainerSpec, Known, Pod, PodName, ProbeOutput, Workload};
 use crate::plan::{Effect, EngineCheck, Pin, Step, Undo, Verdict};
 
-fn asked<T>(set: &str, outputs: &[ProbeOutput], use_it: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
+fn with_answers<T>(set: &str, outputs: &[ProbeOutput], f: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
     let pods = pods(set);
     let pods: Vec<&Pod> = pods.iter().collect();
     let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
     let topology = ENGINE.read(&Workload::default(), &pods, &outputs);
-    use_it(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
+    f(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
 }
 
-fn place(name: &str) -> MemberServer {
+fn member_server(name: &str) -> MemberServer {
     let pod = Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
     MemberServer { pod, container: "redis".into(), host: Some(format!("{name}.redis")) }
 }
 
-fn promotion_in(workload: &Workload, outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
-    promotion_by(workload, outputs, (from, OldPrimary::Healthy(place(from))), to)
+fn promotion_for_workload(workload: &Workload, outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
+    plan_promotion(workload, outputs, (from, OldPrimary::Healthy(member_server(from))), to)
 }
 
-fn promotion_by(workload: &Workload, outputs: &[ProbeOutput], from: (&str, OldPrimary), to: &str) -> Promotion {
+fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], from: (&str, OldPrimary), to: &str) -> Promotion {
     let (from, old_primary) = from;
     let set = from.split('-').next().expect("a set");
     let pods = pods(set);
     let others = pods.iter().map(|pod| pod.meta.name.as_str()).filter(|name| *name != from && *name != to);
     let request = PromotionRequest {
         workload,
-        candidate: place(to),
+        candidate: member_server(to),
         old_primary,
-        siblings: others.map(place).collect(),
+        siblings: others.map(member_server).collect(),
         max_lag_bytes: 0,
         path: SwitchoverPath::Auto,
         restart_is_safe: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
     };
-    asked(set, outputs, |answers| ENGINE.promotion(answers, &request))
+    with_answers(set, outputs, |answers| ENGINE.promotion(answers, &request))
 }
 
 fn promotion(outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
-    promotion_in(&Workload::default(), outputs, from, to)
+    promotion_for_workload(&Workload::default(), outputs, from, to)
 }
 
 /// The answers of the three servers. In the one of `pod`, `from` is replaced with `to`.
 fn changed(pod: &str, from: &str, to: &str) -> Vec<ProbeOutput> {
     let text = |name: &str| super::super::tests::text("healthy", name);
     assert!(text(pod).contains(from), "{pod} does not contain {from}");
-    let said = |name: &&str| if *name == pod { text(name).replace(from, to) } else { text(name) };
-    REDIS.iter().map(|name| printed(name, "redis", &said(name))).collect()
+    let output_of = |name: &&str| if *name == pod { text(name).replace(from, to) } else { text(name) };
+    REDIS.iter().map(|name| probe_stdout(name, "redis", &output_of(name))).collect()
 }
 
-fn against(promotion: &Promotion) -> Vec<(&'static str, &str)> {
+fn objections(promotion: &Promotion) -> Vec<(&'static str, &str)> {
     promotion.objections.iter().map(|one| (one.code, one.measured.as_str())).collect()
 }
 
-fn said(steps: &[Step]) -> Vec<String> {
+fn descriptions(steps: &[Step]) -> Vec<String> {
     steps.iter().map(|step| step.effect.to_string()).collect()
 }
 
 #[test]
 fn failover_command_switches_the_master_and_all_others_replicate_by_dns_name() {
     let promotion = promotion(&answers("healthy", &REDIS), "redis-0", "redis-1");
-    assert_eq!(against(&promotion), []);
-    let tries = [
+    assert_eq!(objections(&promotion), []);
+    let connection_tests = [
         "check that redis-0 can connect to redis-1 as its replica",
         "check that redis-1 can save its configuration (CONFIG REWRITE)",
     ];
-    assert_eq!(said(&promotion.before), tries);
-    assert_eq!(said(&promotion.promote), ["switch the master from redis-0 to redis-1 (FAILOVER)"]);
+    assert_eq!(descriptions(&promotion.before), connection_tests);
+    assert_eq!(descriptions(&promotion.promote), ["switch the master from redis-0 to redis-1 (FAILOVER)"]);
     let after = [
         "save the new role of redis-1 (CONFIG REWRITE)",
         "make redis-0 replicate from redis-1",
         "make redis-2 replicate from redis-1",
     ];
-    assert_eq!(said(&promotion.after), after);
+    assert_eq!(descriptions(&promotion.after), after);
     assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
-    let words = format!("{:?}", promotion.promote[0].effect);
-    assert!(words.contains("10.102.131.9"), "as the master lists it: {words}");
+    let description = format!("{:?}", promotion.promote[0].effect);
+    assert!(description.contains("10.102.131.9"), "as the master lists it: {description}");
     assert!(format!("{:?}", promotion.after[1].effect).contains("redis-1.redis"));
 }
 
@@ -102,9 +102,9 @@ fn unfit_candidates_are_refused_with_the_reason() {
     assert_eq!(codes("redis-0", "master_failover_state:no-failover", "x:y"), ["failover"]);
     assert_eq!(codes("redis-0", "10.102.131.9", "10.102.131.99"), ["notListed"]);
     assert_eq!(codes("redis-1", "slave_read_only:1", "slave_read_only:0"), ["writable"]);
-    let wants = "redis-1 requires 3 replicas for writes (min-replicas-to-write), and would have 2 replicas";
+    let expected = "redis-1 requires 3 replicas for writes (min-replicas-to-write), and would have 2 replicas";
     let few = one("redis-1", "min-replicas-to-write\n0", "min-replicas-to-write\n3");
-    assert_eq!(few, [("minReplicas", wants.to_owned())]);
+    assert_eq!(few, [("minReplicas", expected.to_owned())]);
 }
 
 #[test]
@@ -112,11 +112,11 @@ fn roles_set_by_environment_variables_are_refused() {
     let mut workload = Workload::default();
     let env_names = vec!["REDIS_REPLICATION_MODE".to_owned()];
     workload.template.containers = vec![ContainerSpec { name: "redis".into(), env_names, ..ContainerSpec::default() }];
-    let refused = promotion_in(&workload, &answers("healthy", &REDIS), "redis-0", "redis-1");
-    let says = "the pods start with fixed roles (environment variable REDIS_REPLICATION_MODE)";
-    assert_eq!(against(&refused), [("roleGiven", says)]);
-    let silent = promotion(&answers("healthy", &REDIS[..2]), "redis-0", "redis-1");
-    assert_eq!(against(&silent), [("silent", "redis-2 does not respond: not queried")]);
+    let refused = promotion_for_workload(&workload, &answers("healthy", &REDIS), "redis-0", "redis-1");
+    let expected = "the pods start with fixed roles (environment variable REDIS_REPLICATION_MODE)";
+    assert_eq!(objections(&refused), [("roleGiven", expected)]);
+    let unresponsive = promotion(&answers("healthy", &REDIS[..2]), "redis-0", "redis-1");
+    assert_eq!(objections(&unresponsive), [("silent", "redis-2 does not respond: not queried")]);
 }
 
 #[test]
@@ -128,70 +128,73 @@ fn a_missing_configuration_file_is_noted() {
 
 #[test]
 fn sentinels_promote_the_replica_that_they_were_made_to_prefer() {
-    let replacing = promotion(&answers("healthy", &NODE), "node-0", "node-1");
-    assert_eq!(against(&replacing), []);
-    assert_eq!(said(&replacing.before), ["make sentinels prefer node-1 (replica-priority 1)"]);
-    let words = "pause writes on node-0 while the sentinel of node-0 promotes node-1";
-    assert_eq!(said(&replacing.promote), [words]);
-    assert_eq!(said(&replacing.after), ["restore replica-priority 100 on node-1"]);
-    let Effect::Coordinate { waits, acts, .. } = &replacing.promote[0].effect else { panic!("no hand-over") };
+    let planned = promotion(&answers("healthy", &NODE), "node-0", "node-1");
+    assert_eq!(objections(&planned), []);
+    assert_eq!(descriptions(&planned.before), ["make sentinels prefer node-1 (replica-priority 1)"]);
+    let description = "pause writes on node-0 while the sentinel of node-0 promotes node-1";
+    assert_eq!(descriptions(&planned.promote), [description]);
+    assert_eq!(descriptions(&planned.after), ["restore replica-priority 100 on node-1"]);
+    let Effect::Coordinate { waiter: waits, trigger: acts, .. } = &planned.promote[0].effect else {
+        panic!("expected Coordinate")
+    };
     assert_eq!(waits.argv[4..], ["server", "node-1.node", "6379", "node-2.node", "6379"]);
     assert_eq!(
         (acts.container.as_str(), &acts.argv[4..]),
         ("sentinel", &["sentinel", "mymaster"].map(str::to_owned)[..])
     );
-    let said = |name: &str, from: &str, to: &str| {
-        let change = |output: ProbeOutput| {
-            let is_it = output.pod.as_str() == name && output.id == "redis";
-            if is_it {
-                printed(name, "redis", &super::super::tests::text("healthy", name).replace(from, to))
+    let refusals = |name: &str, from: &str, to: &str| {
+        let replace = |output: ProbeOutput| {
+            let matches = output.pod.as_str() == name && output.id == "redis";
+            if matches {
+                probe_stdout(name, "redis", &super::super::tests::text("healthy", name).replace(from, to))
             } else {
                 output
             }
         };
-        let outputs: Vec<ProbeOutput> = answers("healthy", &NODE).into_iter().map(change).collect();
+        let outputs: Vec<ProbeOutput> = answers("healthy", &NODE).into_iter().map(replace).collect();
         promotion(&outputs, "node-0", "node-1").objections.into_iter().map(|one| one.measured).collect::<Vec<_>>()
     };
-    assert_eq!(said("node-1", "slave_priority:100", "slave_priority:0"), ["replica-priority of node-1 is 0"]);
-    assert_eq!(said("node-2", "slave_priority:100", "slave_priority:1"), ["replica-priority of node-2 is 1"]);
-    let helpless = promotion(&answers("helpless", &NODE), "node-0", "node-1");
-    assert!(!helpless.objections.is_empty() && helpless.promote.is_empty(), "{:?}", helpless.objections);
+    assert_eq!(refusals("node-1", "slave_priority:100", "slave_priority:0"), ["replica-priority of node-1 is 0"]);
+    assert_eq!(refusals("node-2", "slave_priority:100", "slave_priority:1"), ["replica-priority of node-2 is 1"]);
+    let no_quorum = promotion(&answers("helpless", &NODE), "node-0", "node-1");
+    assert!(!no_quorum.objections.is_empty() && no_quorum.promote.is_empty(), "{:?}", no_quorum.objections);
 }
 
 #[test]
 fn a_cluster_replica_replaces_its_own_master() {
     let outputs = answers("healthy", &SHARD);
-    let pairs: Vec<(String, String)> = asked("shard", &outputs, |asked| {
-        let own = |name: &&str| Some(((*name).to_owned(), ENGINE.shard_primary_of(asked, &PodName::from(*name))?.0));
-        SHARD.iter().filter_map(own).collect()
+    let pairs: Vec<(String, String)> = with_answers("shard", &outputs, |probes| {
+        let master_of =
+            |name: &&str| Some(((*name).to_owned(), ENGINE.shard_primary_of(probes, &PodName::from(*name))?.0));
+        SHARD.iter().filter_map(master_of).collect()
     });
     assert_eq!(pairs.len(), 3, "{pairs:?}");
     let (to, from) = &pairs[0];
-    let taking = promotion(&outputs, from, to);
-    assert_eq!(against(&taking), []);
-    assert_eq!(said(&taking.promote), [format!("promote {to} (CLUSTER FAILOVER)")]);
-    assert_eq!(taking.promote[0].ensures.len(), 2, "the new master, and the old one as its replica");
-    assert!(taking.moves_clients && taking.before.is_empty() && taking.after.is_empty());
+    let planned = promotion(&outputs, from, to);
+    assert_eq!(objections(&planned), []);
+    assert_eq!(descriptions(&planned.promote), [format!("promote {to} (CLUSTER FAILOVER)")]);
+    assert_eq!(planned.promote[0].ensures.len(), 2, "the new master, and the old one as its replica");
+    assert!(planned.moves_clients && planned.before.is_empty() && planned.after.is_empty());
     // shard-5, the replica of another master, has died.
     let failing = promotion(&answers("failing", &SHARD[..5]), from, to);
-    assert_eq!(against(&failing), [("silent", "shard-5 does not respond: not queried")]);
+    assert_eq!(objections(&failing), [("silent", "shard-5 does not respond: not queried")]);
 }
 
 #[test]
 fn checks_of_a_switchover_are_judged_from_the_servers_answers() {
     let judge = |scene: &str, code, pod| {
         let check = EngineCheck::new(code, &[("pod", pod), ("master", "redis-0")], "");
-        asked("redis", &answers(scene, &REDIS), |asked| ENGINE.judge(&check, asked))
+        with_answers("redis", &answers(scene, &REDIS), |probes| ENGINE.judge(&check, probes))
     };
-    assert_eq!(judge("healthy", "leads", "redis-0"), Verdict::Holds);
-    assert_eq!(judge("healthy", "leads", "redis-1"), Verdict::not_yet("redis-1 is a replica"));
-    assert_eq!(judge("healthy", "follows-master", "redis-2"), Verdict::Holds);
+    assert_eq!(judge("healthy", "is-master", "redis-0"), Verdict::Holds);
+    assert_eq!(judge("healthy", "is-master", "redis-1"), Verdict::not_yet("redis-1 is a replica"));
+    assert_eq!(judge("healthy", "replicates-from", "redis-2"), Verdict::Holds);
     assert_eq!(
-        judge("healthy", "follows-master", "redis-0"),
+        judge("healthy", "replicates-from", "redis-0"),
         Verdict::broken("redis-0 is a master, although redis-0 is the master")
     );
-    assert!(matches!(judge("split", "leads", "redis-0"), Verdict::Broken { .. }));
-    assert!(matches!(judge("chained", "follows-master", "redis-1"), Verdict::NotYet { .. }));
+    assert!(matches!(judge("split", "is-master", "redis-0"), Verdict::Broken { .. }));
+    assert!(matches!(judge("chained", "replicates-from", "redis-1"), Verdict::NotYet { .. }));
 }
 
 /// A StatefulSet whose servers have their configuration files on PVCs.
@@ -217,40 +220,40 @@ fn failover(workload: &Workload, outputs: &[ProbeOutput], from: &str, to: &str) 
         node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
         node_ready: true,
     };
-    promotion_by(workload, outputs, (from, OldPrimary::Failed(failed)), to)
+    plan_promotion(workload, outputs, (from, OldPrimary::Failed(failed)), to)
 }
 
 const UP: &str = "master_link_status:up";
 const DOWN: &str = "master_link_status:down\r\nmaster_link_down_since_seconds:7";
 
 /// Answers of the replicas after the loss of their master. In the one of `pod`, `from` is replaced with `to`.
-fn orphans(pod: &str, from: &str, to: &str) -> Vec<ProbeOutput> {
-    let said = |name: &&str| {
+fn without_primary(pod: &str, from: &str, to: &str) -> Vec<ProbeOutput> {
+    let output_of = |name: &&str| {
         let text = super::super::tests::text("healthy", name).replace(UP, DOWN);
         assert!(*name != pod || text.contains(from), "{pod} does not contain {from}");
-        printed(name, "redis", &if *name == pod { text.replace(from, to) } else { text })
+        probe_stdout(name, "redis", &if *name == pod { text.replace(from, to) } else { text })
     };
-    REDIS[1..].iter().map(said).collect()
+    REDIS[1..].iter().map(output_of).collect()
 }
 
 #[test]
 fn a_failed_master_is_configured_to_start_as_a_replica() {
-    let planned = failover_in(&on_volumes(), &orphans("", "", ""));
-    assert_eq!(against(&planned), []);
-    let manner = "failover discards data that exists only on redis-0; its size is unknown; redis-1 has replicated up \
+    let planned = failover_in(&on_volumes(), &without_primary("", "", ""));
+    assert_eq!(objections(&planned), []);
+    let summary = "failover discards data that exists only on redis-0; its size is unknown; redis-1 has replicated up \
                   to offset 518, and lost its connection 7 s ago";
-    assert_eq!(planned.summary, manner);
-    let tries = [
+    assert_eq!(planned.summary, summary);
+    let connection_tests = [
         "check that redis-2 can connect to redis-1 as its replica",
         "check that redis-1 can save its configuration (CONFIG REWRITE)",
     ];
-    assert_eq!(said(&planned.before), tries);
+    assert_eq!(descriptions(&planned.before), connection_tests);
     assert!(planned.fence.is_empty(), "the planner fences");
-    assert_eq!(said(&planned.promote), ["promote redis-1 (REPLICAOF NO ONE)"]);
+    assert_eq!(descriptions(&planned.promote), ["promote redis-1 (REPLICAOF NO ONE)"]);
     let needs: Vec<String> = planned.promote[0].requires.iter().map(ToString::to_string).collect();
     assert_eq!(needs, ["no replica is connected to redis-0, and none is ahead of redis-1"]);
     assert!(matches!(planned.promote[0].undo, Undo::PointOfNoReturn { .. }));
-    assert_eq!(said(&planned.after), ["make redis-2 replicate from redis-1"]);
+    assert_eq!(descriptions(&planned.after), ["make redis-2 replicate from redis-1"]);
     let failover = planned.failover.expect("a failover");
     assert_eq!(failover.loss.bytes, Known::unknown("the last replication offset of redis-0 is unknown"));
     let rejoin = failover.rejoin.expect("a helper");
@@ -267,16 +270,16 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
     let mut elsewhere = on_volumes();
     elsewhere.template.containers[0].mounts.push(("config".to_owned(), "/data/redis.conf".to_owned()));
     for (workload, outputs) in [
-        (&elsewhere, orphans("", "", "")),
-        (&on_volumes(), orphans("redis-1", "config_file:/data/redis.conf", "config_file:")),
-        (&on_volumes(), orphans("redis-2", "config_file:/data/redis.conf", "config_file:/data/2.conf")),
+        (&elsewhere, without_primary("", "", "")),
+        (&on_volumes(), without_primary("redis-1", "config_file:/data/redis.conf", "config_file:")),
+        (&on_volumes(), without_primary("redis-2", "config_file:/data/redis.conf", "config_file:/data/2.conf")),
     ] {
         let planned = failover_in(workload, &outputs);
-        assert_eq!(against(&planned), []);
+        assert_eq!(objections(&planned), []);
         assert!(planned.failover.is_some_and(|failover| failover.rejoin.is_none()));
-        let turn = planned.demote_on_return.expect("a step");
-        assert_eq!(turn.effect.to_string(), "make redis-0 replicate from redis-1 as soon as it responds");
-        let Effect::Poll { pod, argv, .. } = &turn.effect else { panic!("waits for it") };
+        let demote = planned.demote_on_return.expect("a step");
+        assert_eq!(demote.effect.to_string(), "make redis-0 replicate from redis-1 as soon as it responds");
+        let Effect::Poll { pod, argv, .. } = &demote.effect else { panic!("expected Poll") };
         assert_eq!(
             (pod.name.as_str(), &argv[5..]),
             ("redis-1", &["redis-0.redis", "6379", "redis-1.redis", "6379"].map(str::to_owned)[..])
@@ -292,48 +295,49 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
         objections.into_iter().map(|one| one.code).collect::<Vec<_>>()
     };
     assert_eq!(codes(&answers("healthy", &REDIS[1..])), ["alive", "alive"]);
-    assert_eq!(codes(&orphans("redis-2", "slave_repl_offset:518", "slave_repl_offset:519")), ["behind"]);
-    assert_eq!(codes(&orphans("redis-1", "slave_repl_offset:518", "slave_repl_offset:519")), [] as [&str; 0]);
-    assert_eq!(codes(&orphans("redis-1", "slave_repl_offset:518", "slave_repl_offset:1")), ["position"]);
-    assert_eq!(codes(&orphans("redis-2", "master_replid:3a", "master_replid:3b")), ["position"]);
-    assert_eq!(codes(&orphans("redis-2", "master_host:redis-0", "master_host:redis-1")), ["chained"]);
-    assert_eq!(codes(&orphans("redis-2", "sync_in_progress:0", "sync_in_progress:1")), ["notReplicating"]);
-    assert_eq!(codes(&orphans("redis-1", "slave_read_only:1", "slave_read_only:0")), ["writable"]);
+    assert_eq!(codes(&without_primary("redis-2", "slave_repl_offset:518", "slave_repl_offset:519")), ["behind"]);
+    assert_eq!(codes(&without_primary("redis-1", "slave_repl_offset:518", "slave_repl_offset:519")), [] as [&str; 0]);
+    assert_eq!(codes(&without_primary("redis-1", "slave_repl_offset:518", "slave_repl_offset:1")), ["position"]);
+    assert_eq!(codes(&without_primary("redis-2", "master_replid:3a", "master_replid:3b")), ["position"]);
+    assert_eq!(codes(&without_primary("redis-2", "master_host:redis-0", "master_host:redis-1")), ["chained"]);
+    assert_eq!(codes(&without_primary("redis-2", "sync_in_progress:0", "sync_in_progress:1")), ["notReplicating"]);
+    assert_eq!(codes(&without_primary("redis-1", "slave_read_only:1", "slave_read_only:0")), ["writable"]);
     let three = "min-replicas-to-write\n3";
-    assert_eq!(codes(&orphans("redis-1", "min-replicas-to-write\n0", three)), ["minReplicas"]);
-    let two = orphans("redis-1", "min-replicas-to-write\n0", "min-replicas-to-write\n2");
+    assert_eq!(codes(&without_primary("redis-1", "min-replicas-to-write\n0", three)), ["minReplicas"]);
+    let two = without_primary("redis-1", "min-replicas-to-write\n0", "min-replicas-to-write\n2");
     let notes = failover_in(&on_volumes(), &two).notes;
     assert!(notes[1].starts_with("redis-1 refuses writes until redis-0 replicates from it"), "{notes:?}");
-    assert_eq!(codes(&orphans("", "", "")[..1]), ["silent"]);
+    assert_eq!(codes(&without_primary("", "", "")[..1]), ["silent"]);
 }
 
 #[test]
 fn a_failover_waits_until_no_replica_is_connected_and_none_is_ahead() {
     let judge = |outputs: &[ProbeOutput]| {
-        let check = EngineCheck::new("furthest", &[("pod", "redis-1"), ("from", "redis-0")], "");
-        asked("redis", outputs, |answers| ENGINE.judge(&check, answers))
+        let check = EngineCheck::new("most-advanced", &[("pod", "redis-1"), ("from", "redis-0")], "");
+        with_answers("redis", outputs, |answers| ENGINE.judge(&check, answers))
     };
-    assert_eq!(judge(&orphans("", "", "")), Verdict::Holds);
-    let receiving = judge(&orphans("redis-2", "master_link_status:down", "master_link_status:up"));
+    assert_eq!(judge(&without_primary("", "", "")), Verdict::Holds);
+    let receiving = judge(&without_primary("redis-2", "master_link_status:down", "master_link_status:up"));
     assert_eq!(receiving, Verdict::not_yet("redis-2 is still connected to redis-0"));
-    let more = judge(&orphans("redis-2", "slave_repl_offset:518", "slave_repl_offset:600"));
+    let more = judge(&without_primary("redis-2", "slave_repl_offset:518", "slave_repl_offset:600"));
     assert_eq!(more, Verdict::broken("redis-2 is ahead of redis-1: promote redis-2 instead"));
-    let other = judge(&orphans("redis-2", "master_replid:3a", "master_replid:3b"));
+    let other = judge(&without_primary("redis-2", "master_replid:3a", "master_replid:3b"));
     assert_eq!(other, Verdict::broken("redis-2 and redis-1 have different replication IDs"));
-    let master = judge(&orphans("redis-1", "role:slave", "role:master"));
+    let master = judge(&without_primary("redis-1", "role:slave", "role:master"));
     assert_eq!(master, Verdict::broken("redis-1 is a master already"));
-    assert!(matches!(judge(&orphans("", "", "")[..1]), Verdict::Unknown { .. }));
+    assert!(matches!(judge(&without_primary("", "", "")[..1]), Verdict::Unknown { .. }));
 }
 
 /// Answers after the loss of node-0, whose sentinel still responds. In the one of `sentinel`, `from` is replaced with `to`.
 fn masterless(sentinel: &str, from: &str, to: &str) -> Vec<ProbeOutput> {
-    let said = |name: &str| {
+    let output_of = |name: &str| {
         let text = super::super::tests::text("healthy", &format!("{name}.sentinel"));
         assert!(name != sentinel || text.contains(from), "{name} does not contain {from}");
-        printed(name, "redis-sentinel", &if name == sentinel { text.replace(from, to) } else { text })
+        probe_stdout(name, "redis-sentinel", &if name == sentinel { text.replace(from, to) } else { text })
     };
-    let server = |name: &&str| printed(name, "redis", &super::super::tests::text("healthy", name).replace(UP, DOWN));
-    NODE[1..].iter().map(server).chain(NODE.iter().map(|name| said(name))).collect()
+    let server =
+        |name: &&str| probe_stdout(name, "redis", &super::super::tests::text("healthy", name).replace(UP, DOWN));
+    NODE[1..].iter().map(server).chain(NODE.iter().map(|name| output_of(name))).collect()
 }
 
 #[test]
@@ -342,23 +346,23 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
         let objections = failover(&Workload::default(), outputs, "node-0", "node-1").objections;
         objections.into_iter().map(|one| one.code).collect::<Vec<_>>()
     };
-    let telling = failover(&Workload::default(), &masterless("node-1", "quorum\n2", "quorum\n4"), "node-0", "node-1");
-    assert_eq!(against(&telling), []);
-    assert_eq!(said(&telling.before), ["make the sentinel of node-1 prefer node-1 (replica-priority 1)"]);
-    assert_eq!(said(&telling.promote), ["make the sentinel of node-1 promote node-1 (SENTINEL FAILOVER)"]);
-    let Effect::Command { container, argv, .. } = &telling.promote[0].effect else { panic!("no command") };
+    let planned = failover(&Workload::default(), &masterless("node-1", "quorum\n2", "quorum\n4"), "node-0", "node-1");
+    assert_eq!(objections(&planned), []);
+    assert_eq!(descriptions(&planned.before), ["make the sentinel of node-1 prefer node-1 (replica-priority 1)"]);
+    assert_eq!(descriptions(&planned.promote), ["make the sentinel of node-1 promote node-1 (SENTINEL FAILOVER)"]);
+    let Effect::Command { container, argv, .. } = &planned.promote[0].effect else { panic!("no command") };
     assert_eq!((container.as_str(), &argv[4..]), ("sentinel", &["sentinel", "mymaster"].map(str::to_owned)[..]));
-    assert_eq!(said(&telling.after), ["restore replica-priority 100 on node-1"]);
-    assert_eq!(telling.rejoins_when.map(|check| check.to_string()).as_deref(), Some("node-0 replicates from node-1"));
-    assert!(telling.demote_on_return.is_none() && telling.failover.is_some_and(|failover| failover.rejoin.is_none()));
+    assert_eq!(descriptions(&planned.after), ["restore replica-priority 100 on node-1"]);
+    assert_eq!(planned.rejoins_when.map(|check| check.to_string()).as_deref(), Some("node-0 replicates from node-1"));
+    assert!(planned.demote_on_return.is_none() && planned.failover.is_some_and(|failover| failover.rejoin.is_none()));
     assert_eq!(codes(&masterless("node-2", "flags\nmaster", "flags\nmaster,failover_in_progress")), ["failover"]);
     assert_eq!(codes(&masterless("node-2", "node-0.node", "node-9.node")), ["sentinel"]);
-    let mut silent = masterless("", "", "")[..2].to_vec();
-    silent.extend(NODE.map(|name| printed(name, "redis-sentinel", "")));
-    assert_eq!(codes(&silent), ["sentinel"], "no sentinel responds");
+    let mut unresponsive = masterless("", "", "")[..2].to_vec();
+    unresponsive.extend(NODE.map(|name| probe_stdout(name, "redis-sentinel", "")));
+    assert_eq!(codes(&unresponsive), ["sentinel"], "no sentinel responds");
     assert_eq!(codes(&answers("healthy", &NODE)[1..]), ["alive", "alive"]);
-    let check = EngineCheck::new("watched", &[("pod", "node-1"), ("sentinel", "node-2")], "");
-    let judge = |outputs: &[ProbeOutput]| asked("node", outputs, |asked| ENGINE.judge(&check, asked));
+    let check = EngineCheck::new("reported-as-master", &[("pod", "node-1"), ("sentinel", "node-2")], "");
+    let judge = |outputs: &[ProbeOutput]| with_answers("node", outputs, |probes| ENGINE.judge(&check, probes));
     let not_yet = Verdict::not_yet("the sentinel of node-2 reports node-0.node as the master");
     assert_eq!(judge(&masterless("", "", "")), not_yet);
     assert_eq!(
@@ -371,33 +375,34 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
 #[test]
 fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     let healthy = answers("healthy", &SHARD);
-    let own = |name: &str| asked("shard", &healthy, |asked| ENGINE.shard_primary_of(asked, &PodName::from(name)));
-    let pairs: Vec<(&str, PodName)> = SHARD.iter().filter_map(|name| Some((*name, own(name)?))).collect();
+    let master_of =
+        |name: &str| with_answers("shard", &healthy, |probes| ENGINE.shard_primary_of(probes, &PodName::from(name)));
+    let pairs: Vec<(&str, PodName)> = SHARD.iter().filter_map(|name| Some((*name, master_of(name)?))).collect();
     let (to, from) = (pairs[0].0, pairs[0].1.as_str());
     let (other, _) = pairs[1];
     let at = pods("shard").into_iter().find(|pod| pod.meta.name == from).and_then(|pod| pod.ip).expect("an address");
     let line = format!("{at}:6379@16379 master -");
     let failing = |up: &str, away: &[&str]| -> Vec<ProbeOutput> {
-        let said = |name: &&&str| {
+        let output_of = |name: &&&str| {
             let text = super::super::tests::text("healthy", name);
             assert!(text.contains(&line), "{name} does not list {from}");
             let text = text.replace(&line, &format!("{at}:6379@16379 master,fail -"));
-            printed(name, "redis", &if **name == to { text.replace(UP, up) } else { text })
+            probe_stdout(name, "redis", &if **name == to { text.replace(UP, up) } else { text })
         };
-        SHARD.iter().filter(|name| **name != from && !away.contains(name)).map(|name| said(&name)).collect()
+        SHARD.iter().filter(|name| **name != from && !away.contains(name)).map(|name| output_of(&name)).collect()
     };
     let codes = |outputs: &[ProbeOutput], to: &str| {
         let objections = failover(&Workload::default(), outputs, from, to).objections;
         objections.into_iter().map(|one| one.code).collect::<Vec<_>>()
     };
-    let forcing = failover(&Workload::default(), &failing(DOWN, &[]), from, to);
-    assert_eq!(against(&forcing), []);
-    assert_eq!(said(&forcing.promote), [format!("promote {to} (CLUSTER FAILOVER FORCE)")]);
-    let Effect::Command { argv, .. } = &forcing.promote[0].effect else { panic!("no command") };
+    let planned = failover(&Workload::default(), &failing(DOWN, &[]), from, to);
+    assert_eq!(objections(&planned), []);
+    assert_eq!(descriptions(&planned.promote), [format!("promote {to} (CLUSTER FAILOVER FORCE)")]);
+    let Effect::Command { argv, .. } = &planned.promote[0].effect else { panic!("no command") };
     assert_eq!(argv[4..], ["server", "FORCE"]);
-    let returns = forcing.rejoins_when.map(|check| check.to_string());
+    let returns = planned.rejoins_when.map(|check| check.to_string());
     assert_eq!(returns, Some(format!("{from} replicates from {to}")));
-    assert!(forcing.moves_clients && forcing.before.is_empty() && forcing.after.is_empty());
+    assert!(planned.moves_clients && planned.before.is_empty() && planned.after.is_empty());
     assert_eq!(codes(&failing(UP, &[]), to), ["alive"]);
     assert_eq!(codes(&failing(DOWN, &[]), other), ["otherMaster"]);
     assert_eq!(codes(&failing(DOWN, &["shard-5"]), to), ["silent"]);
@@ -407,9 +412,9 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
         *stdout = stdout.replace(" master - ", " master,fail - ");
     }
     assert_eq!(codes(&alone, to), ["majority"]);
-    let words = asked("shard", &alone, |asked| ENGINE.quorum_loss_hint(asked));
-    assert!(words.is_some_and(|words| words.contains("CLUSTER FAILOVER TAKEOVER")));
-    let check = EngineCheck::new("furthest", &[("pod", to), ("from", from)], "");
-    let judged = asked("shard", &failing(DOWN, &[]), |asked| ENGINE.judge(&check, asked));
+    let description = with_answers("shard", &alone, |probes| ENGINE.quorum_loss_hint(probes));
+    assert!(description.is_some_and(|description| description.contains("CLUSTER FAILOVER TAKEOVER")));
+    let check = EngineCheck::new("most-advanced", &[("pod", to), ("from", from)], "");
+    let judged = with_answers("shard", &failing(DOWN, &[]), |probes| ENGINE.judge(&check, probes));
     assert_eq!(judged, Verdict::Holds, "replicas of other masters have links");
 }

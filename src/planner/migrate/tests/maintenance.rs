@@ -1,7 +1,7 @@
 //! Members whose engine needs steps before and after their downtime.
 
 use super::reattach::network;
-use super::{situation, stages, wanted, world};
+use super::{default_request, situation, stages, world};
 use crate::analyze::tests::build::World;
 use crate::engine;
 use crate::model::{Answer, ProbeOutput};
@@ -16,7 +16,7 @@ const ANSWERS: [&str; 3] = [
 ];
 
 /// Plans the migration of the last of three OpenSearch nodes, with recorded answers.
-fn planned(mut world: World) -> Plan {
+fn plan_migration(mut world: World) -> Plan {
     let answers = ANSWERS.iter().enumerate().map(|(ordinal, text)| {
         let pod = world.snapshot.pods.iter().find(|pod| pod.meta.name == format!("db-{ordinal}")).expect("a pod");
         ProbeOutput {
@@ -31,21 +31,21 @@ fn planned(mut world: World) -> Plan {
     let engine = engine::by_name("elasticsearch").expect("an engine");
     let situation = Situation { engine, container: Some("search"), ..situation(&world) };
     let id = RunId("20261121-093015-001".to_owned());
-    migrate(&situation, &"db-2".into(), &wanted(), id, world.snapshot.taken_at).expect("a plan")
+    migrate(&situation, &"db-2".into(), &default_request(), id, world.snapshot.taken_at).expect("a plan")
 }
 
-fn words(checks: &[Check]) -> Vec<String> {
+fn describe_checks(checks: &[Check]) -> Vec<String> {
     checks.iter().map(ToString::to_string).collect()
 }
 
-fn undone(step: &Step) -> Vec<String> {
+fn describe_undo(step: &Step) -> Vec<String> {
     let Undo::Reverse(undo) = &step.undo else { panic!("{:?}", step.undo) };
-    words(&undo.ensures)
+    describe_checks(&undo.ensures)
 }
 
 #[test]
 fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
-    let plan = planned(world(|_| ()));
+    let plan = plan_migration(world(|_| ()));
     let all: Vec<_> = "Protect Prepare Copy disable cordon BlockNode \
         evict Finish Reserve Swap UnblockNode Finalize wait enable"
         .split(' ')
@@ -54,25 +54,25 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     let pause = plan.write_pause.expect("a pause");
     assert_eq!((pause.first, pause.last), (6, 12), "it rejoins before its pod is ready");
     let takes_part = ["db-2 has rejoined the cluster"];
-    assert_eq!(words(&plan.steps[12].ensures), takes_part);
+    assert_eq!(describe_checks(&plan.steps[12].ensures), takes_part);
     assert_eq!(
-        words(&plan.steps[13].ensures),
+        describe_checks(&plan.steps[13].ensures),
         ["allocation of replicas is enabled", "cluster health is green", "db-2 is ready on node-4", "3 pods are ready"]
     );
     // The undo in its order: the member returns to its node, rejoins, and then the setting is restored.
-    assert_eq!(undone(&plan.steps[4]), takes_part);
+    assert_eq!(describe_undo(&plan.steps[4]), takes_part);
     assert_eq!(
-        undone(&plan.steps[3]),
+        describe_undo(&plan.steps[3]),
         ["allocation of replicas is enabled", "cluster health is green", "3 pods are ready"]
     );
 }
 
 #[test]
 fn allocation_is_enabled_again_if_nothing_is_copied() {
-    let plan = planned(network(|_| ()));
+    let plan = plan_migration(network(|_| ()));
     assert_eq!(stages(&plan), ["disable", "cordon", "evict", "wait", "enable"]);
-    assert_eq!(words(&plan.steps[3].ensures), ["spec.replicas is 3", "db-2 has rejoined the cluster"]);
-    let last = words(&plan.steps[4].ensures);
+    assert_eq!(describe_checks(&plan.steps[3].ensures), ["spec.replicas is 3", "db-2 has rejoined the cluster"]);
+    let last = describe_checks(&plan.steps[4].ensures);
     assert_eq!(
         last[2..],
         [

@@ -7,7 +7,7 @@ mod reattached;
 mod rebuild;
 
 use super::{Migrate, Strategy, finish, migrate};
-use crate::analyze::tests::build::{Change, GIB, World, mk_budget, mk_node, mk_pod, mk_volume};
+use crate::analyze::tests::build::{Change, GIB, World, mk_node, mk_pdb, mk_pod, mk_volume};
 use crate::engine;
 use crate::model::{
     EphemeralKind, EphemeralVolume, NodeName, OwnerReference, PodName, RETAINED_LABEL, Resource, StorageClass, Taint,
@@ -30,14 +30,14 @@ fn world(change: impl FnOnce(&mut World)) -> World {
     })
 }
 
-fn wanted() -> Migrate {
+fn default_request() -> Migrate {
     Migrate {
         to: None,
         strategy: Strategy::Auto,
         allowed: Vec::new(),
         interactive: true,
         max_downtime_seconds: 60,
-        evict_limit: None,
+        evict_timeout: None,
         image: None,
         bytes_per_second: None,
         verify_all: false,
@@ -56,14 +56,14 @@ fn situation(world: &World) -> Situation<'_> {
     }
 }
 
-fn planned(world: &World, member: &str, wanted: &Migrate) -> Result<Plan, Refusal> {
+fn plan_migration(world: &World, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
     let id = RunId("20261121-093015-001".to_owned());
-    migrate(&situation(world), &PodName(member.to_owned()), wanted, id, world.snapshot.taken_at)
+    migrate(&situation(world), &PodName(member.to_owned()), request, id, world.snapshot.taken_at)
 }
 
 /// The codes of the reasons not to migrate db-2.
-fn against(change: impl FnOnce(&mut World)) -> Vec<&'static str> {
-    match planned(&world(change), "db-2", &wanted()) {
+fn refusal_reasons(change: impl FnOnce(&mut World)) -> Vec<&'static str> {
+    match plan_migration(&world(change), "db-2", &default_request()) {
         Ok(_) => Vec::new(),
         Err(refusal) => refusal.objections.iter().map(|one| one.code).collect(),
     }
@@ -79,7 +79,7 @@ fn stages(plan: &Plan) -> Vec<String> {
 
 #[test]
 fn a_replica_goes_to_the_node_with_the_fewest_members() {
-    let plan = planned(&world(|_| ()), "db-2", &wanted()).unwrap();
+    let plan = plan_migration(&world(|_| ()), "db-2", &default_request()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
     let all: Vec<_> = "Protect Prepare Copy cordon BlockNode \
         evict Finish Reserve Swap UnblockNode Finalize wait"
@@ -103,20 +103,20 @@ fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
             more(world);
         })
     };
-    let refusal = planned(&unwell(|_| ()), "db-2", &wanted()).unwrap_err();
-    let said: Vec<_> = refusal.objections.iter().map(|one| (one.code, one.allow)).collect();
-    assert_eq!(said, [("notReady", Some("not-ready"))]);
-    let allowed = Migrate { allowed: vec!["not-ready".to_owned()], ..wanted() };
-    let plan = planned(&unwell(|_| ()), "db-2", &allowed).unwrap();
+    let refusal = plan_migration(&unwell(|_| ()), "db-2", &default_request()).unwrap_err();
+    let codes: Vec<_> = refusal.objections.iter().map(|one| (one.code, one.allow)).collect();
+    assert_eq!(codes, [("notReady", Some("not-ready"))]);
+    let allowed = Migrate { allowed: vec!["not-ready".to_owned()], ..default_request() };
+    let plan = plan_migration(&unwell(|_| ()), "db-2", &allowed).unwrap();
     let Undo::Reverse(uncordon) = &plan.steps[3].undo else { panic!("{:?}", plan.steps[3]) };
     assert_eq!(uncordon.ensures, [], "the undo does not wait for a member that was not ready");
-    let refusal = planned(&unwell(|world| world.snapshot.budgets.push(mk_budget("second", 1))), "db-2", &allowed);
+    let refusal = plan_migration(&unwell(|world| world.snapshot.pdbs.push(mk_pdb("second", 1))), "db-2", &allowed);
     assert_eq!(refusal.unwrap_err().objections[0].code, "budget", "all other checks still apply");
 }
 
 #[test]
 fn a_node_that_was_cordoned_before_still_accepts_the_member_on_undo() {
-    let plan = planned(&world(|world| world.node(2).unschedulable = true), "db-2", &wanted()).unwrap();
+    let plan = plan_migration(&world(|world| world.node(2).unschedulable = true), "db-2", &default_request()).unwrap();
     assert!(!stages(&plan).contains(&"cordon".to_owned()));
     let evict = plan.steps.iter().find(|step| matches!(step.effect, Effect::Evict { .. })).unwrap();
     let Undo::Reverse(back) = &evict.undo else { panic!("{:?}", evict.undo) };
@@ -125,7 +125,11 @@ fn a_node_that_was_cordoned_before_still_accepts_the_member_on_undo() {
 
 #[test]
 fn the_new_volume_has_the_largest_of_all_requested_sizes() {
-    let plan = planned(&world(|world| world.set().claim_templates[0].size_bytes = Some(30 * GIB)), "db-2", &wanted());
+    let plan = plan_migration(
+        &world(|world| world.set().claim_templates[0].size_bytes = Some(30 * GIB)),
+        "db-2",
+        &default_request(),
+    );
     let plan = plan.unwrap();
     let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
     assert_eq!(relocation.claims[0].bytes, 30 * GIB);
@@ -157,8 +161,8 @@ fn each_reason_to_refuse_has_its_code() {
             let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
             world.set().template.ephemeral_volumes = vec![volume];
         }),
-        ("budget", |world| world.snapshot.budgets.push(mk_budget("second", 1))),
-        ("unsafe", |world| world.snapshot.budgets[0].disruptions_allowed = 0),
+        ("budget", |world| world.snapshot.pdbs.push(mk_pdb("second", 1))),
+        ("unsafe", |world| world.snapshot.pdbs[0].disruptions_allowed = 0),
         ("unsafe", |world| world.not_ready(1)),
         ("source", |world| world.node_down(2)),
         ("shared", |world| {
@@ -181,17 +185,17 @@ fn each_reason_to_refuse_has_its_code() {
         }),
     ];
     for (code, change) in cases {
-        let found = against(change);
+        let found = refusal_reasons(change);
         assert!(found.contains(&code), "{code}, not {found:?}");
     }
-    assert_eq!(against(|_| ()), [""; 0], "none of them in a healthy cluster");
+    assert_eq!(refusal_reasons(|_| ()), [""; 0], "none of them in a healthy cluster");
 }
 
 #[test]
 fn a_target_node_that_cannot_run_the_member_is_refused() {
     let to = |node: &str, change: fn(&mut World)| {
-        let wanted = Migrate { to: Some(NodeName(node.to_owned())), ..wanted() };
-        let refusal = planned(&world(change), "db-2", &wanted).unwrap_err();
+        let request = Migrate { to: Some(NodeName(node.to_owned())), ..default_request() };
+        let refusal = plan_migration(&world(change), "db-2", &request).unwrap_err();
         refusal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect::<Vec<_>>().join("; ")
     };
     assert_eq!(to("node-3", |_| ()), "target: db-2 is already on node-3");
@@ -209,12 +213,12 @@ fn a_target_node_that_cannot_run_the_member_is_refused() {
 
 #[test]
 fn a_primary_is_migrated_only_with_an_override() {
-    let refusal = planned(&world(|_| ()), "db-0", &wanted()).unwrap_err();
+    let refusal = plan_migration(&world(|_| ()), "db-0", &default_request()).unwrap_err();
     let objection = &refusal.objections[0];
     assert_eq!((objection.code, objection.allow), ("unsafe", Some("downtime")));
-    assert!(objection.way_out.as_deref().unwrap_or_default().contains("promote"), "{objection:?}");
-    let allowed = Migrate { allowed: vec!["downtime".to_owned()], ..wanted() };
-    assert!(planned(&world(|_| ()), "db-0", &allowed).is_ok());
+    assert!(objection.hint.as_deref().unwrap_or_default().contains("promote"), "{objection:?}");
+    let allowed = Migrate { allowed: vec!["downtime".to_owned()], ..default_request() };
+    assert!(plan_migration(&world(|_| ()), "db-0", &allowed).is_ok());
 }
 
 #[test]
@@ -225,11 +229,11 @@ fn an_unknown_role_can_be_overridden_only_without_a_known_engine() {
             world.engine = engine;
         })
     };
-    let word = |engine| planned(&unknown(engine), "db-2", &wanted()).unwrap_err().objections[0].allow;
+    let word = |engine| plan_migration(&unknown(engine), "db-2", &default_request()).unwrap_err().objections[0].allow;
     assert_eq!(word("generic"), Some("unknown-role"));
     assert_eq!(word("postgres"), None, "its role must be determined");
-    let allowed = Migrate { allowed: vec!["unknown-role".to_owned()], ..wanted() };
-    assert!(planned(&unknown("generic"), "db-2", &allowed).is_ok());
+    let allowed = Migrate { allowed: vec!["unknown-role".to_owned()], ..default_request() };
+    assert!(plan_migration(&unknown("generic"), "db-2", &allowed).is_ok());
 }
 
 #[test]
@@ -274,11 +278,11 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
 #[test]
 fn once_scheduled_with_its_new_volumes_a_member_can_be_resumed_but_not_undone() {
     let mut world = world(|_| ());
-    let (plan, now) = (planned(&world, "db-2", &wanted()).expect("a plan"), world.snapshot.taken_at);
+    let (plan, now) = (plan_migration(&world, "db-2", &default_request()).expect("a plan"), world.snapshot.taken_at);
     let Goal::Migrate { to, .. } = plan.goal.clone() else { panic!("{:?}", plan.goal) };
     let swaps = |effect: &Effect| matches!(effect, Effect::Relocate { stage: Stage::Swap, .. });
     let swap = plan.steps.iter().position(|step| swaps(&step.effect)).expect("a swap");
-    let entry = |what| JournalEntry { at: now, who: String::new(), what };
+    let entry = |what| JournalEntry { at: now, author: String::new(), event: what };
     let entries = vec![entry(JournalEvent::Opened), entry(JournalEvent::Began { step: swap })];
     let back = undo(&Run { plan: plan.clone(), entries }, RunId("20261121-093016-001".to_owned()), now);
     let mut is_allowed = |node: Option<NodeName>| {

@@ -1,8 +1,8 @@
 //! Members whose node is off and whose volumes are reattached: reasons to refuse the out-of-service taint, the plan, and the cleanup.
 
-use super::reattach::{against, network, planned, said, to};
-use super::{situation, stages, wanted, world};
-use crate::analyze::tests::build::{Change, World, ago, condition, labels, meta, mk_budget};
+use super::reattach::{network, objection_messages, plan_migration, refusal_reasons, to};
+use super::{default_request, situation, stages, world};
+use crate::analyze::tests::build::{Change, World, ago, condition, labels, meta, mk_pdb};
 use crate::model::{
     Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OwnerReference, Resource,
     StrandedPod, Taint, Toleration,
@@ -17,7 +17,7 @@ fn neighbour(namespace: &str, name: &str) -> StrandedPod {
 }
 
 /// A cluster whose volumes are reattached, in which the node of db-2 is down and has sent no heartbeat for 95 s.
-fn dark(change: impl FnOnce(&mut World)) -> World {
+fn world_with_node_off(change: impl FnOnce(&mut World)) -> World {
     network(|world| {
         world.node_down(2);
         world.not_ready(2);
@@ -26,25 +26,26 @@ fn dark(change: impl FnOnce(&mut World)) -> World {
     })
 }
 
-fn declared(world: &mut World) {
+fn add_taint(world: &mut World) {
     let [key, value, effect] = [OUT_OF_SERVICE_TAINT, "nodeshutdown", "NoExecute"].map(str::to_owned);
     world.node(2).taints.push(Taint { key, value, effect });
 }
 
 /// Adds the out-of-service taint for db-2, as a run does.
-fn declared_by_us(world: &mut World) {
-    declared(world);
+fn add_taint_for_member(world: &mut World) {
+    add_taint(world);
     let [namespace, pod] = OUT_OF_SERVICE_LABELS;
     world.node(2).meta.labels.extend(labels(&[(namespace, "shop"), (pod, "db-2")]));
 }
 
 fn plan(world: &World) -> Plan {
-    planned(world, "db-2", &wanted()).unwrap_or_else(|refusal| panic!("{:?}", said(&refusal)))
+    plan_migration(world, "db-2", &default_request())
+        .unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)))
 }
 
 #[test]
 fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
-    let plan = plan(&dark(|_| ()));
+    let plan = plan(&world_with_node_off(|_| ()));
     assert_eq!(stages(&plan), ["taint", "wait"], "nobody is evicted, and nothing is cordoned");
     assert_eq!(plan.goal.to_string(), "migrate db-2 off node-3");
     let typed: Vec<&str> = plan.confirmations.iter().map(|one| one.word.as_str()).collect();
@@ -61,20 +62,24 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
     let Check::Reattached { from, volumes, .. } = &plan.steps[1].ensures[0] else { panic!("{plan:?}") };
     assert_eq!((from.name.as_str(), volumes[0].name.as_str()), ("node-3", "pv-2"));
     let notes = plan.notes.join("; ");
-    for words in ["node-3 has sent no heartbeat for 95 s", "--finish", "the taint deletes no other pod on node-3"] {
-        assert!(notes.contains(words), "{words}: {notes}");
+    for description in ["node-3 has sent no heartbeat for 95 s", "--finish", "the taint deletes no other pod on node-3"]
+    {
+        assert!(notes.contains(description), "{description}: {notes}");
     }
     assert!(!notes.contains("cordoned"), "{notes}");
 }
 
 #[test]
 fn without_a_prompt_an_override_must_confirm_that_the_node_is_off() {
-    let unasked = Migrate { interactive: false, ..wanted() };
-    let refused = planned(&dark(|_| ()), "db-2", &unasked).unwrap_err();
+    let unasked = Migrate { interactive: false, ..default_request() };
+    let refused = plan_migration(&world_with_node_off(|_| ()), "db-2", &unasked).unwrap_err();
     assert_eq!(refused.objections[0].allow, Some("node-off"));
-    assert_eq!(said(&refused), ["nodeOff: node/node-3 is NotReady: it is unknown whether db-2 still runs there"]);
+    assert_eq!(
+        objection_messages(&refused),
+        ["nodeOff: node/node-3 is NotReady: it is unknown whether db-2 still runs there"]
+    );
     let allowed = Migrate { allowed: vec!["node-off".to_owned()], ..unasked };
-    assert!(planned(&dark(|_| ()), "db-2", &allowed).is_ok());
+    assert!(plan_migration(&world_with_node_off(|_| ()), "db-2", &allowed).is_ok());
 }
 
 #[test]
@@ -98,16 +103,26 @@ fn a_node_that_may_still_run_is_not_tainted() {
             world.set().template.scheduling.tolerations = vec![bears];
         }),
     ];
-    for (words, change) in cases {
-        assert_eq!(against(&dark(change), &wanted()), [words]);
+    for (description, change) in cases {
+        assert_eq!(refusal_reasons(&world_with_node_off(change), &default_request()), [description]);
     }
-    let refused =
-        planned(&dark(|world| world.snapshot.heartbeats[0].renewed = ago(59)), "db-2", &wanted()).unwrap_err();
+    let refused = plan_migration(
+        &world_with_node_off(|world| world.snapshot.heartbeats[0].renewed = ago(59)),
+        "db-2",
+        &default_request(),
+    )
+    .unwrap_err();
     let objection = &refused.objections[0];
     assert_eq!(objection.limit, "a node counts as off after 60 s without heartbeat");
-    assert_eq!(objection.way_out.as_deref(), Some("power it off, and try again in 1 s"));
+    assert_eq!(objection.hint.as_deref(), Some("power it off, and try again in 1 s"));
     assert_eq!(objection.allow, None, "this cannot be overridden");
-    assert_eq!(against(&dark(|world| world.snapshot.heartbeats[0].renewed = ago(60)), &wanted()), [""; 0]);
+    assert_eq!(
+        refusal_reasons(
+            &world_with_node_off(|world| world.snapshot.heartbeats[0].renewed = ago(60)),
+            &default_request()
+        ),
+        [""; 0]
+    );
 }
 
 #[test]
@@ -117,11 +132,21 @@ fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
         let bears = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
         world.set().template.scheduling.tolerations = vec![bears];
     };
-    assert_eq!(against(&dark(bears), &wanted()), [""; 0], "the node is not cordoned");
-    assert_eq!(against(&dark(|world| world.snapshot.budgets.push(mk_budget("second", 1))), &wanted()), [""; 0]);
-    assert_eq!(against(&dark(|world| world.pod(2).meta.deleting = ago(100)), &wanted()), [""; 0], "it waits for that");
+    assert_eq!(refusal_reasons(&world_with_node_off(bears), &default_request()), [""; 0], "the node is not cordoned");
     assert_eq!(
-        against(&dark(|_| ()), &to("node-3")),
+        refusal_reasons(
+            &world_with_node_off(|world| world.snapshot.pdbs.push(mk_pdb("second", 1))),
+            &default_request()
+        ),
+        [""; 0]
+    );
+    assert_eq!(
+        refusal_reasons(&world_with_node_off(|world| world.pod(2).meta.deleting = ago(100)), &default_request()),
+        [""; 0],
+        "it waits for that"
+    );
+    assert_eq!(
+        refusal_reasons(&world_with_node_off(|_| ()), &to("node-3")),
         ["target: db-2 is already on node-3"],
         "all other checks still apply"
     );
@@ -130,15 +155,18 @@ fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
 #[test]
 fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
     let kept = world(|world| world.node_down(2));
-    let refused = planned(&kept, "db-2", &wanted()).unwrap_err();
+    let refused = plan_migration(&kept, "db-2", &default_request()).unwrap_err();
     let source = refused.objections.iter().find(|one| one.code == "source").expect("the node");
     assert_eq!(source.measured, "node/node-3 is NotReady, and pv-2 is pinned to it");
-    assert!(source.way_out.as_deref().is_some_and(|words| words.starts_with("bring node-3 back")), "{source:?}");
+    assert!(
+        source.hint.as_deref().is_some_and(|description| description.starts_with("bring node-3 back")),
+        "{source:?}"
+    );
 }
 
 #[test]
 fn all_pods_that_the_taint_deletes_are_listed() {
-    let crowd = dark(|world| {
+    let crowd = world_with_node_off(|world| {
         let mut cache = neighbour("web", "cache-1");
         cache.meta.owners = vec![OwnerReference {
             kind: "StatefulSet".to_owned(),
@@ -151,7 +179,7 @@ fn all_pods_that_the_taint_deletes_are_listed() {
         let mut own = neighbour("shop", "db-2");
         own.meta.uid = world.pod(2).meta.uid.clone();
         let elsewhere = StrandedPod { node: "node-1".into(), ..neighbour("web", "other") };
-        world.snapshot.neighbours = vec![cache, agent, own, elsewhere, neighbour("web", "report")];
+        world.snapshot.stranded_pods = vec![cache, agent, own, elsewhere, neighbour("web", "report")];
     });
     let notes = plan(&crowd).notes;
     let ended = notes.iter().find(|note| note.contains("the taint also deletes")).expect("a note");
@@ -162,24 +190,25 @@ fn all_pods_that_the_taint_deletes_are_listed() {
 
 #[test]
 fn the_notes_warn_of_a_second_primary_and_of_volumes_that_cannot_be_detached() {
-    let notes = |change: fn(&mut World)| plan(&dark(change)).notes.join("; ");
+    let notes = |change: fn(&mut World)| plan(&world_with_node_off(change)).notes.join("; ");
     assert!(!notes(|_| ()).contains("second one"), "db-2 is known to be a replica");
-    let silent = notes(|world| world.member(2).role = Known::Unknown("no answer".to_owned()));
-    assert!(silent.contains("db-0 is the primary: if db-2 was the primary before"), "{silent}");
+    let role_unknown = notes(|world| world.member(2).role = Known::Unknown("no answer".to_owned()));
+    assert!(role_unknown.contains("db-0 is the primary: if db-2 was the primary before"), "{role_unknown}");
     let unknown = notes(World::without_roles);
     assert!(!unknown.contains("second one"), "no primary is known: {unknown}");
     let loose = notes(|world| world.snapshot.attachments.clear());
     assert!(loose.contains("pv-2 cannot be detached from node-3"), "{loose}");
     let both = notes(|world| world.not_ready(1));
     assert!(both.contains("db-1 is not ready: this plan does not wait for that"), "{both}");
-    let waits = plan(&dark(|world| world.not_ready(1))).steps[1].ensures.clone();
+    let waits = plan(&world_with_node_off(|world| world.not_ready(1))).steps[1].ensures.clone();
     assert!(!waits.iter().any(|check| matches!(check, Check::Ready { .. })), "{waits:?}");
 }
 
 #[test]
 fn a_plan_for_a_node_that_already_has_the_taint_only_waits() {
     let plan =
-        planned(&dark(declared), "db-2", &Migrate { interactive: false, ..wanted() }).expect("nothing to be typed");
+        plan_migration(&world_with_node_off(add_taint), "db-2", &Migrate { interactive: false, ..default_request() })
+            .expect("nothing to be typed");
     assert_eq!(stages(&plan), ["wait"]);
     assert_eq!(
         (plan.confirmations.len(), plan.notes[0].as_str()),
@@ -189,34 +218,35 @@ fn a_plan_for_a_node_that_already_has_the_taint_only_waits() {
 
 #[test]
 fn a_node_that_sends_a_heartbeat_again_is_not_tainted() {
-    let plan = plan(&dark(|_| ()));
-    let judged = |change: fn(&mut World)| judge(&plan.steps[0].requires[1..], &plan, &dark(change).snapshot);
-    assert_eq!(judged(|_| ()), Verdict::Holds);
-    let later = judged(|world| world.snapshot.taken_at += jiff::SignedDuration::from_secs(600));
+    let plan = plan(&world_with_node_off(|_| ()));
+    let verdict_after =
+        |change: fn(&mut World)| judge(&plan.steps[0].requires[1..], &plan, &world_with_node_off(change).snapshot);
+    assert_eq!(verdict_after(|_| ()), Verdict::Holds);
+    let later = verdict_after(|world| world.snapshot.taken_at += jiff::SignedDuration::from_secs(600));
     assert_eq!(later, Verdict::Holds, "the current time does not matter");
-    let broken = |change, words: &str| assert_eq!(judged(change), Verdict::broken(words));
+    let broken = |change, description: &str| assert_eq!(verdict_after(change), Verdict::broken(description));
     broken(|world| world.snapshot.heartbeats[0].renewed = ago(94), "node/node-3 has sent a heartbeat: it is not off");
     broken(
         |world| world.node(2).conditions = vec![condition("Ready", "True", "KubeletReady", "")],
         "node/node-3 is ready: it is not off",
     );
     broken(|world| world.node(2).meta.uid = "another".into(), "node/node-3 no longer exists");
-    assert!(matches!(judged(|world| world.snapshot.heartbeats.clear()), Verdict::Unknown { .. }));
-    assert!(matches!(judged(|world| world.gap(Resource::Heartbeats, "forbidden")), Verdict::Unknown { .. }));
+    assert!(matches!(verdict_after(|world| world.snapshot.heartbeats.clear()), Verdict::Unknown { .. }));
+    assert!(matches!(verdict_after(|world| world.gap(Resource::Heartbeats, "forbidden")), Verdict::Unknown { .. }));
 }
 
 #[test]
 fn undo_removes_the_taint_and_does_not_move_the_member() {
-    let world = dark(|_| ());
+    let world = world_with_node_off(|_| ());
     let plan = plan(&world);
     let now = world.snapshot.taken_at;
-    let done = |step| JournalEntry { at: now, who: String::new(), what: JournalEvent::Done { step } };
+    let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
     let run = Run { plan, entries: (0..2).map(done).collect() };
     assert_eq!(run.irreversible_reason(), None);
     let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
-    let words: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
-    assert_eq!(words, ["remove the out-of-service taint from node/node-3"]);
-    let is_off = |seen: &World| judge(&back.steps[0].requires, &back, &seen.snapshot);
+    let description: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
+    assert_eq!(description, ["remove the out-of-service taint from node/node-3"]);
+    let is_off = |snapshot: &World| judge(&back.steps[0].requires, &back, &snapshot.snapshot);
     assert_eq!(is_off(&world), Verdict::Holds, "whatever the state of the node");
 }
 
@@ -224,7 +254,7 @@ fn undo_removes_the_taint_and_does_not_move_the_member() {
 fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     let back = |seconds: i64, change: fn(&mut World)| {
         let world = network(|world| {
-            declared_by_us(world);
+            add_taint_for_member(world);
             let mut ready = condition("Ready", "True", "KubeletReady", "");
             ready.since = ago(seconds);
             world.node(2).conditions = vec![ready];
@@ -233,23 +263,25 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
         let id = RunId("20261121-093015-001".to_owned());
         finish(&situation(&world), &"db-2".into(), id, world.snapshot.taken_at)
     };
-    let plan = back(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", said(&refusal)));
+    let plan = back(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
     assert_eq!(stages(&plan), ["remove"]);
-    assert!(matches!(&plan.steps[0].effect, Effect::OutOfService { out: false, node, .. } if node.name == "node-3"));
+    assert!(
+        matches!(&plan.steps[0].effect, Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3")
+    );
     assert!(matches!(plan.steps[0].requires[0], Check::NodeReady { .. }));
     assert!(matches!(plan.steps[0].undo, Undo::NotNeeded { .. }));
-    let said = |seconds, change| said(&back(seconds, change).unwrap_err());
-    assert_eq!(said(12, |_| ()), ["nodeOff: node/node-3 has been ready for 12 s"]);
-    assert_eq!(said(60, |world| world.node_down(2)), ["nodeOff: node/node-3 is NotReady"]);
+    let messages = |seconds, change| objection_messages(&back(seconds, change).unwrap_err());
+    assert_eq!(messages(12, |_| ()), ["nodeOff: node/node-3 has been ready for 12 s"]);
+    assert_eq!(messages(60, |world| world.node_down(2)), ["nodeOff: node/node-3 is NotReady"]);
     assert_eq!(
-        said(60, |world| world.node(2).conditions[0].since = None),
+        messages(60, |world| world.node(2).conditions[0].since = None),
         ["nodeOff: it is unknown since when node/node-3 is ready"]
     );
     let nothing = "nothing: db-2 has no old volume: its volumes are reattached, not copied";
     assert_eq!(
-        said(60, |world| world.node(2).meta.labels.clear()),
+        messages(60, |world| world.node(2).meta.labels.clear()),
         [nothing],
         "a taint that was added by somebody else is kept"
     );
-    assert_eq!(said(60, |world| world.node(2).taints.clear()), [nothing]);
+    assert_eq!(messages(60, |world| world.node(2).taints.clear()), [nothing]);
 }

@@ -1,8 +1,8 @@
 //! Members whose volumes are reattached, and members with both kinds of volumes: reasons to refuse, and the plan.
 
-use super::{situation, stages, wanted, world};
+use super::{default_request, situation, stages, world};
 use crate::analyze::tests::build::{
-    Change, GIB, World, ago, condition, labels, meta, mk_budget, mk_claim, mk_pod, mk_volume, requirement,
+    Change, GIB, World, ago, condition, labels, meta, mk_claim, mk_pdb, mk_pod, mk_volume, requirement,
 };
 use crate::model::{
     AntiAffinityTerm, Attachment, ClaimTemplate, CsiDriver, CsiNode, EphemeralKind, EphemeralVolume, Meta, Namespace,
@@ -26,7 +26,7 @@ pub(super) fn mk_attachment(volume: &str, node: &str) -> Attachment {
 }
 
 /// Makes a volume usable on every node, through a driver that attaches it.
-fn over_the_network(volume: &mut Volume) {
+fn make_network_volume(volume: &mut Volume) {
     DRIVER.clone_into(&mut volume.source);
     volume.node_terms.clear();
 }
@@ -34,7 +34,7 @@ fn over_the_network(volume: &mut Volume) {
 /// A cluster whose volumes are all reattached.
 pub(super) fn network(change: impl FnOnce(&mut World)) -> World {
     world(|world| {
-        world.snapshot.volumes.iter_mut().for_each(over_the_network);
+        world.snapshot.volumes.iter_mut().for_each(make_network_volume);
         world.snapshot.attachments =
             (0..3).map(|ordinal| mk_attachment(&format!("pv-{ordinal}"), &format!("node-{}", ordinal + 1))).collect();
         let driver = CsiDriver { name: DRIVER.to_owned(), limit: Some(2) };
@@ -56,33 +56,33 @@ fn mixed(change: impl FnOnce(&mut World)) -> World {
             world.claim(ordinal).volume = Some(format!("local-{ordinal}").into());
             world.snapshot.claims.push(mk_claim(&log, &format!("pv-{ordinal}")));
             let mut volume = mk_volume(&format!("pv-{ordinal}"), &log, &node);
-            over_the_network(&mut volume);
+            make_network_volume(&mut volume);
             world.snapshot.volumes.push(volume);
         }
         change(world);
     })
 }
 
-pub(super) fn planned(world: &World, member: &str, wanted: &Migrate) -> Result<Plan, Refusal> {
-    super::planned(world, member, wanted)
+pub(super) fn plan_migration(world: &World, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
+    super::plan_migration(world, member, request)
 }
 
-pub(super) fn said(refusal: &Refusal) -> Vec<String> {
+pub(super) fn objection_messages(refusal: &Refusal) -> Vec<String> {
     refusal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect()
 }
 
 /// The reasons not to migrate db-2, each with its code.
-pub(super) fn against(world: &World, wanted: &Migrate) -> Vec<String> {
-    planned(world, "db-2", wanted).map_or_else(|refusal| said(&refusal), |_| Vec::new())
+pub(super) fn refusal_reasons(world: &World, request: &Migrate) -> Vec<String> {
+    plan_migration(world, "db-2", request).map_or_else(|refusal| objection_messages(&refusal), |_| Vec::new())
 }
 
 pub(super) fn to(node: &str) -> Migrate {
-    Migrate { to: Some(node.into()), ..wanted() }
+    Migrate { to: Some(node.into()), ..default_request() }
 }
 
 #[test]
 fn a_member_whose_volumes_are_reattached_is_only_evicted() {
-    let plan = planned(&network(|_| ()), "db-2", &wanted()).unwrap();
+    let plan = plan_migration(&network(|_| ()), "db-2", &default_request()).unwrap();
     assert_eq!(stages(&plan), ["cordon", "evict", "wait"]);
     assert_eq!(plan.goal.to_string(), "migrate db-2 off node-3");
     assert_eq!(plan.steps[2].effect.to_string(), "wait for db-2 to be ready on another node with data-db-2");
@@ -110,12 +110,12 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
 
 #[test]
 fn only_the_wait_for_volumes_reads_attachments() {
-    let plan = planned(&network(|_| ()), "db-2", &wanted()).unwrap();
+    let plan = plan_migration(&network(|_| ()), "db-2", &default_request()).unwrap();
     let reads = |at: usize| RequiredReads::of(&plan.steps[at].requires).and(RequiredReads::of(&plan.steps[at].ensures));
     assert_eq!([0, 1, 2].map(|at| reads(at).attachments), [false, true, true]);
     assert_eq!([0, 1, 2].map(|at| reads(at).everything), [false, true, false]);
     let mounted = network(|world| world.snapshot.attachments.clear());
-    let plan = planned(&mounted, "db-2", &wanted()).unwrap();
+    let plan = plan_migration(&mounted, "db-2", &default_request()).unwrap();
     let followed = &plan.steps[2].ensures[0];
     assert_eq!(followed.to_string(), "db-2 is ready on a node other than node-3", "nothing was attached");
     assert!(!followed.required_reads().attachments);
@@ -133,7 +133,7 @@ fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
         |world| world.node(2).meta.labels.retain(|label, _| label != "kubernetes.io/arch"),
     ];
     for (at, change) in cases.into_iter().enumerate() {
-        assert_eq!(against(&network(change), &wanted()), [""; 0], "case {at}");
+        assert_eq!(refusal_reasons(&network(change), &default_request()), [""; 0], "case {at}");
     }
 }
 
@@ -158,9 +158,9 @@ fn each_reason_to_refuse_is_named() {
         ("notReady: db-2 is not ready", |world| world.not_ready(2)),
         ("onDelete: the update strategy is OnDelete", |world| world.set().update = UpdateStrategy::OnDelete),
         ("budget: 2 PDBs cover its pods: db, second", |world| {
-            world.snapshot.budgets.push(mk_budget("second", 1));
+            world.snapshot.pdbs.push(mk_pdb("second", 1));
         }),
-        ("unsafe: ", |world| world.snapshot.budgets[0].disruptions_allowed = 0),
+        ("unsafe: ", |world| world.snapshot.pdbs[0].disruptions_allowed = 0),
         ("shared: pvc/data-db-2 is also used by report-0", |world| {
             let mut other = mk_pod("report", 0, "node-3");
             other.claims = vec![("data".to_owned(), "data-db-2".into())];
@@ -177,9 +177,9 @@ fn each_reason_to_refuse_is_named() {
             world.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
         }),
     ];
-    for (words, change) in cases {
-        let found = against(&network(change), &wanted());
-        assert!(found.iter().any(|one| one.starts_with(words)), "{words}, not {found:?}");
+    for (description, change) in cases {
+        let found = refusal_reasons(&network(change), &default_request());
+        assert!(found.iter().any(|one| one.starts_with(description)), "{description}, not {found:?}");
     }
 }
 
@@ -189,7 +189,7 @@ fn attachments_do_not_matter_if_all_volumes_are_copied() {
         world.gap(Resource::Attachments, "forbidden");
         world.gap(Resource::CsiNodes, "forbidden");
     });
-    assert_eq!(against(&blind, &wanted()), [""; 0]);
+    assert_eq!(refusal_reasons(&blind, &default_request()), [""; 0]);
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn nothing_is_changed_if_no_node_could_run_the_member() {
             vec![Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() }];
     };
     assert_eq!(
-        against(&network(full), &wanted()),
+        refusal_reasons(&network(full), &default_request()),
         ["target: node-2: NotReady", "target: node-1: cordoned", "target: node-4: taint gpu (NoSchedule)"]
     );
     let bears = |world: &mut World| {
@@ -209,9 +209,9 @@ fn nothing_is_changed_if_no_node_could_run_the_member() {
         let gpu = Toleration { key: "gpu".to_owned(), operator: "Exists".to_owned(), ..Toleration::default() };
         world.set().template.scheduling.tolerations = vec![gpu];
     };
-    assert_eq!(against(&network(bears), &wanted()), [""; 0], "its pods tolerate that taint");
+    assert_eq!(refusal_reasons(&network(bears), &default_request()), [""; 0], "its pods tolerate that taint");
     let alone = |world: &mut World| world.snapshot.nodes.retain(|node| node.meta.name == "node-3");
-    assert_eq!(against(&network(alone), &wanted()), ["target: there is no node except node-3"]);
+    assert_eq!(refusal_reasons(&network(alone), &default_request()), ["target: there is no node except node-3"]);
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn every_reason_against_a_node_counts() {
             world.snapshot.nodes.retain(|node| matches!(node.meta.name.as_str(), "node-3" | "node-4"));
             change(world);
         });
-        against(&world, &wanted()).join("; ")
+        refusal_reasons(&world, &default_request()).join("; ")
     };
     assert_eq!(reason(&|_| ()), "");
     assert_eq!(
@@ -268,51 +268,55 @@ fn every_reason_against_a_node_counts() {
 
 #[test]
 fn the_scheduler_must_have_no_other_choice_than_the_given_node() {
-    assert_eq!(against(&network(|_| ()), &to("node-3")), ["target: db-2 is already on node-3"]);
-    assert_eq!(against(&network(|_| ()), &to("node-9")), ["target: node/node-9 does not exist"]);
-    let others = against(&network(|_| ()), &to("node-4"));
+    assert_eq!(refusal_reasons(&network(|_| ()), &to("node-3")), ["target: db-2 is already on node-3"]);
+    assert_eq!(refusal_reasons(&network(|_| ()), &to("node-9")), ["target: node/node-9 does not exist"]);
+    let others = refusal_reasons(&network(|_| ()), &to("node-4"));
     assert_eq!(others, ["otherNode: node-1 and node-2 could also run db-2"]);
     let only = |world: &mut World| (0..2).for_each(|at| world.node(at).unschedulable = true);
-    let plan = planned(&network(only), "db-2", &to("node-4")).unwrap();
+    let plan = plan_migration(&network(only), "db-2", &to("node-4")).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
     assert_eq!(plan.steps[2].effect.to_string(), "wait for db-2 to be ready on node-4 with data-db-2");
     assert_eq!(
-        against(&network(only), &to("node-1")).join("; "),
+        refusal_reasons(&network(only), &to("node-1")).join("; "),
         "target: node-1: cordoned; otherNode: node-4 could also run db-2"
     );
     let allowed = Migrate { allowed: vec!["other-node".to_owned()], ..to("node-4") };
-    let plan = planned(&network(|_| ()), "db-2", &allowed).unwrap();
+    let plan = plan_migration(&network(|_| ()), "db-2", &allowed).unwrap();
     assert!(matches!(&plan.goal, Goal::Migrate { to: None, .. }), "{:?}", plan.goal);
     let cordoned = |world: &mut World| world.node(3).unschedulable = true;
-    assert_eq!(against(&network(cordoned), &allowed), ["target: node-4: cordoned"], "this cannot be overridden");
+    assert_eq!(
+        refusal_reasons(&network(cordoned), &allowed),
+        ["target: node-4: cordoned"],
+        "this cannot be overridden"
+    );
 }
 
 #[test]
 fn a_strategy_that_a_volume_does_not_support_is_refused() {
-    let by = |strategy| Migrate { strategy, ..wanted() };
+    let by = |strategy| Migrate { strategy, ..default_request() };
     assert_eq!(
-        against(&network(|_| ()), &by(Strategy::Copy)),
+        refusal_reasons(&network(|_| ()), &by(Strategy::Copy)),
         ["strategy: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]
     );
-    assert_eq!(against(&network(|_| ()), &by(Strategy::Reattach)), [""; 0]);
+    assert_eq!(refusal_reasons(&network(|_| ()), &by(Strategy::Reattach)), [""; 0]);
     assert_eq!(
-        against(&world(|_| ()), &by(Strategy::Reattach)),
+        refusal_reasons(&world(|_| ()), &by(Strategy::Reattach)),
         ["strategy: pv/pv-2 of pvc/data-db-2 is pinned to node-3"]
     );
-    assert_eq!(against(&world(|_| ()), &by(Strategy::Copy)), [""; 0]);
+    assert_eq!(refusal_reasons(&world(|_| ()), &by(Strategy::Copy)), [""; 0]);
     assert_eq!(
-        against(&mixed(|_| ()), &by(Strategy::Copy)),
+        refusal_reasons(&mixed(|_| ()), &by(Strategy::Copy)),
         ["strategy: pv/pv-2 of pvc/log-db-2 is not pinned to a node"]
     );
     assert_eq!(
-        against(&mixed(|_| ()), &by(Strategy::Reattach)),
+        refusal_reasons(&mixed(|_| ()), &by(Strategy::Reattach)),
         ["strategy: pv/local-2 of pvc/data-db-2 is pinned to node-3"]
     );
 }
 
 #[test]
 fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
-    let plan = planned(&mixed(|_| ()), "db-2", &wanted()).unwrap();
+    let plan = plan_migration(&mixed(|_| ()), "db-2", &default_request()).unwrap();
     let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
     assert_eq!(relocation.claims.iter().map(|one| one.claim.name.as_str()).collect::<Vec<_>>(), ["data-db-2"]);
     assert_eq!(relocation.claims[0].bytes, 20 * GIB);
@@ -330,26 +334,27 @@ fn the_target_of_a_copy_can_use_the_reattached_volumes() {
         let volume = world.snapshot.volumes.iter_mut().find(|volume| volume.meta.name == name).expect("a volume");
         volume.node_terms = vec![NodeTerm { labels: vec![requirement(ZONE_LABEL, zones)], fields: Vec::new() }];
     };
-    let plan = planned(&mixed(|world| zone(world, "pv-2", &["b", "c"])), "db-2", &wanted()).unwrap();
+    let plan = plan_migration(&mixed(|world| zone(world, "pv-2", &["b", "c"])), "db-2", &default_request()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-2", "not to node-4, which has fewer members");
     let kept = format!("cannot use pv/pv-2, which is pinned to nodes with {ZONE_LABEL} In c");
     let nowhere = mixed(|world| zone(world, "pv-2", &["c"]));
-    assert_eq!(against(&nowhere, &wanted()), [format!("target: node-1, node-2 and node-4: {kept}")]);
-    assert_eq!(against(&nowhere, &to("node-4")), [format!("target: node-4: {kept}")]);
+    assert_eq!(refusal_reasons(&nowhere, &default_request()), [format!("target: node-1, node-2 and node-4: {kept}")]);
+    assert_eq!(refusal_reasons(&nowhere, &to("node-4")), [format!("target: node-4: {kept}")]);
 }
 
 #[test]
 fn undo_only_uncordons_the_node() {
     let world = network(|_| ());
-    let plan = planned(&world, "db-2", &wanted()).unwrap();
+    let plan = plan_migration(&world, "db-2", &default_request()).unwrap();
     let now = world.snapshot.taken_at;
-    let done = |step| JournalEntry { at: now, who: String::new(), what: JournalEvent::Done { step } };
+    let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
     let run = Run { plan, entries: (0..3).map(done).collect() };
     assert_eq!((run.progress(2), run.irreversible_reason()), (Progress::Done, None));
     let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
-    let words: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
-    assert_eq!(words, ["uncordon node/node-3"], "the member stays where it is");
-    let cordoned = planned(&network(|world| world.node(2).unschedulable = true), "db-2", &wanted()).unwrap();
+    let description: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
+    assert_eq!(description, ["uncordon node/node-3"], "the member stays where it is");
+    let cordoned =
+        plan_migration(&network(|world| world.node(2).unschedulable = true), "db-2", &default_request()).unwrap();
     assert_eq!(stages(&cordoned), ["evict", "wait"], "a node that was cordoned before stays cordoned");
 }
 
@@ -358,7 +363,10 @@ fn there_is_nothing_to_clean_up_after_reattaching() {
     let world = network(|_| ());
     let id = RunId("20261121-093015-001".to_owned());
     let refusal = finish(&situation(&world), &"db-2".into(), id, world.snapshot.taken_at).unwrap_err();
-    assert_eq!(said(&refusal), ["nothing: db-2 has no old volume: its volumes are reattached, not copied"]);
+    assert_eq!(
+        objection_messages(&refusal),
+        ["nothing: db-2 has no old volume: its volumes are reattached, not copied"]
+    );
 }
 
 #[test]

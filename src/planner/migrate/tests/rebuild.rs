@@ -1,7 +1,7 @@
 //! Members that start with empty volumes: reasons to refuse, the plan, its undo, and a node that is off.
 
-use super::reattach::{network, said};
-use super::{situation, stages, wanted, world};
+use super::reattach::{network, objection_messages};
+use super::{default_request, situation, stages, world};
 use crate::analyze::tests::build::{Change, World, ago, mk_service};
 use crate::engine;
 use crate::model::{Heartbeat, Known, PodName, Role};
@@ -9,24 +9,26 @@ use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, Ru
 use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
 
-fn of_engine(world: &World, engine: &str, member: &str, wanted: &Migrate) -> Result<Plan, Refusal> {
+fn plan_with_engine(world: &World, engine: &str, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
     let situation = Situation { engine: engine::by_name(engine).expect("an engine"), ..situation(world) };
-    let wanted = Migrate { strategy: Strategy::Rebuild, ..wanted.clone() };
+    let request = Migrate { strategy: Strategy::Rebuild, ..request.clone() };
     let id = RunId("20261121-093015-001".to_owned());
-    migrate(&situation, &PodName(member.to_owned()), &wanted, id, world.snapshot.taken_at)
+    migrate(&situation, &PodName(member.to_owned()), &request, id, world.snapshot.taken_at)
 }
 
-fn planned(world: &World) -> Plan {
-    of_engine(world, "redis", "db-2", &wanted()).unwrap_or_else(|refusal| panic!("{:?}", said(&refusal)))
+fn plan_migration(world: &World) -> Plan {
+    plan_with_engine(world, "redis", "db-2", &default_request())
+        .unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)))
 }
 
-fn against(world: &World, member: &str) -> Vec<String> {
-    of_engine(world, "redis", member, &wanted()).map_or_else(|refusal| said(&refusal), |_| Vec::new())
+fn refusal_reasons(world: &World, member: &str) -> Vec<String> {
+    plan_with_engine(world, "redis", member, &default_request())
+        .map_or_else(|refusal| objection_messages(&refusal), |_| Vec::new())
 }
 
 #[test]
 fn a_replica_starts_empty_on_another_node() {
-    let plan = planned(&world(|_| ()));
+    let plan = plan_migration(&world(|_| ()));
     let all = ["Protect", "Prepare", "cordon", "BlockNode", "evict", "Reserve", "Swap", "UnblockNode", "Finalize"];
     assert_eq!(stages(&plan), all);
     assert_eq!(plan.goal.to_string(), "rebuild db-2 node-3 -> node-4");
@@ -42,7 +44,7 @@ fn a_replica_starts_empty_on_another_node() {
 
 #[test]
 fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
-    for (name, words) in [
+    for (name, description) in [
         ("postgres", "initdb"),
         ("patroni", "Patroni clones"),
         ("mysql", "initializes a new, empty server"),
@@ -51,9 +53,9 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
         ("elasticsearch", "without a copy on another node"),
         ("generic", "it is unknown whether"),
     ] {
-        let refused = of_engine(&world(|_| ()), name, "db-2", &wanted()).expect_err(name);
+        let refused = plan_with_engine(&world(|_| ()), name, "db-2", &default_request()).expect_err(name);
         let objection = refused.objections.iter().find(|one| one.code == "refill").expect(name);
-        assert!(objection.measured.contains(words) && objection.allow.is_none(), "{name}: {objection:?}");
+        assert!(objection.measured.contains(description) && objection.allow.is_none(), "{name}: {objection:?}");
     }
 }
 
@@ -76,13 +78,13 @@ fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
             world.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(59) }];
         }),
     ];
-    for (words, change) in cases {
-        let found = against(&world(change), "db-2");
-        assert!(found.iter().any(|one| one.starts_with(words)), "{words}, not {found:?}");
+    for (description, change) in cases {
+        let found = refusal_reasons(&world(change), "db-2");
+        assert!(found.iter().any(|one| one.starts_with(description)), "{description}, not {found:?}");
     }
-    let master = against(&world(|_| ()), "db-0");
+    let master = refusal_reasons(&world(|_| ()), "db-0");
     assert!(master.iter().any(|one| one.starts_with("refill: db-0 is the master")), "{master:?}");
-    let follows = against(&network(|_| ()), "db-2");
+    let follows = refusal_reasons(&network(|_| ()), "db-2");
     assert_eq!(follows, ["strategy: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]);
 }
 
@@ -91,20 +93,20 @@ fn the_architecture_does_not_matter_if_nothing_is_copied() {
     let odd = world(|world| {
         world.node(2).meta.labels.insert("kubernetes.io/arch".to_owned(), "s390x".to_owned());
     });
-    assert_eq!(against(&odd, "db-2"), [""; 0], "no copy program runs there");
+    assert_eq!(refusal_reasons(&odd, "db-2"), [""; 0], "no copy program runs there");
 }
 
 #[test]
 fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     let mut world = world(|_| ());
-    let (plan, now) = (planned(&world), world.snapshot.taken_at);
-    let done = |step| JournalEntry { at: now, who: String::new(), what: JournalEvent::Done { step } };
+    let (plan, now) = (plan_migration(&world), world.snapshot.taken_at);
+    let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
     let run = Run { entries: (0..plan.steps.len()).map(done).collect(), plan };
     assert_eq!(run.irreversible_reason(), None);
     let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
     assert_eq!(stages(&back), ["SwapBack", "UnblockNode", "uncordon", "Discard", "Unprotect"]);
-    let words = back.steps[0].effect.to_string();
-    assert_eq!(words, "evict db-2, and bind data-db-2 to its old volume on node-3 again");
+    let description = back.steps[0].effect.to_string();
+    assert_eq!(description, "evict db-2, and bind data-db-2 to its old volume on node-3 again");
     let needs: Vec<String> = back.steps[0].requires.iter().map(ToString::to_string).collect();
     assert_eq!(
         needs,
@@ -114,14 +116,14 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     assert_eq!(kept(&world), Verdict::Holds);
     world.snapshot.volumes.remove(2);
     assert_eq!(kept(&world), Verdict::broken("pv/pv-2 was deleted, with its data"));
-    let begun = Run { entries: vec![JournalEntry { what: JournalEvent::Began { step: 6 }, ..done(6) }], ..run };
+    let begun = Run { entries: vec![JournalEntry { event: JournalEvent::Began { step: 6 }, ..done(6) }], ..run };
     let back = undo(&begun, RunId("20261121-093016-001".to_owned()), now);
     assert_eq!(back.steps[0].requires.len(), 2, "a member that never resynced does not have to replicate");
 }
 
 #[test]
 fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
-    let dark = |change: fn(&mut World)| {
+    let world_with_node_off = |change: fn(&mut World)| {
         world(|world| {
             world.node_down(2);
             world.not_ready(2);
@@ -130,17 +132,23 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
             change(world);
         })
     };
-    let plan = planned(&dark(|_| ()));
+    let plan = plan_migration(&world_with_node_off(|_| ()));
     assert_eq!(stages(&plan), ["Protect", "Prepare", "taint", "Reserve", "Swap", "Finalize"], "no eviction");
     assert_eq!((plan.confirmations.len(), plan.confirmations[0].word.as_str(), plan.write_pause), (1, "node-3", None));
     assert!(matches!(plan.steps[2].requires[1], Check::NodeUnreachable { .. }));
     assert!(matches!(plan.steps[3].requires[0], Check::PodGone { .. }));
-    let refused = of_engine(&dark(|_| ()), "redis", "db-2", &Migrate { interactive: false, ..wanted() }).unwrap_err();
+    let refused = plan_with_engine(
+        &world_with_node_off(|_| ()),
+        "redis",
+        "db-2",
+        &Migrate { interactive: false, ..default_request() },
+    )
+    .unwrap_err();
     assert_eq!(refused.objections[0].allow, Some("node-off"));
     let Goal::Migrate { empty: true, .. } = plan.goal else { panic!("{:?}", plan.goal) };
-    let lost = dark(|world| world.member(0).role = Known::Unknown("no answer".to_owned()));
+    let lost = world_with_node_off(|world| world.member(0).role = Known::Unknown("no answer".to_owned()));
     assert!(
-        against(&lost, "db-2").iter().any(|one| one.starts_with("refill: no member")),
+        refusal_reasons(&lost, "db-2").iter().any(|one| one.starts_with("refill: no member")),
         "db-2 may have been the master"
     );
 }
