@@ -57,6 +57,15 @@ pub enum Check {
         /// The member.
         pod: PodName,
     },
+    /// Another check, as long as a member is on a node and not terminating. It guards a step that stops the member itself.
+    WhileOnNode {
+        /// The member.
+        pod: PodName,
+        /// The node.
+        node: NodeName,
+        /// The check.
+        check: Box<Self>,
+    },
     /// A Service selects pods by this label.
     Selects {
         /// The Service.
@@ -259,7 +268,7 @@ impl std::fmt::Display for Check {
             Self::HelperPodSucceeded { helper } => write!(f, "helper pod {helper} succeeded"),
             Self::HelperPodGone { helper } => write!(f, "helper pod {helper} is deleted"),
             Self::Engine(check) => f.write_str(&check.description),
-            Self::StillEmpty(check) => check.fmt(f),
+            Self::StillEmpty(check) | Self::WhileOnNode { check, .. } => check.fmt(f),
         }
     }
 }
@@ -315,6 +324,7 @@ impl Check {
             }
             Self::Engine(_) | Self::OtherPrimary { .. } => RequiredReads { pods: true, members: true, ..nothing },
             Self::StillEmpty(check) => check.required_reads(),
+            Self::WhileOnNode { check, .. } => RequiredReads { pods: true, ..check.required_reads() },
             Self::Labelled { .. } | Self::ScheduledOn { .. } | Self::RunsOn { .. } => {
                 RequiredReads { pods: true, claims: true, ..nothing }
             }

@@ -88,20 +88,31 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::HelperPodGone { helper } => judge_deleted(helper_pod(situation, helper), |_| {
             Verdict::not_yet(format!("helper pod {helper} still exists"))
         }),
-        Check::StillEmpty(check) => match judge_check(check, plan, situation) {
-            Verdict::NotYet { why, measure: Some(Measure { remaining: 1.., .. }) } => Verdict::broken(format!(
-                "{why}: this arrived after the drain, and would be deleted; run `undo`, then start a new removal"
-            )),
-            verdict @ (Verdict::Holds | Verdict::NotYet { .. } | Verdict::Unknown { .. } | Verdict::Broken { .. }) => {
-                verdict
-            }
-        },
+        Check::StillEmpty(check) => is_still_empty(judge_check(check, plan, situation)),
+        Check::WhileOnNode { pod, node, .. } if has_left(situation, pod, node) => Verdict::Holds,
+        Check::WhileOnNode { check, .. } => judge_check(check, plan, situation),
         Check::Engine(check) => match situation.snapshot.gap(Resource::Pods) {
             // An engine compares all members.
             Some(gap) => Verdict::unknown(gap.to_string()),
             None => situation.with_answers(|answers| situation.engine.judge(check, answers)),
         },
     }
+}
+
+/// Data that arrives after a drain does not leave by waiting.
+fn is_still_empty(is_empty: Verdict) -> Verdict {
+    if let Verdict::NotYet { why, measure: Some(Measure { remaining: 1.., .. }) } = &is_empty {
+        return Verdict::broken(format!(
+            "{why}: this arrived after the drain, and would be deleted; run `undo`, then start a new removal"
+        ));
+    }
+    is_empty
+}
+
+/// Whether a member is known to be terminating, or not on this node.
+fn has_left(situation: &Situation<'_>, pod: &PodName, node: &NodeName) -> bool {
+    situation.snapshot.gap(Resource::Pods).is_none()
+        && situation.pod(pod).is_none_or(|pod| pod.meta.deleting.is_some() || pod.node.as_ref() != Some(node))
 }
 
 /// Judges whether an object is deleted; `exists` is the verdict if it is not.

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use crate::model::NodeName;
 use crate::plan::{
     AppliedWhen, Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Reversal, Run, RunId, Step, Undo, When,
 };
@@ -73,8 +74,21 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     });
     let also_guards_undo = |check: &&Check| matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. });
     let kept = step.requires.iter().filter(also_guards_undo).cloned();
-    let is_rebuild = matches!(&step.effect, Effect::Relocate { relocation, .. } if relocation.empty);
-    let is_resync_check = |check: &&Check| is_rebuild && when == When::Always && matches!(check, Check::Engine(_));
-    let still_replicating = step.ensures.iter().filter(is_resync_check).cloned();
+    let still_replicating = if when == When::Always { still_replicating(step) } else { Vec::new() };
     replicas_unchanged.cloned().into_iter().chain(still_fenced).chain(kept).chain(still_replicating).collect()
+}
+
+/// The checks that a rebuilt member replicates. They are repeated before every attempt, so they must end when the undo has evicted it.
+fn still_replicating(step: &Step) -> Vec<Check> {
+    let Effect::Relocate { relocation, .. } = &step.effect else { return Vec::new() };
+    let until_evicted = |check: &Check| Check::WhileOnNode {
+        pod: relocation.member.clone(),
+        node: NodeName(relocation.target.node.name.clone()),
+        check: Box::new(check.clone()),
+    };
+    step.ensures
+        .iter()
+        .filter(|check| relocation.empty && matches!(check, Check::Engine(_)))
+        .map(until_evicted)
+        .collect()
 }

@@ -18,7 +18,7 @@ impl Cluster {
     }
 
     /// Sets the reclaim policy of a PV, if it has not changed since it was read.
-    async fn patch_reclaim_policy(&self, volume: &Value, policy: &str) -> Result<(), ClusterError> {
+    pub(super) async fn patch_reclaim_policy(&self, volume: &Value, policy: &str) -> Result<(), ClusterError> {
         if text(volume, "/spec/persistentVolumeReclaimPolicy") == policy {
             return Ok(());
         }

@@ -330,6 +330,10 @@ impl Cluster {
                     format!("pvc/{name} is not the planned one and uses pv/{bound_volume}: it is not changed");
                 return Err(ClusterError::Conflict(message));
             }
+            // With another reclaim policy, the volume would be deleted with its PVC.
+            if let Some(bound) = self.read_volume(bound_volume).await? {
+                self.patch_reclaim_policy(&bound, "Retain").await?;
+            }
             self.bind_to_claim(context, volume, name).await?;
             let version = text(&claim, "/metadata/resourceVersion").to_owned();
             self.delete_version(&address, uid, &version).await?;
@@ -362,8 +366,8 @@ impl Cluster {
 
 /// Names the provisioner and the node of a pending volume.
 fn provisioning_status(claim: &Value) -> Option<String> {
-    let note = |key: &str| claim["metadata"]["annotations"].get(key).and_then(Value::as_str);
-    let (node, provisioner) = (note(SELECTED_NODE)?, note(PROVISIONER)?);
+    let annotation = |key: &str| claim["metadata"]["annotations"].get(key).and_then(Value::as_str);
+    let (node, provisioner) = (annotation(SELECTED_NODE)?, annotation(PROVISIONER)?);
     let is_pending = text(claim, "/status/phase") == "Pending";
     is_pending
         .then(|| format!("{provisioner} is provisioning the volume of pvc/{} on {node}", text(claim, "/metadata/name")))

@@ -114,6 +114,13 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     );
     let kept = |world: &World| judge(&back.steps[0].requires[..1], &back, &world.snapshot);
     assert_eq!(kept(&world), Verdict::Holds);
+    let Check::WhileOnNode { node, .. } = &back.steps[0].requires[2] else { panic!("{needs:?}") };
+    let replicating = |world: &World| judge(&back.steps[0].requires[2..], &back, &world.snapshot);
+    world.member(2).role = Known::Unknown("no answer".to_owned());
+    world.snapshot.pods[2].node = Some(node.clone());
+    assert_ne!(replicating(&world), Verdict::Holds);
+    world.snapshot.pods[2].node = None;
+    assert_eq!(replicating(&world), Verdict::Holds, "the undo does not wait for a member that it has evicted");
     world.snapshot.volumes.remove(2);
     assert_eq!(kept(&world), Verdict::broken("pv/pv-2 was deleted, with its data"));
     let begun = Run { entries: vec![JournalEntry { event: JournalEvent::Began { step: 6 }, ..done(6) }], ..run };
