@@ -18,7 +18,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
                 Some(claim) => check_claim(context, ordinal, pvc, claim, findings),
                 // The controller creates the PVC of a new ordinal together with its pod.
                 None if ordinal.pod.is_some() || (ordinal.wanted && has_higher) => {
-                    report_missing(ordinal, pvc, findings)
+                    report_missing(ordinal, pvc, findings);
                 }
                 None => {}
             }

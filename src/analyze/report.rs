@@ -113,7 +113,7 @@ pub enum Rollout {
     },
 }
 
-/// The operator, GitOps tool or chart that manages a StatefulSet.
+/// The operator, deployment tool or chart that manages a StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Owner {

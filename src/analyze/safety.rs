@@ -85,7 +85,7 @@ impl Judge<'_, '_> {
                 blockers.add_unsafe("primary", "one of several primaries: its writes may exist nowhere else");
             }
             Some(Role::Primary) => {
-                blockers.add_unsafe("primary", "primary: writes stop until another member is promoted")
+                blockers.add_unsafe("primary", "primary: writes stop until another member is promoted");
             }
             Some(Role::StandbyLeader) => {
                 blockers.add_unsafe("primary", "standby leader: the other members replicate through it");

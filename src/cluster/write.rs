@@ -90,9 +90,9 @@ impl Cluster {
             return Err(ClusterError::Conflict(message));
         }
         let version = scale.pointer("/metadata/resourceVersion").cloned().unwrap_or_default();
-        let patch = json!({"metadata": {"resourceVersion": version}, "spec": {"replicas": to}});
+        let body = json!({"metadata": {"resourceVersion": version}, "spec": {"replicas": to}});
         let path = format!("{path}{}", mode.query());
-        self.send_write(Method::PATCH, &path, MERGE_PATCH, Some(&patch), "patch statefulsets/scale").await?;
+        self.send_write(Method::PATCH, &path, MERGE_PATCH, Some(&body), "patch statefulsets/scale").await?;
         Ok(())
     }
 
@@ -350,8 +350,8 @@ impl Cluster {
         patch: &Value,
         mode: RequestMode,
     ) -> Result<Value, ClusterError> {
-        let path = format!("{}{}", address.path, mode.query());
-        self.send_write(Method::PATCH, &path, MERGE_PATCH, Some(patch), &format!("patch {}", address.resource)).await
+        let uri = format!("{}{}", address.path, mode.query());
+        self.send_write(Method::PATCH, &uri, MERGE_PATCH, Some(patch), &format!("patch {}", address.resource)).await
     }
 
     /// Changes an object with a JSON patch, which tests the values that it is based on.

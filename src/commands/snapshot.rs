@@ -33,7 +33,7 @@ pub struct Args {
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
-    probe_args: ProbeArgs,
+    probes: ProbeArgs,
 }
 
 /// Saves a snapshot.
@@ -52,11 +52,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         scope: scope.clone(),
         names,
         labels: None,
-        probe: args.probe_args.probing(None),
+        probe: args.probes.probing(None),
         usage: true,
         attachments: false,
-        container: args.probe_args.engine.container,
-        engine: args.probe_args.engine.engine,
+        container: args.probes.engine.container,
+        engine: args.probes.engine.engine,
     };
     let progress = context.ui.progress("connecting");
     let report_progress = |message: &str| progress.set(message);

@@ -54,7 +54,7 @@ pub struct Args {
     #[arg(long, conflicts_with = "no_probe")]
     probe: bool,
     #[command(flatten)]
-    probe_args: ProbeArgs,
+    probes: ProbeArgs,
     /// Report replicas whose lag exceeds this size (16MiB, 500M)
     #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
@@ -181,11 +181,11 @@ impl<'a> StatusView<'a> {
             scope: self.context.namespaces.scope(cluster),
             names: self.names.clone(),
             labels: self.args.selector.clone(),
-            probe: self.args.probe_args.probing(skip_reason),
+            probe: self.args.probes.probing(skip_reason),
             usage: named || self.args.probe,
             attachments: false,
-            container: self.args.probe_args.engine.container.clone(),
-            engine: self.args.probe_args.engine.engine.clone(),
+            container: self.args.probes.engine.container.clone(),
+            engine: self.args.probes.engine.engine.clone(),
         }
     }
 
@@ -231,8 +231,7 @@ impl<'a> StatusView<'a> {
 
     /// Returns the text and the worst severity.
     fn render(&self, snapshot: &Snapshot, screen: &Screen) -> Result<(String, Option<Severity>), Failure> {
-        let criteria =
-            Criteria { max_lag_bytes: self.args.max_lag.0, engine: self.args.probe_args.engine.engine.clone() };
+        let criteria = Criteria { max_lag_bytes: self.args.max_lag.0, engine: self.args.probes.engine.engine.clone() };
         let analysis = Analysis::new(snapshot, &criteria);
         let reports = || snapshot.workloads.iter().map(|workload| analysis.report(workload));
         let wide = if self.args.output == Some(Output::Wide) { Width::Wide } else { Width::Default };

@@ -64,41 +64,27 @@ impl<'a> LiveCluster<'a> {
     pub async fn send_with_mode(&self, effect: &Effect, mode: RequestMode) -> Result<(), SendError> {
         let workload = &self.plan.workload;
         let namespace = &workload.namespace;
+        let failed = |error| to_send_error(&error);
         match effect {
-            Effect::SetReplicas { from, to } => {
-                self.cluster.scale(workload, *from, *to, mode).await.map_err(|error| to_send_error(&error))
-            }
-            Effect::DeleteClaim { claim } => {
-                self.cluster.delete_claim(namespace, claim, mode).await.map_err(|error| to_send_error(&error))
-            }
+            Effect::SetReplicas { from, to } => self.cluster.scale(workload, *from, *to, mode).await.map_err(failed),
+            Effect::DeleteClaim { claim } => self.cluster.delete_claim(namespace, claim, mode).await.map_err(failed),
             Effect::SetServiceSelector { service, key, from, to } => {
                 let values = (from.as_str(), to.as_str());
-                self.cluster
-                    .set_selector(namespace, service, key, values, mode)
-                    .await
-                    .map_err(|error| to_send_error(&error))
+                self.cluster.set_selector(namespace, service, key, values, mode).await.map_err(failed)
             }
-            Effect::ReplaceEndpoint { service: _, list, from, to } => self
-                .cluster
-                .replace_endpoint(namespace, list, (from, to), mode)
-                .await
-                .map_err(|error| to_send_error(&error)),
+            Effect::ReplaceEndpoint { service: _, list, from, to } => {
+                self.cluster.replace_endpoint(namespace, list, (from, to), mode).await.map_err(failed)
+            }
             Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), mode).await,
-            Effect::Annotate { key, value } => {
-                self.cluster.annotate(workload, key, value, mode).await.map_err(|error| to_send_error(&error))
-            }
-            Effect::Cordon { node, cordoned } => {
-                self.cluster.cordon(node, *cordoned, mode).await.map_err(|error| to_send_error(&error))
-            }
+            Effect::Annotate { key, value } => self.cluster.annotate(workload, key, value, mode).await.map_err(failed),
+            Effect::Cordon { node, cordoned } => self.cluster.cordon(node, *cordoned, mode).await.map_err(failed),
             Effect::OutOfService { node, tainted, member } => self.out_of_service(node, *tainted, member, mode).await,
-            Effect::DeletePod { pod, grace_seconds } => self
-                .cluster
-                .delete_pod(namespace, pod, *grace_seconds, mode)
-                .await
-                .map_err(|error| to_send_error(&error)),
+            Effect::DeletePod { pod, grace_seconds } => {
+                self.cluster.delete_pod(namespace, pod, *grace_seconds, mode).await.map_err(failed)
+            }
             Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
             Effect::DeleteVolume { volume, orphaned } => {
-                self.cluster.delete_volume(volume, *orphaned).await.map_err(|error| to_send_error(&error))
+                self.cluster.delete_volume(volume, *orphaned).await.map_err(failed)
             }
             Effect::Evict { pod } => self.evict(pod, mode).await,
             // The server cannot validate commands without running them, nor helper pods before their member is down.
@@ -118,7 +104,7 @@ impl<'a> LiveCluster<'a> {
             Effect::Relocate { stage, relocation } => self.run_relocation_stage(*stage, relocation).await,
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
             Effect::DeleteHelperPod { helper, member: _ } => {
-                self.cluster.delete_helper_pod(workload, helper).await.map_err(|error| to_send_error(&error))
+                self.cluster.delete_helper_pod(workload, helper).await.map_err(failed)
             }
             Effect::Pipe { from, into, description: _ } => {
                 self.ensure_same_member(&into.pod).await?;

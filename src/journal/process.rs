@@ -23,7 +23,7 @@ pub(super) fn has_ended(process: &str) -> bool {
     }
     let directory = Path::new("/proc").join(pid);
     match fs::read_to_string(directory.join("stat")) {
-        Ok(stat) => start_time(&stat).is_some_and(|other| other != start),
+        Ok(line) => start_time(&line).is_some_and(|other| other != start),
         Err(_) => !directory.exists(),
     }
 }

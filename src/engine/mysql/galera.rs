@@ -82,7 +82,7 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
     for one in remaining() {
         match &one.server {
             Err(why) => {
-                found.push(blocker("quorum", Known::unknown(format!("{} does not respond: {why}", one.name()))))
+                found.push(blocker("quorum", Known::unknown(format!("{} does not respond: {why}", one.name()))));
             }
             Ok(server) if !is_serving(server) => {
                 found.push(blocker("quorum", Known::Value(format!("{} does not accept queries", one.name()))));

@@ -208,8 +208,8 @@ impl Server {
 
     /// Counts the WAL files that wait for the archiver; `None` if archiving is off or its state is unknown.
     pub(super) fn unarchived_files(&self) -> Option<u64> {
-        let archives = matches!(self.settings.archive_mode.as_deref(), Some("on" | "always"));
-        let archived = segment(self.archiver.as_ref().filter(|_| archives)?.last_archived_wal.as_deref()?)?;
+        let is_enabled = matches!(self.settings.archive_mode.as_deref(), Some("on" | "always"));
+        let archived = segment(self.archiver.as_ref().filter(|_| is_enabled)?.last_archived_wal.as_deref()?)?;
         let current = segment(self.wal_file.as_deref()?)?;
         Some(current.saturating_sub(archived).saturating_sub(1))
     }

@@ -140,7 +140,7 @@ pub(super) fn check_replay_active(name: &str, candidate: &Server) -> Vec<Objecti
     objections
 }
 
-/// Checks max_connections and similar settings: future standbys >= candidate >= old primary.
+/// Checks `max_connections` and similar settings: future standbys >= candidate >= old primary.
 fn check_settings(switchover: &Switchover<'_>) -> Vec<Objection> {
     let name = &switchover.request.candidate.pod.name;
     let mut objections = Vec::new();

@@ -176,7 +176,7 @@ impl<'a> Failover<'a> {
             .collect()
     }
 
-    /// A standby does not start if max_connections or a similar setting is lower than on its primary.
+    /// A standby does not start if `max_connections` or a similar setting is lower than on its primary.
     fn check_can_replicate(&self, other: &str, server: &Server) -> Vec<Objection> {
         let number =
             |server: &Server, read: eligibility::Setting| read(server).and_then(|value| value.parse::<i64>().ok());
@@ -321,11 +321,11 @@ pub(in crate::engine) fn describe_data_loss(from: &str, to: &str, loss: &DataLos
         (Known::Value(0), _) => format!("failover from {from} without data loss: {to} has all of its WAL"),
         (Known::Value(bytes), Known::Value(transactions)) => {
             let wal = crate::phrase::bytes(*bytes);
-            let lost = match transactions {
+            let discarded = match transactions {
                 1 => format!("1 committed transaction ({wal} of WAL) that exists"),
                 number => format!("{number} committed transactions ({wal} of WAL) that exist"),
             };
-            format!("failover discards {lost} only on {from}{estimate}")
+            format!("failover discards {discarded} only on {from}{estimate}")
         }
         (Known::Unknown(why), _) | (_, Known::Unknown(why)) => {
             format!(

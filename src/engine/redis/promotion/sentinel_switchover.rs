@@ -115,7 +115,7 @@ fn check_sentinels(switchover: &Switchover<'_>) -> Vec<Objection> {
         match &monitored.failover_blocked {
             Known::Value(None) => {}
             Known::Value(Some(why)) => {
-                objections.push(transient_objection("quorum", why.clone(), "a majority of sentinels must agree"))
+                objections.push(transient_objection("quorum", why.clone(), "a majority of sentinels must agree"));
             }
             Known::Unknown(why) => {
                 objections
