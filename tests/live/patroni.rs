@@ -10,7 +10,10 @@ use crate::support::{
 
 fn runs(report: &Value) -> bool {
     let count = |role: &str| rows(report).iter().filter(|row| row["role"]["value"] == role).count();
-    let caught_up = |row: &Value| row["lag"].is_null() || row["lag"]["bytes"]["value"] == 0;
+    // While a client writes, the lag is rarely 0.
+    let caught_up = |row: &Value| {
+        row["lag"].is_null() || row["lag"]["bytes"]["value"].as_u64().is_some_and(|bytes| bytes < 64 << 10)
+    };
     count("primary") == 1 && count("replica") == 2 && rows(report).iter().all(caught_up)
 }
 
