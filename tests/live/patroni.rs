@@ -120,8 +120,15 @@ fn watch<'a>(namespace: &'a Namespace, pod: &'a str) -> BackgroundLoops<'a> {
 #[track_caller]
 pub(crate) fn until_led_by(namespace: &Namespace, to: &str) {
     namespace.until("pat", &format!("{to} leads, the others stream"), |report| runs(report) && leader(report) == to);
-    let labels = namespace.field("pods", "{range .items[*]}{.metadata.name}={.metadata.labels.role} {end}");
-    assert!(labels.contains(&format!("{to}=primary")) && labels.matches("=replica").count() == 2, "{labels}");
+    // Patroni sets them in its next loop.
+    eventually("role labels that match", || {
+        let labels = namespace.field("pods", "{range .items[*]}{.metadata.name}={.metadata.labels.role} {end}");
+        if labels.contains(&format!("{to}=primary")) && labels.matches("=replica").count() == 2 {
+            Ok(())
+        } else {
+            Err(labels)
+        }
+    });
 }
 
 /// Kills two switchovers, and completes others, while clients write.

@@ -123,7 +123,7 @@ impl StatefulSet {
             if let Some(probe) = self.read(&outputs, |answers| self.engine.measure_data_loss(answers, &request)) {
                 outputs.push(self.output(from, &probe));
             }
-            let promotion = self.read(&outputs, |answers| self.engine.plan_promotion(answers, &request));
+            let promotion = self.read(&outputs, |answers| self.engine.promotion(answers, &request));
             if promotion.objections.is_empty() { Ok(promotion) } else { Err(format!("{:?}", promotion.objections)) }
         })
     }
@@ -173,7 +173,7 @@ impl StatefulSet {
     pub(crate) fn wait_for_checks(&self, checks: &[Check]) {
         for check in checks {
             let Check::Engine(engine_check) = check else { panic!("{check:?} is not a check of the engine") };
-            eventually(&engine_check.words, || {
+            eventually(&engine_check.description, || {
                 let verdict = self.with_answers(|answers| self.engine.judge(engine_check, answers));
                 if verdict == Verdict::Holds { Ok(()) } else { Err(format!("{verdict:?}")) }
             });
