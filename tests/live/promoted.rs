@@ -1,7 +1,8 @@
-//! The SQL statement that promotes PostgreSQL, on real servers, many times.
+//! The SQL statement that promotes PostgreSQL, and its undo, on real servers.
 
 use crate::postgres::start;
-use crate::support::{Namespace, proves};
+use crate::promote::{Writer, nothing_lost, until_led_by};
+use crate::support::{Namespace, Running, eventually, look_at, proves};
 
 const PROMOTE: &str = include_str!("../../src/engine/postgres/promotion/promote.sql");
 
@@ -43,4 +44,32 @@ fn a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediately() {
     let longest = times.iter().max().expect("a time");
     assert!(times.len() == TRIES && *longest < 3000, "{times:?} ms");
     proves(format!("{TRIES} promotions right after the receiver ended took at most {longest} ms"));
+}
+
+#[test]
+fn undo_discards_a_promotion_that_was_requested_but_has_not_happened() {
+    let namespace = Namespace::new("promoted-late");
+    start(&namespace);
+    let writer = Writer::begin(&namespace, "db-2");
+    let on_candidate = |script: &str| namespace.kubectl(&["exec", "db-1", "-c", "postgres", "--", "sh", "-c", script]);
+    // A standby is not promoted before its restore_command returns.
+    on_candidate("touch /tmp/slow").ok();
+    namespace.sql("db-1", "ALTER SYSTEM SET restore_command = 'while [ -e /tmp/slow ]; do sleep 1; done; false'");
+    namespace.sql("db-1", "SELECT pg_reload_conf()");
+    let running = eventually("a run that begins", || {
+        let mut running = Running::begin(&namespace, &["promote", "db", "--to", "1", "--yes"]);
+        if running.says("4/8 shut down PostgreSQL on db-0") { Ok(running) } else { Err("refused".to_owned()) }
+    });
+    eventually("a requested promotion", || {
+        let sessions = namespace.sql("db-1", "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'DO $promote$%'");
+        if sessions.trim() == "1" { Ok(()) } else { Err(sessions) }
+    });
+    running.signal("-KILL");
+    running.end();
+    look_at(&namespace.changes(&["undo", "db", "--take-over", "--yes"]).everything());
+    on_candidate("rm -f /tmp/slow").ok();
+    until_led_by(&namespace, "db-0");
+    writer.until_more();
+    nothing_lost(&namespace, "db-0", &writer.end());
+    proves("after undo, db-0 is the only primary and has every write, and db-1 streams from it");
 }

@@ -172,7 +172,6 @@ fn slow_checkpoint_only_delays_the_switchover() {
 
 /// `pg_promote` cannot be cancelled: the server promotes itself when `restore_command` returns.
 #[test]
-#[should_panic(expected = "undo does not cancel a requested promotion: two primaries")]
 fn undo_cancels_a_requested_promotion() {
     let set = start_with_data();
     sql(&set, 1, "ALTER SYSTEM SET restore_command = 'sleep 3; false'");
@@ -223,7 +222,6 @@ fn replication_password_is_not_logged() {
 }
 
 #[test]
-#[should_panic(expected = "a saved setting is left, which a later undo restores")]
 fn synchronous_replication_continues_after_a_switchover() {
     let set = start_with_data();
     sql(&set, 0, r#"ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 ("db-1", "db-2")'"#);

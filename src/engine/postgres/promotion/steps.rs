@@ -157,11 +157,13 @@ pub(super) fn promote_after_fencing(switchover: &Switchover<'_>) -> Step {
 }
 
 fn promote(to: &MemberServer) -> Effect {
-    to.command(format!("promote {}", to.pod.name), sql_argv(&promote_sql()))
+    to.command(format!("promote {}", to.pod.name), promote_argv(""))
 }
 
-fn promote_sql() -> String {
-    PROMOTE.replace("{seconds}", &PROMOTE_TIMEOUT_SECONDS.to_string())
+/// Builds the command that promotes a standby after the statements `wait`.
+fn promote_argv(wait: &str) -> Vec<String> {
+    let promote = PROMOTE.replace("{seconds}", &PROMOTE_TIMEOUT_SECONDS.to_string());
+    script_argv(include_str!("promote.sh"), &[wait, &promote])
 }
 
 /// Promotes the candidate without a primary, once it has replayed all WAL that it received.
@@ -182,7 +184,7 @@ pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
         .replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string())
         .replace("{record}", &CHECKPOINT_BYTES.to_string());
     let effect = Effect::Coordinate {
-        waiter: to.process(sql_argv(&(statement + &promote_sql()))),
+        waiter: to.process(promote_argv(&statement)),
         trigger: from.process(script_argv(include_str!("stop.sh"), &["on-request"])),
         description: format!(
             "shut down PostgreSQL on {}, and promote {} once it has all WAL",
@@ -198,15 +200,9 @@ fn promote_step(request: &PromotionRequest<'_>, from: &str, effect: Effect, requ
     let to = &request.candidate;
     let is_primary = check("primary", &[("pod", &to.pod.name)], format!("{} is the primary", to.pod.name));
     let is_standby = check("in-recovery", &[("pod", &to.pod.name)], format!("{} is a standby", to.pod.name));
-    // A session that still waits on the candidate must not promote it later.
-    let cancel = format!(
-        "DO $$ BEGIN PERFORM pg_terminate_backend(pid) FROM pg_stat_activity \
-         WHERE application_name = 'kubectl-stateful promote' AND pid <> pg_backend_pid(); PERFORM pg_sleep(1); \
-         IF NOT pg_is_in_recovery() THEN RAISE EXCEPTION '{} is already the primary', '{}'; END IF; END $$",
-        "%", to.pod.name
-    );
+    let description = format!("keep {} as a standby, by a restart if necessary", to.pod.name);
     let reversal = crate::plan::Reversal {
-        effect: to.command(format!("keep {} as a standby", to.pod.name), sql_argv(&cancel)),
+        effect: to.poll(description, script_argv(include_str!("cancel-promotion.sh"), &[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_standby],
     };

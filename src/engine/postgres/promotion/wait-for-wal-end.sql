@@ -1,7 +1,6 @@
 -- Waits until this standby has all WAL of the old primary. After a clean shutdown, the last record is the shutdown checkpoint: it
 -- starts at its own redo position, and replay ends right after it. The checkpoint must come after the WAL that this standby had
 -- before the shutdown.
-SET application_name = 'kubectl-stateful promote';
 -- Checkpoint now, so that the checkpoint during the write pause is faster.
 CHECKPOINT;
 SELECT set_config('kubectl_stateful.lsn_before_shutdown', coalesce(greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()), '0/0')::text, false);

@@ -1,0 +1,7 @@
+# Promotes a standby with the statements $2, after the statements $1 have succeeded.
+# cancel-promotion.sh finds the session by its name, and the request by a file with the server's start time.
+export PGAPPNAME='kubectl-stateful promote' MARKER="$TMPDIR/kubectl-stateful.promoting"
+sed -n 3p "$dir/postmaster.pid" >"$MARKER.new" || failed
+printf '%s\n' "$1" '\! mv "$MARKER.new" "$MARKER"' "$2" | sql
+discard_saved_setting synchronous_standby_names
+ok
