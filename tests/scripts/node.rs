@@ -109,7 +109,8 @@ impl Pod {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.spawn().unwrap();
         if let (Some(script), Some(stdin)) = (script, &mut process.stdin) {
-            stdin.write_all(script.input(true).as_bytes()).unwrap();
+            // In a pod that was killed, the command may have exited already: its exit code reports that.
+            _ = stdin.write_all(script.input(true).as_bytes());
         }
         Running(process)
     }
