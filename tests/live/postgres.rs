@@ -309,7 +309,5 @@ fn an_unresponsive_member_is_unknown_after_the_timeout(namespace: &Namespace) {
     });
     drop(stopped);
     namespace.until("db", "db-1 streams again", |report| streams(row(report, "db-1")));
-    proves(format!(
-        "the role of an unresponsive member is unknown with --probe-timeout 2s, and no query remains in its pod"
-    ));
+    proves("the role of an unresponsive member is unknown with --probe-timeout 2s, and no query remains in its pod");
 }

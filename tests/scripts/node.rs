@@ -152,6 +152,7 @@ pub(crate) struct Running(Child);
 
 impl Running {
     /// Waits until the command prints the line `ready`, or exits. Returns whether it is ready.
+    #[expect(clippy::unbuffered_bytes, reason = "a buffer would swallow the output after that line")]
     pub(crate) fn wait_until_ready(&mut self) -> bool {
         let mut bytes = self.0.stdout.as_mut().unwrap().bytes().map(Result::unwrap);
         loop {
