@@ -199,11 +199,15 @@ fn undo_cancels_a_requested_promotion() {
 
 /// A primary ignores `recovery_target_*`, which may remain from a point-in-time recovery; a standby does not.
 #[test]
-#[should_panic(expected = "an old recovery target promotes the old primary")]
 fn old_recovery_target_does_not_promote_the_old_primary() {
     let set = start_with_data();
     sql(&set, 0, "ALTER SYSTEM SET recovery_target_time = '2020-01-01 00:00:00+00'");
     sql(&set, 0, "ALTER SYSTEM SET recovery_target_action = 'promote'");
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let refusal = set.apply(&promotion.before.last().unwrap().effect).unwrap_err();
+    assert!(refusal.contains("remove recovery_target_time from"), "{refusal}");
+    set.pods[0].sh("test ! -e $PGDATA/standby.signal");
+    sql(&set, 0, "ALTER SYSTEM RESET recovery_target_time");
     set.run_switchover(0, 1, SwitchoverPath::Safe);
     thread::sleep(Duration::from_secs(1));
     let is_standby = sql(&set, 0, "SELECT pg_is_in_recovery()") == "t";

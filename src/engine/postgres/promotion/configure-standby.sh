@@ -5,6 +5,17 @@ receive
 if [ -z "$received" ]; then failed "the candidate has no primary_conninfo"; fi
 conninfo=$(rewrite_conninfo "$received" "host='$1' hostaddr='' port='$2' application_name='$3'")
 if [ -z "$conninfo" ]; then failed "the candidate's primary_conninfo cannot be changed: it is a URI, or too long"; fi
+# A point-in-time recovery leaves these behind. A primary ignores them; a standby stops replaying there, or promotes itself.
+targets=$(sql -c "SELECT string_agg(name, ', ' ORDER BY name) FROM (
+    SELECT DISTINCT ON (name) name, setting FROM (
+      SELECT lower(name) AS name, setting, seqno FROM pg_file_settings
+      UNION ALL SELECT name, setting, NULL FROM pg_settings WHERE source = 'command line'
+    ) AS sources ORDER BY name, seqno DESC NULLS FIRST
+  ) AS at_next_start
+  WHERE name ~ '^recovery_target(_lsn|_name|_time|_xid)?\$' AND setting <> '' OR name = 'recovery_target_timeline' AND setting <> 'latest'")
+if [ -n "$targets" ]; then
+  failed "remove $targets from its configuration first: as a standby, it would stop replicating or promote itself"
+fi
 # Test the connection as the WAL receiver will make it: without this script's password and options.
 CONNINFO="$conninfo replication=true" connect <<'END' || failed
 \setenv PGPASSWORD
