@@ -1,8 +1,10 @@
 # Makes sure that a standby is not promoted later. pg_promote() cannot be cancelled: only a restart discards the request.
 sessions=$(sql -c "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE application_name = 'kubectl-stateful promote'")
 if [ "$sessions" != 0 ]; then again "ending the session that promotes it"; fi
-if [ "$(sql -c 'SELECT pg_is_in_recovery()')" = f ]; then failed "it is already the primary"; fi
-if [ "$(cat "$TMPDIR/kubectl-stateful.promoting" 2>/dev/null)" = "$(sed -n 3p "$dir/postmaster.pid")" ]; then
+in_recovery=$(sql -c 'SELECT pg_is_in_recovery()')
+if [ "$in_recovery" = f ]; then failed "it is already the primary"; fi
+started=$(sed -n 3p "$dir/postmaster.pid")
+if [ "$(cat "$TMPDIR/kubectl-stateful.promoting" 2>/dev/null)" = "$started" ]; then
   kill -INT "$(head -n 1 "$dir/postmaster.pid")"
   again "restarting to discard the promotion request"
 fi
