@@ -137,10 +137,7 @@ fn switches_over(namespace: &Namespace) {
     sql(namespace, &first, "CREATE TABLE written (n bigint PRIMARY KEY); CREATE TABLE tried (pod text)");
     let beside = watch(namespace, &third);
     let killed_at = |to: &str, words: &str| {
-        let running = eventually("a run that begins", || {
-            let mut running = Running::begin(namespace, &["promote", "pat", "--to", to, "--yes"]);
-            if running.says(words) { Ok(running) } else { Err("refused".to_owned()) }
-        });
+        let running = Running::begin_until(namespace, &["promote", "pat", "--to", to, "--yes"], words);
         running.signal("-KILL");
         running.end();
     };

@@ -297,10 +297,7 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
     start(&namespace);
     let writer = Writer::begin(&namespace, "db-2");
     let begun = |words: &str| {
-        let running = eventually("a run that begins", || {
-            let mut running = Running::begin(&namespace, &["promote", "db", "--to", "1", "--yes"]);
-            if running.says(words) { Ok(running) } else { Err("refused".to_owned()) }
-        });
+        let running = Running::begin_until(&namespace, &["promote", "db", "--to", "1", "--yes"], words);
         running.signal("-KILL");
         running.end();
     };

@@ -56,10 +56,8 @@ fn undo_discards_a_promotion_that_was_requested_but_has_not_happened() {
     on_candidate("touch /tmp/slow").ok();
     namespace.sql("db-1", "ALTER SYSTEM SET restore_command = 'while [ -e /tmp/slow ]; do sleep 1; done; false'");
     namespace.sql("db-1", "SELECT pg_reload_conf()");
-    let running = eventually("a run that begins", || {
-        let mut running = Running::begin(&namespace, &["promote", "db", "--to", "1", "--yes"]);
-        if running.says("4/8 shut down PostgreSQL on db-0") { Ok(running) } else { Err("refused".to_owned()) }
-    });
+    let running =
+        Running::begin_until(&namespace, &["promote", "db", "--to", "1", "--yes"], "4/8 shut down PostgreSQL on db-0");
     eventually("a requested promotion", || {
         let sessions = namespace.sql("db-1", "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'DO $promote$%'");
         if sessions.trim() == "1" { Ok(()) } else { Err(sessions) }

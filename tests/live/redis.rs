@@ -6,8 +6,7 @@ use serde_json::Value;
 
 use crate::migrate::a_primary_is_migrated;
 use crate::support::{
-    BackgroundLoops, Namespace, Running, codes, command, eventually, finding, proves, row, rows, short, there_and_back,
-    workload,
+    BackgroundLoops, Namespace, Running, codes, command, finding, proves, row, rows, short, there_and_back, workload,
 };
 
 /// Runs a command on the server of a pod, and returns its output without the last line break.
@@ -169,10 +168,7 @@ fn switches_over(namespace: &Namespace) {
     let members = ["redis-0", "redis-1", "redis-2"];
     let beside = WRITERS.begin(namespace, "redis-2", "-h redis-rw", &members);
     let killed_at = |words: &str| {
-        let running = eventually("a run that begins", || {
-            let mut running = Running::begin(namespace, &["promote", "redis", "--to", "1", "--yes"]);
-            if running.says(words) { Ok(running) } else { Err("refused".to_owned()) }
-        });
+        let running = Running::begin_until(namespace, &["promote", "redis", "--to", "1", "--yes"], words);
         running.signal("-KILL");
         running.end();
     };

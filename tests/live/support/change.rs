@@ -22,6 +22,15 @@ impl Running {
         Self::listened_to(command("kubectl").arg("stateful").args(arguments).args(["-n", &namespace.name]))
     }
 
+    /// Starts it, again if it is refused, and returns once it has printed `text`.
+    #[track_caller]
+    pub(crate) fn begin_until(namespace: &Namespace, arguments: &[&str], text: &str) -> Self {
+        eventually("a run that begins", || {
+            let mut running = Self::begin(namespace, arguments);
+            if running.says(text) { Ok(running) } else { Err("refused".to_owned()) }
+        })
+    }
+
     /// Starts it on a new terminal, where it can prompt.
     pub(crate) fn at_terminal(namespace: &Namespace, arguments: &[&str]) -> Self {
         let line = format!("kubectl stateful {} -n {}", arguments.join(" "), namespace.name);
