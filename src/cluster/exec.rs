@@ -314,6 +314,10 @@ async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Resu
     code.ok_or_else(|| match &status.message {
         // The message of the container runtimes for a missing program.
         Some(why) if why.contains("not found in $PATH") => ExecError::Refused(why.clone()),
+        // The kubelet rejects the request while the container restarts.
+        Some(why) if why.contains("unable to upgrade connection: container not found") => {
+            ExecError::NotStarted(why.clone())
+        }
         Some(why) => ExecError::Lost(why.clone()),
         None => ExecError::Lost("the command could not be started".to_owned()),
     })
