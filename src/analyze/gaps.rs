@@ -45,13 +45,13 @@ fn consequence(context: &SetContext<'_>, recognised: &Recognised, gap: &Gap) -> 
         | Resource::Attachments
         | Resource::CsiNodes
         | Resource::Heartbeats
-        | Resource::Neighbours => None,
+        | Resource::StrandedPods => None,
         Resource::Pods => Some(("pods", "the state of the members, and most other checks")),
         Resource::Claims => has_claims.then_some(("PVCs", "missing, pending and orphaned PVCs")),
         Resource::Volumes => has_claims.then_some(("PVs", "lost volumes, and the nodes that volumes are pinned to")),
         Resource::Classes => has_claims.then_some(("StorageClasses", "volume expansion")),
         Resource::Nodes => Some(("nodes", "volumes on failed or cordoned nodes, members that share a node or zone")),
-        Resource::Budgets => Some(("PDBs", "whether pods can be evicted")),
+        Resource::Pdbs => Some(("PDBs", "whether pods can be evicted")),
         Resource::Autoscalers => Some(("HPAs", "autoscaling of the replicas")),
         Resource::Services => Some(("Services", "the governing Service, and where writes are sent")),
         Resource::Endpoints => {

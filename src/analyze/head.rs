@@ -52,7 +52,7 @@ pub(super) fn head(
         service: services::summary(context),
         classes: classes(context),
         node_bound: node_bound(context),
-        budgets: pdbs::summaries(context),
+        pdbs: pdbs::summaries(context),
         verdict,
     }
 }

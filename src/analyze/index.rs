@@ -139,8 +139,9 @@ impl<'a> Index<'a> {
         self.snapshot.gap(resource)
     }
 
-    pub(super) fn runs(&self) -> &'a [UnfinishedRun] {
-        &self.snapshot.runs
+    /// The unfinished runs; `None` if the journals were not read.
+    pub(super) fn runs(&self) -> Option<&'a [UnfinishedRun]> {
+        self.snapshot.runs.as_deref()
     }
 
     pub(super) fn gaps(&self) -> &'a [Gap] {

@@ -45,7 +45,7 @@ mod writes;
 pub(crate) use index::{accepts_pods, selects_labels};
 pub(crate) use owners::gitops_owner;
 pub use owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
-pub(crate) use writes::{POD_NAME_LABEL, is_primary_label, routes_writes_to};
+pub(crate) use writes::{POD_NAME_LABEL, is_for_writes, is_primary_label, routes_writes_to};
 
 use crate::model::{Node, Recognised, Snapshot, Topology, Volume, Workload};
 use context::SetContext;
@@ -145,7 +145,7 @@ fn assemble(context: &SetContext<'_>, recognised: Recognised, topology: &Topolog
     replication::find(context, topology, &replication, criteria, &mut findings);
     replication::find_unresponsive(context, &recognised, topology, &mut findings);
     writes::find(context, topology, &mut findings);
-    runs::find(context, &mut findings);
+    runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);
     let data_without_pvc = policies::ephemeral_data(context, &recognised).is_some();
     let judge = Judge { context, topology, replication: &replication, criteria, rollout: &rollout, data_without_pvc };

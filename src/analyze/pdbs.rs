@@ -11,7 +11,7 @@ use crate::phrase;
 const KEDA_LABEL: &str = "scaledobject.keda.sh/name";
 
 pub(super) fn summaries(context: &SetContext<'_>) -> Known<Vec<PdbSummary>> {
-    if let Some(gap) = context.index.gap(Resource::Budgets) {
+    if let Some(gap) = context.index.gap(Resource::Pdbs) {
         return Known::unknown(&gap.why);
     }
     let head = |pdb: &Pdb| PdbSummary {
@@ -32,7 +32,7 @@ pub(super) fn rule(pdb: &Pdb) -> String {
 }
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
-    if !context.index.has_read(Resource::Budgets) {
+    if !context.index.has_read(Resource::Pdbs) {
         return;
     }
     let pdbs = context.pdbs();
@@ -95,7 +95,7 @@ pub(super) fn eviction_blocker(
     context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
 ) -> Result<Option<String>, String> {
-    if let Some(gap) = context.index.gap(Resource::Budgets) {
+    if let Some(gap) = context.index.gap(Resource::Pdbs) {
         return Err(format!("PDBs are unknown ({})", gap.why));
     }
     match context.pdbs_covering(ordinal).as_slice() {

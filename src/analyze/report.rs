@@ -76,7 +76,7 @@ pub struct Head {
     /// Whether volumes are pinned to a node.
     pub node_bound: Known<bool>,
     /// The PDBs that cover its pods.
-    pub budgets: Known<Vec<PdbSummary>>,
+    pub pdbs: Known<Vec<PdbSummary>>,
     /// Which pods are safe to stop now: "safe to stop: db-1 or db-2, one at a time".
     pub verdict: String,
 }
@@ -130,7 +130,7 @@ pub struct Owner {
     /// Whether it reverts changes to the StatefulSet by itself.
     pub reverts: bool,
     /// Whether it only applies a configuration (Argo CD, Flux, Helm), so that a person may override it for a while.
-    pub delivers: bool,
+    pub is_gitops: bool,
 }
 
 /// The governing Service.
@@ -140,7 +140,7 @@ pub struct ServiceSummary {
     /// Its name; empty if the StatefulSet has none.
     pub name: String,
     /// Number of pods in range whose DNS name resolves.
-    pub names_answering: Known<u32>,
+    pub resolved_names: Known<u32>,
 }
 
 /// A PDB that covers the pods.
@@ -267,7 +267,7 @@ pub struct Leftover {
 
 /// Whether an ordinal is safe to stop now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase", tag = "answer", content = "holds")]
+#[serde(rename_all = "camelCase", tag = "answer", content = "blockers")]
 pub enum Safe {
     /// Safe.
     Yes,
@@ -281,7 +281,7 @@ pub enum Safe {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Blocker {
-    /// Stable code for scripts: `primary`, `budget`, `lastCopy`, `syncStandby`, `lowerOrdinals`, `lag`, `quorum`,
+    /// Stable code for scripts: `primary`, `pdb`, `lastCopy`, `syncStandby`, `lowerOrdinals`, `lag`, `quorum`,
     /// `alreadyDown`, `roleUnknown`, `memberDown`, `membersChanging`, `schema`, `health`, ...
     pub code: &'static str,
     /// The reason with the measured values.

@@ -76,7 +76,11 @@ pub(super) fn find(context: &SetContext<'_>, rollout: &Rollout, findings: &mut F
                 Code::OnDeletePending,
                 Kind::Set,
                 set,
-                format!("waits for {} to be deleted: {} an old revision", names::list(&outdated), it_has(&outdated)),
+                format!(
+                    "waits for {} to be deleted: {} an old revision",
+                    names::list(&outdated),
+                    pronoun_has(&outdated)
+                ),
             )
             .why("with OnDelete, a pod gets the new revision only after it is deleted manually"),
         ),
@@ -85,7 +89,7 @@ pub(super) fn find(context: &SetContext<'_>, rollout: &Rollout, findings: &mut F
     findings.add_optional(check_partition(context, rollout, &outdated));
 }
 
-fn it_has(names: &[String]) -> &'static str {
+fn pronoun_has(names: &[String]) -> &'static str {
     if names.len() == 1 { "it has" } else { "they have" }
 }
 

@@ -1,18 +1,97 @@
-//! Unfinished runs, which may have left temporary changes behind.
+//! Runs that did not finish, and what they have left behind.
+
+use std::collections::BTreeSet;
 
 use super::context::SetContext;
 use super::findings::{Findings, Kind, Remark};
-use crate::model::{Code, Severity};
+use crate::model::{Code, HELPER_LABEL, RELOCATION_TAINT, RunState, Severity, Taint, Topology, fence_taint};
 
-pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
-    let meta = &context.workload.meta;
-    for run in context.index.runs().iter().filter(|run| run.workload == meta.uid) {
-        let severity = if run.possibly_running { Severity::Note } else { Severity::Warning };
-        let predicate = format!("has an unfinished run: {}", run.summary);
+pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
+    let name = context.workload.meta.name.as_str();
+    let Some(runs) = context.index.runs() else { return };
+    let mut is_blocked = false;
+    for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
+        is_blocked |= run.state != RunState::Abandoned;
+        let unfinished = format!("has an unfinished run: {}", run.summary);
+        let remark = |severity, code, predicate| Remark::new(severity, code, Kind::Set, name, predicate);
+        let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
+        let stopped = |verb: &str| {
+            remark(Severity::Warning, Code::UnfinishedRun, unfinished.clone())
+                .why(format!("no other change can start; changes still in effect: {changes}"))
+                .next(context.command(&format!("stateful {verb} {name}")))
+        };
+        findings.add_remark(match run.state {
+            RunState::Running => {
+                remark(Severity::Note, Code::UnfinishedRun, format!("is being changed: {}", run.summary))
+            }
+            RunState::NeedsResume => stopped("resume"),
+            RunState::NeedsUndo => stopped("undo"),
+            RunState::Abandoned => {
+                let to = topology.primaries().next().map(|member| format!(" --to {}", member.pod)).unwrap_or_default();
+                remark(Severity::Warning, Code::RunLeftover, format!("may have temporary settings: {}", run.summary))
+                    .why("a member that restarts may get another role")
+                    .next(context.command(&format!("stateful promote {name}{to}")))
+            }
+        });
+    }
+    // Otherwise `resume` or `undo` removes them.
+    if !is_blocked {
+        find_fences(context, findings);
+        find_copies(context, findings);
+    }
+}
+
+/// Failed primaries whose failover was abandoned before they rejoined.
+fn find_fences(context: &SetContext<'_>, findings: &mut Findings) {
+    for ordinal in &context.ordinals {
+        let key = fence_taint(&context.workload.meta.uid, &ordinal.name);
+        for node in context.index.nodes().filter(|node| node.taints.iter().any(|taint| taint.key == key)) {
+            let (node, pod) = (node.meta.name.as_str(), &ordinal.name);
+            findings.add_remark(
+                Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, format!("accepts no pods: a failover has fenced {pod}"))
+                    .why(format!("on its old volume, {pod} starts as a primary: if another member is the primary, delete its PVCs and pod first"))
+                    .next(format!("kubectl taint nodes {node} {key}-")),
+            );
+        }
+    }
+}
+
+/// Copy pods, PVCs and taints of abandoned migrations.
+fn find_copies(context: &SetContext<'_>, findings: &mut Findings) {
+    let mut runs = BTreeSet::new();
+    for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims) {
+        let Some(copy) = context.index.claim(context.namespace(), &format!("kubectl-stateful-{}", pvc.name)) else {
+            continue;
+        };
+        let Some(run) = copy.meta.labels.get(HELPER_LABEL).filter(|run| runs.insert(*run)) else { continue };
         findings.add_remark(
-            Remark::new(severity, Code::UnfinishedRun, Kind::Set, meta.name.as_str(), predicate)
-                .why("its last steps are missing, and no other change can start")
-                .next(context.command(&format!("stateful resume {}", meta.name))),
+            Remark::new(
+                Severity::Warning,
+                Code::RunLeftover,
+                Kind::Claim,
+                copy.meta.name.as_str(),
+                "is a copy from an abandoned migration",
+            )
+            .why("the member cannot be migrated while the copy exists")
+            .next(context.command(&format!("delete pods,pvc -l {HELPER_LABEL}={run}"))),
         );
+    }
+    for node in context.index.nodes() {
+        let is_own = |taint: &&Taint| {
+            taint.key.starts_with(RELOCATION_TAINT) && taint.value == context.workload.meta.uid.as_str()
+        };
+        for taint in node.taints.iter().filter(is_own) {
+            let node = node.meta.name.as_str();
+            findings.add_remark(
+                Remark::new(
+                    Severity::Warning,
+                    Code::RunLeftover,
+                    Kind::Node,
+                    node,
+                    "accepts no pods: an abandoned migration has tainted it",
+                )
+                .next(format!("kubectl taint nodes {node} {}-", taint.key)),
+            );
+        }
     }
 }

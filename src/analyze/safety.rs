@@ -65,8 +65,8 @@ impl Judge<'_, '_> {
         self.check_deletion(ordinal, &mut blockers);
         match pdbs::eviction_blocker(self.context, ordinal) {
             Ok(None) => {}
-            Ok(Some(why)) => blockers.add_unsafe("budget", why),
-            Err(why) => blockers.add_unknown("budget", why),
+            Ok(Some(why)) => blockers.add_unsafe("pdb", why),
+            Err(why) => blockers.add_unknown("pdb", why),
         }
         self.check_restartable(ordinal, &mut blockers);
         self.check_data(ordinal, &mut blockers);

@@ -8,11 +8,11 @@ use crate::model::{Code, Known, Resource, Severity};
 
 pub(super) fn summary(context: &SetContext<'_>) -> ServiceSummary {
     let resolving = context.desired_ordinals().filter(|ordinal| dns(context, ordinal).is_some()).count();
-    let names_answering = match context.index.gap(Resource::Endpoints) {
+    let resolved_names = match context.index.gap(Resource::Endpoints) {
         Some(gap) => Known::unknown(&gap.why),
         None => Known::Value(u32::try_from(resolving).unwrap_or(u32::MAX)),
     };
-    ServiceSummary { name: context.workload.service.clone(), names_answering }
+    ServiceSummary { name: context.workload.service.clone(), resolved_names }
 }
 
 /// The DNS name that resolves to the pod now, without the cluster domain, which is unknown here.

@@ -63,10 +63,10 @@ fn cannot_start(container: &ContainerState) -> bool {
 pub(super) fn crash_looping_container(pod: &Pod, now: jiff::Timestamp) -> Option<&ContainerState> {
     pod.container_states.iter().find(|container| {
         let waits = matches!(&container.now, Phase::Waiting { reason, .. } if reason == "CrashLoopBackOff");
-        let lately = last_end(container)
+        let is_recent = last_end(container)
             .and_then(|end| end.at)
             .is_some_and(|at| now.duration_since(at).as_secs() <= RECENT_RESTART_SECONDS);
-        waits || (container.restarts >= RESTART_LOOP_THRESHOLD && lately)
+        waits || (container.restarts >= RESTART_LOOP_THRESHOLD && is_recent)
     })
 }
 

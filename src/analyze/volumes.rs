@@ -66,7 +66,7 @@ fn check_relocation_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volu
     })?;
     let predicate = format!("is pinned to {node}, which is blocked by migrate run {run}");
     Some(
-        volume_remark(Severity::Warning, Code::VolumeNodeHeld, pvc, volume, predicate)
+        volume_remark(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate)
             .why("a pod that stops there cannot start again until that run is resumed or undone")
             .next(format!("kubectl stateful history -n {}", context.namespace())),
     )

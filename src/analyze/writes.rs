@@ -73,7 +73,7 @@ fn misrouted_remark(
 
 /// Whether a Service is meant for writes: it selects the primary's label, or it selects one pod and is named
 /// accordingly.
-fn is_for_writes(service: &Service) -> bool {
+pub(crate) fn is_for_writes(service: &Service) -> bool {
     let by_label = service.selector.iter().any(|(key, value)| is_primary_label(key, value));
     let parts = service.meta.name.split('-');
     let named = parts.into_iter().any(|word| word == "rw" || PRIMARY_ROLES.contains(&word));

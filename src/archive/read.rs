@@ -311,7 +311,7 @@ fn gaps_of(snapshot: &Snapshot) -> Vec<Gap> {
         (Resource::Claims, snapshot.claims.is_empty()),
         (Resource::Volumes, snapshot.volumes.is_empty()),
         (Resource::Nodes, snapshot.nodes.is_empty()),
-        (Resource::Budgets, snapshot.pdbs.is_empty()),
+        (Resource::Pdbs, snapshot.pdbs.is_empty()),
         (Resource::Services, snapshot.services.is_empty()),
         (Resource::Endpoints, snapshot.endpoints.is_empty()),
     ];
@@ -324,7 +324,7 @@ fn gaps_of(snapshot: &Snapshot) -> Vec<Gap> {
         (Resource::Attachments, snapshot.attachments.is_empty()),
         (Resource::CsiNodes, snapshot.csi_nodes.is_empty()),
         (Resource::Heartbeats, true),
-        (Resource::Neighbours, true),
+        (Resource::StrandedPods, true),
         (Resource::Runs, true),
     ];
     let important = important.into_iter().filter(|(_, empty)| *empty).map(|(resource, _)| missing(resource, true));

@@ -9,9 +9,8 @@ use kube::Api;
 use kube::api::{AttachParams, AttachedProcess};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
-use super::{Cluster, ClusterError, Traffic};
+use super::{Cluster, ClusterError, Stopwatch, Traffic};
 use crate::model::{Answer, Namespace, Outcome, PodName, Probe, Script};
 
 /// The maximum output of a command. Longer output is an error, because truncated output would be misread.
@@ -245,7 +244,7 @@ async fn write_and_close(stdin: &mut (impl AsyncWrite + Unpin), text: &[u8]) -> 
 }
 
 /// Returns a function that waits for the line `ready`, and the time at which it came. The receiver fails if the command ends before.
-fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Instant>) {
+fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Stopwatch>) {
     let (report, ready) = oneshot::channel();
     let mut report = Some(report);
     let on_line = move |line: &str| {
@@ -253,7 +252,7 @@ fn ready_signal() -> (impl FnMut(&str), oneshot::Receiver<Instant>) {
             && let Some(report) = report.take()
         {
             // The receiver is gone if the other command has ended.
-            let _ = report.send(Instant::now());
+            let _ = report.send(Stopwatch::start());
         }
     };
     (on_line, ready)

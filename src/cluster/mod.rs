@@ -9,10 +9,11 @@ mod helper;
 mod kubeconfig;
 mod list;
 mod network_policies;
-mod out_of_service;
 mod pending;
 mod proxy;
 mod relocate;
+mod stopwatch;
+mod taints;
 mod usage;
 mod write;
 
@@ -32,6 +33,7 @@ pub use kubeconfig::KubeconfigEntry;
 pub(crate) use list::Filter;
 pub use list::Scope;
 pub(crate) use relocate::{CopyError, RelocationContext, StageProgress, VolumeCopy};
+pub(crate) use stopwatch::Stopwatch;
 pub(crate) use write::Address;
 pub use write::RequestMode;
 

@@ -138,7 +138,8 @@ impl Cluster {
         });
         match self.send_write(Method::POST, &address.path, JSON, Some(&eviction), "create pods/eviction").await {
             Ok(_) | Err(ClusterError::NotFound(_)) => Ok(true),
-            Err(ClusterError::Server { code: 429, .. }) => Ok(false),
+            // An overloaded API server returns 429, too.
+            Err(ClusterError::Server { code: 429, message, .. }) if message.contains("disruption budget") => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -226,6 +227,9 @@ impl Cluster {
         let object = self.read_pinned(address, pin).await?;
         let [outer, inner] = entry.path;
         let found = object.get(outer).and_then(|outer| outer.get(inner)?.get(entry.key)?.as_str());
+        if found == entry.to {
+            return Ok(());
+        }
         if found != entry.from {
             let quote =
                 |value: Option<&str>| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\""));
@@ -273,11 +277,10 @@ impl Cluster {
         let _ = self.create_object(&Address::new("/api/v1", &workload.namespace, "events", None), &event).await;
     }
 
-    /// Reads the uid of a pod.
-    pub(crate) async fn pod_uid(&self, namespace: &Namespace, name: &str) -> Result<String, ClusterError> {
-        let address = Address::new("/api/v1", namespace, "pods", Some(name));
-        let pod = self.read_object(&address).await?;
-        Ok(pod.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default().to_owned())
+    /// Reads the uid of a pod; `None` if it does not exist.
+    pub(crate) async fn pod_uid(&self, namespace: &Namespace, name: &str) -> Result<Option<String>, ClusterError> {
+        let pod = self.read_optional(&Address::new("/api/v1", namespace, "pods", Some(name))).await?;
+        Ok(pod.and_then(|pod| Some(pod.pointer("/metadata/uid")?.as_str()?.to_owned())))
     }
 
     /// Reads one object, if it has the planned uid.

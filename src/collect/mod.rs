@@ -120,7 +120,7 @@ pub async fn read_cluster(
         read_attachments(cluster, keep, &mut collected).await?;
         read_unreachable_nodes(cluster, keep, &mut collected).await?;
     } else {
-        let migration_only = [Resource::Attachments, Resource::CsiNodes, Resource::Heartbeats, Resource::Neighbours];
+        let migration_only = [Resource::Attachments, Resource::CsiNodes, Resource::Heartbeats, Resource::StrandedPods];
         let gap = |resource| skipped_gap(resource, "not read: only needed for a migration");
         for resource in migration_only {
             collected.snapshot.record_gap(gap(resource));
@@ -238,7 +238,7 @@ async fn read_objects(cluster: &Cluster, request: &ReadRequest, keep: Keep) -> R
         (Resource::Volumes, volumes),
         (Resource::Classes, classes),
         (Resource::Nodes, nodes),
-        (Resource::Budgets, pdbs),
+        (Resource::Pdbs, pdbs),
         (Resource::Autoscalers, autoscalers),
         (Resource::Services, services),
         (Resource::Endpoints, endpoints),
@@ -401,7 +401,7 @@ async fn read_unreachable_nodes(cluster: &Cluster, keep: Keep, collected: &mut C
             read::<wire::StrandedPod>(cluster, &Scope::All, Filter { labels: None, fields: Some(&pods) }, keep),
         );
         collected.merge_or_record_gap(Resource::Heartbeats, lease)?;
-        collected.merge_or_record_gap(Resource::Neighbours, pods)?;
+        collected.merge_or_record_gap(Resource::StrandedPods, pods)?;
     }
     Ok(())
 }

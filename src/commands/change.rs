@@ -1,5 +1,6 @@
 //! The workflow of every command that changes a StatefulSet: plan, show, confirm, lock, check the plan again, run it, report the result.
 
+mod recovery;
 mod report;
 
 use std::cell::RefCell;
@@ -8,19 +9,17 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use self::recovery::should_roll_back;
 use super::Context;
 use super::journal_args::{
-    JournalArgs, LOCAL_HINT, abandon_hint, journal_failure, resume_hint, undo_hint, warn_unreadable_journals,
+    JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
 };
 use crate::cluster::{Cluster, RequestMode, parse_duration};
-use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, StopReason, execute, first_step_blocker};
+use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, StopReason, execute};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
 use crate::phrase;
-use crate::plan::{
-    Approved, Confirmation, Consent, Effect, Event, Goal, JournalEvent, Limit, Permission, Plan, Progress, Run, RunId,
-    Undo, WorkloadRef,
-};
+use crate::plan::{Approved, Confirmation, Consent, Effect, Event, Limit, Permission, Plan, RunId, Undo, WorkloadRef};
 use crate::planner;
 use crate::ui::Written;
 use crate::view::{json, plan};
@@ -133,8 +132,8 @@ impl Change<'_> {
             self.report_plan_changes(&plan, &fresh)?;
             plan = fresh;
         };
-        let journal = journals.open(approved.plan().clone()).await.map_err(|error| journal_failure(&error))?;
-        self.run_steps(&approved, journal, &journals).await
+        let journal = journals.open(approved.plan().clone(), None).await.map_err(|error| journal_failure(&error))?;
+        Box::pin(self.run_steps(&approved, journal, &journals)).await
     }
 
     /// Shows what changed since a plan was shown, before the new plan is shown.
@@ -148,74 +147,6 @@ impl Change<'_> {
         ui.print_stderr(&plan::changes(before, now, &ui.stderr_screen()));
         if self.args.yes {
             return Err(refused("the plan is out of date").hint("run the command again when the StatefulSet is stable"));
-        }
-        Ok(())
-    }
-
-    /// Continues an interrupted run.
-    pub(super) async fn resume(&self, run: Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let ui = &self.context.ui;
-        if let Some(dry_run) = self.args.dry_run {
-            return self.show(&run.plan, dry_run).await;
-        }
-        self.check_permissions(&run.plan, journals).await?;
-        ui.print_stderr(&plan::run(&run, &ui.stderr_screen()));
-        let consent = self.consent(&run.plan, "continue the run")?;
-        let approved = run.plan.clone().approve(consent);
-        let journal = journals.resume(run).await.map_err(|error| journal_failure(&error))?;
-        self.run_steps(&approved, journal, journals).await
-    }
-
-    /// Runs the plan that undoes a run.
-    pub(super) async fn undo(&self, undo_plan: Plan, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        if let Some(dry_run) = self.args.dry_run {
-            return self.show(&undo_plan, dry_run).await;
-        }
-        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
-        self.check_permissions(&undo_plan, journals).await?;
-        self.ensure_can_start(&undo_plan, journals).await?;
-        let consent = self.confirm_plan(&undo_plan)?;
-        // If the run was resumed in the meantime, this plan no longer undoes it.
-        journals.check_unchanged(run).await.map_err(|error| journal_failure(&error))?;
-        self.execute_undo(undo_plan, consent, journals).await
-    }
-
-    /// Refuses a plan whose first step cannot start: its run would be unfinished and block the next one.
-    async fn ensure_can_start(&self, plan: &Plan, journals: &Journals<'_>) -> Result<(), Failure> {
-        let Some(why) = self.first_step_blocker(plan).await? else { return Ok(()) };
-        let failure = Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"));
-        Err(failure
-            .hint(resume_hint(&journals.workload, journals.location))
-            .hint(abandon_hint(&journals.workload, journals.location)))
-    }
-
-    /// Why the first step of a plan cannot start; `None` if it can.
-    async fn first_step_blocker(&self, plan: &Plan) -> Result<Option<String>, Failure> {
-        Ok(first_step_blocker(plan, &LiveCluster::new(self.cluster, plan, self.context.now)).await?)
-    }
-
-    async fn execute_undo(&self, undo_plan: Plan, consent: Consent, journals: &Journals<'_>) -> Result<(), Failure> {
-        let journal = journals.open(undo_plan.clone()).await.map_err(|error| journal_failure(&error))?;
-        self.run_steps(&undo_plan.approve(consent), journal, journals).await
-    }
-
-    /// Abandons a run: its remaining steps are never run, it no longer blocks other plans, and what it has changed stays.
-    pub(super) async fn abandon(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let ui = &self.context.ui;
-        ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
-        if self.args.dry_run.is_some() {
-            return Ok(());
-        }
-        self.consent(&run.plan, "abandon the remaining steps")?;
-        journals.check_unchanged(run).await.map_err(|error| journal_failure(&error))?;
-        journals.append_event(run, JournalEvent::Abandoned).await.map_err(|error| journal_failure(&error))?;
-        ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
-        for (at, step) in run.plan.steps.iter().enumerate() {
-            if run.progress(at) != Progress::Waiting
-                && matches!(step.undo, Undo::Reverse(_) | Undo::PointOfNoReturn { .. })
-            {
-                ui.status(&format!("  stays: {}", step.effect));
-            }
         }
         Ok(())
     }
@@ -255,29 +186,11 @@ impl Change<'_> {
         self.record_event(&outcome, &run, journals).await;
         journal.close().await;
         match outcome {
-            Ok(()) => {
-                // The journal of the original run does not record yet that it was undone.
-                if let Goal::Undo { of } = &run.plan.goal {
-                    journals.mark_undone(of, &run.plan.id).await.map_err(|error| journal_failure(&error))?;
-                }
-                self.report_done(&run)
-            }
-            Err(StopReason::Failed { step, why }) if should_roll_back(&run, step) => {
-                self.roll_back(step, &why, &run, journals).await
-            }
+            Ok(()) => self.report_done(&run),
+            Err(stop) if should_roll_back(&run, &stop) => self.roll_back(&stop, &run, journals).await,
             Err(StopReason::Pending { step, why }) => self.report_pending(step, &why, &run, journals),
             Err(stop) => Err(self.stop_failure(&stop, &run, journals)),
         }
-    }
-
-    /// Undoes a run that failed while a member was down for it. The user agreed to that with the plan.
-    async fn roll_back(&self, step: usize, why: &str, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let ui = &self.context.ui;
-        ui.warn(&format!("step {} failed, all steps are undone: {why}", step + 1));
-        let now = (self.context.now)();
-        let undo_plan = planner::undo(run, run_id(now), now);
-        Box::pin(self.execute_undo(undo_plan, Consent::Earlier, journals)).await?;
-        Err(Failure::new(FailureKind::Stopped, format!("{why}; all steps were undone")))
     }
 
     async fn show(&self, shown: &Plan, dry_run: DryRun) -> Result<(), Failure> {
@@ -322,25 +235,27 @@ impl Change<'_> {
     }
 
     /// Refuses to start while an earlier run is unfinished. Returns why some journals could not be read, if so.
-    async fn ensure_no_unfinished_run(
+    pub(super) async fn ensure_no_unfinished_run(
         &self,
         journals: &Journals<'_>,
         except: Option<&RunId>,
     ) -> Result<Option<String>, Failure> {
-        let mut found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-        found.runs.retain(|stored| Some(stored.id.as_str()) != except.map(|id| id.0.as_str()));
-        let Some(open) = found.unfinished() else { return Ok(found.cluster_unreadable) };
+        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        let Some(open) = found.unfinished().filter(|stored| except.is_none_or(|id| id.0 != stored.id)) else {
+            return Ok(found.cluster_unreadable);
+        };
         if let Some(conflict) = journals.lock_conflict(open.location).await {
             return Err(journal_failure(&conflict));
         }
         let workload = &journals.workload;
         let local = if open.location == JournalLocation::Local { " (journal on this machine only)" } else { "" };
         let message = format!("run {} of statefulset/{}{local} is unfinished", open.id, workload.name);
-        let failure = Failure::new(FailureKind::Locked, message).hint(resume_hint(workload, open.location));
-        // Neither an undo nor a run past its point of no return can be undone.
-        let can_be_undone = open.run.as_ref().is_ok_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
-        let other = if can_be_undone { undo_hint } else { abandon_hint };
-        Err(failure.hint(other(workload, open.location)))
+        Err(with_recovery_hints(
+            Failure::new(FailureKind::Locked, message),
+            open.run.as_ref().ok(),
+            workload,
+            open.location,
+        ))
     }
 
     /// Checks all permissions that the plan and its journal need, before anything changes.
@@ -408,14 +323,6 @@ fn required_confirmations(plan: &Plan) -> Vec<Confirmation> {
         _ => None,
     });
     plan.confirmations.iter().cloned().chain(claims).collect()
-}
-
-/// Whether a run that failed at this step is undone at once: a member is down for it, and can still be brought back.
-fn should_roll_back(run: &Run, step: usize) -> bool {
-    let down = run.plan.write_pause.is_some_and(|pause| (pause.first..pause.last).contains(&step));
-    let is_reversible =
-        run.irreversible_reason().is_none() && run.plan.steps.get(step).is_some_and(|step| !step.undo.is_final());
-    matches!(run.plan.goal, Goal::Migrate { .. }) && down && is_reversible
 }
 
 fn unexpected(error: impl std::fmt::Display) -> Failure {

@@ -4,7 +4,7 @@ use super::Context;
 use crate::cluster::{Cluster, ClusterError};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, JournalLocation, Journals};
-use crate::plan::WorkloadRef;
+use crate::plan::{Run, WorkloadRef};
 use crate::ui::Ui;
 
 /// The hint for users without permission to keep a journal in the cluster.
@@ -92,13 +92,26 @@ pub(super) fn warn_unreadable_journals(ui: &Ui, why: Option<&str>) {
     }
 }
 
+/// Adds the commands that end an unfinished run; `run` is `None` if its journal cannot be read.
+pub(super) fn with_recovery_hints(
+    failure: Failure,
+    run: Option<&Run>,
+    workload: &WorkloadRef,
+    location: JournalLocation,
+) -> Failure {
+    // Neither an undo nor a run past its point of no return can be undone.
+    let can_be_undone = run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
+    let alternative = if can_be_undone { undo_hint } else { abandon_hint };
+    failure.hint(resume_hint(workload, location)).hint(alternative(workload, location))
+}
+
 /// The hint for continuing a run.
 pub(super) fn resume_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
     format!("continue with `kubectl stateful resume {}`", target_args(workload, location))
 }
 
 /// The hint for undoing a run.
-pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
+fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
     format!("revert with `kubectl stateful undo {}`", target_args(workload, location))
 }
 

@@ -13,8 +13,10 @@ use crate::engine::SwitchoverPath;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{NodeName, PodName, ProbeOutput, Snapshot, Workload, parse_ordinal};
 use crate::plan::{Effect, Plan, Step, WorkloadRef};
-use crate::planner::{AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote};
-use crate::view;
+use crate::planner::{
+    AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, repair,
+};
+use crate::{journal, view};
 
 /// Arguments of `promote`.
 #[derive(Clone, Debug, clap::Args)]
@@ -27,7 +29,7 @@ pub struct Args {
     /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
     names: Vec<String>,
-    /// Member to promote: name of its pod, or its ordinal [default: the best candidate]
+    /// Member to promote: name of its pod, or its ordinal; naming the current primary repairs replication [default: the best candidate]
     #[arg(long, value_name = "POD|ORDINAL")]
     to: Option<String>,
     /// Fail unless this pod is the primary now
@@ -111,7 +113,19 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let command = Promotion { change: &change, input: &input, criteria: &criteria, request: &request };
     let requested = args.to.as_deref().map(|word| parse_member(&workload, word)).transpose()?;
-    let Some(to) = command.choose(requested).await? else { return Ok(()) };
+    if change.applies_changes() {
+        // First of all: the changes of an unfinished run can be the reason why no member is a candidate.
+        let journals = context.journals(&cluster, WorkloadRef::of(&workload), &args.plan.change.journal_args).await;
+        change.ensure_no_unfinished_run(&journals, None).await?;
+    }
+    let snapshot = command.read_with_runs().await?;
+    if let Some(to) = command.member_to_repair(&snapshot, requested.as_ref())? {
+        let changed =
+            || Failure::new(FailureKind::Refused, "nothing was changed: the roles have changed; run the command again");
+        let build_plan = async || command.plan_repair(&command.read_with_runs().await?, &to)?.ok_or_else(changed);
+        return change.plan_and_run(WorkloadRef::of(&workload), build_plan).await;
+    }
+    let Some(to) = command.choose(&snapshot, requested.as_ref())? else { return Ok(()) };
     let build_plan = async || command.plan(input.read(context, &cluster, &criteria).await?, &to).await;
     change.plan_and_run(WorkloadRef::of(&workload), build_plan).await
 }
@@ -180,12 +194,41 @@ struct Promotion<'a> {
 }
 
 impl Promotion<'_> {
+    async fn read_with_runs(&self) -> Result<Snapshot, Failure> {
+        let mut snapshot = self.input.read(self.change.context, self.change.cluster, self.criteria).await?;
+        journal::read_unfinished(self.change.cluster, &mut snapshot, self.change.context.now).await;
+        Ok(snapshot)
+    }
+
+    /// The member around which replication needs a repair: the requested one, or without a primary the first that loses no data.
+    fn member_to_repair(&self, snapshot: &Snapshot, requested: Option<&PodName>) -> Result<Option<PodName>, Failure> {
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        let members: Vec<PodName> =
+            snapshot.workloads.iter().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal))).collect();
+        let is_choice = |pod: &&PodName| {
+            self.request.failover.is_none() && requested.map_or(!situation.is_primary(pod), |to| to == *pod)
+        };
+        let mut refusal = None;
+        for member in members.iter().filter(is_choice) {
+            match self.plan_repair(snapshot, member) {
+                Ok(plan) => return Ok(plan.map(|_| member.clone())),
+                Err(failure) => refusal = refusal.or(Some(failure)),
+            }
+        }
+        refusal.map_or(Ok(None), Err)
+    }
+
+    fn plan_repair(&self, snapshot: &Snapshot, to: &PodName) -> Result<Option<Plan>, Failure> {
+        let now = (self.change.context.now)();
+        let plan = repair(&self.input.situation(snapshot, self.criteria)?, to, self.request, run_id(now), now);
+        plan.map_err(|refusal| self.change.refusal_failure(&refusal))
+    }
+
     /// Shows the candidates and lets the user choose one; `None` if there is nothing to do.
-    async fn choose(&self, requested: Option<PodName>) -> Result<Option<PodName>, Failure> {
+    fn choose(&self, snapshot: &Snapshot, requested: Option<&PodName>) -> Result<Option<PodName>, Failure> {
         let ui = &self.change.context.ui;
-        let snapshot = self.input.read(self.change.context, self.change.cluster, self.criteria).await?;
-        let situation = self.input.situation(&snapshot, self.criteria)?;
-        if let Some(to) = requested.as_ref().filter(|to| situation.is_primary(to)) {
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        if let Some(to) = requested.filter(|to| situation.is_primary(to)) {
             ui.status(&format!("{to} is already the primary: nothing to do"));
             return Ok(None);
         }
@@ -195,7 +238,7 @@ impl Promotion<'_> {
         }
         let found = candidates(&situation, self.request).map_err(|refusal| self.change.refusal_failure(&refusal))?;
         let eligible: Vec<&Candidate> = found.iter().filter(|candidate| candidate.is_eligible()).collect();
-        let chosen = requested.clone().or_else(|| eligible.first().map(|candidate| candidate.row.pod.clone()));
+        let chosen = requested.cloned().or_else(|| eligible.first().map(|candidate| candidate.row.pod.clone()));
         ui.print_stderr(&view::candidates::candidates(
             &found,
             chosen.as_ref().map(PodName::as_str),

@@ -1,7 +1,7 @@
 //! `resume`, `undo` and `history`: earlier runs.
 
 use super::Context;
-use super::change::{Change, ChangeArgs, run_id};
+use super::change::{Change, ChangeArgs};
 use super::journal_args::{JournalArgs, journal_failure, warn_unreadable_journals};
 use super::namespace_args::parse_names;
 use super::plan_input::{existing_workload_uids, find_workload};
@@ -9,8 +9,7 @@ use crate::cluster::{Cluster, Scope};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase;
-use crate::plan::{JournalEvent, Run, WorkloadRef};
-use crate::planner;
+use crate::plan::{Goal, Run, RunStatus, WorkloadRef};
 use crate::ui::{Ui, Written};
 use crate::view::{Layout, Screen, history, plan};
 
@@ -59,7 +58,7 @@ pub async fn resume(args: Args, context: &Context) -> Result<(), Failure> {
     let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
-    change.resume(run, &journals).await
+    change.resume(&run, &journals).await
 }
 
 /// Undoes a run.
@@ -75,30 +74,17 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
         let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "abandoned", Run::is_unfinished).await?;
         return change.abandon(&run, &journals).await;
     }
-    let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "undone", |run| !run.is_closed()).await?;
-    if let Some(why) = run.irreversible_reason() {
-        let message = format!("nothing was changed: run {} is past its point of no return", run.plan.id);
-        let failure = Failure::new(FailureKind::Refused, message).hint(why);
-        return Err(if run.is_unfinished() {
-            failure.hint("`resume` completes the run, `undo --abandon` abandons it")
-        } else {
-            failure
-        });
+    // An abandoned run is selected and refused: its changes stay, so the run before it is not the latest change.
+    let is_in_effect =
+        |run: &Run| !matches!(run.plan.goal, Goal::Undo { .. }) && !matches!(run.status(), RunStatus::Undone { .. });
+    let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "undone", is_in_effect).await?;
+    if run.is_closed() {
+        return Err(Failure::new(
+            FailureKind::Usage,
+            format!("run {} was abandoned, and cannot be undone", run.plan.id),
+        ));
     }
-    let now = (context.now)();
-    let plan = planner::undo(&run, run_id(now), now);
-    if plan.steps.is_empty() {
-        journals
-            .append_event(&run, JournalEvent::Undone { by: plan.id.clone() })
-            .await
-            .map_err(|error| journal_failure(&error))?;
-        context.ui.status(&format!("run {} made no changes to undo", run.plan.id));
-        for note in &plan.notes {
-            context.ui.status(&format!("  {note}"));
-        }
-        return Ok(());
-    }
-    change.undo(plan, &run, &journals).await
+    change.undo(&run, &journals).await
 }
 
 /// Lists runs, or shows one.
@@ -220,6 +206,15 @@ async fn select_run(
     let run = chosen.run.clone().map_err(|error| {
         Failure::new(FailureKind::Refused, format!("run {}: {error}", chosen.id))
             .hint("use the version of kubectl-stateful that wrote its journal")
+            .hint(match chosen.location {
+                JournalLocation::Cluster => format!(
+                    "or abandon it: `kubectl delete configmap kubectl-stateful.{}.{} -n {}`",
+                    workload.name, chosen.id, workload.namespace
+                ),
+                JournalLocation::Local => {
+                    format!("or abandon it: delete {}.local.jsonl below ~/.local/state/kubectl-stateful", chosen.id)
+                }
+            })
     })?;
     if !is_eligible(&run) {
         return Err(none(format!("run {} cannot be {action}", chosen.id)));

@@ -55,17 +55,17 @@ pub struct Args {
 /// The values of `--allow` that apply to scaling down.
 const OVERRIDES: &[&str] = &[
     "autoscaler",
-    "budget",
     "few-masters",
+    "free-space",
     "gitops",
     "lag",
     "no-drain",
     "no-replica",
+    "pdb",
     "quorum",
-    "room",
     "sentinels",
-    "unknown-seeds",
     "unknown-role",
+    "unknown-seeds",
 ];
 
 /// Scales down a StatefulSet.

@@ -143,7 +143,7 @@ impl<'a> StatusView<'a> {
         let mut collected =
             read_cluster(cluster, &request, Keep::Nothing, (self.context.now)(), &report_progress).await?;
         if !self.names.is_empty() {
-            journal::read_unfinished(cluster, &mut collected.snapshot).await;
+            journal::read_unfinished(cluster, &mut collected.snapshot, self.context.now).await;
         }
         let draft = match draft {
             Draft::OnTerminal => self.draft(&collected.snapshot)?,

@@ -238,6 +238,6 @@ mod tests {
     fn a_server_with_tables_is_not_removed() {
         let refusals =
             |local| removal_refusals(&ENGINE, &[pod("chi-0")], &answer("system-replicas-healthy", local), "chi-0");
-        assert_eq!(refusals("1"), ["notTakenOut: chi-0 has 2 tables"]);
+        assert_eq!(refusals("1"), ["stillMember: chi-0 has 2 tables"]);
     }
 }

@@ -122,6 +122,6 @@ mod tests {
     #[test]
     fn a_server_cannot_be_removed() {
         let objections = removal_refusals(&ENGINE, &[pod("minio-0")], &answer("200", "200"), "minio-0");
-        assert_eq!(objections, ["notTakenOut: minio-0 has a part of the objects, and its pool cannot be shrunk"]);
+        assert_eq!(objections, ["stillMember: minio-0 has a part of the objects, and its pool cannot be shrunk"]);
     }
 }

@@ -41,7 +41,7 @@ mod zookeeper;
 
 pub use promotion::{
     DataLoss, FailedPrimary, FailoverEffects, MemberServer, OldPrimary, Promotion, PromotionRequest, Rejoin,
-    SwitchoverPath,
+    RepairRequest, SwitchoverPath,
 };
 pub use removal::{Maintenance, ProbeAnswers, Removal, RemovalRequest};
 
@@ -133,6 +133,12 @@ pub trait Engine: Sync {
             "a promotion must rule out data loss",
             None,
         )
+    }
+
+    /// Returns the steps (`promote`, `after`) that are missing until a member is the primary and all others replicate from it. `None`
+    /// if the engine cannot do that.
+    fn repair(&self, _answers: &ProbeAnswers<'_>, _request: &RepairRequest<'_>) -> Option<Promotion> {
+        None
     }
 
     /// Returns the primary that a candidate would replace, if the StatefulSet has several primaries, each for a part of the data.

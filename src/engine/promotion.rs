@@ -1,6 +1,7 @@
 //! The request for a switchover or failover, and the steps that an engine returns for it.
 
-use crate::model::{ContainerName, Known, PodName, Workload};
+use super::ProbeAnswers;
+use crate::model::{ContainerName, Known, Pod, PodName, Workload, is_at};
 use crate::plan::{Check, Effect, Limit, Objection, ObjectionKind, Pin, Process, Step};
 
 /// A member's server and its address.
@@ -15,6 +16,11 @@ pub struct MemberServer {
 }
 
 impl MemberServer {
+    /// The hint for replicas that do not replicate from this primary.
+    pub(super) fn repair_hint(&self) -> String {
+        format!("`promote --to {}` makes all members replicate from it", self.pod.name)
+    }
+
     /// The name of the pod.
     #[must_use]
     pub fn name(&self) -> PodName {
@@ -154,6 +160,63 @@ pub struct PromotionRequest<'a> {
     pub restart_backoff: Known<u64>,
 }
 
+/// A repair of replication. All members respond, and no other member than `primary` accepts writes.
+pub struct RepairRequest<'a> {
+    /// The StatefulSet.
+    pub workload: &'a Workload,
+    /// The member that is or becomes the primary.
+    pub primary: MemberServer,
+    /// All other members.
+    pub replicas: Vec<MemberServer>,
+    /// Whether an abandoned run may have left settings that probes do not show.
+    pub has_leftovers: bool,
+}
+
+impl RepairRequest<'_> {
+    /// Reads the states of the primary and of the replicas.
+    pub(super) fn read_all<T>(
+        &self,
+        read: impl Fn(&MemberServer) -> Option<T>,
+    ) -> Option<(T, Vec<(&MemberServer, T)>)> {
+        let replicas = self.replicas.iter().map(|member| Some((member, read(member)?)));
+        Some((read(&self.primary)?, replicas.collect::<Option<_>>()?))
+    }
+
+    /// Refuses a promotion while a member is configured to replicate from a server outside the StatefulSet, or from a member that was
+    /// scaled away: that server may be the primary.
+    pub(super) fn check_upstream(
+        &self,
+        answers: &ProbeAnswers<'_>,
+        member: &MemberServer,
+        host: Option<&str>,
+    ) -> Option<Objection> {
+        let is_upstream =
+            |pod: &&Pod| host.is_some_and(|host| is_at(&pod.meta.namespace, &pod.meta.name, pod.ip.as_deref(), host));
+        if answers.pods.iter().any(is_upstream) {
+            return None;
+        }
+        let host = host.unwrap_or("an unknown server");
+        let measured = format!("{} replicates from {host}, which is not a member", member.pod.name);
+        let objection = Objection::new(
+            "upstream",
+            ObjectionKind::Permanent,
+            measured,
+            "that server may be the primary, with newer data",
+        );
+        let meta = &self.workload.meta;
+        Some(match host.split('.').next().and_then(|pod| self.workload.ordinal_of(pod)) {
+            Some(ordinal) => {
+                let replicas = ordinal.saturating_sub(self.workload.first_ordinal).saturating_add(1);
+                objection.hint(format!(
+                    "bring it back: `kubectl scale statefulset {} --replicas {replicas} -n {}`",
+                    meta.name, meta.namespace
+                ))
+            }
+            None => objection,
+        })
+    }
+}
+
 /// The members of a switchover and their reported states.
 pub(super) struct MemberAnswers<'a, T> {
     /// The old primary.
@@ -193,7 +256,7 @@ impl PromotionRequest<'_> {
         let read = |member: &MemberServer| {
             read(member).map_err(|why| {
                 let measured = format!("{} does not respond: {why}", member.pod.name);
-                Objection::new("silent", ObjectionKind::Unknown, measured, "every member must respond")
+                Objection::new("unresponsive", ObjectionKind::Unknown, measured, "every member must respond")
             })
         };
         let from = self.healthy_primary()?;

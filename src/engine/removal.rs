@@ -95,7 +95,7 @@ pub struct Removal {
 /// The reason why a member cannot start with empty volumes.
 pub(super) fn no_resync(measured: impl Into<String>) -> Objection {
     let limit = "a member can start with empty volumes only if the other members have all its data and resync it";
-    Objection::new("refill", ObjectionKind::Permanent, measured, limit)
+    Objection::new("resync", ObjectionKind::Permanent, measured, limit)
 }
 
 /// The reason not to remove a member that is in no cluster with the others, but not empty either.

@@ -10,7 +10,7 @@ use crate::cluster::{
     Cluster, ClusterError, CopyError, HelperState, RelocationContext, RequestMode, Scope, StageProgress, VolumeCopy,
 };
 use crate::collect::{self, Keep, Probing, ReadRequest};
-use crate::model::{ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot};
+use crate::model::{ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
 use crate::plan::{
     Effect, Goal, HELPER_INPUT, HelperPod, Limit, Measure, Pin, Plan, Process, Relocation, RequiredReads, RunId, Stage,
 };
@@ -64,28 +64,30 @@ impl<'a> LiveCluster<'a> {
     pub async fn send_with_mode(&self, effect: &Effect, mode: RequestMode) -> Result<(), SendError> {
         let workload = &self.plan.workload;
         let namespace = &workload.namespace;
-        let failed = |error| to_send_error(&error);
+        let cluster = self.cluster;
         match effect {
-            Effect::SetReplicas { from, to } => self.cluster.scale(workload, *from, *to, mode).await.map_err(failed),
-            Effect::DeleteClaim { claim } => self.cluster.delete_claim(namespace, claim, mode).await.map_err(failed),
+            Effect::SetReplicas { from, to } => Ok(cluster.scale(workload, *from, *to, mode).await?),
+            Effect::DeleteClaim { claim } => Ok(cluster.delete_claim(namespace, claim, mode).await?),
             Effect::SetServiceSelector { service, key, from, to } => {
-                let values = (from.as_str(), to.as_str());
-                self.cluster.set_selector(namespace, service, key, values, mode).await.map_err(failed)
+                Ok(cluster.set_selector(namespace, service, key, (from, to), mode).await?)
             }
             Effect::ReplaceEndpoint { service: _, list, from, to } => {
-                self.cluster.replace_endpoint(namespace, list, (from, to), mode).await.map_err(failed)
+                Ok(cluster.replace_endpoint(namespace, list, (from, to), mode).await?)
             }
             Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), mode).await,
-            Effect::Annotate { key, value } => self.cluster.annotate(workload, key, value, mode).await.map_err(failed),
-            Effect::Cordon { node, cordoned } => self.cluster.cordon(node, *cordoned, mode).await.map_err(failed),
-            Effect::OutOfService { node, tainted, member } => self.out_of_service(node, *tainted, member, mode).await,
+            Effect::Annotate { key, value } => Ok(cluster.annotate(workload, key, value, mode).await?),
+            Effect::Cordon { node, cordoned } => Ok(cluster.cordon(node, *cordoned, mode).await?),
+            Effect::Fence { node, member, fenced } => Ok(cluster
+                .set_taint(node, (&fence_taint(&workload.uid, member), member.as_str()), *fenced, mode)
+                .await?),
+            Effect::OutOfService { node, tainted, member } => {
+                Ok(cluster.set_out_of_service(node, *tainted, (namespace, member), mode).await?)
+            }
             Effect::DeletePod { pod, grace_seconds } => {
-                self.cluster.delete_pod(namespace, pod, *grace_seconds, mode).await.map_err(failed)
+                Ok(cluster.delete_pod(namespace, pod, *grace_seconds, mode).await?)
             }
             Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
-            Effect::DeleteVolume { volume, orphaned } => {
-                self.cluster.delete_volume(volume, *orphaned).await.map_err(failed)
-            }
+            Effect::DeleteVolume { volume, orphaned } => Ok(cluster.delete_volume(volume, *orphaned).await?),
             Effect::Evict { pod } => self.evict(pod, mode).await,
             // The server cannot validate commands without running them, nor helper pods before their member is down.
             Effect::Command { .. }
@@ -104,7 +106,7 @@ impl<'a> LiveCluster<'a> {
             Effect::Relocate { stage, relocation } => self.run_relocation_stage(*stage, relocation).await,
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
             Effect::DeleteHelperPod { helper, member: _ } => {
-                self.cluster.delete_helper_pod(workload, helper).await.map_err(failed)
+                self.cluster.delete_helper_pod(workload, helper).await.map_err(SendError::from)
             }
             Effect::Pipe { from, into, description: _ } => {
                 self.ensure_same_member(&into.pod).await?;
@@ -137,26 +139,15 @@ impl<'a> LiveCluster<'a> {
             None => (pod.clone(), from),
         };
         let namespace = &self.plan.workload.namespace;
-        self.cluster.set_label(namespace, &pin, key, (from, to), mode).await.map_err(|error| to_send_error(&error))
+        self.cluster.set_label(namespace, &pin, key, (from, to), mode).await.map_err(SendError::from)
     }
 
     async fn evict(&self, pod: &Pin, mode: RequestMode) -> Result<(), SendError> {
         match self.cluster.evict(&self.plan.workload.namespace, pod, mode).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(SendError::RetryLater("a PDB does not allow the eviction now".to_owned())),
-            Err(error) => Err(to_send_error(&error)),
+            Err(error) => Err(error.into()),
         }
-    }
-
-    async fn out_of_service(
-        &self,
-        node: &Pin,
-        tainted: bool,
-        member: &PodName,
-        mode: RequestMode,
-    ) -> Result<(), SendError> {
-        let member_ref = (&self.plan.workload.namespace, member);
-        self.cluster.set_out_of_service(node, tainted, member_ref, mode).await.map_err(|error| to_send_error(&error))
     }
 
     /// Runs a command in the pod recorded in the plan, and returns its output.
@@ -207,7 +198,7 @@ impl<'a> LiveCluster<'a> {
             Ok(HelperState::Starting(why)) => return Err(SendError::RetryLater(why)),
             Ok(HelperState::Succeeded) => return Ok(()),
             Ok(HelperState::Running) => {}
-            Err(error) => return Err(to_send_error(&error)),
+            Err(error) => return Err(error.into()),
         }
         let save = Script::argv(SAVE_LINE, &[HELPER_INPUT]);
         self.pipe(&helper.input, &PodName(helper.name.clone()), &helper.container, &save).await
@@ -219,11 +210,11 @@ impl<'a> LiveCluster<'a> {
         let run_stage = async |stage| match self.cluster.relocate(context, stage).await {
             Ok(StageProgress::Done) => Ok(()),
             Ok(StageProgress::Waiting(why)) => Err(SendError::RetryLater(why)),
-            Err(error) => Err(to_send_error(&error)),
+            Err(error) => Err(error.into()),
         };
         let needs_copy =
             matches!(stage, Stage::Reserve | Stage::Swap) && !relocation.empty && !self.final_copy_done.get();
-        if needs_copy && self.cluster.has_old_claims(&context).await.map_err(|error| to_send_error(&error))? {
+        if needs_copy && self.cluster.has_old_claims(&context).await? {
             return Err(SendError::Refused(format!(
                 "the run was interrupted after the last changes of {0} were copied, and {0} may have written more since: run `undo`, then \
                  start a new migration",
@@ -307,13 +298,25 @@ impl<'a> LiveCluster<'a> {
     /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned one still exists.
     async fn recreated_pod(&self, pod: &Pin) -> Result<Option<Pod>, SendError> {
         let namespace = &self.plan.workload.namespace;
-        if self.cluster.pod_uid(namespace, &pod.name).await.map_err(|error| to_send_error(&error))? == pod.uid.as_str()
-        {
+        if self.cluster.pod_uid(namespace, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
             return Ok(None);
         }
         let reads = RequiredReads { pods: true, claims: true, ..RequiredReads::default() };
-        let snapshot = Box::pin(self.observe(reads)).await.map_err(|error| to_send_error(&error))?;
+        let snapshot = Box::pin(self.observe(reads)).await?;
+        if !snapshot
+            .workloads
+            .iter()
+            .any(|set| set.ordinal_of(&pod.name).is_some_and(|ordinal| set.ordinals().contains(&ordinal)))
+        {
+            return Err(SendError::Refused(format!(
+                "{} is no longer a member: the StatefulSet was scaled down",
+                pod.name
+            )));
+        }
         match planner::current_pod(self.plan, &snapshot, pod) {
+            Known::Value(None) if snapshot.pods.iter().all(|found| found.meta.name != pod.name) => {
+                Err(SendError::RetryLater(format!("pod/{} is not recreated yet", pod.name)))
+            }
             Known::Value(Some(found)) => Ok(Some(found.clone())),
             Known::Value(None) => Err(SendError::Refused(format!(
                 "pod/{} was recreated since the plan was made, and does not have the same volumes",
@@ -361,15 +364,17 @@ fn command(container: &ContainerName, argv: &[String]) -> Probe {
     Probe { id: "command", container: container.clone(), argv: argv.to_vec() }
 }
 
-fn to_send_error(error: &ClusterError) -> SendError {
-    if matches!(error, ClusterError::Outdated(_)) {
-        // A controller changed the same object, or a node sent a heartbeat: read it again.
-        return SendError::RetryLater("the object was modified concurrently; retrying".to_owned());
-    }
-    if error.is_outcome_unknown() {
-        SendError::OutcomeUnknown(error.to_string())
-    } else {
-        SendError::Refused(error.to_string())
+impl From<ClusterError> for SendError {
+    fn from(error: ClusterError) -> Self {
+        if matches!(error, ClusterError::Outdated(_)) {
+            // A controller changed the same object, or a node sent a heartbeat: read it again.
+            return Self::RetryLater("the object was modified concurrently; retrying".to_owned());
+        }
+        if error.is_outcome_unknown() {
+            Self::OutcomeUnknown(error.to_string())
+        } else {
+            Self::Refused(error.to_string())
+        }
     }
 }
 

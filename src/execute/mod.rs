@@ -5,6 +5,7 @@
 //!                 started before?   was its effect applied? then wait for `ensures`, else restart the step
 //!                 wait for `requires` -> journal Began -> send the effect -> wait for `ensures` -> journal Done
 //!                 not applied?      wait for `requires` -> confirm the lock -> send it again
+//!                 after a resume, a long wait or a suspend, `requires` includes the invariants of the plan
 //! a batch of steps: each phase runs for all steps before the next phase starts
 //! wait for = poll until all checks pass, one fails permanently, the timeout expires, or the user interrupts
 //! ```
@@ -18,8 +19,8 @@ mod wait;
 
 use std::ops::RangeInclusive;
 use std::pin::pin;
-use std::slice;
 use std::time::Duration;
+use std::{mem, slice};
 
 use tokio::time::Instant;
 
@@ -27,7 +28,7 @@ pub use blocker::first_step_blocker;
 pub use interrupt::Interrupt;
 pub use live::{LiveCluster, PROBE_TIMEOUT};
 
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, Stopwatch};
 use crate::journal::{Journal, JournalError};
 use crate::model::Snapshot;
 use crate::plan::{
@@ -43,8 +44,11 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// The longest pause between two reads.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
-/// The longest pause if reading itself is slow.
-const MAX_PAUSE_AFTER_SLOW_READ: Duration = Duration::from_secs(10);
+/// The longest pause after a slow read or a long wait. The lock is renewed only between pauses.
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+
+/// How long a check counts as current.
+const MAX_CHECK_AGE: Duration = Duration::from_secs(10);
 
 /// Maximum number of attempts to send an effect if the server is busy or its response is lost.
 const MAX_ATTEMPTS: u32 = 5;
@@ -156,7 +160,10 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
     journal: &mut J,
     options: &ExecutionOptions<'_>,
 ) -> Result<(), StopReason> {
-    let mut execution = Execution { plan: approved.plan(), target, journal, options, wait_reason: String::new() };
+    // A new plan was checked a moment ago.
+    let last_attempt = (run.entries.len() <= 1).then(Stopwatch::start);
+    let mut execution =
+        Execution { plan: approved.plan(), target, journal, options, wait_reason: String::new(), last_attempt };
     let mut index = 0;
     while let Some(step) = approved.plan().steps.get(index) {
         let batch = batch_starting_at(run, index);
@@ -189,6 +196,8 @@ struct Execution<'e, T, J> {
     options: &'e ExecutionOptions<'e>,
     /// Reported if the run is interrupted.
     wait_reason: String,
+    /// When the preconditions of the last attempt held; `None` in a run that was just resumed.
+    last_attempt: Option<Stopwatch>,
 }
 
 /// Whether an effect was applied.
@@ -202,7 +211,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     async fn run_step(&mut self, index: usize, step: &Step, progress: &Progress) -> Result<(), StopReason> {
         let started = Instant::now();
         self.wait_reason.clear();
-        (self.options.report)(Event::Begins { step: index });
+        (self.options.report)(Event::Started { step: index });
         let applied = match (progress, step.when) {
             (Progress::Waiting, When::Always) => Applied::No,
             (Progress::Waiting, When::UnlessApplied) | (Progress::Began | Progress::Done, _) => {
@@ -225,20 +234,18 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let (first, last) = (*batch.start(), *batch.end());
         let steps = self.plan.steps.get(batch.clone()).unwrap_or_default();
         self.wait_reason.clear();
-        (self.options.report)(Event::Begins { step: first });
+        (self.options.report)(Event::Started { step: first });
         let all = |checks: fn(&Step) -> &[Check]| steps.iter().flat_map(checks).cloned().collect::<Vec<_>>();
-        self.wait_until(last, &all(|step| &step.requires)).await?;
-        self.stop_if_interrupted(first)?;
-        self.write(first, batch.clone().map(|step| JournalEvent::Began { step }).collect()).await?;
-        (self.options.report)(Event::Begins { step: last });
+        let began = batch.clone().map(|step| JournalEvent::Began { step }).collect();
+        self.prepare_attempt(first, last, &all(|step| &step.requires), began).await?;
+        (self.options.report)(Event::Started { step: last });
         let effects: Vec<&Effect> = steps.iter().map(|step| &step.effect).collect();
         let wait = Wait::start(self.plan, last, "sending the requests");
-        let (target, options) = (self.target, self.options);
-        match with_ticks(target.send_all(&effects), || wait.tick(target, options)).await {
+        match self.send(&wait, &effects).await? {
             Ok(()) => {}
             Err((index, SendError::Refused(why))) => return Err(StopReason::Failed { step: first + index, why }),
             Err((index, SendError::OutcomeUnknown(why) | SendError::RetryLater(why))) => {
-                (self.options.report)(Event::TriesAgain { step: first + index, why });
+                (self.options.report)(Event::Retrying { step: first + index, why });
                 for (index, step) in batch.zip(steps) {
                     self.run_step(index, step, &Progress::Began).await?;
                 }
@@ -288,35 +295,62 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         if self.options.interrupt.is_requested() { Err(self.interrupted(step)) } else { Ok(()) }
     }
 
-    /// Sends the effect until it is applied or refused. Before each attempt, the preconditions are checked, and a conditional
-    /// write proves that no other process has taken over: this process may have been suspended since the last attempt.
+    /// Runs before every attempt of the steps `first` to `last`. Checks the preconditions, and proves with a conditional write that no
+    /// other process has taken over. `began` has the journal events of a first attempt.
+    async fn prepare_attempt(
+        &mut self,
+        first: usize,
+        last: usize,
+        requires: &[Check],
+        mut began: Vec<JournalEvent>,
+    ) -> Result<(), StopReason> {
+        let wait = Wait::start(self.plan, last, "the API server responds too slowly");
+        let invariants = planner::invariants(self.plan, first);
+        loop {
+            let was_stale = self.is_stale();
+            self.wait_until(last, &[requires, if was_stale { &invariants } else { &[] }].concat()).await?;
+            self.stop_if_interrupted(first)?;
+            if self.is_stale() && !was_stale && !invariants.is_empty() {
+                continue;
+            }
+            self.last_attempt = Some(Stopwatch::start());
+            if began.is_empty() {
+                self.journal.confirm_lock().await.map_err(|why| StopReason::Journal { step: first, why })?;
+            } else {
+                self.write(first, mem::take(&mut began)).await?;
+            }
+            if !self.is_stale() {
+                return Ok(());
+            }
+            self.stop_if_timed_out(&wait)?;
+        }
+    }
+
+    /// Whether somebody may have changed the cluster since the last attempt.
+    fn is_stale(&self) -> bool {
+        self.last_attempt.is_none_or(|stopwatch| stopwatch.elapsed() > MAX_CHECK_AGE)
+    }
+
+    /// Sends the effect until it is applied or refused.
     async fn apply(&mut self, index: usize, step: &Step) -> Result<(), StopReason> {
         let mut wait = Wait::start(self.plan, index, "sending the request");
         let mut pause = FIRST_PAUSE;
         let mut unknown_outcomes = 0;
-        let mut is_recorded = false;
+        let mut began = vec![JournalEvent::Began { step: index }];
+        let started = Instant::now();
         loop {
-            self.wait_until(index, &step.requires).await?;
-            self.stop_if_interrupted(index)?;
-            if is_recorded {
-                self.journal.confirm_lock().await.map_err(|why| StopReason::Journal { step: index, why })?;
-            } else {
-                self.write(index, vec![JournalEvent::Began { step: index }]).await?;
-                is_recorded = true;
-            }
-            let (target, options) = (self.target, self.options);
-            let sent = if step.effect.is_interruptible() {
-                self.send_interruptible(&wait, step).await?
-            } else {
-                with_ticks(target.send(&step.effect), || wait.tick(target, options)).await
-            };
-            let why = match sent {
+            self.prepare_attempt(index, index, &step.requires, mem::take(&mut began)).await?;
+            let attempt = Instant::now();
+            let why = match self.send(&wait, &[&step.effect]).await?.map_err(|(_, error)| error) {
                 Ok(()) => return Ok(()),
                 Err(SendError::Refused(why)) => return Err(StopReason::Failed { step: index, why }),
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
-                    let pause = if self.is_in_write_pause(index) { FIRST_PAUSE } else { MAX_PAUSE };
-                    self.wait(&wait, pause).await?;
+                    // A drain can take hours, and each attempt may start a JVM.
+                    let backoff = (started.elapsed() / 5).max(attempt.elapsed()).clamp(2 * FIRST_PAUSE, MAX_BACKOFF);
+                    self.wait(&wait, if self.is_in_write_pause(index) { FIRST_PAUSE } else { backoff }).await?;
+                    // Somebody may have changed the roles while this step waited.
+                    self.last_attempt = self.last_attempt.filter(|_| started.elapsed() <= MAX_CHECK_AGE);
                     continue;
                 }
                 Err(SendError::OutcomeUnknown(why)) => why,
@@ -328,41 +362,37 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             if unknown_outcomes == MAX_ATTEMPTS {
                 return Err(StopReason::Failed { step: index, why });
             }
-            (self.options.report)(Event::TriesAgain { step: index, why });
+            (self.options.report)(Event::Retrying { step: index, why });
             self.pause(index, pause).await?;
             pause = (pause * 2).min(MAX_PAUSE);
         }
     }
 
-    /// Sends an effect that takes long and may be interrupted. The lock is renewed meanwhile.
-    async fn send_interruptible(&mut self, wait: &Wait, step: &Step) -> Result<Result<(), SendError>, StopReason> {
+    /// Sends effects once, and renews the lock meanwhile. Only copies are cancelled by a signal or the timeout of their step: all
+    /// other effects have a short timeout of their own.
+    async fn send(&mut self, wait: &Wait, effects: &[&Effect]) -> Result<Result<(), (usize, SendError)>, StopReason> {
         let (target, options) = (self.target, self.options);
-        let mut sending = pin!(with_ticks(target.send(&step.effect), || wait.tick(target, options)));
+        let is_interruptible = effects.iter().all(|effect| effect.is_interruptible());
+        let mut sending = pin!(with_ticks(target.send_all(effects), || wait.tick(target, options)));
         loop {
             tokio::select! {
-                sent = &mut sending => return Ok(sent),
-                () = options.interrupt.requested() => return Err(self.interrupted(wait.step)),
+                // After a suspend, the lock is checked before an effect sends its next request.
+                biased;
                 () = tokio::time::sleep(MAX_PAUSE) => {
-                    self.stop_if_timed_out(wait)?;
+                    if is_interruptible {
+                        self.stop_if_timed_out(wait)?;
+                    }
                     self.journal.renew_lock().await.map_err(|why| StopReason::Journal { step: wait.step, why })?;
                 }
+                sent = &mut sending => return Ok(sent),
+                () = options.interrupt.requested(), if is_interruptible => return Err(self.interrupted(wait.step)),
             }
         }
     }
 
     /// Finds out whether an effect that may have been sent was applied, and waits while that is unknown.
     async fn is_applied(&mut self, index: usize, step: &Step) -> Result<Applied, StopReason> {
-        let check = match &step.applied_when {
-            AppliedWhen::Idempotent => return Ok(Applied::No),
-            AppliedWhen::Unknowable => {
-                let why = format!(
-                    "cannot determine whether \"{}\" was applied: check manually, then run `undo`",
-                    step.effect
-                );
-                return Err(StopReason::Failed { step: index, why });
-            }
-            AppliedWhen::Observed(check) => check,
-        };
+        let AppliedWhen::Observed(check) = &step.applied_when else { return Ok(Applied::No) };
         let mut wait = Wait::start(self.plan, index, "checking whether the step was applied");
         loop {
             let (target, options) = (self.target, self.options);
@@ -394,11 +424,8 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 () = options.interrupt.requested() => return Err(self.interrupted(index)),
             };
             // A server that responds slowly is busy: do not add to its load.
-            let delay = if self.is_in_write_pause(index) {
-                pause
-            } else {
-                pause.max(started.elapsed().min(MAX_PAUSE_AFTER_SLOW_READ))
-            };
+            let delay =
+                if self.is_in_write_pause(index) { pause } else { pause.max(started.elapsed().min(MAX_BACKOFF)) };
             let verdict = match observed {
                 Ok(snapshot) => planner::judge(checks, self.plan, &snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),

@@ -50,7 +50,7 @@ impl Wait {
     /// Builds the progress event for this wait.
     pub(super) fn event(&self, why: String) -> Event {
         let (step, since, limit, progress) = (self.step, self.started.elapsed(), self.timeout, self.progress);
-        Event::Waits { step, why, since, limit, progress }
+        Event::Waiting { step, why, since, limit, progress }
     }
 
     /// Reports that the wait continues, and which server does not respond.
@@ -61,7 +61,7 @@ impl Wait {
                 let total = total.unwrap_or(remaining);
                 Amount { done: total.saturating_sub(remaining), total }
             });
-            return (options.report)(Event::Waits { step, why: activity, since, limit, progress });
+            return (options.report)(Event::Waiting { step, why: activity, since, limit, progress });
         }
         let unresponsive =
             target.unresponsive_server().map(|unresponsive| format!("; {unresponsive}")).unwrap_or_default();

@@ -1,16 +1,14 @@
 //! The journals of one StatefulSet: finds runs, starts new ones, deletes old ones.
 
-use std::fs::File;
-
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::lease::{Lease, TakeOver};
 use super::run_journal::Remote;
-use super::{JournalError, RunJournal, STATEFULSET_UID_LABEL, disk, to_json_line};
+use super::{Journal, JournalError, RunJournal, STATEFULSET_UID_LABEL, disk, to_json_line};
 use crate::cluster::{Address, Cluster, ClusterError};
-use crate::model::{Gap, Namespace, Resource, Snapshot, UnfinishedRun, WorkloadName};
-use crate::plan::{JournalEntry, JournalEvent, Permission, Run, RunId, RunStatus, Unreadable, WorkloadRef};
+use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun, WorkloadName};
+use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, Unreadable, WorkloadRef};
 
 /// The label that marks journals, and its value.
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
@@ -74,9 +72,25 @@ impl StoredRuns {
         self.runs.iter().rev().find(|stored| stored.run.as_ref().map_or(true, Run::is_unfinished))
     }
 
+    /// The newest promotion that was not undone.
+    #[must_use]
+    pub fn last_promotion(&self) -> Option<&Run> {
+        let counts = |run: &&Run| {
+            matches!(run.plan.goal, Goal::Promote { .. }) && !matches!(run.status(), RunStatus::Undone { .. })
+        };
+        self.runs.iter().flat_map(|stored| &stored.run).rfind(counts)
+    }
+
     fn of(configmaps: Vec<StoredRun>, files: Vec<StoredRun>, cluster_unreadable: Option<String>) -> Self {
         let mut runs: Vec<StoredRun> = configmaps.into_iter().chain(files).collect();
         runs.sort_by(|one, other| one.id.cmp(&other.id));
+        let is_undo = |run: &&Run| matches!(run.plan.goal, Goal::Undo { .. });
+        let undos: Vec<Run> = runs.iter().flat_map(|stored| &stored.run).filter(is_undo).cloned().collect();
+        for run in runs.iter_mut().flat_map(|stored| &mut stored.run) {
+            for undo in &undos {
+                run.apply_undo(undo);
+            }
+        }
         Self { runs, cluster_unreadable }
     }
 }
@@ -124,104 +138,50 @@ impl Journals<'_> {
         ))
     }
 
-    /// Locks the StatefulSet and starts the journal of a new run.
+    /// Locks the StatefulSet and starts the journal of a new run. `undoes` is the run from which an undo was planned.
     ///
     /// # Errors
-    /// If the StatefulSet is locked, or the journal cannot be written.
-    pub async fn open(&self, plan: crate::plan::Plan) -> Result<RunJournal<'_>, JournalError> {
-        let (file_lock, lock) = self.lock().await?;
+    /// If the StatefulSet is locked, if another process has written a journal since the plan was made, or if the journal cannot be written.
+    pub async fn open(&self, plan: Plan, undoes: Option<&Run>) -> Result<RunJournal<'_>, JournalError> {
         let opened = JournalEntry { at: (self.now)(), author: self.author.clone(), event: JournalEvent::Opened };
         let run = Run { plan, entries: vec![opened] };
-        let file = disk::open(&run, self.location)?;
-        let remote = match lock {
-            None => None,
-            Some(lease) => {
-                let configmap = json!({
-                    "apiVersion": "v1",
-                    "kind": "ConfigMap",
-                    "metadata": {
-                        "name": self.configmap_name(&run.plan.id.0),
-                        "labels": {STATEFULSET_UID_LABEL: self.workload.uid, MANAGED_BY: MANAGER},
-                        "ownerReferences": [owner_reference(&self.workload)],
-                    },
-                    "data": {"plan": to_json_line(&run.plan).trim_end(), "entries": serialize_entries(&run.entries)},
-                });
-                match self.cluster.create_object(&self.configmaps_address(None), &configmap).await {
-                    Ok(created) => Some(self.remote(lease, &run, &created)),
-                    Err(error) => {
-                        lease.release(self.cluster).await;
-                        return Err(JournalError::Cluster(error));
-                    }
-                }
-            }
+        let configmap = json!({
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {
+                "name": self.configmap_name(&run.plan.id.0),
+                "labels": {STATEFULSET_UID_LABEL: self.workload.uid, MANAGED_BY: MANAGER},
+                "ownerReferences": [owner_reference(&self.workload)],
+            },
+            "data": {"plan": to_json_line(&run.plan).trim_end(), "entries": serialize_entries(&run.entries)},
+        });
+        let create = async {
+            self.cluster.create_object(&self.configmaps_address(None), &configmap).await.map_err(JournalError::Cluster)
         };
-        let journal = RunJournal::new(run, file, file_lock, remote, self.author.clone(), self.now);
+        let journal = Box::pin(self.lock(&run, undoes, create)).await?;
         self.prune().await;
         Ok(journal)
     }
 
-    /// Locks the StatefulSet and continues the journal of a run.
+    /// Locks the StatefulSet and continues the journal of a run with an event.
     ///
     /// # Errors
-    /// If the StatefulSet is locked, or if another process has written the journal since it was read.
-    pub async fn resume(&self, run: Run) -> Result<RunJournal<'_>, JournalError> {
-        let (file_lock, lock) = self.lock().await?;
-        let remote = match lock {
-            None => None,
-            Some(lease) => {
-                // Read it again under the lock: it may have changed.
-                match self.read_if_unchanged(&run).await {
-                    Ok(configmap) => Some(self.remote(lease, &run, &configmap)),
-                    Err(error) => {
-                        lease.release(self.cluster).await;
-                        return Err(error);
-                    }
-                }
-            }
-        };
-        let file = disk::open(&run, self.location)?;
-        let mut journal = RunJournal::new(run, file, file_lock, remote, self.author.clone(), self.now);
-        super::Journal::append(&mut journal, vec![JournalEvent::Resumed]).await?;
+    /// If the StatefulSet is locked, or if another process has written a journal since the run was read.
+    pub async fn reopen(&self, run: &Run, event: JournalEvent) -> Result<RunJournal<'_>, JournalError> {
+        let mut journal = Box::pin(self.lock(run, Some(run), self.read_if_unchanged(run))).await?;
+        if let Err(error) = journal.append(vec![event]).await {
+            journal.close().await;
+            return Err(error);
+        }
         Ok(journal)
     }
 
-    /// Makes sure that no other process has written the journal of a run since it was read.
-    ///
-    /// # Errors
-    /// If the journal has changed or cannot be read.
-    pub async fn check_unchanged(&self, run: &Run) -> Result<(), JournalError> {
-        let same = |stored: &StoredRun| stored.run.as_ref() == Ok(run);
-        if self.runs().await?.runs.iter().any(same) { Ok(()) } else { Err(JournalError::TakenOver) }
-    }
-
-    /// Appends an event to the journal of a run that is not running.
-    ///
-    /// # Errors
-    /// If another process has written it since it was read, or if it cannot be written.
-    pub async fn append_event(&self, run: &Run, event: JournalEvent) -> Result<(), JournalError> {
-        let entry = JournalEntry { at: (self.now)(), author: self.author.clone(), event };
-        let mut file = disk::open(run, self.location)?;
-        disk::append(&mut file, run, std::slice::from_ref(&entry))?;
-        if self.location == JournalLocation::Local {
-            return Ok(());
-        }
-        let version =
-            self.read_if_unchanged(run).await?.pointer("/metadata/resourceVersion").cloned().unwrap_or_default();
-        let entries = serialize_entries(&run.entries) + &to_json_line(&entry);
-        let patch = json!({"metadata": {"resourceVersion": version}, "data": {"entries": entries}});
-        self.cluster.patch_object(&self.configmap_address(run), &patch).await.map_err(JournalError::Cluster)?;
-        Ok(())
-    }
-
-    /// Marks a run as undone. If the journal no longer exists, there is nothing to record.
-    ///
-    /// # Errors
-    /// If another process has written it meanwhile, or if it cannot be written.
-    pub async fn mark_undone(&self, run_id: &RunId, undo_run_id: &RunId) -> Result<(), JournalError> {
+    /// Fails unless `expected` is unchanged, and no run that is newer is unfinished.
+    async fn check_unchanged(&self, expected: Option<&Run>) -> Result<(), JournalError> {
         let found = self.runs().await?;
-        let run = found.runs.iter().filter_map(|stored| stored.run.as_ref().ok()).find(|run| run.plan.id == *run_id);
-        let Some(run) = run else { return Ok(()) };
-        self.append_event(run, JournalEvent::Undone { by: undo_run_id.clone() }).await
+        let is_expected = |stored: &StoredRun| expected.is_some_and(|run| stored.run.as_ref() == Ok(run));
+        let exists = expected.is_none() || found.runs.iter().any(is_expected);
+        if exists && found.unfinished().is_none_or(is_expected) { Ok(()) } else { Err(JournalError::TakenOver) }
     }
 
     /// Reads the `ConfigMap` of a run, unless another process has written it since the run was read.
@@ -239,8 +199,13 @@ impl Journals<'_> {
         }
     }
 
-    /// Locks the StatefulSet. The local lock is always taken, so that runs with local and cluster journals are mutually exclusive on this machine.
-    async fn lock(&self) -> Result<(File, Option<Lease>), JournalError> {
+    /// Locks the StatefulSet, reads the journals again under the lock, and opens the journal of `run`.
+    async fn lock(
+        &self,
+        run: &Run,
+        expected: Option<&Run>,
+        configmap: impl Future<Output = Result<Value, JournalError>>,
+    ) -> Result<RunJournal<'_>, JournalError> {
         let lease = match self.location {
             JournalLocation::Local => None,
             JournalLocation::Cluster => {
@@ -248,9 +213,23 @@ impl Journals<'_> {
                 Some(Lease::acquire(self.cluster, &self.workload, &self.author, (self.now)(), take_over).await?)
             }
         };
-        match (disk::lock(&self.workload), lease) {
-            (Ok(file), lease) => Ok((file, lease)),
-            (Err(error), lease) => {
+        let opened = async {
+            // Always taken, so that runs with local and cluster journals exclude each other on this machine.
+            let file_lock = match disk::lock(&self.workload) {
+                // A suspended process keeps its file lock, but has lost the Lease.
+                Err(JournalError::Locked { .. }) if self.take_over && lease.is_some() => None,
+                locked => Some(locked?),
+            };
+            self.check_unchanged(expected).await?;
+            let file = disk::open(run, self.location)?;
+            Ok((file_lock, file, if lease.is_some() { configmap.await? } else { Value::Null }))
+        };
+        match opened.await {
+            Ok((file_lock, file, configmap)) => {
+                let remote = lease.map(|lease| self.remote(lease, run, &configmap));
+                Ok(RunJournal::new(run.clone(), file, file_lock, remote, self.author.clone(), self.now))
+            }
+            Err(error) => {
                 if let Some(lease) = lease {
                     lease.release(self.cluster).await;
                 }
@@ -264,19 +243,54 @@ impl Journals<'_> {
         Remote { cluster: self.cluster, address: self.configmap_address(run), version: version.to_owned(), lease }
     }
 
-    /// Deletes the oldest finished runs. Errors do not matter: the next run tries again.
+    /// Deletes the oldest finished runs. It stops at an error: without the journal of its undo, a run would be unfinished again.
     async fn prune(&self) {
-        let Ok(found) = self.runs().await else { return };
-        let ended = |stored: &&StoredRun| stored.run.as_ref().is_ok_and(|run| !run.is_unfinished());
-        for old in found.runs.iter().rev().filter(ended).skip(HISTORY_LIMIT) {
-            if let Some(uid) = &old.uid {
-                let _ = self
-                    .cluster
-                    .delete_object(&self.configmaps_address(Some(&self.configmap_name(&old.id))), uid)
-                    .await;
+        let Ok(mut found) = self.runs().await else { return };
+        found.runs.retain(|stored| stored.run.as_ref().is_ok_and(|run| !run.is_unfinished()));
+        for old in found.runs.iter().take(found.runs.len().saturating_sub(HISTORY_LIMIT)) {
+            let address = self.configmaps_address(Some(&self.configmap_name(&old.id)));
+            if let Some(uid) = &old.uid
+                && self.cluster.delete_object(&address, uid).await.is_err()
+            {
+                return;
             }
-            let _ = disk::remove(&self.workload, &old.id, old.location);
+            if disk::remove(&self.workload, &old.id, old.location).is_err() {
+                return;
+            }
         }
+    }
+
+    /// The run that blocks other changes, or else an abandoned promotion.
+    async fn unfinished_run(&self) -> Result<Option<UnfinishedRun>, JournalError> {
+        let found = self.runs().await?;
+        let describe =
+            |summary, changes, state| UnfinishedRun { workload: self.workload.uid.clone(), summary, changes, state };
+        let Some(stored) = found.unfinished() else {
+            let abandoned = found
+                .last_promotion()
+                .filter(|run| run.status() == RunStatus::Abandoned && run.changes().next().is_some());
+            return Ok(abandoned
+                .map(|run| describe(format!("{} was abandoned", run.plan.goal), Vec::new(), RunState::Abandoned)));
+        };
+        let run = match &stored.run {
+            Ok(run) => run,
+            Err(error) => {
+                return Ok(Some(describe(
+                    format!("{}: {error}", stored.id),
+                    vec!["unknown".to_owned()],
+                    RunState::NeedsResume,
+                )));
+            }
+        };
+        let state = if run.status() == RunStatus::Open && self.lock_conflict(stored.location).await.is_some() {
+            RunState::Running
+        } else if run.is_before_switchover() {
+            RunState::NeedsUndo
+        } else {
+            RunState::NeedsResume
+        };
+        let changes = run.changes().map(|step| step.effect.to_string()).collect();
+        Ok(run.unfinished_summary().map(|summary| describe(summary, changes, state)))
     }
 }
 
@@ -353,34 +367,28 @@ pub async fn list_namespace_runs(
 }
 
 /// Adds the unfinished runs of each StatefulSet in a snapshot, with one request for each.
-pub async fn read_unfinished(cluster: &Cluster, snapshot: &mut Snapshot) {
+pub async fn read_unfinished(cluster: &Cluster, snapshot: &mut Snapshot, now: fn() -> Timestamp) {
+    let mut runs = Vec::new();
     for workload in snapshot.workloads.iter().map(WorkloadRef::of).collect::<Vec<_>>() {
-        let configmaps = Address::new("/api/v1", &workload.namespace, "configmaps", None);
-        let found = cluster
-            .list_labelled(&configmaps, STATEFULSET_UID_LABEL, workload.uid.as_str())
-            .await
-            .map_err(|error| error.to_string());
-        let files = disk::runs(&workload).map_err(|error| error.to_string());
-        let (configmaps, files) = match (found, files) {
-            (Ok(configmaps), Ok(files)) => (configmaps, files),
-            (Err(why), _) | (_, Err(why)) => {
-                snapshot.record_gap(Gap { resource: Resource::Runs, why, attempted: true });
+        let journals = Journals {
+            cluster,
+            workload,
+            location: JournalLocation::Cluster,
+            author: String::new(),
+            now,
+            take_over: false,
+        };
+        let why = match journals.unfinished_run().await {
+            Ok(run) => {
+                runs.extend(run);
                 continue;
             }
+            Err(JournalError::Cluster(error)) => error.to_string(),
+            Err(error) => error.to_string(),
         };
-        let stored = configmaps
-            .iter()
-            .filter_map(|configmap| parse_configmap(configmap, &workload.name))
-            .chain(files.into_iter().map(local_run));
-        let open = stored.filter_map(|stored| {
-            let (summary, possibly_running) = match &stored.run {
-                Ok(run) => (run.unfinished_summary()?, run.status() == RunStatus::Open),
-                Err(error) => (format!("{}: {error}", stored.id), false),
-            };
-            Some(UnfinishedRun { workload: workload.uid.clone(), summary, possibly_running })
-        });
-        snapshot.runs.extend(open);
+        return snapshot.record_gap(Gap { resource: Resource::Runs, why, attempted: true });
     }
+    snapshot.runs = Some(runs);
 }
 
 /// An owner reference to the StatefulSet, so that its journals are deleted with it.

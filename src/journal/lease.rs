@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use super::run_journal::retry_while_outcome_unknown;
 use super::{JournalError, process};
-use crate::cluster::{Address, Cluster, ClusterError};
+use crate::cluster::{Address, Cluster, ClusterError, Stopwatch};
 use crate::plan::WorkloadRef;
 
 /// How long a Lease is valid after its last renewal.
@@ -31,7 +30,7 @@ pub(super) struct Lease {
     /// The `acquireTime` this process wrote. `holderIdentity` alone is not unique.
     acquired: String,
     version: String,
-    renewed: Instant,
+    renewed: Stopwatch,
 }
 
 /// Whether to take over a Lease that another process still holds.
@@ -79,7 +78,7 @@ impl Lease {
             address,
             acquired: acquire_time(&acquired_lease).to_owned(),
             version: version(&acquired_lease),
-            renewed: Instant::now(),
+            renewed: Stopwatch::start(),
         })
     }
 
@@ -131,7 +130,7 @@ impl Lease {
             return Err(locked_error(&lease));
         }
         self.version = version(&lease);
-        self.renewed = Instant::now();
+        self.renewed = Stopwatch::start();
         Ok(())
     }
 
@@ -208,11 +207,12 @@ fn version(object: &Value) -> String {
     object.pointer("/metadata/resourceVersion").and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
+/// Whether the holder may have died. A renewal in the future counts, too: the clock of the holder may be wrong.
 fn has_expired(lease: &Value, now: Timestamp) -> bool {
     let renewed =
         lease.pointer("/spec/renewTime").and_then(Value::as_str).and_then(|text| text.parse::<Timestamp>().ok());
     let duration_seconds = lease.pointer("/spec/leaseDurationSeconds").and_then(Value::as_i64).unwrap_or(0);
-    renewed.is_some_and(|renewed| now.duration_since(renewed).as_secs() > duration_seconds)
+    renewed.is_some_and(|renewed| now.duration_since(renewed).as_secs().abs() > duration_seconds)
 }
 
 fn locked_error(lease: &Value) -> JournalError {
@@ -224,6 +224,7 @@ mod tests {
     use std::sync::atomic::Ordering::Relaxed;
 
     use kube::client::Body;
+    use tokio::time::Instant;
 
     use super::*;
 
@@ -254,6 +255,7 @@ mod tests {
         let lease = json!({"spec": {"renewTime": "2026-01-01T00:00:00.000000Z", "leaseDurationSeconds": 30}});
         assert!(!has_expired(&lease, at("2026-01-01T00:00:30Z")));
         assert!(has_expired(&lease, at("2026-01-01T00:00:31Z")));
+        assert!(has_expired(&lease, at("2025-12-31T00:00:00Z")), "a wrong clock does not lock for a day");
         assert!(!has_expired(&json!({"spec": {}}), at("2026-01-01T00:00:31Z")));
     }
 
@@ -296,7 +298,7 @@ mod tests {
         for (code, continues) in [(503, true), (403, false)] {
             let cluster = mock_cluster(move |_| (code, ""));
             let (address, acquired) = (address(&workload()), "then".to_owned());
-            let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Instant::now() };
+            let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Stopwatch::start() };
             tokio::time::advance(LEASE_DURATION * 2).await;
             let kept = lease.renew(&cluster, Timestamp::UNIX_EPOCH).await;
             assert_eq!(kept.is_ok(), continues, "{code}: {kept:?}");
@@ -310,7 +312,7 @@ mod tests {
         for (acquired, still_held) in [("now", true), ("before", false)] {
             let cluster = mock_cluster(|method| if method == "PATCH" { OUTDATED } else { (200, LEASE) });
             let (address, acquired) = (address(&workload()), acquired.to_owned());
-            let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Instant::now() };
+            let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Stopwatch::start() };
             assert_eq!(lease.confirm(&cluster, || Timestamp::UNIX_EPOCH).await.is_ok(), still_held);
         }
     }

@@ -24,7 +24,7 @@ pub struct RunJournal<'c> {
     run: Run,
     file: File,
     /// Held until the run ends.
-    _lock: File,
+    _lock: Option<File>,
     remote: Option<Remote<'c>>,
     author: String,
     now: fn() -> Timestamp,
@@ -42,7 +42,7 @@ impl<'c> RunJournal<'c> {
     pub(super) fn new(
         run: Run,
         file: File,
-        lock: File,
+        lock: Option<File>,
         remote: Option<Remote<'c>>,
         author: String,
         now: fn() -> Timestamp,

@@ -101,7 +101,7 @@ codes! {
     /// A volume is pinned to a cordoned node.
     VolumeNodeCordoned = "volume-node-cordoned";
     /// A volume is pinned to a node that a migration has tainted.
-    VolumeNodeHeld = "volume-node-held";
+    VolumeNodeTainted = "volume-node-tainted";
     /// A node is ready again, but still has the out-of-service taint.
     NodeOutOfService = "node-out-of-service";
     /// The retention policy deletes PVCs on scale-down or deletion.
@@ -215,7 +215,7 @@ codes! {
     /// Too few sentinels can agree on a failover.
     SentinelQuorum = "sentinel-quorum";
     /// A sentinel monitors another primary.
-    SentinelAstray = "sentinel-astray";
+    SentinelWrongMaster = "sentinel-wrong-master";
     /// Hash slots of the cluster are not served.
     SlotsUnserved = "slots-unserved";
     /// A Service or label routes writes to a replica.
@@ -230,6 +230,8 @@ codes! {
     PreparedTransactions = "prepared-transactions";
     /// A run of this program did not end.
     UnfinishedRun = "unfinished-run";
+    /// An abandoned run has left a temporary change.
+    RunLeftover = "run-leftover";
     /// An engine did not respond.
     ProbeFailed = "probe-failed";
     /// A resource could not be read.

@@ -9,6 +9,13 @@ pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 /// once, and several members may be migrated from it at the same time.
 pub const RELOCATION_TAINT: &str = "kubectl-stateful.io/migrating-";
 
+/// The key of the taint that keeps a failed primary from starting. Unlike a cordon, `kubectl uncordon` does not remove it.
+#[must_use]
+pub fn fence_taint(workload: &super::Uid, member: &super::PodName) -> String {
+    let ordinal = member.as_str().rsplit('-').next().unwrap_or_default();
+    format!("kubectl-stateful.io/fenced-{workload}-{ordinal}")
+}
+
 /// The taint of a node that was shut down. Kubernetes then force-deletes its pods and detaches their volumes.
 pub const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 

@@ -51,8 +51,8 @@ pub struct Snapshot {
     pub usage: Vec<VolumeUsage>,
     /// The output of the engines' probes.
     pub probes: Vec<ProbeOutput>,
-    /// Runs of this program that did not end.
-    pub runs: Vec<UnfinishedRun>,
+    /// Runs of this program that did not end; `None` if the journals were not read.
+    pub runs: Option<Vec<UnfinishedRun>>,
     /// Resources that could not be read completely, at most one entry for each.
     pub gaps: Vec<Gap>,
 }
@@ -145,7 +145,7 @@ impl Snapshot {
         self.events.extend(events);
         self.usage.extend(usage);
         self.probes.extend(probes);
-        self.runs.extend(runs);
+        self.runs = self.runs.take().or(runs);
         for gap in gaps {
             self.record_gap(gap);
         }
@@ -197,8 +197,23 @@ pub struct UnfinishedRun {
     pub workload: Uid,
     /// Its purpose and its state, as a fragment: "promote db-0 -> db-1 stopped at step 3 of 8".
     pub summary: String,
-    /// Whether it may be running now.
-    pub possibly_running: bool,
+    /// The steps that were started and that an undo would revert.
+    pub changes: Vec<String>,
+    /// What it needs.
+    pub state: RunState,
+}
+
+/// The state of an [`UnfinishedRun`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunState {
+    /// Its process holds the lock.
+    Running,
+    /// It has stopped, and should be completed.
+    NeedsResume,
+    /// It has stopped before a promotion, and should be reverted.
+    NeedsUndo,
+    /// It is a promotion that was abandoned, and no later one has removed its temporary settings.
+    Abandoned,
 }
 
 /// The resources in a snapshot.
@@ -218,7 +233,8 @@ pub enum Resource {
     /// Nodes.
     Nodes,
     /// PodDisruptionBudgets.
-    Budgets,
+    #[serde(alias = "budgets")]
+    Pdbs,
     /// HorizontalPodAutoscalers.
     Autoscalers,
     /// Services.
@@ -238,7 +254,8 @@ pub enum Resource {
     /// The Leases of nodes that are down.
     Heartbeats,
     /// The pods of nodes that are down, in every namespace.
-    Neighbours,
+    #[serde(alias = "neighbours")]
+    StrandedPods,
     /// The journals of this program.
     Runs,
 }
@@ -252,7 +269,7 @@ impl fmt::Display for Resource {
             Self::Volumes => "PVs",
             Self::Classes => "storage classes",
             Self::Nodes => "nodes",
-            Self::Budgets => "PDBs",
+            Self::Pdbs => "PDBs",
             Self::Autoscalers => "autoscalers",
             Self::Services => "Services",
             Self::Endpoints => "EndpointSlices",
@@ -262,7 +279,7 @@ impl fmt::Display for Resource {
             Self::Attachments => "VolumeAttachments",
             Self::CsiNodes => "CSINodes",
             Self::Heartbeats => "heartbeats of nodes",
-            Self::Neighbours => "pods of nodes that are down",
+            Self::StrandedPods => "pods of nodes that are down",
             Self::Runs => "journals",
         })
     }

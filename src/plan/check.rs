@@ -17,6 +17,28 @@ pub enum Check {
         /// The number of replicas.
         are: u32,
     },
+    /// `spec.replicas` has at least this value.
+    MinReplicas {
+        /// The number of replicas.
+        are: u32,
+    },
+    /// This member is the primary. Always holds if a failover manager assigns the roles.
+    Primary {
+        /// The member.
+        pod: PodName,
+    },
+    /// No other member reports that it is the primary. Always holds if a failover manager assigns the roles.
+    NoPrimaryExcept {
+        /// The members that may be the primary.
+        pods: Vec<PodName>,
+    },
+    /// A check that waits for members. It no longer applies once the StatefulSet was scaled down.
+    UnlessScaledDown {
+        /// The number of replicas for which the check was planned.
+        from: u32,
+        /// The check.
+        check: Box<Self>,
+    },
     /// The pods of the first ordinals are ready.
     Ready {
         /// How many ordinals.
@@ -228,6 +250,9 @@ impl std::fmt::Display for Check {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Replicas { are } => write!(f, "spec.replicas is {are}"),
+            Self::MinReplicas { are } => write!(f, "spec.replicas is at least {are}"),
+            Self::Primary { pod } => write!(f, "{pod} is the primary"),
+            Self::NoPrimaryExcept { .. } => write!(f, "no other member is the primary"),
             Self::Ready { ordinals: 1 } => write!(f, "the remaining pod is ready"),
             Self::Ready { ordinals } => write!(f, "{ordinals} pods are ready"),
             Self::Exist { pods } => {
@@ -268,7 +293,9 @@ impl std::fmt::Display for Check {
             Self::HelperPodSucceeded { helper } => write!(f, "helper pod {helper} succeeded"),
             Self::HelperPodGone { helper } => write!(f, "helper pod {helper} is deleted"),
             Self::Engine(check) => f.write_str(&check.description),
-            Self::StillEmpty(check) | Self::WhileOnNode { check, .. } => check.fmt(f),
+            Self::StillEmpty(check) | Self::WhileOnNode { check, .. } | Self::UnlessScaledDown { check, .. } => {
+                check.fmt(f)
+            }
         }
     }
 }
@@ -307,7 +334,7 @@ impl Check {
     pub fn required_reads(&self) -> RequiredReads {
         let nothing = RequiredReads::default();
         match self {
-            Self::Replicas { .. } | Self::Annotated { .. } => nothing,
+            Self::Replicas { .. } | Self::MinReplicas { .. } | Self::Annotated { .. } => nothing,
             Self::Ready { .. } | Self::Exist { .. } | Self::NotScheduled { .. } => {
                 RequiredReads { pods: true, ..nothing }
             }
@@ -322,8 +349,10 @@ impl Check {
             Self::HelperPodSucceeded { .. } | Self::HelperPodGone { .. } => {
                 RequiredReads { helper_pods: true, ..nothing }
             }
-            Self::Engine(_) | Self::OtherPrimary { .. } => RequiredReads { pods: true, members: true, ..nothing },
-            Self::StillEmpty(check) => check.required_reads(),
+            Self::Engine(_) | Self::OtherPrimary { .. } | Self::Primary { .. } | Self::NoPrimaryExcept { .. } => {
+                RequiredReads { pods: true, members: true, ..nothing }
+            }
+            Self::StillEmpty(check) | Self::UnlessScaledDown { check, .. } => check.required_reads(),
             Self::WhileOnNode { check, .. } => RequiredReads { pods: true, ..check.required_reads() },
             Self::Labelled { .. } | Self::ScheduledOn { .. } | Self::RunsOn { .. } => {
                 RequiredReads { pods: true, claims: true, ..nothing }

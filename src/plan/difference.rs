@@ -256,7 +256,7 @@ mod tests {
     fn every_difference_between_steps_is_reported() {
         let before = plan(3, vec![step(3, "db-2", "a")], &[]);
         let mut other = step(3, "db-2", "a");
-        other.applied_when = AppliedWhen::Unknowable;
+        other.applied_when = AppliedWhen::Observed(Check::Replicas { are: 9 });
         let now = plan(3, vec![other], &[]);
         assert_eq!(describe_differences(&before, &now).len(), 1);
     }

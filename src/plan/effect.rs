@@ -130,6 +130,15 @@ pub enum Effect {
         /// Whether to cordon it.
         cordoned: bool,
     },
+    /// Adds or removes the taint that keeps a failed primary from starting on the node of its volumes.
+    Fence {
+        /// The node.
+        node: Pin,
+        /// The failed primary.
+        member: PodName,
+        /// Whether to add the taint.
+        fenced: bool,
+    },
     /// Adds the out-of-service taint to a node that is down, or removes it. With the taint, Kubernetes force-deletes the pods there and
     /// detaches their volumes without its kubelet.
     OutOfService {
@@ -254,6 +263,10 @@ impl std::fmt::Display for Effect {
             Self::OutOfService { node, tainted: false, .. } => {
                 write!(f, "remove the out-of-service taint from node/{}", node.name)
             }
+            Self::Fence { node, member, fenced: true } => write!(f, "fence {member}: taint node/{}", node.name),
+            Self::Fence { node, member, fenced: false } => {
+                write!(f, "unfence {member}: remove the taint from node/{}", node.name)
+            }
             Self::DeletePod { pod, .. } => write!(f, "delete pod/{}", pod.name),
             Self::Evict { pod } => write!(f, "evict pod/{}", pod.name),
             Self::Relocate { stage, relocation } => f.write_str(&stage.description(relocation)),
@@ -271,8 +284,6 @@ pub enum AppliedWhen {
     Observed(Check),
     /// Sending it again does no harm.
     Idempotent,
-    /// Cannot be determined automatically; the user must check.
-    Unknowable,
 }
 
 /// A permission in the StatefulSet's namespace.
@@ -343,7 +354,7 @@ impl Effect {
                 let verbs = ["get", "list", "patch"].into_iter().chain(orphaned.then_some("delete"));
                 verbs.map(|verb| Permission::new(verb, "", "persistentvolumes")).collect()
             }
-            Self::Cordon { .. } | Self::OutOfService { .. } => {
+            Self::Cordon { .. } | Self::Fence { .. } | Self::OutOfService { .. } => {
                 vec![Permission::new("get", "", "nodes"), Permission::new("patch", "", "nodes")]
             }
             Self::DeletePod { .. } => vec![Permission::new("delete", "", "pods")],

@@ -9,12 +9,12 @@ use serde::Serialize;
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "event")]
 pub enum Event {
     /// A step starts; its requirements are checked first.
-    Begins {
+    Started {
         /// The step.
         step: usize,
     },
     /// A step is waiting.
-    Waits {
+    Waiting {
         /// The step.
         step: usize,
         /// The condition that is not met yet, and why.
@@ -38,7 +38,7 @@ pub enum Event {
         took: Duration,
     },
     /// An error occurred, and the executor retries.
-    TriesAgain {
+    Retrying {
         /// The step.
         step: usize,
         /// The error.

@@ -98,7 +98,7 @@ pub enum Goal {
     },
     /// Promote another member.
     Promote {
-        /// The old primary; `None` if it is no longer known.
+        /// The old primary; `None` for a repair, which replaces no primary.
         from: Option<PodName>,
         /// The new primary.
         to: PodName,
@@ -222,6 +222,12 @@ impl Plan {
     #[must_use]
     pub fn is_unverified(&self) -> bool {
         self.overrides.iter().any(|word| word == UNVERIFIED)
+    }
+
+    /// The index of the step after which nothing can be undone.
+    #[must_use]
+    pub fn point_of_no_return(&self) -> Option<usize> {
+        self.steps.iter().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }))
     }
 
     /// Whether another plan makes the same changes to the same StatefulSet. Notes may differ: they mention sessions, for example.

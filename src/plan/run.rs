@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{FORMAT, Goal, Plan, RunId, Undo};
+use super::{FORMAT, Goal, Plan, RunId, Step, Undo};
 use crate::phrase::count;
 
 /// One line of a journal.
@@ -198,9 +198,7 @@ impl Run {
     pub fn unfinished_summary(&self) -> Option<String> {
         let (goal, steps) = (&self.plan.goal, self.plan.steps.len());
         match self.status() {
-            RunStatus::Open => {
-                Some(format!("{goal} is running or was interrupted, {}/{steps} steps done", self.steps_done()))
-            }
+            RunStatus::Open => Some(format!("{goal}, {}/{steps} steps done", self.steps_done())),
             RunStatus::Stopped { step, why } => Some(format!("{goal} stopped at step {} of {steps}: {why}", step + 1)),
             RunStatus::Pending { step, why } => {
                 Some(format!("{goal} done, {} pending: {why}", count(steps.saturating_sub(step), "step")))
@@ -223,6 +221,41 @@ impl Run {
             Undo::PointOfNoReturn { why, .. } if self.progress(at) == Progress::Done => Some(why.as_str()),
             Undo::PointOfNoReturn { .. } | Undo::Reverse(_) | Undo::NotNeeded { .. } | Undo::Impossible { .. } => None,
         })
+    }
+
+    /// The steps that were started and that an undo would revert.
+    pub fn changes(&self) -> impl Iterator<Item = &Step> {
+        let started =
+            self.plan.steps.iter().enumerate().filter(|(index, _)| self.progress(*index) != Progress::Waiting);
+        started.map(|(_, step)| step).filter(|step| matches!(step.undo, Undo::Reverse(_)))
+    }
+
+    /// Whether it is a switchover whose candidate was not asked to take over yet.
+    #[must_use]
+    pub fn is_before_switchover(&self) -> bool {
+        let promotion = self.plan.point_of_no_return().or(self.plan.write_pause.map(|pause| pause.last));
+        matches!(self.plan.goal, Goal::Promote { from: Some(_), failover: false, .. })
+            && promotion.is_some_and(|step| self.progress(step) == Progress::Waiting)
+    }
+
+    /// Applies the result of another run, if that is its undo. Only the journal of the undo records the result: no crash can come
+    /// between two writes.
+    pub fn apply_undo(&mut self, undo: &Self) {
+        let is_own_undo = matches!(&undo.plan.goal, Goal::Undo { of } if *of == self.plan.id);
+        // An undo that could not cancel the point of no return has reverted nothing.
+        let was_too_late = undo.steps_done() == 0
+            && self.plan.point_of_no_return().is_some_and(|step| self.progress(step) != Progress::Waiting);
+        let event = match undo.status() {
+            RunStatus::Finished => JournalEvent::Undone { by: undo.plan.id.clone() },
+            RunStatus::Abandoned if !was_too_late => JournalEvent::Abandoned,
+            RunStatus::Abandoned
+            | RunStatus::Open
+            | RunStatus::Stopped { .. }
+            | RunStatus::Pending { .. }
+            | RunStatus::Undone { .. } => return,
+        };
+        self.entries
+            .extend(undo.entries.last().filter(|_| is_own_undo).map(|end| JournalEntry { event, ..end.clone() }));
     }
 
     /// Counts the steps that are done.

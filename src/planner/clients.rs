@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Situation, gitops};
-use crate::analyze::{POD_NAME_LABEL, is_primary_label, routes_writes_to, selects_labels};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, routes_writes_to, selects_labels};
 use crate::engine::MemberServer;
 use crate::model::{AddressList, Endpoint, Pod, PodName, Resource, Service, Snapshot};
 use crate::plan::{AppliedWhen, Check, Effect, EndpointTarget, Limit, Objection, ObjectionKind, Pin, Step, Undo, When};
@@ -29,6 +29,17 @@ pub(super) struct ClientRouting {
 }
 
 impl ClientRouting {
+    /// The steps that redirect clients again at the end: `kubectl apply` reverts a selector, and a new pod has no role label.
+    pub(super) fn repeated_steps(&self) -> Vec<Step> {
+        let can_be_reverted = |step: &&Step| {
+            matches!(&step.effect, Effect::Label { key, to: Some(value), .. } if is_primary_label(key, value))
+                || matches!(step.effect, Effect::SetServiceSelector { .. })
+        };
+        let undo = Undo::NotNeeded { why: "it repeats an earlier step".to_owned() };
+        let repeat = |step: &Step| Step { when: When::UnlessApplied, undo: undo.clone(), ..step.clone() };
+        self.steps.iter().filter(can_be_reverted).map(repeat).collect()
+    }
+
     /// Removes the steps that a failover manager does itself: it moves the role labels. Returns the checks to wait for instead. Addresses
     /// of Services without selector are not changed either, because it is unknown who maintains them.
     pub(super) fn delegate_to_failover_manager(&mut self) -> Vec<Check> {
@@ -40,7 +51,7 @@ impl ClientRouting {
                 awaited.push(check.clone());
                 false
             }
-            (Effect::Label { .. }, AppliedWhen::Idempotent | AppliedWhen::Unknowable) => false,
+            (Effect::Label { .. }, AppliedWhen::Idempotent) => false,
             (Effect::ReplaceEndpoint { service, list, .. }, _) => {
                 notes.push(format!("service/{service} uses the addresses in {list}: update them if nothing else does"));
                 false
@@ -120,6 +131,31 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
         });
     }
     clients.notes.extend(pooler_notes(&services));
+    clients
+}
+
+/// Finds the Services and labels that send writes to another member than the primary.
+pub(super) fn repair_routing(situation: &Situation<'_>, primary: &MemberServer) -> ClientRouting {
+    let mut clients = ClientRouting::default();
+    let Some(to) = situation.pod(&primary.name()) else { return clients };
+    if situation.snapshot.gap(Resource::Services).is_some() {
+        return plan_routing(situation, None, primary);
+    }
+    let others = situation.report.rows.iter().filter(|row| row.pod != primary.name());
+    for from in others.filter_map(|row| situation.pod(&row.pod)) {
+        let is_misrouted = |service: &&Service| {
+            service.meta.namespace == from.meta.namespace
+                && is_for_writes(service)
+                && service.selector.get(POD_NAME_LABEL) == Some(&from.meta.name)
+        };
+        for service in situation.snapshot.services.iter().filter(is_misrouted) {
+            clients.steps.push(update_selector_step(service, from, to));
+            clients.objections.extend(gitops::check_service_owner(service));
+        }
+        clients
+            .steps
+            .extend(role_labels(situation, from, to).into_iter().flat_map(|key| swap_label_steps(key, from, to)));
+    }
     clients
 }
 

@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT: Limit = Limit::seconds(30);
 const POD_STOP_TIMEOUT: Limit = Limit::seconds(120);
 
 /// How long to wait for the node of the failed primary. It may be off for days; the run can be resumed then.
-const NODE_RETURN_TIMEOUT: Limit = Limit::seconds(60);
+const NODE_RETURN_TIMEOUT: Limit = Limit::seconds(10);
 
 /// Grace period, in seconds, of a server that does not respond.
 const GRACE_SECONDS: u32 = 1;
@@ -55,11 +55,11 @@ pub(super) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPri
             "all members respond, and none is the primary",
             "failover needs a primary that does not respond",
         )
-        .hint("look for an interrupted switchover in `kubectl stateful history`, and `resume` or `undo` it")),
+        .hint("run `promote` without --failover: it loses no data")),
         several => {
             let names: Vec<String> = several.iter().map(ToString::to_string).collect();
             Err(Objection::new(
-                "silent",
+                "unresponsive",
                 ObjectionKind::Unknown,
                 format!("{} do not respond", list(&names)),
                 "only one member may be unresponsive: each of them may have the newest data",
@@ -103,7 +103,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
     nodes.dedup();
     let [Some(node)] = nodes.as_slice() else {
         return Err(Objection::new(
-            "notHeld",
+            "notFenceable",
             ObjectionKind::Permanent,
             format!("the volumes of {name} are not pinned to one node"),
             "a pod that can start on another node cannot be fenced: it could return as a second primary",
@@ -112,10 +112,10 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
     };
     let Some(node) = snapshot.nodes.iter().find(|one| one.meta.name == *node) else {
         return Err(Objection::new(
-            "notHeld",
+            "notFenceable",
             ObjectionKind::Permanent,
             format!("the volumes of {name} are pinned to {node}, which does not exist"),
-            "the node must be cordoned to fence the old primary in case it comes back",
+            "the node must be tainted to fence the old primary in case it comes back",
         ));
     };
     let server = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| member_server(situation, name).ok());
@@ -232,16 +232,15 @@ pub(super) fn delete_after_failover(
     steps
 }
 
-/// Fences the failed primary: cordons the node to which its volumes are pinned, and deletes its pod. With a failover manager the node
-/// is not cordoned.
+/// Fences the failed primary: taints the node to which its volumes are pinned, and deletes its pod. With a failover manager the node
+/// is not tainted.
 pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Step> {
-    let skip_cordon = is_cordoned(situation, failed) || has_failover_manager(situation);
-    let cordon_step = (!skip_cordon).then(|| cordon(failed, true));
+    let taint = (!has_failover_manager(situation)).then(|| set_fence(failed, true));
     let delete_step = situation.pod(&failed.pod).map(|pod| {
         let pin = Pin::of(&pod.meta);
         let gone = Check::PodGone { pod: pin.clone() };
         Step {
-            when: When::Always,
+            when: When::UnlessApplied,
             requires: Vec::new(),
             effect: Effect::DeletePod { pod: pin, grace_seconds: GRACE_SECONDS },
             // Repeating it is harmless: the uid protects a new pod of the same name.
@@ -252,20 +251,18 @@ pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<St
             limit: POD_STOP_TIMEOUT,
         }
     });
-    cordon_step.into_iter().chain(delete_step).collect()
+    taint.into_iter().chain(delete_step).collect()
 }
 
-/// Cordons or uncordons the node of the failed primary.
-fn cordon(failed: &FailedPrimary, cordoned: bool) -> Step {
-    let is = |cordoned| Check::Cordoned { node: failed.node.clone(), cordoned };
-    let effect = |cordoned| Effect::Cordon { node: failed.node.clone(), cordoned };
+fn set_fence(failed: &FailedPrimary, fenced: bool) -> Step {
+    let effect = |fenced| Effect::Fence { node: failed.node.clone(), member: failed.pod.clone(), fenced };
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: effect(cordoned),
-        applied_when: AppliedWhen::Observed(is(cordoned)),
+        effect: effect(fenced),
+        applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
-        undo: Undo::by(effect(!cordoned), AppliedWhen::Observed(is(!cordoned)), Vec::new()),
+        undo: Undo::by(effect(!fenced), AppliedWhen::Idempotent, Vec::new()),
         limit: REQUEST_TIMEOUT,
     }
 }
@@ -278,8 +275,7 @@ fn node_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Check> 
 
 /// Lets the old primary start unchanged, and makes it a replica as soon as it responds.
 pub(super) fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: Step) -> Vec<Step> {
-    let uncordon = (!is_cordoned(situation, failed)).then(|| cordon(failed, false));
-    let mut steps: Vec<Step> = uncordon.into_iter().chain([demote]).collect();
+    let mut steps = vec![set_fence(failed, false), demote];
     if let Some(step) = steps.first_mut().filter(|_| !failed.node_ready) {
         step.requires.extend(node_checks(situation, failed));
         step.limit = NODE_RETURN_TIMEOUT;
@@ -300,7 +296,7 @@ pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: 
         undo: Undo::NotNeeded { why: "the helper pod is no longer needed".to_owned() },
         limit,
     };
-    let Rejoin { description: words, argv, input, port, limit, why, rejoined_when, after } = rejoin;
+    let Rejoin { description, argv, input, port, limit, why, rejoined_when, after } = rejoin;
     let run_helper = Step {
         when: When::Always,
         requires: vec![fenced_check(situation, failed)],
@@ -310,7 +306,7 @@ pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: 
             claims: failed.claims.clone(),
             node: failed.node.clone(),
             container: failed.container.clone(),
-            description: words,
+            description,
             argv,
             input,
             port,
@@ -326,13 +322,7 @@ pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: 
         steps.push(delete_step(node_checks(situation, failed), NODE_RETURN_TIMEOUT));
     }
     steps.extend([run_helper, delete_step(Vec::new(), POD_STOP_TIMEOUT)]);
-    if !is_cordoned(situation, failed) {
-        steps.push(cordon(failed, false));
-    }
-    if let Some(last) = steps.last_mut() {
-        last.ensures.extend(rejoined_when);
-        last.limit = POD_STOP_TIMEOUT;
-    }
+    steps.push(Step { ensures: rejoined_when, limit: POD_STOP_TIMEOUT, ..set_fence(failed, false) });
     steps.extend(after);
     steps
 }
@@ -348,29 +338,29 @@ pub(super) fn already_cordoned_note(situation: &Situation<'_>, failed: &FailedPr
 mod tests {
     use super::*;
     use crate::analyze::Criteria;
-    use crate::analyze::tests::build::World;
+    use crate::analyze::tests::build::TestCluster;
     use crate::plan::{FORMAT, Goal, Plan, RunId, Verdict, WorkloadRef};
     use crate::planner::judge;
 
     #[test]
     fn failover_waits_while_a_planned_replica_has_no_pod() {
-        let mut world = World::healthy();
+        let mut cluster = TestCluster::healthy();
         let criteria = Criteria { max_lag_bytes: 0, engine: Some("postgres".to_owned()) };
-        let set = world.set().clone();
+        let set = cluster.set().clone();
         let failed = FailedPrimary {
             pod: "db-0".into(),
             server: None,
             container: "postgres".into(),
             claims: Vec::new(),
-            node: Pin::of(&world.node(0).meta),
+            node: Pin::of(&cluster.node(0).meta),
             node_ready: true,
         };
-        let situation = Situation::new(&world.snapshot, &set.meta.uid, None, &criteria).expect("the set");
+        let situation = Situation::new(&cluster.snapshot, &set.meta.uid, None, &criteria).expect("the set");
         let checks = promotion_preconditions(&situation, &failed, &"db-1".into());
         let plan = Plan {
             format: FORMAT,
             id: RunId("one".to_owned()),
-            made_at: world.snapshot.taken_at,
+            made_at: cluster.snapshot.taken_at,
             goal: Goal::ScaleDown { from: 3, to: 3 },
             workload: WorkloadRef::of(&set),
             engine: "postgres".to_owned(),
@@ -386,8 +376,8 @@ mod tests {
             claims: Vec::new(),
             steps: Vec::new(),
         };
-        assert_eq!(judge(&checks, &plan, &world.snapshot), Verdict::Holds);
-        world.snapshot.pods.retain(|pod| pod.meta.name != "db-2");
-        assert_eq!(judge(&checks, &plan, &world.snapshot), Verdict::not_yet("pod db-2 not found"));
+        assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::Holds);
+        cluster.snapshot.pods.retain(|pod| pod.meta.name != "db-2");
+        assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::not_yet("pod db-2 not found"));
     }
 }

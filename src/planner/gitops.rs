@@ -8,7 +8,7 @@ use crate::plan::{Objection, ObjectionKind};
 /// Notes on controllers that may scale the StatefulSet up again: Argo CD, Flux, Helm and autoscalers.
 pub(super) fn scale_up_notes(situation: &Situation<'_>, to: u32) -> Vec<String> {
     let from = situation.workload.replicas;
-    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.delivers);
+    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.is_gitops);
     let owner = owner.map(|owner| {
         let source = owner.instead.as_deref().unwrap_or("its source");
         let when = if owner.reverts { "" } else { " with the next upgrade" };
@@ -23,7 +23,7 @@ pub(super) fn check_service_owner(service: &Service) -> Option<Objection> {
     let owner = gitops_owner(&service.meta, "/Service")?;
     let measured = format!("service/{} is managed by {} ({})", service.meta.name, owner.title, owner.by);
     let objection = Objection::new(
-        "delivered",
+        "gitops",
         ObjectionKind::Permanent,
         measured,
         "a reverted Service would send clients to the old primary",

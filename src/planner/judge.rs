@@ -33,17 +33,15 @@ pub fn judge(checks: &[Check], plan: &Plan, snapshot: &Snapshot) -> Verdict {
 fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict {
     match check {
         Check::Replicas { are } => has_replicas(situation, *are),
+        Check::MinReplicas { are } => has_replicas(situation, situation.workload.replicas.max(*are)),
+        Check::UnlessScaledDown { from, .. } if situation.workload.replicas < *from => Verdict::Holds,
+        Check::Primary { pod } => is_primary(situation, pod),
+        Check::NoPrimaryExcept { pods } => has_no_primary_except(situation, pods),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
         Check::PodGone { pod } => is_pod_deleted(situation, pod),
         Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
-        Check::VolumeGone { volume } => judge_deleted(situation.snapshot.volume(&volume.uid), |one| {
-            if one.phase == "Failed" {
-                Verdict::broken(format!("pv/{} cannot be deleted: {}", volume.name, one.message))
-            } else {
-                Verdict::not_yet(format!("pv/{} is being deleted", volume.name))
-            }
-        }),
+        Check::VolumeGone { volume } => is_volume_deleted(situation.snapshot, volume),
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, &plan.overrides),
@@ -77,12 +75,17 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
             judge_node(situation, node, |found| if found.is_ready() { None } else { Some("is NotReady") })
         }
         Check::NodeUnreachable { node, since } => migrate::is_unreachable(situation, node, *since),
-        Check::OutOfService { node, tainted: out } => {
-            let mismatch = if *out { "does not have the out-of-service taint" } else { "has the out-of-service taint" };
-            judge_node(situation, node, |found| if found.is_out_of_service() == *out { None } else { Some(mismatch) })
+        Check::OutOfService { node, tainted } => {
+            let mismatch =
+                if *tainted { "does not have the out-of-service taint" } else { "has the out-of-service taint" };
+            judge_node(
+                situation,
+                node,
+                |found| if found.is_out_of_service() == *tainted { None } else { Some(mismatch) },
+            )
         }
-        Check::NotScheduled { member, terminating: going, allowed_node: but_on } => {
-            is_not_scheduled(situation, member, going.as_ref(), but_on.as_ref())
+        Check::NotScheduled { member, terminating, allowed_node } => {
+            is_not_scheduled(situation, member, terminating.as_ref(), allowed_node.as_ref())
         }
         Check::HelperPodSucceeded { helper } => helper_pod_succeeded(situation, helper, &plan.id),
         Check::HelperPodGone { helper } => judge_deleted(helper_pod(situation, helper), |_| {
@@ -90,7 +93,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         }),
         Check::StillEmpty(check) => is_still_empty(judge_check(check, plan, situation)),
         Check::WhileOnNode { pod, node, .. } if has_left(situation, pod, node) => Verdict::Holds,
-        Check::WhileOnNode { check, .. } => judge_check(check, plan, situation),
+        Check::WhileOnNode { check, .. } | Check::UnlessScaledDown { check, .. } => judge_check(check, plan, situation),
         Check::Engine(check) => match situation.snapshot.gap(Resource::Pods) {
             // An engine compares all members.
             Some(gap) => Verdict::unknown(gap.to_string()),
@@ -132,6 +135,9 @@ fn has_replicas(situation: &Situation<'_>, are: u32) -> Verdict {
 
 fn are_ready(situation: &Situation<'_>, ordinals: u32) -> Verdict {
     let set = situation.workload;
+    if set.replicas < ordinals {
+        return has_replicas(situation, ordinals);
+    }
     let names = (0..ordinals).map(|ordinal| set.pod_name(set.first_ordinal.saturating_add(ordinal)));
     names.fold(Verdict::Holds, |verdict, name| {
         verdict.and(match situation.pod(&name) {
@@ -251,12 +257,12 @@ fn judge_node(situation: &Situation<'_>, pin: &Pin, problem: impl Fn(&Node) -> O
 fn is_not_scheduled(
     situation: &Situation<'_>,
     member: &PodName,
-    going: Option<&Pin>,
-    but_on: Option<&NodeName>,
+    terminating: Option<&Pin>,
+    allowed_node: Option<&NodeName>,
 ) -> Verdict {
-    let is_old_pod = |pod: &Pod| going.is_some_and(|pin| pin.uid == pod.meta.uid);
+    let is_old_pod = |pod: &Pod| terminating.is_some_and(|pin| pin.uid == pod.meta.uid);
     judge_deleted(situation.snapshot.found(Resource::Pods, situation.pod(member)), |pod| match &pod.node {
-        Some(node) if but_on != Some(node) && !is_old_pod(pod) => {
+        Some(node) if allowed_node != Some(node) && !is_old_pod(pod) => {
             Verdict::broken(format!("{member} was scheduled on {node}: it may have written data there"))
         }
         Some(_) | None => Verdict::Holds,
@@ -316,6 +322,32 @@ fn helper_pod_succeeded(situation: &Situation<'_>, name: &str, run: &RunId) -> V
         "Failed" => Verdict::broken(format!("helper pod {name} failed: {}", message.unwrap_or_default())),
         phase => Verdict::not_yet(format!("helper pod {name} has not finished yet ({phase})")),
     }
+}
+
+fn is_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+    if situation.is_primary(pod) || !situation.has_manual_roles() {
+        return Verdict::Holds;
+    }
+    match situation.topology.members.iter().find(|member| member.pod == *pod).and_then(|member| member.role.value()) {
+        Some(role) => Verdict::broken(format!("{pod} is no longer the primary: it is a {}", role.word())),
+        None => Verdict::unknown(format!("the role of {pod} is unknown")),
+    }
+}
+
+fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
+    if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
+        return Verdict::unknown(gap.to_string());
+    }
+    let other =
+        situation.topology.primaries().find(|member| !pods.contains(&member.pod) && situation.has_manual_roles());
+    other.map_or(Verdict::Holds, |member| Verdict::broken(format!("{} is the primary now", member.pod)))
+}
+
+fn is_volume_deleted(snapshot: &Snapshot, pin: &Pin) -> Verdict {
+    judge_deleted(snapshot.volume(&pin.uid), |volume| match volume.phase.as_str() {
+        "Failed" => Verdict::broken(format!("pv/{} cannot be deleted: {}", pin.name, volume.message)),
+        _ => Verdict::not_yet(format!("pv/{} is being deleted", pin.name)),
+    })
 }
 
 fn has_other_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {

@@ -212,8 +212,13 @@ pub(super) fn check_free_space(
         (Some(Known::Unknown(_)), Some(used)) => used,
         (Some(Known::Unknown(why)), None) => {
             return vec![
-                Objection::new("room", ObjectionKind::Unknown, why.clone(), limit("the data of the removed member"))
-                    .allow("room"),
+                Objection::new(
+                    "free-space",
+                    ObjectionKind::Unknown,
+                    why.clone(),
+                    limit("the data of the removed member"),
+                )
+                .allow("free-space"),
             ];
         }
     };
@@ -223,14 +228,15 @@ pub(super) fn check_free_space(
             (Known::Unknown(why), _) => {
                 let measured = format!("usage of pvc/{} is unknown ({why})", claim.name);
                 return Some(
-                    Objection::new("room", ObjectionKind::Unknown, measured, limit(&bytes(to_move))).allow("room"),
+                    Objection::new("free-space", ObjectionKind::Unknown, measured, limit(&bytes(to_move)))
+                        .allow("free-space"),
                 );
             }
             (Known::Value(_), None) => return None,
         };
         (free < to_move).then(|| {
             let measured = format!("pvc/{} has {} free", claim.name, bytes(free));
-            Objection::new("room", ObjectionKind::Permanent, measured, limit(&bytes(to_move))).allow("room")
+            Objection::new("free-space", ObjectionKind::Permanent, measured, limit(&bytes(to_move))).allow("free-space")
         })
     };
     situation.remaining(replicas).flat_map(|row| &row.claims).filter_map(judge).collect()

@@ -8,12 +8,14 @@
 //!             migrate      the plan of a migration
 //!             judge        whether a check holds
 //! Plan     -> verified     whether the operation was tested on a real cluster of the engine
+//!             invariants   what must still hold when a run continues
 //! Run      -> undo         the plan that reverts a run
 //! ```
 
 mod clients;
 mod failover;
 mod gitops;
+mod invariants;
 mod judge;
 mod members;
 mod migrate;
@@ -25,9 +27,10 @@ mod situation;
 mod undo;
 mod verified;
 
+pub use invariants::invariants;
 pub use judge::{current_pod, judge};
 pub use migrate::{Migrate, Strategy, finish, migrate};
-pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote};
+pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, repair};
 pub use scale_down::{ScaleDown, scale_down};
 pub use situation::Situation;
 pub use undo::undo;
@@ -39,26 +42,26 @@ use crate::plan::Objection;
 pub const ALLOWED: &[(&str, &str)] = &[
     ("archive", "WAL that is not archived yet delays the shutdown of the primary"),
     ("autoscaler", "an autoscaler may scale the StatefulSet up again"),
-    ("budget", "a PDB can no longer be satisfied"),
     ("clients", "it is unknown how clients reach the primary"),
     ("downtime", "clients wait while the primary or the only member is down"),
     ("few-masters", "the Redis Cluster has too few masters left for automatic failover"),
+    ("free-space", "the remaining members may have too little disk space for the removed one's data"),
     ("gitops", "GitOps or Helm may revert the change: its source has the old value"),
     ("host-path", "data in a directory of the node is not moved"),
     ("lag", "the remaining replicas may be behind"),
     ("logical-slots", "subscribers of logical replication lose their position"),
     ("no-drain", "it is unknown how to remove a member of this engine safely"),
+    ("no-replica", "the primary has no replica left"),
     ("node-off", "the node is powered off, and does not start again by itself"),
     ("not-ready", "the member is not ready, and may not become ready on the new node"),
-    ("no-replica", "the primary has no replica left"),
     ("on-delete", "a pod that is created again gets the newest revision"),
     ("operator", "an operator may react while the member is down"),
     ("other-node", "the scheduler may choose a node other than that of --to"),
+    ("pdb", "a PDB can no longer be satisfied"),
     ("quorum", "the remaining members may lose their quorum if one more fails"),
-    ("room", "the remaining members may have too little disk space for the removed one's data"),
     ("sentinels", "the remaining sentinels may be unable to elect a new master"),
-    ("unknown-seeds", "it is unknown which seeds the remaining members contact when they start"),
     ("unknown-role", "the role of the member is unknown"),
+    ("unknown-seeds", "it is unknown which seeds the remaining members contact when they start"),
 ];
 
 /// The reasons why an operation is refused.

@@ -78,7 +78,7 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
         Some(instead) => objection.hint(format!("change {instead}")),
         None => objection,
     };
-    Some(if owner.delivers { objection.allow("gitops") } else { objection })
+    Some(if owner.is_gitops { objection.allow("gitops") } else { objection })
 }
 
 /// Refuses if an autoscaler scales the StatefulSet; `limit` is the rule that this breaks.
@@ -155,21 +155,26 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         } else {
             format!("{} still exists, although its ordinal is out of range", row.pod)
         };
-        Some(Objection::new("leaving", ObjectionKind::Transient, measured, "members are removed one at a time"))
+        Some(Objection::new(
+            "removalInProgress",
+            ObjectionKind::Transient,
+            measured,
+            "members are removed one at a time",
+        ))
     });
     not_ready.chain(being_removed).collect()
 }
 
 /// PDBs that require more healthy pods than would remain.
 fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
-    if let Some(gap) = situation.snapshot.gap(Resource::Budgets) {
+    if let Some(gap) = situation.snapshot.gap(Resource::Pdbs) {
         let unknown = Objection::new(
-            "budget",
+            "pdb",
             ObjectionKind::Unknown,
             format!("PDBs are unknown ({})", gap.why),
             "every PDB must still be satisfied",
         );
-        return vec![unknown.allow("budget")];
+        return vec![unknown.allow("pdb")];
     }
     let covers_pods = |pdb: &&Pdb| {
         pdb.meta.namespace == situation.workload.meta.namespace
@@ -180,13 +185,13 @@ fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
         let required = min_available_pods(pdb.min_available.as_deref()?, replicas)?;
         (required > replicas).then(|| {
             Objection::new(
-                "budget",
+                "pdb",
                 ObjectionKind::Permanent,
                 format!("replicas would be {replicas}"),
                 format!("pdb/{} requires at least {required} healthy (minAvailable)", pdb.meta.name),
             )
             .hint(format!("lower minAvailable of pdb/{} first", pdb.meta.name))
-            .allow("budget")
+            .allow("pdb")
         })
     });
     violated.collect()

@@ -1,10 +1,12 @@
 //! The plan of a promotion, and the members that can be promoted.
 
 mod candidate;
+mod repair;
 
 use jiff::Timestamp;
 
 use self::candidate::candidate_objections;
+pub use self::repair::repair;
 use super::clients::{ClientRouting, plan_failover_routing, plan_routing, sessions_note};
 use super::failover;
 use super::objections::without_overridden;
@@ -173,6 +175,7 @@ fn assemble_plan(
     steps.extend(promotion.fence);
     let batch_from = promotion.in_one_batch.then_some(steps.len());
     let awaited = if promotion.moves_clients { clients.delegate_to_failover_manager() } else { Vec::new() };
+    let mut rerouting = clients.repeated_steps();
     steps.extend(clients.steps);
     notes.extend(clients.notes);
     let promote_index = steps.len();
@@ -189,6 +192,9 @@ fn assemble_plan(
     if let Some(step) = steps.last_mut() {
         step.ensures.extend(awaited);
     }
+    if failed_primary.is_none_or(|failed| !failed.node_ready) {
+        steps.append(&mut rerouting);
+    }
     steps.extend(promotion.verify_write);
     let goal_reached_index = steps.len();
     if let (Some(failed_primary), Some(rejoin)) =
@@ -199,14 +205,13 @@ fn assemble_plan(
     if let (Some(failed_primary), Some(demote)) = (failed_primary, promotion.demote_on_return) {
         steps.extend(failover::demote_on_return(situation, failed_primary, demote));
     }
+    steps.append(&mut rerouting);
     steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, now)));
     if let Some(step) = steps.first_mut() {
         step.requires.push(Check::SafeToPromote { pod: to.clone() });
     }
-    if let Some(limit) = request.step_timeout {
-        for step in &mut steps {
-            step.limit = limit;
-        }
+    for step in &mut steps {
+        step.limit = request.step_timeout.unwrap_or(step.limit);
     }
     let goal = Goal::Promote { from: Some(from), to: to.clone(), failover: failed_primary.is_some() };
     Plan {
@@ -367,8 +372,8 @@ pub(super) fn member_server(situation: &Situation<'_>, name: &PodName) -> Result
     Ok(MemberServer { pod: Pin::of(&pod.meta), container, host: row.and_then(|row| row.dns.clone()) })
 }
 
-/// The checks that concern the whole StatefulSet.
-fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {
+/// The checks of the StatefulSet that do not depend on its roles.
+fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
     let mut found = Vec::new();
     if situation.workload.meta.deleting.is_some() {
         found.push(Objection::new(
@@ -384,6 +389,12 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
     }
     found.extend(check_owner(situation));
     found.extend(check_rollout(situation));
+    found
+}
+
+/// The checks that concern the whole StatefulSet.
+fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {
+    let mut found = common_objections(situation);
     if situation.is_sharded() {
         let failed_primary =
             request.failover.and_then(|_| failover::find_failed_primary(situation).ok()).map(|failed| failed.pod);
@@ -393,7 +404,7 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
     if situation.topology.is_peer_cluster() {
         let title = situation.topology.title.as_deref().unwrap_or(situation.engine.title());
         let measured = format!("{title} has no primary: all members are peers");
-        let no_primary = Objection::new("equals", ObjectionKind::Permanent, measured, "only a replica can be promoted");
+        let no_primary = Objection::new("peers", ObjectionKind::Permanent, measured, "only a replica can be promoted");
         let default_hint = "to move clients to another member, change the Service or proxy in front of it";
         found.push(no_primary.hint(situation.engine.leader_transfer_hint().unwrap_or(default_hint)));
         return found;

@@ -123,10 +123,10 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
 /// Scales up by one again, and waits for the member to rejoin.
 fn undo_by_scaling_up(to: u32, rejoined_when: Vec<Check>) -> Undo {
     let from = to + 1;
-    let ready = [Check::Replicas { are: from }, Check::Ready { ordinals: from }];
+    let ready = [Check::MinReplicas { are: from }, Check::Ready { ordinals: from }];
     Undo::by(
         Effect::SetReplicas { from: to, to: from },
-        AppliedWhen::Observed(Check::Replicas { are: from }),
+        AppliedWhen::Observed(Check::MinReplicas { are: from }),
         ready.into_iter().chain(rejoined_when).collect(),
     )
 }

@@ -79,6 +79,13 @@ impl<'a> Situation<'a> {
         self.report.rows.iter().any(|row| self.shard_primary_of(&row.pod).is_some())
     }
 
+    /// Whether there is one primary that only a person replaces: no shards, peers or failover manager.
+    pub(super) fn has_manual_roles(&self) -> bool {
+        !self.is_sharded()
+            && !self.topology.is_peer_cluster()
+            && !self.with_answers(|answers| self.engine.has_failover_manager(answers))
+    }
+
     /// The name with the namespace: `statefulset/db in shop`.
     #[must_use]
     pub fn display(&self) -> String {

@@ -30,11 +30,12 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         }
         match &step.undo {
             Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } => steps.push(Step {
-                when,
-                requires: undo_preconditions(step, when),
+                // `kubectl apply` may have restored the replicas already.
+                when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
+                requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(&run.plan)).collect(),
                 effect: reversal.effect.clone(),
                 applied_when: reversal.applied_when.clone(),
-                ensures: reversal.ensures.clone(),
+                ensures: unless_scaled_down(&run.plan, &reversal.ensures),
                 undo: Undo::Reverse(Box::new(Reversal {
                     effect: step.effect.clone(),
                     applied_when: step.applied_when.clone(),
@@ -61,6 +62,21 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     }
 }
 
+/// The undo of a promotion makes the old primary writable: no other member may have become the primary.
+fn roles_unchanged(plan: &Plan) -> Option<Check> {
+    let Goal::Promote { from: Some(from), .. } = &plan.goal else { return None };
+    plan.point_of_no_return().map(|_| Check::NoPrimaryExcept { pods: vec![from.clone()] })
+}
+
+/// The undo of a migration must remove its copy and its taint even if the member was scaled away and never becomes ready.
+fn unless_scaled_down(plan: &Plan, checks: &[Check]) -> Vec<Check> {
+    let planned = plan.steps.iter().flat_map(|step| &step.ensures).find_map(|check| {
+        if let (Goal::Migrate { .. }, Check::Ready { ordinals }) = (&plan.goal, check) { Some(*ordinals) } else { None }
+    });
+    let Some(from) = planned else { return checks.to_vec() };
+    checks.iter().map(|check| Check::UnlessScaledDown { from, check: Box::new(check.clone()) }).collect()
+}
+
 /// The requirements of an undo step: nobody else has scaled the StatefulSet, and a migrated member is still down. For a rebuilt member
 /// also that its old volume exists, that another member is the primary, and that it still replicates: it has no data of its own then.
 fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
@@ -69,8 +85,8 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
         if let AppliedWhen::Observed(check) = &step.applied_when { Some(check).filter(replicas) } else { None };
     let is_relocation = matches!(step.effect, Effect::Relocate { .. });
     let still_fenced = step.requires.iter().filter(|_| is_relocation).filter_map(|check| {
-        let Check::NotScheduled { member, terminating: going, allowed_node: _ } = check else { return None };
-        Some(Check::NotScheduled { member: member.clone(), terminating: going.clone(), allowed_node: None })
+        let Check::NotScheduled { member, terminating, allowed_node: _ } = check else { return None };
+        Some(Check::NotScheduled { member: member.clone(), terminating: terminating.clone(), allowed_node: None })
     });
     let also_guards_undo = |check: &&Check| matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. });
     let kept = step.requires.iter().filter(also_guards_undo).cloned();

@@ -11,8 +11,8 @@ pub fn line(event: &Event, plan: &Plan) -> String {
         format!("{}/{} {effect}", at + 1, plan.steps.len())
     };
     match event {
-        Event::Begins { step: at } => step(*at),
-        Event::Waits { step: at, why, since, limit, progress: _ } => {
+        Event::Started { step: at } => step(*at),
+        Event::Waiting { step: at, why, since, limit, progress: _ } => {
             let (since, limit) = (phrase::duration(since.as_secs()), phrase::duration(limit.as_secs()));
             format!("{}, {since} of {limit}: {why}", step(*at))
         }
@@ -20,6 +20,6 @@ pub fn line(event: &Event, plan: &Plan) -> String {
             let took = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
             format!("{}: done in {}", step(*at), phrase::delay(took))
         }
-        Event::TriesAgain { step: at, why } => format!("{}: retrying: {why}", step(*at)),
+        Event::Retrying { step: at, why } => format!("{}: retrying: {why}", step(*at)),
     }
 }

@@ -92,9 +92,9 @@ pub fn run(run: &Run, screen: &Screen) -> String {
 fn headline(plan: &Plan) -> String {
     let goal = match &plan.goal {
         Goal::ScaleDown { from, to } => format!("scale from {from} to {to} replicas"),
-        Goal::Promote { from, to, failover } => {
-            let from = from.as_ref().map(|from| format!(" from {from}")).unwrap_or_default();
-            format!("{}{from} to {to}", if *failover { "failover" } else { "switchover" })
+        Goal::Promote { from: None, to, .. } => format!("repair replication, with {to} as the primary"),
+        Goal::Promote { from: Some(from), to, failover } => {
+            format!("{} from {from} to {to}", if *failover { "failover" } else { "switchover" })
         }
         Goal::Migrate { pod, from, to: Some(to), empty: true } => {
             format!("rebuild {pod} with empty volumes on {to}; its volumes on {from} are kept")

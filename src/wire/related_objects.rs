@@ -103,7 +103,7 @@ struct PdbStatus {
 
 impl Object for Pdb {
     type Api = k8s_openapi::api::policy::v1::PodDisruptionBudget;
-    const RESOURCE: Resource = Resource::Budgets;
+    const RESOURCE: Resource = Resource::Pdbs;
 
     fn store(self, snapshot: &mut Snapshot) {
         let metadata = self.metadata.unwrap_or_default();

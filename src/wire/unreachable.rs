@@ -58,7 +58,7 @@ struct StrandedPodSpec {
 
 impl Object for StrandedPod {
     type Api = k8s_openapi::api::core::v1::Pod;
-    const RESOURCE: Resource = Resource::Neighbours;
+    const RESOURCE: Resource = Resource::StrandedPods;
 
     fn store(self, snapshot: &mut Snapshot) {
         let spec = self.spec.unwrap_or_default();

@@ -175,7 +175,10 @@ fn each_dependency_is_used_in_one_module() {
     report(&uses_outside("wire", &["prost::"]), "only `wire` uses protobuf");
     // Durations are measured with tokio's clock, which tests can pause.
     let clocks = ["Timestamp::now()", "SystemTime::now", "std::time::Instant", "std::time::{Duration, Instant}"];
-    report(&uses_outside("main", &clocks), "the current time is passed as a parameter");
+    let mut readers = uses_outside("main", &clocks);
+    // It detects a suspend, during which tokio's clock stops.
+    readers.retain(|reader| !reader.starts_with("src/cluster/stopwatch.rs"));
+    report(&readers, "the current time is passed as a parameter");
 }
 
 #[test]

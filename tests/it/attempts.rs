@@ -20,7 +20,7 @@ fn plan_with(steps: Vec<Step>) -> Plan {
 async fn run_with_retry(cluster: &FakeCluster, step: Step, meanwhile: impl Fn()) -> End {
     cluster.inject_fault(FIRST_EFFECT, Fault::Busy);
     let on_event = |event: Event| {
-        if matches!(event, Event::TriesAgain { .. }) {
+        if matches!(event, Event::Retrying { .. }) {
             meanwhile();
         }
     };
@@ -58,7 +58,7 @@ async fn an_effect_is_not_repeated_while_it_is_unknown_whether_it_was_applied() 
     cluster.entries.borrow_mut().push(entry);
     cluster.hides_pods.set(true);
     let on_event = |event: Event| {
-        if let Event::Waits { why, since, .. } = event {
+        if let Event::Waiting { why, since, .. } = event {
             assert!(why.contains("cannot determine whether the step was applied"), "{why}");
             cluster.hides_pods.set(since.as_secs() < 20);
         }

@@ -223,7 +223,7 @@ async fn waits_report_their_duration_while_the_cluster_does_not_respond() {
     cluster.read_latency.set(Duration::from_secs(7));
     let reported = std::cell::RefCell::new(Vec::new());
     let on_event = |event: Event| {
-        if let Event::Waits { step: 0, why, since, .. } = event {
+        if let Event::Waiting { step: 0, why, since, .. } = event {
             reported.borrow_mut().push((since.as_secs(), why));
         }
     };

@@ -36,7 +36,7 @@ fn a_statefulset_as_yaml() {
     items:
     - findings: []
       head:
-        budgets:
+        pdbs:
           value:
           - disruptionsAllowed: 1
             name: db
@@ -66,7 +66,7 @@ fn a_statefulset_as_yaml() {
           state: complete
         service:
           name: db
-          namesAnswering:
+          resolvedNames:
             value: 3
         sessions:
           value:

@@ -230,7 +230,7 @@ async fn leases_and_pods_are_read_only_for_failed_nodes() {
     };
     let snapshot = read_as(for_migration(), forbid_node_reads).await.0.unwrap().snapshot;
     assert_eq!(gap(&snapshot, Resource::Heartbeats), Some(("forbidden: list leases".to_owned(), true)));
-    assert_eq!(gap(&snapshot, Resource::Neighbours), Some(("forbidden: list pods".to_owned(), true)));
+    assert_eq!(gap(&snapshot, Resource::StrandedPods), Some(("forbidden: list pods".to_owned(), true)));
 }
 
 #[tokio::test]

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::migrate::moves;
+use crate::migrate::migrate_member;
 use crate::support::{BackgroundLoops, Namespace, eventually, plain_set, proves, row, rows, short, workload};
 
 /// The first query in a pod of Cassandra starts a JVM, and the machine is busy.
-const PATIENT: [&str; 2] = ["--probe-timeout", "60s"];
+const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
 
-fn scale_down(namespace: &Namespace, set: &str, flags: &[&str]) -> crate::support::Ran {
-    let words: Vec<&str> = ["scale-down", set].iter().chain(flags).chain(&PATIENT).copied().collect();
+fn scale_down(namespace: &Namespace, set: &str, flags: &[&str]) -> crate::support::CommandResult {
+    let words: Vec<&str> = ["scale-down", set].iter().chain(flags).chain(&LONG_PROBE_TIMEOUT).copied().collect();
     namespace.stateful(&words)
 }
 
@@ -34,17 +34,17 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
     let well = |report: &serde_json::Value| {
         rows(report).len() == 3 && rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
     };
-    namespace.until_with("os", &PATIENT, "green", well);
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", well);
     let places = || {
-        let said = opensearch(namespace, &["localhost:9200/_cat/shards/shop?h=shard,node"]);
-        said.split_whitespace().collect::<Vec<_>>().chunks(2).map(|pair| pair.join(" ")).collect::<BTreeSet<_>>()
+        let output = opensearch(namespace, &["localhost:9200/_cat/shards/shop?h=shard,node"]);
+        output.split_whitespace().collect::<Vec<_>>().chunks(2).map(|pair| pair.join(" ")).collect::<BTreeSet<_>>()
     };
     let settings = || opensearch(namespace, &["localhost:9200/_cluster/settings?flat_settings=true"]);
     let before = (places(), settings());
     assert!(before.0.iter().any(|place| place.ends_with("os-2")), "{before:?}");
-    let done = moves(namespace, "os-2", &PATIENT);
+    let done = migrate_member(namespace, "os-2", &LONG_PROBE_TIMEOUT);
     assert_eq!((places(), settings()), before, "the same shards on every node, and no changed setting: {done}");
-    namespace.until_with("os", &PATIENT, "green again", well);
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green again", well);
     let count = opensearch(namespace, &["localhost:9200/shop/_count"]);
     assert!(count.contains("\"count\":200") && count.contains("\"failed\":0"), "{count}");
     index("");
@@ -58,15 +58,16 @@ fn opensearch_shards_move_before_a_node_is_removed() {
     let green = |report: &serde_json::Value| {
         rows(report).len() == 3 && rows(report).iter().all(|row| row["role"]["value"] == "peer")
     };
-    namespace.until_with("os", &PATIENT, "three nodes in one cluster", green);
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "three nodes in one cluster", green);
     opensearch(
         &namespace,
         &["-XPUT", "localhost:9200/shop", "-d", r#"{"settings":{"number_of_shards":3,"number_of_replicas":2}}"#],
     );
     let lines = (0..200).map(|n| format!("{{\"index\":{{}}}}\n{{\"n\":{n}}}\n")).collect::<Vec<_>>().concat();
     opensearch(&namespace, &["-XPOST", "localhost:9200/shop/_bulk?refresh=true", "--data-binary", &lines]);
-    namespace
-        .until_with("os", &PATIENT, "green", |report| rows(report).iter().all(|row| row["safe"]["answer"] == "yes"));
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", |report| {
+        rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
+    });
 
     let refused = scale_down(&namespace, "os", &["--by", "1", "--yes"]);
     assert_eq!(refused.code, 4, "{refused:?}");
@@ -84,7 +85,7 @@ fn opensearch_shards_move_before_a_node_is_removed() {
     marks(["true", "1%", "99%"]);
     namespace.refuses(
         "os",
-        &["scale-down", "os", "--by", "1", PATIENT[0], PATIENT[1]],
+        &["scale-down", "os", "--by", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]],
         &["of shards must move", "low 1%, high 99%"],
     );
     marks(["", "", ""]);
@@ -93,8 +94,8 @@ fn opensearch_shards_move_before_a_node_is_removed() {
     a_node_is_migrated_with_its_shards(&namespace);
 
     eventually("2 replicas", || {
-        let ran = scale_down(&namespace, "os", &["--by", "1", "--allow", "quorum", "--yes"]);
-        if ran.code == 0 { Ok(()) } else { Err(ran.stderr) }
+        let result = scale_down(&namespace, "os", &["--by", "1", "--allow", "quorum", "--yes"]);
+        if result.code == 0 { Ok(()) } else { Err(result.stderr) }
     });
     let count = opensearch(&namespace, &["localhost:9200/shop/_count"]);
     assert!(count.contains("\"count\":200") && count.contains("\"failed\":0"), "{count}");
@@ -103,12 +104,14 @@ fn opensearch_shards_move_before_a_node_is_removed() {
     let voters =
         opensearch(&namespace, &["localhost:9200/_cluster/state/metadata?filter_path=**.voting_config_exclusions"]);
     assert!(voters.contains("\"voting_config_exclusions\":[]"), "{voters}");
-    namespace.until_with("os", &PATIENT, "two nodes", |report| rows(report).len() == 2 && report["head"]["ready"] == 2);
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "two nodes", |report| {
+        rows(report).len() == 2 && report["head"]["ready"] == 2
+    });
     proves("OpenSearch 3 -> 2: every document exists, and no exclusion remains");
 
     let undone = namespace.stateful(&["undo", "os", "--yes"]);
     assert_eq!(undone.code, 0, "{}", undone.stderr);
-    let report = namespace.until_with("os", &PATIENT, "three nodes again", green);
+    let report = namespace.until_with("os", &LONG_PROBE_TIMEOUT, "three nodes again", green);
     assert_eq!(report["head"]["ready"], 3, "{}", short(&report));
     proves("OpenSearch 2 -> 3: undo adds the node again, and it can vote and hold shards");
 }
@@ -118,7 +121,7 @@ fn cql(namespace: &Namespace, statement: &str) -> String {
 }
 
 /// Whether there are three nodes, each of them safe to stop.
-fn is_whole(report: &serde_json::Value) -> bool {
+fn is_healthy(report: &serde_json::Value) -> bool {
     rows(report).len() == 3 && rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
 }
 
@@ -127,7 +130,7 @@ fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
     // With a lower replication factor, a quorum would be missing while a node is down.
     cql(namespace, "CREATE KEYSPACE moved WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}");
     cql(namespace, "CREATE TABLE moved.written (n int PRIMARY KEY)");
-    namespace.until_with("ca", &PATIENT, "three nodes in one ring", is_whole);
+    namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "three nodes in one ring", is_healthy);
     let clients = BackgroundLoops { namespace, pod: "ca-0", container: "cassandra" };
     clients.begin(
         "n=$((${n-0} + 1)); cqlsh -e \"CONSISTENCY QUORUM; INSERT INTO moved.written (n) VALUES ($n)\" && echo $n >>/tmp/acknowledged; sleep 2",
@@ -136,10 +139,10 @@ fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
     let host = || namespace.kubectl(&["exec", "ca-2", "--", "cqlsh", "-e", "SELECT host_id FROM system.local"]).ok();
     let uids = || ["ca-0", "ca-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"));
     let (host_before, others_before) = (host(), uids());
-    let done = moves(namespace, "ca-2", &PATIENT);
+    let done = migrate_member(namespace, "ca-2", &LONG_PROBE_TIMEOUT);
     clients.until_written(3);
     clients.end();
-    namespace.until_with("ca", &PATIENT, "three nodes in one ring again", is_whole);
+    namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "three nodes in one ring again", is_healthy);
     assert_eq!((host(), uids()), (host_before, others_before), "the same host ID; no other node was down");
     let there = cql(namespace, "CONSISTENCY ALL; SELECT n FROM moved.written");
     let there: BTreeSet<u64> = there.lines().filter_map(|line| line.trim().parse().ok()).collect();
@@ -154,7 +157,7 @@ fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
 fn cassandra_nodes_are_migrated_and_decommissioned() {
     let namespace = Namespace::new("cassandra");
     namespace.start(&workload("cassandra"), "ca", 3);
-    namespace.until_with("ca", &PATIENT, "three nodes in one ring", is_whole);
+    namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "three nodes in one ring", is_healthy);
     a_node_is_migrated_with_its_rows(&namespace);
     a_node_is_decommissioned(&namespace);
 }
@@ -190,12 +193,12 @@ fn a_node_is_decommissioned(namespace: &Namespace) {
         "ALTER KEYSPACE system_distributed WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}",
     );
     eventually("3 -> 2", || {
-        let ran = scale_down(namespace, "ca", &["--by", "1", "--yes"]);
-        if ran.code == 0 { Ok(()) } else { Err(ran.stderr) }
+        let result = scale_down(namespace, "ca", &["--by", "1", "--yes"]);
+        if result.code == 0 { Ok(()) } else { Err(result.stderr) }
     });
     let count = cql(namespace, "CONSISTENCY ALL; SELECT count(*) FROM shop.t");
     assert!(count.contains("200"), "{count}");
-    let report = namespace.until_with("ca", &PATIENT, "two nodes", |report| rows(report).len() == 2);
+    let report = namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "two nodes", |report| rows(report).len() == 2);
     assert!(rows(&report).iter().all(|row| row["role"]["value"] == "peer"), "{}", short(&report));
     proves("Cassandra 3 -> 2: every row exists at consistency ALL");
 

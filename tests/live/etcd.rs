@@ -3,11 +3,11 @@
 use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
-use crate::migrate::moves;
+use crate::migrate::migrate_member;
 use crate::support::{Namespace, codes, eventually, finding, proves, row, rows, short, workload};
 
 /// Whether there are three voting members, each of them safe to stop.
-pub(crate) fn is_whole(report: &Value) -> bool {
+pub(crate) fn is_healthy(report: &Value) -> bool {
     report["head"]["ready"] == 3
         && rows(report).len() == 3
         && rows(report).iter().all(|row| row["role"]["value"] == "peer" && row["safe"]["answer"] == "yes")
@@ -40,7 +40,7 @@ pub(crate) fn loses_its_majority(namespace: &Namespace, set: &str, process: &str
     proves("without a quorum the last member has no leader; this is reported, and no pod is safe to stop");
 
     thaw(&frozen);
-    namespace.until(set, "three voting members", is_whole);
+    namespace.until(set, "three voting members", is_healthy);
     proves("the members find each other again");
 }
 
@@ -58,7 +58,7 @@ fn make_the_last_one_the_leader(namespace: &Namespace) {
         let leader = rows(&report).iter().find(|row| row["shownAs"] == "leader").and_then(|row| row["pod"].as_str());
         match leader {
             Some("etcd-2") => Ok(()),
-            Some(pod) => Err(namespace.kubectl(&["exec", pod, "--", "etcdctl", "move-leader", id]).everything()),
+            Some(pod) => Err(namespace.kubectl(&["exec", pod, "--", "etcdctl", "move-leader", id]).combined()),
             None => Err(short(&report)),
         }
     });
@@ -68,7 +68,7 @@ fn make_the_last_one_the_leader(namespace: &Namespace) {
 fn etcd_members_are_migrated_removed_and_added_again() {
     let namespace = Namespace::new("etcd");
     namespace.start(&workload("etcd"), "etcd", 3);
-    let report = namespace.until("etcd", "three voting members", is_whole);
+    let report = namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
     loses_its_majority(&namespace, "etcd", "etcd");
     a_member_without_a_shell_is_migrated(&namespace);
@@ -89,8 +89,8 @@ fn a_member_without_a_shell_is_migrated(namespace: &Namespace) {
     let stopped = namespace.stateful(&["migrate", "etcd-1", "--yes"]);
     assert!(stopped.code == 5 && stopped.stderr.contains("--helper-image"), "{stopped:?}");
     namespace.changes(&["undo", "etcd", "--yes"]);
-    let done = moves(namespace, "etcd-1", &["--helper-image", "docker.io/library/busybox:1"]);
-    namespace.until("etcd", "three voting members", is_whole);
+    let done = migrate_member(namespace, "etcd-1", &["--helper-image", "docker.io/library/busybox:1"]);
+    namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(etcdctl(namespace, "etcd-1", &["get", "shop/9", "--print-value-only"]), "kept\n");
     proves(format!("a member without a shell in its image is migrated with --helper-image: {done}"));
 }
@@ -105,7 +105,7 @@ fn the_leader_is_removed(namespace: &Namespace) {
     let down = ["scale-down", "etcd", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
     namespace.refuses("etcd", &down, &quorum);
-    let planned = namespace.changes(&[&down[..], &["--allow", "quorum", "--dry-run"]].concat()).everything();
+    let planned = namespace.changes(&[&down[..], &["--allow", "quorum", "--dry-run"]].concat()).combined();
     let planned = planned.split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["move the leader from etcd-2", "(member remove ", "can rejoin only as a new member"] {
         assert!(planned.contains(words), "no \"{words}\" in {planned}");
@@ -138,7 +138,7 @@ fn the_removed_member_is_added_again(namespace: &Namespace) {
     namespace.kubectl(&["delete", "pvc", "data-etcd-2", "--wait=false"]).ok();
     namespace.kubectl(&["set", "env", "statefulset/etcd", "ETCD_INITIAL_CLUSTER_STATE=existing"]).ok();
     namespace.kubectl(&["delete", "pod", "etcd-2"]).ok();
-    namespace.until("etcd", "three voting members", is_whole);
+    namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(kept(namespace, "etcd-2"), "kept\n".repeat(10));
     proves("with these commands it rejoins with every key");
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::postgres::{processes_of, start};
-use crate::promote::{Writer, led_through_service, until_led_by};
-use crate::support::{Namespace, Node, eventually, look_at, proves, row, run};
+use crate::promote::{Writer, service_target, wait_for_primary};
+use crate::support::{Namespace, Node, eventually, print_screen, proves, row, run};
 
 /// Stops processes of a pod with SIGSTOP: their connections stay open, but they do not respond. `is_one` gets the name and the
 /// command line of each.
@@ -38,11 +38,15 @@ fn cut_off(namespace: &Namespace, pod: &str) {
 
 /// Proves that a failover with `--yes` is refused with these words. A busy machine may cause other refusals at first.
 #[track_caller]
-fn refused(namespace: &Namespace, arguments: &[&str], says: &[&str]) {
-    eventually(&says.join(", "), || {
-        let ran = namespace.stateful(&[&["promote", "db", "--failover", "--yes"], arguments].concat());
-        let said = ran.stderr.replace('\n', " ");
-        if ran.code == 4 && says.iter().all(|word| said.contains(word)) { Ok(()) } else { Err(ran.everything()) }
+fn refused(namespace: &Namespace, arguments: &[&str], expected: &[&str]) {
+    eventually(&expected.join(", "), || {
+        let result = namespace.stateful(&[&["promote", "db", "--failover", "--yes"], arguments].concat());
+        let output = result.stderr.replace('\n', " ");
+        if result.code == 4 && expected.iter().all(|word| output.contains(word)) {
+            Ok(())
+        } else {
+            Err(result.combined())
+        }
     });
     assert_eq!(namespace.journaled_plans().len(), 0, "no run was started");
 }
@@ -69,7 +73,7 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     namespace.sql("db-0", "SELECT pg_reload_conf()");
     namespace.sql("db-0", "CREATE TABLE written (n bigint PRIMARY KEY)");
     namespace.sql("db-0", "INSERT INTO written SELECT generate_series(1, 100)");
-    until_led_by(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
     // The last one also has the WAL that the server writes itself in the meantime, so it has the most.
     for pod in ["db-2", "db-1"] {
         cut_off(&namespace, pod);
@@ -87,20 +91,20 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     assert!(dry.stdout.contains("7 committed transactions"), "{dry:?}");
     refused(&namespace, &[], &["unreplicated data (7 transactions)"]);
     let mut asked = crate::support::Running::at_terminal(&namespace, &["promote", "db", "--failover", "--to", "1"]);
-    asked.until_said("run these");
+    asked.wait_for_output("run these");
     asked.answer("y");
-    asked.until_said("type db-0 to confirm");
+    asked.wait_for_output("type db-0 to confirm");
     asked.answer("no");
-    let said = asked.end();
-    assert!(said.everything().contains("nothing was changed: db-0 was not typed"), "{said:?}");
+    let output = asked.end();
+    assert!(output.combined().contains("nothing was changed: db-0 was not typed"), "{output:?}");
     proves(
         "seven unreplicated transactions are counted before the confirmation, and the failover is refused unless their loss is accepted",
     );
 
     let done = namespace.changes(&["promote", "db", "--failover", "--to", "1", "--yes", "--accept-loss", "1MiB"]);
-    assert!(done.everything().contains("failover db-0 -> db-1 done"), "{done:?}");
-    until_led_by(&namespace, "db-1");
-    assert_eq!(led_through_service(&namespace), "db-1");
+    assert!(done.combined().contains("failover db-0 -> db-1 done"), "{done:?}");
+    wait_for_primary(&namespace, "db-1");
+    assert_eq!(service_target(&namespace), "db-1");
     namespace.sql("db-1", "INSERT INTO written VALUES (200)");
     let expected: BTreeSet<u64> = (1..=100).chain([200]).collect();
     assert_eq!(numbers(&namespace, "db-1"), expected);
@@ -130,7 +134,7 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
         &["it is unknown whether db-0 still runs there", "--allow node-off"],
     );
     let done = eventually("a failover whose last steps wait for the node", || {
-        let ran = namespace.stateful(&[
+        let result = namespace.stateful(&[
             "promote",
             "db",
             "--failover",
@@ -144,12 +148,12 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
             "--probe-timeout",
             "3s",
         ]);
-        if ran.code == 0 { Ok(ran) } else { Err(ran.everything()) }
+        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
-    look_at(&done.everything());
+    print_screen(&done.combined());
     assert!(done.stdout.contains(&format!("steps pending: node/{} is NotReady", node.name)), "{done:?}");
     assert!(done.stderr.contains("resume db"), "{done:?}");
-    assert_eq!(led_through_service(&namespace), "db-1");
+    assert_eq!(service_target(&namespace), "db-1");
     writer.until_more();
     namespace.until_found("db", "unfinished-run");
     let undo = namespace.stateful(&["undo", "db", "--yes"]);
@@ -163,8 +167,8 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     });
     writer.until_more();
     let done = namespace.changes(&["resume", "db", "--yes"]);
-    assert!(done.everything().contains("failover db-0 -> db-1 done"), "{done:?}");
-    until_led_by(&namespace, "db-1");
+    assert!(done.combined().contains("failover db-0 -> db-1 done"), "{done:?}");
+    wait_for_primary(&namespace, "db-1");
     writer.until_more();
     let acknowledged = writer.end();
     let there = numbers(&namespace, "db-1");

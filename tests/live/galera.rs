@@ -9,7 +9,7 @@ use crate::support::{Namespace, codes, eventually, finding, proves, row, rows, s
 const SIZE: &str =
     "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'wsrep_cluster_size'";
 
-fn is_whole(report: &Value) -> bool {
+fn is_healthy(report: &Value) -> bool {
     report["head"]["ready"] == 3
         && report["head"]["cluster"] == "cluster of 3, Primary"
         && rows(report).iter().all(|row| row["role"]["value"] == "peer" && row["safe"]["answer"] == "yes")
@@ -19,7 +19,7 @@ fn is_whole(report: &Value) -> bool {
 fn start() -> Namespace {
     let namespace = Namespace::new("ga");
     namespace.start(&workload(GALERA.manifest), "ga", 3);
-    let report = namespace.until("ga", "three members that accept queries", is_whole);
+    let report = namespace.until("ga", "three members that accept queries", is_healthy);
     assert_eq!(report["head"]["engine"]["title"], "MariaDB Galera", "{}", short(&report));
     assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
     GALERA.sql(&namespace, "ga-1", "CREATE DATABASE shop; CREATE TABLE shop.kept (n INT PRIMARY KEY)");
@@ -64,7 +64,7 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
     }
     GALERA.sql(namespace, "ga-0", "INSERT INTO shop.kept VALUES (3)");
     namespace.changes(&["undo", "ga", "--yes"]);
-    namespace.until("ga", "three members that accept queries", is_whole);
+    namespace.until("ga", "three members that accept queries", is_healthy);
     assert_eq!(GALERA.sql(namespace, "ga-0", SIZE), "3");
     until_kept(namespace, 4);
     proves(
@@ -98,7 +98,7 @@ fn the_majority_is_lost(namespace: &Namespace) {
     proves("without a majority the last member accepts no writes; this is reported, and no pod is safe to stop");
 
     thaw(&frozen);
-    namespace.until("ga", "three members that accept queries", is_whole);
+    namespace.until("ga", "three members that accept queries", is_healthy);
     GALERA.sql(namespace, "ga-2", "INSERT INTO shop.kept VALUES (6)");
     until_kept(namespace, 6);
     proves("the members find each other again, with every row");

@@ -3,15 +3,15 @@
 use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
-use crate::migrate::moves;
+use crate::migrate::migrate_member;
 use crate::support::{Namespace, codes, proves, row, rows, short, workload};
 
 /// The first query in each pod starts a JVM, and the machine is busy.
-const PATIENT: [&str; 2] = ["--probe-timeout", "60s"];
+const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
 
-const DOWN: [&str; 6] = ["scale-down", "kafka", "--replicas", "2", PATIENT[0], PATIENT[1]];
+const DOWN: [&str; 6] = ["scale-down", "kafka", "--replicas", "2", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
 
-fn is_whole(report: &Value) -> bool {
+fn is_healthy(report: &Value) -> bool {
     let cluster = report["head"]["cluster"].as_str().unwrap_or_default();
     report["head"]["ready"] == 3
         && cluster.ends_with(", 0 of them under-replicated")
@@ -55,8 +55,8 @@ fn start() -> Namespace {
     namespace.start(&workload("kafka"), "kafka", 3);
     tool(&namespace, "kafka-0", "topics", "--create --topic orders --partitions 3 --replication-factor 2");
     // Right after the start, a probe may time out.
-    let settled = |report: &Value| is_whole(report) && codes(report).is_empty();
-    namespace.until_with("kafka", &PATIENT, "three brokers in sync", settled);
+    let settled = |report: &Value| is_healthy(report) && codes(report).is_empty();
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", settled);
     write(&namespace, "kafka-0", 0..100);
     namespace
 }
@@ -70,10 +70,10 @@ fn kafka_brokers_are_migrated_drained_and_added_again() {
 }
 
 fn a_broker_is_migrated(namespace: &Namespace) {
-    let promote = ["promote", "kafka", "--to", "1", PATIENT[0], PATIENT[1]];
+    let promote = ["promote", "kafka", "--to", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
     namespace.refuses("kafka", &promote, &["has no primary", "kafka-leader-election"]);
-    let done = moves(namespace, "kafka-1", &PATIENT);
-    namespace.until_with("kafka", &PATIENT, "three brokers in sync", is_whole);
+    let done = migrate_member(namespace, "kafka-1", &LONG_PROBE_TIMEOUT);
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", is_healthy);
     has(namespace, "kafka-1", 100);
     proves(format!("a broker is migrated with its partitions: {done}"));
 }
@@ -88,13 +88,13 @@ fn a_broker_is_drained_and_added_again(namespace: &Namespace) {
     namespace.changes(&[&DOWN[..], &["--allow", "quorum", "--yes"]].concat());
     assert_eq!(voters(namespace), 2);
     has(namespace, "kafka-0", 100);
-    let report = namespace.report("kafka", &PATIENT);
+    let report = namespace.report("kafka", &LONG_PROBE_TIMEOUT);
     assert_eq!(report["head"]["ready"], 2, "{}", short(&report));
     write(namespace, "kafka-1", 100..200);
     proves("3 -> 2: two controllers vote, and every message exists on two brokers");
 
     namespace.changes(&["undo", "kafka", "--yes"]);
-    namespace.until_with("kafka", &PATIENT, "three brokers in sync", is_whole);
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", is_healthy);
     assert_eq!(voters(namespace), 3);
     let topic = tool(namespace, "kafka-2", "topics", "--describe --topic orders");
     assert!(topic.contains("Replicas: 2") || topic.contains(",2"), "{topic}");
@@ -119,7 +119,7 @@ fn brokers_do_not_respond(namespace: &Namespace) {
     }
     proves("with one or two unresponsive brokers, no pod is safe to stop");
     thaw(&frozen);
-    namespace.until_with("kafka", &PATIENT, "three brokers in sync", is_whole);
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", is_healthy);
     has(namespace, "kafka-1", 200);
     proves("the brokers find each other again, with every message");
 }

@@ -8,7 +8,6 @@
 
 mod support;
 
-mod disturbed;
 mod draining;
 mod etcd;
 mod failover;
@@ -29,7 +28,8 @@ mod patroni_failover;
 mod permissions;
 mod postgres;
 mod promote;
-mod promoted;
+mod promote_faults;
+mod promote_request;
 mod rabbitmq;
 mod reattach;
 mod rebuild;

@@ -6,10 +6,10 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::postgres::{start, streams};
-use crate::promote::{Writer, nothing_lost, until_led_by};
+use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
 use crate::support::{
-    Case, FAULTS, Fault, Gate, Namespace, Node, Ran, Running, Watched, Way, cases, eventually, finding, look_at,
-    proves, row, rows, run,
+    Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, Running, VolumeWatch, cases,
+    eventually, finding, print_screen, proves, row, rows, run,
 };
 
 /// Number of faults to inject, unless `KUBECTL_STATEFUL_CASES` is set.
@@ -20,16 +20,16 @@ const LISTING: &str = "cd /var/lib/postgresql/data/odd && find . -printf '%P %y 
                        && find . -type f -exec sha256sum {} + | sort -k2";
 
 /// Checks that the mover is beside the plugin.
-pub(crate) fn the_mover_is_there() {
-    let beside = Path::new(env!("CARGO_BIN_EXE_kubectl-stateful")).parent().expect("a folder");
-    let found = std::fs::read_dir(beside).expect("a folder").flatten();
+pub(crate) fn require_mover() {
+    let loops = Path::new(env!("CARGO_BIN_EXE_kubectl-stateful")).parent().expect("a folder");
+    let found = std::fs::read_dir(loops).expect("a folder").flatten();
     let there = found
         .map(|one| one.file_name().to_string_lossy().into_owned())
         .any(|name| name.starts_with("kubectl-stateful-mover-linux-"));
     assert!(
         there,
         "no mover beside the plugin in {}: scripts/mover builds it, `make test` puts it there",
-        beside.display()
+        loops.display()
     );
 }
 
@@ -38,22 +38,22 @@ pub(crate) fn node_of(report: &Value, pod: &str) -> String {
 }
 
 /// Names another node.
-pub(crate) fn another(source: &str) -> String {
+pub(crate) fn other_node(source: &str) -> String {
     let nodes = run("kubectl", &["get", "nodes", "-l", "type!=kwok", "-o", "jsonpath={.items[*].metadata.name}"]).ok();
     nodes.split_whitespace().find(|node| *node != source).expect("another node").to_owned()
 }
 
 /// Migrates a member with its volume, and returns the result. On a busy machine the first attempt may be undone.
 #[track_caller]
-pub(crate) fn moves(namespace: &Namespace, member: &str, flags: &[&str]) -> String {
-    the_mover_is_there();
+pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]) -> String {
+    require_mover();
     let place = || namespace.field(&format!("pod/{member}"), "{.spec.nodeName}");
     let source = Node::new(&place());
     // The node must be schedulable for other members.
     let _uncordoned = source.uncordoned_at_end();
     let done = eventually(&format!("{member} on another node"), || {
-        let ran = namespace.stateful(&[&["migrate", member, "--yes", "--max-downtime", "120s"], flags].concat());
-        if ran.code == 0 { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&[&["migrate", member, "--yes", "--max-downtime", "120s"], flags].concat());
+        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
     assert_ne!(place(), source.name);
     done.stdout.trim().to_owned()
@@ -78,7 +78,7 @@ fn primary_of(namespace: &Namespace, set: &str) -> String {
 pub(crate) fn a_primary_is_migrated(namespace: &Namespace, set: &str, read: &dyn Fn(&str) -> String) {
     let old = primary_of(namespace, set);
     let data = read(&old);
-    let done = moves(namespace, &old, &[]);
+    let done = migrate_member(namespace, &old, &[]);
     let new = primary_of(namespace, set);
     assert_ne!(new, old, "{done}");
     assert_eq!(read(&old), data);
@@ -86,7 +86,7 @@ pub(crate) fn a_primary_is_migrated(namespace: &Namespace, set: &str, read: &dyn
 }
 
 /// Creates files that are difficult to copy correctly.
-fn odd_files(namespace: &Namespace, pod: &str) {
+fn create_edge_case_files(namespace: &Namespace, pod: &str) {
     // The kubelet gives the volume's group full access whenever a pod starts.
     let script = "umask 0002 && mkdir -m 2770 /var/lib/postgresql/data/odd && cd /var/lib/postgresql/data/odd && \
         truncate -s 64M sparse && printf end >>sparse && head -c 3000000 /dev/urandom >big && ln big twin && \
@@ -100,7 +100,7 @@ fn listing(namespace: &Namespace, pod: &str) -> String {
 }
 
 /// Proves that no temporary object of a migration remains.
-pub(crate) fn nothing_left(namespace: &Namespace, node: &str) {
+pub(crate) fn assert_no_leftovers(namespace: &Namespace, node: &str) {
     let names = namespace.kubectl(&["get", "pods,persistentvolumeclaims", "-o", "name"]).ok();
     let ours: Vec<&str> = names.lines().filter(|name| name.contains("kubectl-stateful")).collect();
     assert!(ours.is_empty(), "no copy pod or temporary PVC remains: {ours:?}");
@@ -117,38 +117,38 @@ fn uids(namespace: &Namespace) -> Vec<String> {
 }
 
 fn impossible_migrations_are_refused(namespace: &Namespace, source: &str) {
-    for (arguments, says) in [
+    for (arguments, expected) in [
         (&["migrate", "db-2", "--to", source][..], "db-2 is already on"),
         (&["migrate", "db-2", "--to", "nowhere"], "node/nowhere does not exist"),
         (&["migrate", "db-2", "--finish"], "db-2 has no old volume"),
     ] {
-        namespace.refuses("db", arguments, &[says]);
+        namespace.refuses("db", arguments, &[expected]);
     }
     proves("the current node and an unknown node are refused as targets");
 }
 
 #[test]
 fn a_replica_is_migrated_with_its_volume_while_clients_write() {
-    the_mover_is_there();
+    require_mover();
     let namespace = Namespace::new("migrate");
     let report = start(&namespace);
-    until_led_by(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-2"));
     let _uncordoned = source.uncordoned_at_end();
-    let target = another(&source.name);
+    let target = other_node(&source.name);
     impossible_migrations_are_refused(&namespace, &source.name);
     let shown = namespace.changes(&["migrate", "db-0", "--dry-run"]);
     assert!(shown.stdout.contains("switchover from db-0 to "), "{shown:?}");
     assert!(shown.stderr.contains("db-0 is the primary. Two plans follow: switchover to "), "{shown:?}");
     assert!(shown.stderr.contains(", then migrate db-0 "), "{shown:?}");
 
-    odd_files(&namespace, "db-2");
+    create_edge_case_files(&namespace, "db-2");
     let (before, others_before) = (listing(&namespace, "db-2"), uids(&namespace));
     let generation = namespace.field("sts/db", "{.metadata.generation}");
     let old_volume = namespace.volume_of("data-db-2");
     let writer = Writer::begin(&namespace, "db-1");
     let done = namespace.changes(&["migrate", "db-2", "--to", &target, "--yes"]);
-    look_at(&done.everything());
+    print_screen(&done.combined());
     assert!(
         done.stdout.contains(&format!("migrate db-2 {} -> {target} done; db-2 was down for at most", source.name)),
         "{done:?}"
@@ -168,7 +168,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
         let missing = acknowledged.difference(&there()).count();
         if missing == 0 { Ok(()) } else { Err(format!("{missing} missing")) }
     });
-    nothing_left(&namespace, &source.name);
+    assert_no_leftovers(&namespace, &source.name);
     let volume = |path: &str| run("kubectl", &["get", "pv", &old_volume, "-o", path]).ok();
     assert_eq!(volume("jsonpath={.status.phase} {.spec.persistentVolumeReclaimPolicy}"), "Released Retain");
     let new_volume = namespace.volume_of("data-db-2");
@@ -208,12 +208,16 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     namespace.sql("db-0", "TRUNCATE written");
     let writer = Writer::begin(namespace, stays);
     // On a busy machine a member may be not ready for a moment, so the migration is refused.
-    let said = eventually("db-0 off its node", || {
-        let ran = namespace.stateful(&["migrate", "--off-node", &emptied.name, "--yes"]);
-        if ran.stdout.contains(&format!("migrate db-0 {} -> ", emptied.name)) { Ok(ran) } else { Err(ran.everything()) }
+    let output = eventually("db-0 off its node", || {
+        let result = namespace.stateful(&["migrate", "--off-node", &emptied.name, "--yes"]);
+        if result.stdout.contains(&format!("migrate db-0 {} -> ", emptied.name)) {
+            Ok(result)
+        } else {
+            Err(result.combined())
+        }
     });
-    assert!(said.stderr.contains(&format!("`kubectl drain {}` evicts the others", emptied.name)), "{said:?}");
-    assert_eq!(said.code, 0, "{said:?}");
+    assert!(output.stderr.contains(&format!("`kubectl drain {}` evicts the others", emptied.name)), "{output:?}");
+    assert_eq!(output.code, 0, "{output:?}");
     let leads = |report: &Value| {
         let mut found = rows(report).iter().filter(|row| row["role"]["value"] == "primary");
         found.next().and_then(|row| row["pod"].as_str()).map(str::to_owned)
@@ -226,7 +230,7 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     assert_ne!(primary, "db-0", "another primary");
     writer.until_more();
     let acknowledged = writer.end();
-    nothing_lost(namespace, &primary, &acknowledged);
+    assert_nothing_lost(namespace, &primary, &acknowledged);
     proves(format!(
         "--off-node migrates every member, the primary after a switchover to {primary}: all {} acknowledged writes exist",
         acknowledged.len()
@@ -235,18 +239,18 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
 
 #[test]
 fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied() {
-    the_mover_is_there();
+    require_mover();
     let namespace = Namespace::new("migrate-back");
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "db-2"));
-    let target = another(&source.name);
+    let target = other_node(&source.name);
     let _uncordoned = source.uncordoned_at_end();
     let claim = namespace.field("pvc/data-db-2", "{.metadata.uid}");
 
     // On a busy machine a member may be not ready for a moment, so the migration is refused.
     let undone = eventually("a migration that stops", || {
-        let ran = namespace.stateful(&["migrate", "db-2", "--to", &target, "--yes", "--max-downtime", "3s"]);
-        if ran.code == 5 { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&["migrate", "db-2", "--to", &target, "--yes", "--max-downtime", "3s"]);
+        if result.code == 5 { Ok(result) } else { Err(result.combined()) }
     });
     assert!(
         undone.stderr.contains("--max-downtime") && undone.stderr.contains("is still running and was not interrupted"),
@@ -254,20 +258,20 @@ fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied() {
     );
     assert_eq!(namespace.field("pod/db-2", "{.status.containerStatuses[0].restartCount}"), "0");
     namespace.changes(&["undo", "db", "--yes"]);
-    nothing_left(&namespace, &source.name);
+    assert_no_leftovers(&namespace, &source.name);
     proves(
         "a migration that would exceed --max-downtime stops before the member is evicted, and undo deletes the copy",
     );
 
     let moving = eventually("a migration that starts", || {
         let mut moving = Running::begin(&namespace, &["migrate", "db-2", "--to", &target, "--yes"]);
-        if moving.says("/12 evict pod/db-2") { Ok(moving) } else { Err(moving.end().everything()) }
+        if moving.prints("/12 evict pod/db-2") { Ok(moving) } else { Err(moving.end().combined()) }
     });
     namespace.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1", "--wait=false"]).ok();
     let ended = moving.end();
-    look_at(&ended.everything());
+    print_screen(&ended.combined());
     assert_eq!(ended.code, 5, "{ended:?}");
-    assert!(ended.everything().contains("all steps were undone"), "{ended:?}");
+    assert!(ended.combined().contains("all steps were undone"), "{ended:?}");
     let report = namespace.until_ready("db", 3);
     assert_eq!(node_of(&report, "db-2"), source.name);
     assert_eq!(namespace.field("pvc/data-db-2", "{.metadata.uid}"), claim, "the same PVC");
@@ -276,54 +280,54 @@ fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied() {
     let policy = namespace.volume_of("data-db-2");
     let policy = run("kubectl", &["get", "pv", &policy, "-o", "jsonpath={.spec.persistentVolumeReclaimPolicy}"]).ok();
     assert_eq!(policy, "Delete");
-    nothing_left(&namespace, &source.name);
+    assert_no_leftovers(&namespace, &source.name);
     proves("a copy pod fails while the member is down: the member starts again on its volume, without `undo`");
 }
 
-impl Way<'_> {
+impl FaultyClient<'_> {
     /// Migrates the member. On a busy machine a member may be not ready for a moment, so the migration is refused: it is then repeated, unless the
     /// injected fault caused the refusal.
-    fn migrate(&self, to: &str, fault: Option<(u32, Fault)>) -> Ran {
+    fn migrate(&self, to: &str, fault: Option<(u32, Fault)>) -> CommandResult {
         eventually("a migration that starts", || match self.call(&["migrate", "db-2", "--to", to, "--yes"], fault) {
             refused if refused.code == 4 && !self.proxy.has_happened() => Err(refused.stderr),
-            ran => Ok(ran),
+            result => Ok(result),
         })
     }
 }
 
 /// Injects a fault, then resumes or undoes the run; returns whether the fault happened.
-fn case(way: &Way<'_>, to: &str, (at, fault, back): Case) -> bool {
+fn case(client: &FaultyClient<'_>, to: &str, (at, fault, back): Case) -> bool {
     let case = format!("{fault:?} at {at}, {}", if back { "undone" } else { "resumed" });
-    look_at(&case);
-    let first = way.migrate(to, Some((at, fault)));
-    let happened = way.proxy.has_happened();
+    print_screen(&case);
+    let first = client.migrate(to, Some((at, fault)));
+    let happened = client.proxy.has_happened();
     // 4: refused before the first step. The run may also have undone all steps itself.
     if first.code != 0 && first.code != 4 && !first.stderr.contains("all steps were undone") {
-        way.on_or_back(&first, back, &case);
+        client.resume_or_undo(&first, back, &case);
     }
     happened
 }
 
 #[test]
 fn a_migration_survives_faults_at_every_request_and_command() {
-    the_mover_is_there();
+    require_mover();
     let namespace = Namespace::new("migrate-sweep");
     let report = start(&namespace);
-    odd_files(&namespace, "db-2");
+    create_edge_case_files(&namespace, "db-2");
     let before = listing(&namespace, "db-2");
     let first = node_of(&report, "db-2");
-    let second = another(&first);
+    let second = other_node(&first);
     let nodes = [Node::new(&first), Node::new(&second)];
     let _uncordoned = [nodes[0].uncordoned_at_end(), nodes[1].uncordoned_at_end()];
-    let watched = Watched::begin(&namespace);
-    let gate = Gate::open();
-    let way = Way::new(&namespace, &gate);
-    let clean = way.migrate(&second, None);
+    let volume_watch = VolumeWatch::begin(&namespace);
+    let upstream = KubectlProxy::open();
+    let client = FaultyClient::new(&namespace, &upstream);
+    let clean = client.migrate(&second, None);
     let lines: Vec<&str> = clean.stderr.lines().collect();
     assert_eq!(clean.code, 0, "{}", lines[lines.len().saturating_sub(20)..].join("\n"));
-    let requests = way.proxy.seen();
+    let requests = client.proxy.seen();
     let (all, chosen) = cases(requests, &FAULTS, CASES);
-    let (mut ran, mut happened) = (0, 0);
+    let (mut result, mut happened) = (0, 0);
     for chosen in chosen {
         for node in &nodes {
             node.uncordon();
@@ -334,18 +338,18 @@ fn a_migration_survives_faults_at_every_request_and_command() {
         assert_eq!(listing(&namespace, "db-2"), before, "the same files on the volume, before {chosen:?}");
         let at = node_of(&report, "db-2");
         let to = if at == first { &second } else { &first };
-        happened += usize::from(case(&way, to, chosen));
-        nothing_left(&namespace, &at);
-        ran += 1;
+        happened += usize::from(case(&client, to, chosen));
+        assert_no_leftovers(&namespace, &at);
+        result += 1;
     }
     namespace.until_ready("db", 3);
     assert_eq!(listing(&namespace, "db-2"), before, "the same files on the volume");
-    assert!(happened * 2 >= ran, "only {happened} of {ran} faults happened");
+    assert!(happened * 2 >= result, "only {happened} of {result} faults happened");
     proves(format!(
-        "{ran} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands, resumed or undone: \
+        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands, resumed or undone: \
          the member runs on one of the two nodes with all its files, and no temporary object remains; its data was safe in all {} states of \
          volumes and pods",
         FAULTS.len(),
-        watched.held()
+        volume_watch.assert_never_at_risk()
     ));
 }

@@ -1,9 +1,9 @@
 //! Faults after the PVC was rebound. The numbers are those of docs/migrate-faults.md.
 
-use crate::migrate::{another, node_of, the_mover_is_there};
+use crate::migrate::{node_of, other_node, require_mover};
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
-use crate::support::{Namespace, Node, Running, Watched, proves, run};
+use crate::support::{Namespace, Node, Running, VolumeWatch, proves, run};
 
 /// The StatefulSet of `migrate_plain`. Its members do not stop while one file exists, and are not ready on the node that another file names.
 fn set() -> String {
@@ -28,12 +28,12 @@ fn set() -> String {
 fn of(namespace: &Namespace) -> Move<'_> {
     let report = namespace.until_ready("web", 3);
     let source = Node::new(&node_of(&report, "web-0"));
-    let target = Node::new(&another(&source.name));
+    let target = Node::new(&other_node(&source.name));
     Move { namespace, set: "web", member: "web-0", source, target, flags: &["--allow", "unknown-role"] }
 }
 
 impl Move<'_> {
-    fn within(&self, script: &str) -> String {
+    fn exec(&self, script: &str) -> String {
         self.namespace.kubectl(&["exec", self.member, "--", "sh", "-ec", script]).ok()
     }
 
@@ -43,7 +43,7 @@ impl Move<'_> {
     }
 
     /// Names the node of the member; empty if it is pending or does not exist.
-    fn placed(&self) -> String {
+    fn current_node(&self) -> String {
         self.namespace.kubectl(&["get", "pod", self.member, "-o", "jsonpath={.spec.nodeName}"]).stdout
     }
 }
@@ -56,16 +56,16 @@ fn kept(volume: &str) -> String {
 
 /// Starts a StatefulSet with a file on both volumes of the member to migrate; returns the nodes of all members.
 fn begin(namespace: &Namespace) -> [Node; 3] {
-    the_mover_is_there();
+    require_mover();
     namespace.apply(&set());
     let report = namespace.until_ready("web", 3);
-    of(namespace).within("echo here >/data/kept; echo here >/logs/kept");
+    of(namespace).exec("echo here >/data/kept; echo here >/logs/kept");
     ["web-0", "web-1", "web-2"].map(|pod| Node::new(&node_of(&report, pod)))
 }
 
-fn has_everything(namespace: &Namespace, watched: Watched<'_>) {
-    assert_eq!(of(namespace).within("cat /data/kept /logs/kept"), "here\nhere\n");
-    proves(format!("the data was safe in all {} states of volumes and pods", watched.held()));
+fn assert_data_complete(namespace: &Namespace, volume_watch: VolumeWatch<'_>) {
+    assert_eq!(of(namespace).exec("cat /data/kept /logs/kept"), "here\nhere\n");
+    proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
 }
 
 #[test]
@@ -73,33 +73,33 @@ fn faults_at_the_end_of_a_migration_lose_no_data() {
     let namespace = Namespace::new("after");
     let nodes = begin(&namespace);
     let _uncordoned = nodes.each_ref().map(Node::uncordoned_at_end);
-    let watched = Watched::begin(&namespace);
+    let volume_watch = VolumeWatch::begin(&namespace);
     one_of_two_claims_is_not_rebound(&of(&namespace));
     the_pod_is_force_deleted(&of(&namespace));
     it_does_not_start_on_the_target(&of(&namespace));
     the_target_fails_afterwards(&of(&namespace));
-    has_everything(&namespace, watched);
+    assert_data_complete(&namespace, volume_watch);
 }
 
 /// Row 35: one of two PVCs cannot be rebound.
 fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     let before = of.volumes();
-    let held = |by: &str| {
+    let assert_never_at_risk = |by: &str| {
         let patch = format!(r#"{{"metadata": {{"finalizers": ["kubernetes.io/pvc-protection"{by}]}}}}"#);
         of.namespace.patch("pvc/logs-web-0", &patch);
     };
-    held(r#", "example.com/held""#);
+    assert_never_at_risk(r#", "example.com/held""#);
     let begun = of.begin("the old pvc/logs-web-0 is terminating", &[]);
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
     assert_ne!(of.namespace.volume_of("data-web-0"), before[0], "the other PVC has its new volume");
-    assert_eq!(of.placed(), "", "with volumes on two nodes, the pod cannot be scheduled");
+    assert_eq!(of.current_node(), "", "with volumes on two nodes, the pod cannot be scheduled");
     let mut back = Running::begin(of.namespace, &["undo", "web", "--yes", "--take-over"]);
-    back.until_said("the old pvc/logs-web-0 is terminating");
+    back.wait_for_output("the old pvc/logs-web-0 is terminating");
     of.namespace.patch("pvc/logs-web-0", r#"{"metadata": {"finalizers": null}}"#);
     let ended = back.end();
     assert_eq!(ended.code, 0, "{ended:?}");
-    of.is_back();
+    of.assert_on_source();
     assert_eq!(of.volumes(), before);
     proves(
         "35: while one of two PVCs is not rebound, the member is not scheduled; undo gives it both old volumes again",
@@ -108,36 +108,36 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
 
 /// Row 19: the pod is force-deleted while its server still runs.
 fn the_pod_is_force_deleted(of: &Move<'_>) {
-    of.within("touch /data/lingers");
+    of.exec("touch /data/lingers");
     let begun = of.begin("pod/web-0 is terminating", &[]);
     of.kubectl(&["delete", "pod", "web-0", "--force", "--grace-period=0"]);
     let ended = begun.end();
-    let said = ended.everything();
+    let output = ended.combined();
     let writes = "something still writes to the volume";
-    assert!(said.contains(writes) && said.contains("all steps were undone"), "{said}");
-    of.is_back();
-    of.within("rm /data/lingers");
+    assert!(output.contains(writes) && output.contains("all steps were undone"), "{output}");
+    of.assert_on_source();
+    of.exec("rm /data/lingers");
     proves("19: a server that still writes after its pod was force-deleted is detected, and no PVC is rebound");
 }
 
 /// Row 30: the member does not start on the target.
 fn it_does_not_start_on_the_target(of: &Move<'_>) {
-    of.within(&format!("touch /data/not-on-{}", of.target.name));
+    of.exec(&format!("touch /data/not-on-{}", of.target.name));
     let begun = of.begin(&format!("web-0 is starting on {}", of.target.name), &[]);
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
-    let refused = of.then("undo");
+    let refused = of.recover("undo");
     assert!(refused.code == 4 && refused.stderr.contains("migrate web-0 back with `migrate`"), "{refused:?}");
-    of.within("echo there >/data/written-there");
+    of.exec("echo there >/data/written-there");
     of.namespace.stateful(&["undo", "web", "--yes", "--take-over", "--abandon"]).ok();
     of.source.uncordon();
     let back = ["migrate", "web-0", "--to", &of.source.name, "--allow", "unknown-role"];
     of.namespace.refuses("web", &back, &["web-0 is not ready", "--allow not-ready"]);
     of.namespace.changes(&[&back[..], &["--allow", "not-ready", "--yes"]].concat());
     of.target.uncordon();
-    of.is_back();
-    assert_eq!(of.within("cat /data/written-there"), "there\n");
-    of.within("rm /data/not-on-*");
+    of.assert_on_source();
+    assert_eq!(of.exec("cat /data/written-there"), "there\n");
+    of.exec("rm /data/not-on-*");
     of.namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
     proves("30: a member that does not start on the target can be migrated back with its new data");
 }

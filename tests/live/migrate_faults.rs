@@ -4,10 +4,11 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::failover::{freeze, thaw};
-use crate::migrate::{another, node_of, nothing_left, the_mover_is_there};
+use crate::migrate::{assert_no_leftovers, node_of, other_node, require_mover};
 use crate::postgres::{start, streams};
 use crate::support::{
-    Made, Namespace, Node, Ran, Running, Watched, eventually, look_at, proves, row, rows, run, workload,
+    ClusterObject, CommandResult, Namespace, Node, Running, VolumeWatch, eventually, print_screen, proves, row, rows,
+    run, workload,
 };
 
 /// How long a member that must stay down is observed: the scheduler would have placed it by then.
@@ -31,7 +32,7 @@ impl<'n> Move<'n> {
             report["head"]["ready"] == 3 && streams(row(report, "db-2"))
         });
         let source = Node::new(&node_of(&report, "db-2"));
-        let target = Node::new(&another(&source.name));
+        let target = Node::new(&other_node(&source.name));
         Self { namespace, set: "db", member: "db-2", source, target, flags: &[] }
     }
 
@@ -45,7 +46,7 @@ impl<'n> Move<'n> {
     pub(crate) fn begin(&self, until: &str, more: &[&str]) -> Running {
         eventually(until, || {
             let mut begun = Running::begin(self.namespace, &[&self.words()[..], more].concat());
-            if begun.says(until) { Ok(begun) } else { Err(begun.end().everything()) }
+            if begun.prints(until) { Ok(begun) } else { Err(begun.end().combined()) }
         })
     }
 
@@ -57,28 +58,28 @@ impl<'n> Move<'n> {
     }
 
     /// Resumes or undoes the run.
-    pub(crate) fn then(&self, verb: &str) -> Ran {
+    pub(crate) fn recover(&self, verb: &str) -> CommandResult {
         // The lease of a killed run is valid for some time.
-        let ran = self.namespace.stateful(&[verb, self.set, "--yes", "--take-over"]);
-        look_at(&ran.everything());
-        ran
+        let result = self.namespace.stateful(&[verb, self.set, "--yes", "--take-over"]);
+        print_screen(&result.combined());
+        result
     }
 
     /// Proves that the member runs on this node, and that no temporary object remains.
     pub(crate) fn runs_on(&self, node: &Node) {
         let report = self.namespace.until_ready(self.set, 3);
         assert_eq!(node_of(&report, self.member), node.name);
-        nothing_left(self.namespace, &self.source.name);
+        assert_no_leftovers(self.namespace, &self.source.name);
         self.source.uncordon();
     }
 
     /// Proves that the member runs on its old node.
-    pub(crate) fn is_back(&self) {
+    pub(crate) fn assert_on_source(&self) {
         self.runs_on(&self.source);
     }
 
     /// Proves that the member runs on the target.
-    fn is_there(&self) {
+    fn assert_on_target(&self) {
         self.runs_on(&self.target);
         self.namespace.changes(&["migrate", self.member, "--finish", "--yes"]);
     }
@@ -90,14 +91,14 @@ impl<'n> Move<'n> {
 
 /// Starts a database with enough data to interrupt the copy.
 fn begin(namespace: &Namespace) {
-    the_mover_is_there();
+    require_mover();
     start(namespace);
     fill(namespace);
 }
 
 /// The same with servers that stop after a delay.
 fn begin_slow_to_stop(namespace: &Namespace) {
-    the_mover_is_there();
+    require_mover();
     let hook = "        lifecycle: {preStop: {exec: {command: [sleep, '8']}}}\n        readinessProbe:\n";
     namespace.apply(&workload("postgres").replacen("        readinessProbe:\n", hook, 1));
     namespace.until("db", "a primary and two replicas that stream", |report| {
@@ -111,7 +112,7 @@ fn fill(namespace: &Namespace) {
 }
 
 /// Checks on the migrated member that the initial data is complete.
-fn has_everything(namespace: &Namespace) {
+fn assert_data_complete(namespace: &Namespace) {
     assert_eq!(namespace.sql("db-2", "SELECT count(*) FROM much").trim(), "200000");
 }
 
@@ -126,15 +127,15 @@ fn changes_by_other_users_during_a_copy_do_not_interrupt_the_member() {
     begin(&namespace);
     let nodes = uncordoned(&namespace);
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
-    let watched = Watched::begin(&namespace);
+    let volume_watch = VolumeWatch::begin(&namespace);
     the_reclaim_policy_cannot_change(&Move::of(&namespace));
     a_copy_pod_is_deleted(&Move::of(&namespace));
     the_new_claim_is_deleted(&Move::of(&namespace));
     the_member_is_replaced(&Move::of(&namespace));
-    the_budget_allows_no_eviction(&Move::of(&namespace));
+    the_pdb_allows_no_eviction(&Move::of(&namespace));
     a_second_user_migrates_it(&Move::of(&namespace));
-    has_everything(&namespace);
-    proves(format!("the data was safe in all {} states of volumes and pods", watched.held()));
+    assert_data_complete(&namespace);
+    proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
 }
 
 /// Row 4: an admission policy denies changes of the reclaim policy.
@@ -159,19 +160,19 @@ spec: {{policyName: {name}, validationActions: [Deny]}}
 "
     );
     of.namespace.apply(&policy);
-    let _policy = Made::new("validatingadmissionpolicy", &name);
-    let binding = Made::new("validatingadmissionpolicybinding", &name);
+    let _policy = ClusterObject::new("validatingadmissionpolicy", &name);
+    let binding = ClusterObject::new("validatingadmissionpolicybinding", &name);
     let before = of.namespace.field("pod/db-2", "{.metadata.uid}");
     let refused = eventually("the policy is in force", || {
-        let ran = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
-        let says = ran.everything().contains("volumes are the storage team's");
-        if ran.code != 0 && says { Ok(ran) } else { Err(ran.everything()) }
+        let result = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
+        let expected = result.combined().contains("volumes are the storage team's");
+        if result.code != 0 && expected { Ok(result) } else { Err(result.combined()) }
     });
-    look_at(&refused.everything());
+    print_screen(&refused.combined());
     drop(binding);
     assert_eq!(of.namespace.field("pod/db-2", "{.metadata.uid}"), before);
-    assert_eq!(of.then("undo").code, 0);
-    of.is_back();
+    assert_eq!(of.recover("undo").code, 0);
+    of.assert_on_source();
     proves(
         "4: if the reclaim policy cannot be changed, the message of the API server is shown, before the member is interrupted",
     );
@@ -183,7 +184,7 @@ fn a_copy_pod_is_deleted(of: &Move<'_>) {
     of.kubectl(&["delete", "pod", "kubectl-stateful-db-2-source", "--grace-period=1", "--wait=false"]);
     let ended = begun.end();
     assert_eq!(ended.code, 0, "{ended:?}");
-    of.is_there();
+    of.assert_on_target();
     proves("13: a deleted copy pod is created again, and the copy continues");
 }
 
@@ -194,7 +195,7 @@ fn the_new_claim_is_deleted(of: &Move<'_>) {
     of.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1", "--wait=false"]);
     let ended = begun.end();
     assert_eq!(ended.code, 0, "{ended:?}");
-    of.is_there();
+    of.assert_on_target();
     proves("7: if the PVC of the new volume is deleted, the volume gets another one, and the copy continues");
 }
 
@@ -203,27 +204,27 @@ fn the_member_is_replaced(of: &Move<'_>) {
     let begun = of.begin("pass 1: ", &[]);
     of.kubectl(&["delete", "pod", "db-2", "--wait=false"]);
     let ended = begun.end();
-    let said = ended.everything();
-    let undone = said.contains("all steps were undone") && !said.contains("is not scheduled on a node");
-    assert!(ended.code == 5 && undone, "{said}");
-    of.is_back();
+    let output = ended.combined();
+    let undone = output.contains("all steps were undone") && !output.contains("is not scheduled on a node");
+    assert!(ended.code == 5 && undone, "{output}");
+    of.assert_on_source();
     proves(
         "10: a member whose pod was replaced during the copy is not migrated, because it is not the one of the plan",
     );
 }
 
 /// Rows 14 and 16: the PDB no longer allows an eviction.
-fn the_budget_allows_no_eviction(of: &Move<'_>) {
+fn the_pdb_allows_no_eviction(of: &Move<'_>) {
     let begun = of.begin("pass 1: ", &["--evict-timeout", "5s"]);
     of.namespace.patch("poddisruptionbudget/db", r#"{"spec": {"maxUnavailable": 0}}"#);
     let ended = begun.end();
     of.namespace.patch("poddisruptionbudget/db", r#"{"spec": {"maxUnavailable": 1}}"#);
-    let said = ended.everything();
+    let output = ended.combined();
     assert!(
-        ended.code == 5 && said.contains("pdb/db allows no eviction") && said.contains("all steps were undone"),
-        "{said}"
+        ended.code == 5 && output.contains("pdb/db allows no eviction") && output.contains("all steps were undone"),
+        "{output}"
     );
-    of.is_back();
+    of.assert_on_source();
     proves("14, 16: if the PDB no longer allows the eviction, all steps are undone");
 }
 
@@ -232,9 +233,9 @@ fn a_second_user_migrates_it(of: &Move<'_>) {
     let begun = of.begin("pass 1: ", &[]);
     let second = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
     assert_eq!(second.code, 6, "{second:?}");
-    look_at(&second.everything());
+    print_screen(&second.combined());
     assert_eq!(begun.end().code, 0);
-    of.is_there();
+    of.assert_on_target();
     proves("2: the refusal names the user who holds the lock");
 }
 
@@ -244,13 +245,13 @@ fn changes_by_other_users_while_a_member_is_down_lose_no_data() {
     begin(&namespace);
     let nodes = uncordoned(&namespace);
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
-    let watched = Watched::begin(&namespace);
+    let volume_watch = VolumeWatch::begin(&namespace);
     the_client_is_killed(&Move::of(&namespace));
     the_taint_is_removed(&Move::of(&namespace));
     the_replicas_change(&Move::of(&namespace));
     another_pod_writes(&Move::of(&namespace));
-    has_everything(&namespace);
-    proves(format!("the data was safe in all {} states of volumes and pods", watched.held()));
+    assert_data_complete(&namespace);
+    proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
     the_namespace_is_deleted(&Move::of(&namespace));
 }
 
@@ -260,16 +261,16 @@ fn the_client_is_killed(of: &Move<'_>) {
     let claim = || of.namespace.field("pvc/data-db-2", "{.metadata.uid} {.spec.volumeName}");
     let before = eventually("a pending pod", || {
         let pod = of.namespace.kubectl(&["get", "pod", "db-2", "-o", "jsonpath={.status.phase}"]);
-        if pod.stdout == "Pending" { Ok(claim()) } else { Err(pod.everything()) }
+        if pod.stdout == "Pending" { Ok(claim()) } else { Err(pod.combined()) }
     });
     sleep(OBSERVED);
     of.kubectl(&["delete", "pod", "db-2", "--wait=true"]);
     sleep(OBSERVED);
     assert_eq!(of.namespace.kubectl(&["get", "pod", "db-2", "-o", "jsonpath={.spec.nodeName}"]).stdout, "");
     assert_eq!(claim(), before);
-    let resumed = of.then("resume");
+    let resumed = of.recover("resume");
     assert_eq!(resumed.code, 0, "{resumed:?}");
-    of.is_there();
+    of.assert_on_target();
     proves("20: after the client was killed, the member is pending until `resume`, even if its pod is deleted");
 }
 
@@ -282,13 +283,13 @@ fn the_taint_is_removed(of: &Move<'_>) {
     run("kubectl", &["taint", "node", node, &format!("{ours}-")]).ok();
     of.source.uncordon();
     of.namespace.until_ready("db", 3);
-    let resumed = of.then("resume");
+    let resumed = of.recover("resume");
     assert_eq!(resumed.code, 5, "{resumed:?}");
     assert!(
         resumed.stderr.contains("may have written data there") && resumed.stderr.contains("all steps were undone"),
         "{resumed:?}"
     );
-    of.is_back();
+    of.assert_on_source();
     proves("5, 27: if the member has started on its old node, its PVC is not rebound, because it may have new data");
 }
 
@@ -297,13 +298,13 @@ fn the_replicas_change(of: &Move<'_>) {
     of.killed_while_down();
     of.kubectl(&["scale", "statefulset/db", "--replicas=2"]);
     let mut resumed = Running::begin(of.namespace, &["resume", "db", "--yes", "--take-over"]);
-    resumed.until_said("replicas is 2, not 3: another user or controller changed it");
-    resumed.until_said("pod db-2 not found");
+    resumed.wait_for_output("replicas is 2, not 3: another user or controller changed it");
+    resumed.wait_for_output("pod db-2 not found");
     of.kubectl(&["scale", "statefulset/db", "--replicas=3"]);
     let ended = resumed.end();
     assert_eq!(ended.code, 5, "{ended:?}");
-    assert!(ended.everything().contains("all steps were undone"), "{ended:?}");
-    of.is_back();
+    assert!(ended.combined().contains("all steps were undone"), "{ended:?}");
+    of.assert_on_source();
     proves(
         "28: if the StatefulSet is scaled down, no PVC is rebound, and the member starts again after it is scaled up",
     );
@@ -334,11 +335,11 @@ spec:
     of.kubectl(&["wait", "--for=condition=Ready", "pod/scribe", "--timeout=60s"]);
     let ended = of.begin("6/12 evict pod/db-2", &[]).end();
     assert_eq!(ended.code, 5, "{ended:?}");
-    let said = ended.everything();
+    let output = ended.combined();
     let writes = "something still writes to the volume";
-    assert!(said.contains(writes) && said.contains("all steps were undone"), "{said}");
+    assert!(output.contains(writes) && output.contains("all steps were undone"), "{output}");
     of.kubectl(&["delete", "pod", "scribe", "--grace-period=0", "--force"]);
-    of.is_back();
+    of.assert_on_source();
     proves("22: if something writes to the volume after its pod has ended, no PVC is rebound");
 }
 
@@ -372,14 +373,14 @@ fn node_failures_while_a_member_is_down_lose_no_data() {
     begin_slow_to_stop(&namespace);
     let nodes = uncordoned(&namespace);
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
-    let watched = Watched::begin(&namespace);
+    let volume_watch = VolumeWatch::begin(&namespace);
     let of = Move::of(&namespace);
     let target = Node::new(&node_of(&namespace.until_ready("db", 3), "db-1"));
     the_target_fails(&Move { target, ..of });
     the_member_does_not_stop(&Move::of(&namespace));
     the_source_fails(&Move::of(&namespace));
-    has_everything(&namespace);
-    proves(format!("the data was safe in all {} states of volumes and pods", watched.held()));
+    assert_data_complete(&namespace);
+    proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
 }
 
 /// Row 21: the target node fails.
@@ -388,14 +389,14 @@ fn the_target_fails(of: &Move<'_>) {
     let dead = of.target.kill();
     eventually("db-2 runs on its old volume", || {
         let path = "jsonpath={.spec.nodeName} {.status.containerStatuses[0].ready}";
-        let said = of.namespace.kubectl(&["get", "pod", "db-2", "-o", path]).everything();
-        if said == format!("{} true", of.source.name) { Ok(()) } else { Err(said) }
+        let output = of.namespace.kubectl(&["get", "pod", "db-2", "-o", path]).combined();
+        if output == format!("{} true", of.source.name) { Ok(()) } else { Err(output) }
     });
     drop(dead);
     let ended = begun.end();
     assert_eq!(ended.code, 5, "{ended:?}");
-    assert!(ended.everything().contains("all steps were undone"), "{ended:?}");
-    of.is_back();
+    assert!(ended.combined().contains("all steps were undone"), "{ended:?}");
+    of.assert_on_source();
     proves(
         "21: the target fails while the member is down: the member starts on its old volume before the target is back",
     );
@@ -408,7 +409,7 @@ fn the_member_does_not_stop(of: &Move<'_>) {
     let ended = begun.end();
     thaw(&frozen);
     assert_eq!(ended.code, 0, "{ended:?}");
-    of.is_there();
+    of.assert_on_target();
     proves(format!(
         "17: a server that does not stop gets its full grace period, and is copied after it was killed: {}",
         ended.stderr.lines().find(|line| line.contains("was down for")).unwrap_or_default()
@@ -425,9 +426,9 @@ fn the_source_fails(of: &Move<'_>) {
     assert_ne!(ended.code, 0, "{ended:?}");
     drop(dead);
     // The copy pod on that node has ended as well.
-    let resumed = of.then("resume");
+    let resumed = of.recover("resume");
     assert_eq!(resumed.code, 5, "{resumed:?}");
     assert!(resumed.stderr.contains("all steps were undone"), "{resumed:?}");
-    of.is_back();
+    of.assert_on_source();
     proves("18: the source fails while the member stops: the member starts on its old volume when the node is back");
 }

@@ -1,7 +1,7 @@
 //! `migrate` of a StatefulSet of an unknown engine, in a namespace with the restricted Pod Security Standard.
 
-use crate::migrate::{another, node_of, the_mover_is_there};
-use crate::support::{Namespace, Node, Running, Watched, eventually, proves, run};
+use crate::migrate::{node_of, other_node, require_mover};
+use crate::support::{Namespace, Node, Running, VolumeWatch, eventually, proves, run};
 
 /// Number of migrations, unless `KUBECTL_STATEFUL_MOVES` is set.
 const MOVES: usize = 3;
@@ -41,20 +41,20 @@ spec:
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 64Mi}}}
 ";
 
-fn within(namespace: &Namespace, script: &str) -> String {
+fn exec(namespace: &Namespace, script: &str) -> String {
     namespace.kubectl(&["exec", "web-0", "--", "sh", "-ec", script]).ok()
 }
 
 /// What must be the same on both volumes after every migration.
 fn kept(namespace: &Namespace) -> String {
-    within(
+    exec(
         namespace,
         "find /data/kept /logs/kept -exec stat -c '%n %f %u %g %s %Y' {} + && sha256sum /data/kept/* /logs/kept/*",
     )
 }
 
 fn lines(namespace: &Namespace) -> usize {
-    within(namespace, "wc -l </data/dates").trim().parse().expect("a number")
+    exec(namespace, "wc -l </data/dates").trim().parse().expect("a number")
 }
 
 /// Starts a migration and kills the client while the member is down; another pod of the StatefulSet is replaced in the meantime.
@@ -62,7 +62,7 @@ fn stays_down(namespace: &Namespace, target: &str) {
     let words = ["migrate", "web-0", "--to", target, "--yes", "--allow", "unknown-role"];
     let begun = eventually("a migration that starts", || {
         let mut begun = Running::begin(namespace, &words);
-        if begun.says("7/12") { Ok(begun) } else { Err(begun.end().everything()) }
+        if begun.prints("7/12") { Ok(begun) } else { Err(begun.end().combined()) }
     });
     begun.signal("-KILL");
     begun.end();
@@ -71,7 +71,7 @@ fn stays_down(namespace: &Namespace, target: &str) {
     namespace.kubectl(&["delete", "pod", "web-1", "--wait=true"]).ok();
     eventually("web-1 ready again", || {
         let ready = namespace.kubectl(&["wait", "--for=condition=Ready", "pod/web-1", "--timeout=5s"]);
-        if ready.code == 0 { Ok(()) } else { Err(ready.everything()) }
+        if ready.code == 0 { Ok(()) } else { Err(ready.combined()) }
     });
     assert_ne!(uids("web-1"), before);
     assert_eq!(namespace.kubectl(&["get", "pod", "web-0", "-o", "jsonpath={.spec.nodeName}"]).stdout, "");
@@ -81,28 +81,28 @@ fn stays_down(namespace: &Namespace, target: &str) {
 
 #[test]
 fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
-    the_mover_is_there();
+    require_mover();
     let namespace = Namespace::new("plain");
     let label = "pod-security.kubernetes.io/enforce=restricted";
     run("kubectl", &["label", "namespace", &namespace.name, label]).ok();
     namespace.apply(SET);
     let report = namespace.until_ready("web", 3);
     let first = Node::new(&node_of(&report, "web-0"));
-    let second = Node::new(&another(&first.name));
+    let second = Node::new(&other_node(&first.name));
     let _uncordoned = [first.uncordoned_at_end(), second.uncordoned_at_end()];
     namespace.refuses("web", &["migrate", "web-0"], &["cluster role unknown", "--allow unknown-role"]);
 
     // Modes that the kubelet does not change: it gives the volume's group full access whenever a pod starts.
     let files = "mkdir -m 2770 /data/kept /logs/kept && head -c 100000 /dev/urandom >/data/kept/a && \
                  cp /data/kept/a /logs/kept/b && chmod 660 /data/kept/a && chmod 770 /logs/kept/b";
-    within(&namespace, files);
+    exec(&namespace, files);
     let before = kept(&namespace);
-    let watched = Watched::begin(&namespace);
+    let volume_watch = VolumeWatch::begin(&namespace);
     stays_down(&namespace, &second.name);
     assert_eq!(kept(&namespace), before);
 
-    let moves = std::env::var("KUBECTL_STATEFUL_MOVES").map_or(MOVES, |text| text.parse().expect("a number"));
-    for turn in 0..moves {
+    let migrate_member = std::env::var("KUBECTL_STATEFUL_MOVES").map_or(MOVES, |text| text.parse().expect("a number"));
+    for turn in 0..migrate_member {
         let (from, to) = if turn % 2 == 0 { (&second, &first) } else { (&first, &second) };
         for node in [&first, &second] {
             node.uncordon();
@@ -116,8 +116,8 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
         assert!(lines(&namespace) >= written, "turn {turn}: {} of {written} lines", lines(&namespace));
     }
     proves(format!(
-        "{moves} migrations with two volumes, in a restricted namespace: all files exist, and the data was safe in all {} states of volumes \
+        "{migrate_member} migrations with two volumes, in a restricted namespace: all files exist, and the data was safe in all {} states of volumes \
          and pods",
-        watched.held()
+        volume_watch.assert_never_at_risk()
     ));
 }

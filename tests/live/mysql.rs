@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::migrate::a_primary_is_migrated;
 use crate::support::{
-    BackgroundLoops, Namespace, Ran, codes, finding, proves, row, rows, short, there_and_back, workload,
+    BackgroundLoops, CommandResult, Namespace, codes, finding, proves, row, rows, short, there_and_back, workload,
 };
 
 /// The differences between MySQL and MariaDB.
@@ -78,7 +78,7 @@ impl Family {
         rows(report).len() == 3 && report["head"]["ready"] == 3 && (1..3).all(follows)
     }
 
-    pub(crate) fn try_sql(self, namespace: &Namespace, pod: &str, statement: &str) -> Ran {
+    pub(crate) fn try_sql(self, namespace: &Namespace, pod: &str, statement: &str) -> CommandResult {
         let script = format!("MYSQL_PWD=${} exec mysql -u root -BN -e \"$1\"", self.password);
         namespace.kubectl(&["exec", pod, "-c", self.container, "--", "sh", "-c", &script, "sql", statement])
     }
@@ -140,7 +140,7 @@ fn status_is_correct(family: Family, namespace: &Namespace) {
     let version = family.sql(namespace, &first, "SELECT VERSION()");
     assert_eq!(report["head"]["version"]["value"], version.split('-').next().expect("a version"));
     assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
-    assert_eq!(row(&report, &first)["safe"]["holds"][0]["code"], "primary");
+    assert_eq!(row(&report, &first)["safe"]["blockers"][0]["code"], "primary");
     assert_eq!(row(&report, &second)["safe"]["answer"], "yes", "{}", short(&report));
     let screen = namespace.screen(family.set);
     assert!(!screen.contains("not-a-secret"), "{screen}");
@@ -248,7 +248,7 @@ fn scales_down_and_undoes(family: Family, namespace: &Namespace) {
 
     family.sql(namespace, &second, "INSERT INTO shop.kept VALUES (0, '')");
     namespace.changes(&["undo", set, "--yes"]);
-    namespace.until(set, "the member replicates again", |report| is_led_by(report, &second));
+    namespace.until(set, "the member replicates again", |report| has_master(report, &second));
     assert_eq!(count(&third), count(&second));
     assert_ne!(count(&third), before);
     assert_eq!(namespace.field(&format!("pvc/data-{third}"), "{.metadata.uid}"), claim);
@@ -294,38 +294,38 @@ pub(crate) fn switches_over(family: Family, namespace: &Namespace) {
     );
     family.sql(namespace, &first, TRIES);
     namespace.until(set, "both replicas have the tables", |report| family.is_healthy(report));
-    let beside = BackgroundLoops { namespace, pod: &third, container: family.container };
+    let loops = BackgroundLoops { namespace, pod: &third, container: family.container };
     let client = "MYSQL_PWD=app mysql -nBN -u app --connect-timeout=1 shop -h";
-    beside.write(&format!("{client} {set}-rw"), "INSERT INTO written VALUES ($n); SELECT $n;");
+    loops.write(&format!("{client} {set}-rw"), "INSERT INTO written VALUES ($n); SELECT $n;");
     for pod in [&first, &second, &third] {
-        let cases = format!("[0-9]*) set -- $said; echo $1 {pod} $2 ;;");
-        beside.try_writes_on(&format!("{client} {pod}.{set}"), "CALL tries();", 0.2, &cases);
+        let cases = format!("[0-9]*) set -- $line; echo $1 {pod} $2 ;;");
+        loops.try_writes_on(&format!("{client} {pod}.{set}"), "CALL tries();", 0.2, &cases);
     }
-    beside.until_written(20);
+    loops.until_written(20);
 
     let turns = there_and_back(&first, &second, 2);
     for (from, to) in &turns {
         let done = namespace.changes(&["promote", set, "--to", to, "--expected-primary", from, "--yes"]);
         assert!(done.stderr.contains("no data loss"), "{done:?}");
-        beside.until_written(20);
-        namespace.until(set, "all replicas follow the new primary", |report| is_led_by(report, to));
+        loops.until_written(20);
+        namespace.until(set, "all replicas follow the new primary", |report| has_master(report, to));
     }
     let read = |pod: &str| {
-        namespace.until(set, "all members up to date", |report| is_led_by(report, &first));
+        namespace.until(set, "all members up to date", |report| has_master(report, &first));
         family.sql(namespace, pod, "SELECT n FROM shop.written")
     };
-    let safe = beside.end_without_loss(&second, &[&first, &second, &third], &read);
+    let safe = loops.end_without_loss(&second, &[&first, &second, &third], &read);
     proves(format!("{} switchovers of {}: {safe}", turns.len(), family.manifest));
 
     namespace.changes(&["promote", set, "--to", &second, "--yes"]);
     namespace.kubectl(&["delete", "pod", &first]).ok();
     namespace.until(set, "the old primary is back as a replica", |report| {
-        report["head"]["ready"] == 3 && is_led_by(report, &second)
+        report["head"]["ready"] == 3 && has_master(report, &second)
     });
     proves("the old primary stays a replica after a restart");
 }
 
-pub(crate) fn is_led_by(report: &Value, primary: &str) -> bool {
+pub(crate) fn has_master(report: &Value, primary: &str) -> bool {
     let others = || rows(report).iter().filter(|row| row["pod"] != primary);
     report["head"]["primaries"]["value"] == serde_json::json!([primary])
         && others().count() == 2

@@ -4,9 +4,10 @@ use serde_json::Value;
 
 use crate::failover::freeze;
 use crate::migrate::node_of;
-use crate::mysql::{Family, MARIADB, MYSQL, follows, is_led_by};
+use crate::mysql::{Family, MARIADB, MYSQL, follows, has_master};
 use crate::support::{
-    BackgroundLoops, Namespace, Node, eventually, finding, look_at, proves, row, rows, run, two_at_once, workload,
+    BackgroundLoops, Namespace, Node, eventually, find_split_brain, finding, print_screen, proves, row, rows, run,
+    workload,
 };
 
 #[test]
@@ -42,10 +43,10 @@ fn a_mariadb_primary_whose_node_fails_rejoins_as_a_replica() {
 /// Fails over to the only replica, which is the only member that has the replication credentials.
 fn of_two_rejoins(family: Family) {
     let (set, [first, second]) = (family.set, [0, 1].map(|at| family.pod(at)));
-    let given = Given { family, namespace: Namespace::new(&format!("{set}-two")) };
+    let given = Fixture { family, namespace: Namespace::new(&format!("{set}-two")) };
     let namespace = &given.namespace;
     namespace.apply(&workload(family.manifest).replace("replicas: 3", "replicas: 2"));
-    let led = |primary: &str, replica: &str| {
+    let wait_for_leader = |primary: &str, replica: &str| {
         let (primary, replica) = (serde_json::json!([primary]), replica.to_owned());
         move |report: &Value| {
             report["head"]["ready"] == 2
@@ -54,33 +55,34 @@ fn of_two_rejoins(family: Family) {
                 && follows(row(report, &replica))
         }
     };
-    let report = namespace.until(set, "a primary and its replica", led(&first, &second));
+    let report = namespace.until(set, "a primary and its replica", wait_for_leader(&first, &second));
     let node = Node::new(&node_of(&report, &first));
     let _uncordoned = node.uncordoned_at_end();
     given.sql(&first, "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY)");
     given.insert(&first, 1..=3);
-    namespace.until(set, "the replica up to date", led(&first, &second));
+    namespace.until(set, "the replica up to date", wait_for_leader(&first, &second));
     freeze(namespace, &first, |name, _| name == family.server);
     let done = format!("failover {first} -> {second} done");
-    let said = given.said(&["--to", "1", "--yes"], 0, &["without data loss", "are saved in its data directory", &done]);
-    look_at(&said);
-    assert!(!said.contains("not-a-secret"), "{said}");
+    let output =
+        given.output(&["--to", "1", "--yes"], 0, &["without data loss", "are saved in its data directory", &done]);
+    print_screen(&output);
+    assert!(!output.contains("not-a-secret"), "{output}");
     given.insert(&second, 4..=4);
-    namespace.until(set, "the old primary replicates", led(&second, &first));
+    namespace.until(set, "the old primary replicates", wait_for_leader(&second, &first));
     assert_eq!(given.sql(&first, "SELECT COUNT(*) FROM shop.written"), "4");
     let kept = ["exec", &second, "-c", family.container, "--", "ls", "-A", "/var/lib/mysql"];
     assert!(!namespace.kubectl(&kept).ok().contains("kubectl-stateful"), "the saved credentials still exist");
     proves(format!("{first} of two members rejoined {second}, which saved the replication credentials until then"));
 
     namespace.changes(&["promote", set, "--to", "0", "--yes"]);
-    namespace.until(set, "the first primary again", led(&first, &second));
+    namespace.until(set, "the first primary again", wait_for_leader(&first, &second));
     proves("a switchover back works");
 }
 
 /// Fails over from a primary whose node failed: only the new primary accepts writes, even when the node is back.
 fn loses_its_node(family: Family) {
     let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
-    let given = Given { family, namespace: Namespace::new(&format!("{set}-off")) };
+    let given = Fixture { family, namespace: Namespace::new(&format!("{set}-off")) };
     let namespace = &given.namespace;
     namespace.apply(&workload(family.manifest));
     let report = namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
@@ -95,16 +97,16 @@ fn loses_its_node(family: Family) {
     given.insert(&first, 1..=10);
     namespace.until(set, "both replicas up to date", |report| family.is_healthy(report));
     let dead = node.kill();
-    let beside = BackgroundLoops { namespace, pod: &third, container: family.container };
+    let loops = BackgroundLoops { namespace, pod: &third, container: family.container };
     let write =
         format!("MYSQL_PWD=app mysql -h $pod.{set} -u app --connect-timeout=1 shop -e 'INSERT INTO tried VALUES ()'");
-    beside.try_writes([&first, &second, &third], &write, 0.3);
+    loops.try_writes([&first, &second, &third], &write, 0.3);
     namespace.until_found(set, "volume-node-not-ready");
     let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
-    given.said(&all, 4, &[&format!("it is unknown whether {first} still runs there"), "--allow node-off"]);
+    given.output(&all, 4, &[&format!("it is unknown whether {first} still runs there"), "--allow node-off"]);
     let waits = format!("node/{} is NotReady", node.name);
-    let stopped = given.said(&[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, &format!("resume {set}")]);
-    look_at(&stopped);
+    let stopped = given.output(&[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, &format!("resume {set}")]);
+    print_screen(&stopped);
     given.sql(&second, "INSERT INTO shop.written VALUES (11)");
     eventually("the row on the other replica", || {
         let count = given.sql(&third, "SELECT COUNT(*) FROM shop.written");
@@ -120,12 +122,12 @@ fn loses_its_node(family: Family) {
         if phase.trim() == "Pending" { Ok(()) } else { Err(phase) }
     });
     let done = namespace.changes(&["resume", set, "--yes"]);
-    assert!(done.everything().contains(&format!("failover {first} -> {second} done")), "{done:?}");
-    namespace.until(set, "all members replicate", |report| is_led_by(report, &second));
-    beside.end();
-    let seen = beside.seen();
+    assert!(done.combined().contains(&format!("failover {first} -> {second} done")), "{done:?}");
+    namespace.until(set, "all members replicate", |report| has_master(report, &second));
+    loops.end();
+    let seen = loops.seen();
     assert!(seen.lines().any(|line| line == format!("{second} 0")), "{second} never accepted writes: {seen}");
-    assert_eq!(two_at_once(&seen), None);
+    assert_eq!(find_split_brain(&seen), None);
     assert_eq!(given.sql(&first, "SELECT COUNT(*) FROM shop.written"), "11");
     proves(format!(
         "the node is back: {first} was fenced and replicates; {} test writes found one writable member at a time",
@@ -134,7 +136,7 @@ fn loses_its_node(family: Family) {
 }
 
 /// A primary with two replicas.
-struct Given {
+struct Fixture {
     family: Family,
     namespace: Namespace,
 }
@@ -142,7 +144,7 @@ struct Given {
 fn supports_failover(family: Family) {
     let set = family.set;
     let [first, second, third] = [0, 1, 2].map(|at| family.pod(at));
-    let given = Given { family, namespace: Namespace::new(&format!("{set}-over")) };
+    let given = Fixture { family, namespace: Namespace::new(&format!("{set}-over")) };
     let namespace = &given.namespace;
     namespace.apply(&workload(family.manifest));
     let report = namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
@@ -155,14 +157,14 @@ fn supports_failover(family: Family) {
     namespace.until(set, "both replicas up to date", |report| family.is_healthy(report));
     given.rejoins(&first, &second);
 
-    let report = namespace.until(set, "all replicas up to date", |report| is_led_by(report, &second));
+    let report = namespace.until(set, "all replicas up to date", |report| has_master(report, &second));
     let node = Node::new(&node_of(&report, &second));
     let _uncordoned = node.uncordoned_at_end();
     given.counts_unreplicated([&second, &first, &third]);
     given.must_be_recloned([&second, &first, &third], &node);
 }
 
-impl Given {
+impl Fixture {
     #[track_caller]
     fn sql(&self, pod: &str, statement: &str) -> String {
         self.family.sql(&self.namespace, pod, statement)
@@ -177,21 +179,22 @@ impl Given {
 
     /// Repeats a failover until it ends with this exit code and these messages.
     #[track_caller]
-    fn said(&self, arguments: &[&str], code: i32, says: &[&str]) -> String {
-        eventually(&says.join(", "), || {
-            let ran = self.namespace.stateful(&[&["promote", self.family.set, "--failover"][..], arguments].concat());
-            let said = ran.everything().replace('\n', " ");
-            let all = ran.code == code && says.iter().all(|word| said.contains(word));
-            if all { Ok(said) } else { Err(ran.everything()) }
+    fn output(&self, arguments: &[&str], code: i32, expected: &[&str]) -> String {
+        eventually(&expected.join(", "), || {
+            let result =
+                self.namespace.stateful(&[&["promote", self.family.set, "--failover"][..], arguments].concat());
+            let output = result.combined().replace('\n', " ");
+            let all = result.code == code && expected.iter().all(|word| output.contains(word));
+            if all { Ok(output) } else { Err(result.combined()) }
         })
     }
 
     /// Fails over from a primary without unreplicated transactions.
     fn rejoins(&self, first: &str, second: &str) {
         freeze(&self.namespace, first, |name, _| name == self.family.server);
-        self.said(&["--to", "1", "--yes"], 0, &["without data loss", &format!("failover {first} -> {second} done")]);
+        self.output(&["--to", "1", "--yes"], 0, &["without data loss", &format!("failover {first} -> {second} done")]);
         self.sql(second, "INSERT INTO shop.written VALUES (0)");
-        self.namespace.until(self.family.set, "the old primary replicates", |report| is_led_by(report, second));
+        self.namespace.until(self.family.set, "the old primary replicates", |report| has_master(report, second));
         assert_eq!(self.sql(first, "SELECT COUNT(*) FROM shop.written; SELECT @@GLOBAL.read_only"), "11\n1");
         proves(format!("{first} had no unreplicated transactions: it rejoined as a replica of {second}"));
     }
@@ -210,11 +213,11 @@ impl Given {
         freeze(&self.namespace, first, |name, _| name == self.family.server);
 
         let discards = format!("that exists only on {first}: 7 committed transactions");
-        let dry = self.said(&["--dry-run"], 0, &[&format!("failover from {first} to {second}"), &discards]);
-        look_at(&dry);
+        let dry = self.output(&["--dry-run"], 0, &[&format!("failover from {first} to {second}"), &discards]);
+        print_screen(&dry);
         let behind = format!("{second} has transactions that {third} does not have");
-        self.said(&["--to", "2", "--dry-run"], 4, &[&behind]);
-        self.said(&["--yes"], 4, &["7 committed transactions, size not measured", "--accept-loss any"]);
+        self.output(&["--to", "2", "--dry-run"], 4, &[&behind]);
+        self.output(&["--yes"], 4, &["7 committed transactions, size not measured", "--accept-loss any"]);
         proves(
             "seven unreplicated transactions are counted, and the failover is refused unless their loss is accepted",
         );
@@ -225,7 +228,7 @@ impl Given {
     fn must_be_recloned(&self, [first, second, third]: [&str; 3], node: &Node) {
         let set = self.family.set;
         let done = self.namespace.changes(&["promote", set, "--failover", "--yes", "--accept-loss", "any"]);
-        assert!(done.everything().contains(&format!("failover {first} -> {second} done")), "{done:?}");
+        assert!(done.combined().contains(&format!("failover {first} -> {second} done")), "{done:?}");
         self.sql(second, "INSERT INTO shop.written VALUES (200)");
         let count = "SELECT COUNT(*), MAX(n) FROM shop.written";
         for pod in [second, third] {
@@ -253,7 +256,7 @@ impl Given {
             assert!(!kept.contains("read_only"), "{second} would be read-only after a restart: {kept}");
         }
         let errant = self.namespace.until_found(set, "errant-transactions");
-        look_at(&errant["findings"].to_string());
+        print_screen(&errant["findings"].to_string());
         let message = finding(&errant, "errant-transactions")["message"].to_string();
         assert!(message.contains(&format!("{first} does not replicate")), "{message}");
         self.namespace.kubectl(&["delete", "pod", first]).ok();

@@ -1,7 +1,7 @@
 //! MySQL Group Replication: switchover, scale-down, and a failover by the group itself.
 
 use crate::failover::{freeze, thaw};
-use crate::mysql::{GROUP, is_led_by, switches_over};
+use crate::mysql::{GROUP, has_master, switches_over};
 use crate::support::{Namespace, codes, eventually, proves, row, short};
 
 /// Returns the number of online members, as one of them reports it.
@@ -33,7 +33,7 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
     namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
     assert_eq!(online(namespace, "gr-0"), "2");
     namespace.changes(&["undo", "gr", "--yes"]);
-    namespace.until("gr", "three members that replicate", |report| is_led_by(report, "gr-1"));
+    namespace.until("gr", "three members that replicate", |report| has_master(report, "gr-1"));
     assert_eq!(online(namespace, "gr-0"), "3");
     proves("3 -> 2: refused because of the quorum; with --allow, gr-2 leaves the group; undo adds it again");
 }
@@ -41,15 +41,19 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
 fn the_group_replaces_its_primary(namespace: &Namespace) {
     let frozen = freeze(namespace, "gr-1", |name, _| name == GROUP.server);
     eventually("a refused failover", || {
-        let ran = namespace.stateful(&["promote", "gr", "--failover", "--to", "0", "--yes", "--accept-loss", "any"]);
-        let says = ran.stderr.replace('\n', " ");
+        let result = namespace.stateful(&["promote", "gr", "--failover", "--to", "0", "--yes", "--accept-loss", "any"]);
+        let expected = result.stderr.replace('\n', " ");
         // Before and after the group has elected a new primary.
         let words = ["elects a new primary by itself", "is the primary, and responds"];
-        if ran.code == 4 && words.iter().any(|word| says.contains(word)) { Ok(()) } else { Err(ran.everything()) }
+        if result.code == 4 && words.iter().any(|word| expected.contains(word)) {
+            Ok(())
+        } else {
+            Err(result.combined())
+        }
     });
     namespace.until("gr", "another primary", |report| {
-        let led = report["head"]["primaries"]["value"].as_array().cloned().unwrap_or_default();
-        led.len() == 1 && led[0] != "gr-1" && !codes(report).contains(&"two-primaries")
+        let wait_for_leader = report["head"]["primaries"]["value"].as_array().cloned().unwrap_or_default();
+        wait_for_leader.len() == 1 && wait_for_leader[0] != "gr-1" && !codes(report).contains(&"two-primaries")
     });
     proves("the group itself replaces an unresponsive primary, and `promote --failover` is refused");
     thaw(&frozen);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::mysql::{Family, MARIADB, MYSQL, is_led_by};
+use crate::mysql::{Family, MARIADB, MYSQL, has_master};
 use crate::support::{Namespace, codes, proves, short, there_and_back, workload};
 
 /// Timeout of a commit without acknowledgement, in seconds: longer than any wait in this test.
@@ -12,7 +12,7 @@ const TIMEOUT_S: u64 = 600;
 const CONFIRMED: Duration = Duration::from_secs(60);
 
 /// The names of the variables in MySQL or MariaDB.
-struct Words {
+struct SemiSyncVariables {
     /// Sets a variable, persistently if the server supports that.
     set: &'static str,
     source: &'static str,
@@ -25,7 +25,7 @@ fn commits_of_mysql_wait_for_replicas_after_a_switchover_and_none_hangs() {
     let (binlog, plugins) =
         ("--mysqlx=0", "--plugin-load-add=semisync_source.so --plugin-load-add=semisync_replica.so");
     let manifest = workload("mysql").replace(binlog, &format!("{binlog} {plugins}"));
-    let words = Words {
+    let words = SemiSyncVariables {
         set: "SET PERSIST",
         source: "rpl_semi_sync_source",
         replica: "rpl_semi_sync_replica",
@@ -34,14 +34,14 @@ fn commits_of_mysql_wait_for_replicas_after_a_switchover_and_none_hangs() {
     let namespace = stays_semi_synchronous(MYSQL, &manifest, &words);
     MYSQL.sql(&namespace, "my-1", "SET PERSIST rpl_semi_sync_source_wait_for_replica_count = 2");
     MYSQL.sql(&namespace, "my-2", "SET PERSIST rpl_semi_sync_replica_enabled = OFF");
-    let says = ["1 of 2 required replicas would acknowledge commits of my-1", "commits must not block"];
-    namespace.refuses("my", &["promote", "my", "--to", "1"], &says);
+    let expected = ["1 of 2 required replicas would acknowledge commits of my-1", "commits must not block"];
+    namespace.refuses("my", &["promote", "my", "--to", "1"], &expected);
     proves("a candidate that requires more acknowledgements than it would get is refused");
 }
 
 #[test]
 fn commits_of_mariadb_wait_for_replicas_after_a_switchover_and_none_hangs() {
-    let words = Words {
+    let words = SemiSyncVariables {
         set: "SET GLOBAL",
         source: "rpl_semi_sync_master",
         replica: "rpl_semi_sync_slave",
@@ -51,12 +51,12 @@ fn commits_of_mariadb_wait_for_replicas_after_a_switchover_and_none_hangs() {
 }
 
 /// Enables waiting on the primary only and acknowledgements on the replicas only, and switches the primary there and back.
-fn stays_semi_synchronous(family: Family, manifest: &str, words: &Words) -> Namespace {
+fn stays_semi_synchronous(family: Family, manifest: &str, words: &SemiSyncVariables) -> Namespace {
     let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
     let namespace = Namespace::new(&format!("{set}-semi"));
     namespace.apply(manifest);
     namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
-    let Words { set: set_to, source, replica, start_receiver } = words;
+    let SemiSyncVariables { set: set_to, source, replica, start_receiver } = words;
     let waits = format!("{set_to} {source}_timeout = {TIMEOUT_S}000; {set_to} {source}_enabled = ON");
     family.sql(&namespace, &first, &waits);
     for pod in [&second, &third] {
@@ -77,13 +77,13 @@ fn stays_semi_synchronous(family: Family, manifest: &str, words: &Words) -> Name
     let turns = there_and_back(&first, &second, 2);
     for (number, (_, to)) in turns.iter().enumerate() {
         let done = namespace.changes(&["promote", set, "--to", to, "--yes"]);
-        assert!(done.everything().contains(&format!("commits on {to} wait for 1 of 2 replicas")), "{done:?}");
+        assert!(done.combined().contains(&format!("commits on {to} wait for 1 of 2 replicas")), "{done:?}");
         let began = Instant::now();
         family.sql(&namespace, to, &format!("INSERT INTO shop.kept VALUES ({number})"));
         assert!(began.elapsed() < CONFIRMED, "a commit took {:?}", began.elapsed());
         // A replica with waiting enabled would not apply this.
         let report = namespace
-            .until(set, "all members up to date, two acknowledge", |report| is_led_by(report, to) && rule(report));
+            .until(set, "all members up to date, two acknowledge", |report| has_master(report, to) && rule(report));
         assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
         let count = (number + 1).to_string();
         for pod in [&first, &second, &third] {

@@ -1,7 +1,7 @@
 //! NATS with JetStream: servers are migrated, removed, lost and added again.
 
 use crate::etcd::loses_its_majority;
-use crate::migrate::moves;
+use crate::migrate::migrate_member;
 use crate::support::{Namespace, codes, finding, proves, row, rows, short, workload};
 
 /// Sends a request to a server as a client without a name, and prints the response.
@@ -10,11 +10,11 @@ const REQUEST: &str = r#"{ printf 'CONNECT {}\r\nSUB answer 1\r\nPUB %s answer %
 
 /// Whether this number of servers is up and each of them is safe to stop.
 fn are_safe(report: &serde_json::Value, servers: usize) -> bool {
-    are_counted(report, servers) && rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
+    has_servers(report, servers) && rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
 }
 
 /// Whether this number of servers is ready and in the JetStream meta group.
-fn are_counted(report: &serde_json::Value, servers: usize) -> bool {
+fn has_servers(report: &serde_json::Value, servers: usize) -> bool {
     let whole = format!("{servers} of {servers} voters up, leader ");
     report["head"]["ready"] == servers
         && report["head"]["cluster"].as_str().is_some_and(|cluster| cluster.starts_with(&whole))
@@ -44,7 +44,7 @@ fn write(namespace: &Namespace, stream: &str) {
 
 /// Proves that a stream has all messages.
 #[track_caller]
-fn has_everything(namespace: &Namespace, stream: &str) {
+fn assert_data_complete(namespace: &Namespace, stream: &str) {
     let last = request(namespace, &format!("$JS.API.STREAM.MSG.GET.{stream}"), r#"{"seq":3}"#);
     assert!(last.contains(r#""data":"a2VwdA==""#), "{last}"); // "kept"
 }
@@ -63,7 +63,7 @@ fn nats_servers_are_migrated_removed_and_added_again() {
     a_server_is_drained_and_removed(&namespace);
     request(&namespace, "$JS.API.STREAM.DELETE.CART", ""); // the server with its only replica is not safe to stop
     loses_its_majority(&namespace, "nats", "nats-server");
-    has_everything(&namespace, "ORDERS");
+    assert_data_complete(&namespace, "ORDERS");
     the_removed_server_rejoins(&namespace);
 }
 
@@ -72,9 +72,9 @@ fn a_server_is_migrated(namespace: &Namespace) {
     namespace.refuses("nats", &promote, &["NATS has no primary", "nats server cluster step-down"]);
     set(namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
     write(namespace, "ORDERS");
-    let done = moves(namespace, "nats-1", &[]);
+    let done = migrate_member(namespace, "nats-1", &[]);
     namespace.until("nats", "servers that are safe to stop", |report| are_safe(report, 4));
-    has_everything(namespace, "ORDERS");
+    assert_data_complete(namespace, "ORDERS");
     proves(format!("a server is migrated with its stream replicas: {done}"));
 }
 
@@ -89,11 +89,11 @@ fn a_server_is_drained_and_removed(namespace: &Namespace) {
     proves("a server with the only replica of a stream is not safe to stop; no server is promoted");
 
     namespace.changes(&["scale-down", "nats", "--replicas", "3", "--yes"]);
-    has_everything(namespace, "ORDERS");
-    has_everything(namespace, "CART");
+    assert_data_complete(namespace, "ORDERS");
+    assert_data_complete(namespace, "CART");
     let orders = request(namespace, "$JS.API.STREAM.INFO.ORDERS", "");
     assert_eq!(orders.matches(r#""current":true"#).count(), 2, "{orders}");
-    namespace.until("nats", "three servers in the meta group", |report| are_counted(report, 3));
+    namespace.until("nats", "three servers in the meta group", |report| has_servers(report, 3));
     proves(
         "4 -> 3: its streams moved to the other servers with all messages and replicas, and the meta group no longer lists it",
     );
@@ -111,7 +111,7 @@ fn the_removed_server_rejoins(namespace: &Namespace) {
     assert!(why.contains("only when a server that has restarted since then is the meta leader"), "{why}");
     namespace.screen("nats");
     namespace.kubectl(&["rollout", "restart", "statefulset", "nats"]).ok();
-    namespace.until("nats", "four servers in the meta group", |report| are_counted(report, 4));
-    has_everything(namespace, "ORDERS");
+    namespace.until("nats", "four servers in the meta group", |report| has_servers(report, 4));
+    assert_data_complete(namespace, "ORDERS");
     proves("the removed server rejoins with its old volume after the others have restarted, as the finding says");
 }

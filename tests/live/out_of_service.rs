@@ -4,19 +4,20 @@
 use std::collections::BTreeSet;
 
 use crate::migrate::node_of;
-use crate::permissions::changer;
+use crate::permissions::user_with_role;
 use crate::postgres::streams;
-use crate::promote::{Writer, nothing_lost};
+use crate::promote::{Writer, assert_nothing_lost};
 use crate::reattach::{attached, start};
 use crate::support::{
-    Made, Namespace, Node, Running, codes, eventually, finding, look_at, network_volumes, plain_set, proves, row, run,
+    ClusterObject, Namespace, Node, Running, codes, eventually, finding, network_volumes, plain_set, print_screen,
+    proves, row, run,
 };
 
 /// The migration. The short timeout avoids long waits for members that are down.
 const MOVE: [&str; 4] = ["migrate", "db-2", "--probe-timeout", "3s"];
 
 /// Returns the effect of the out-of-service taint, and the labels that name the member; empty without the taint.
-fn declared(node: &Node) -> String {
+fn out_of_service_taint(node: &Node) -> String {
     let path = "jsonpath={.spec.taints[?(@.key==\"node.kubernetes.io/out-of-service\")].effect} \
                 {.metadata.labels.kubectl-stateful\\.io/out-of-service-in} \
                 {.metadata.labels.kubectl-stateful\\.io/out-of-service-for}";
@@ -34,7 +35,7 @@ fn processes(uid: &str) -> usize {
 }
 
 /// Creates a pod without a controller on a node.
-fn lodger(namespace: &Namespace, node: &Node) {
+fn create_bare_pod(namespace: &Namespace, node: &Node) {
     namespace.apply(&format!(
         "{{apiVersion: v1, kind: Pod, metadata: {{name: lodger}}, spec: {{nodeName: {}, containers: [{{name: main, \
          image: 'docker.io/library/busybox:1', imagePullPolicy: Never, command: [sleep, '100000']}}]}}}}",
@@ -49,7 +50,7 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "db-2"));
     let _in_service = source.in_service_at_end();
-    lodger(&namespace, &source);
+    create_bare_pod(&namespace, &source);
     let volume = namespace.volume_of("data-db-2");
     let uid = |pod: &str| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}");
     let (others, gone) = (["db-0", "db-1"].map(uid), uid("db-2"));
@@ -59,27 +60,27 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
     source.until_down();
 
     is_confirmed_by_name(&namespace, &source);
-    assert_eq!((declared(&source), uid("db-2")), (String::new(), gone.clone()));
+    assert_eq!((out_of_service_taint(&source), uid("db-2")), (String::new(), gone.clone()));
     let mut moving = Running::at_terminal(&namespace, &MOVE);
-    moving.until_said("run these");
+    moving.wait_for_output("run these");
     moving.answer("y");
-    moving.until_said(&format!("type {} to confirm", source.name));
+    moving.wait_for_output(&format!("type {} to confirm", source.name));
     moving.answer(&source.name);
     let done = moving.end();
     assert_eq!(done.code, 0, "{done:?}");
-    assert!(done.everything().contains(&format!("migrate db-2 off {} done", source.name)), "{done:?}");
+    assert!(done.combined().contains(&format!("migrate db-2 off {} done", source.name)), "{done:?}");
     writer.until_more();
     let acknowledged = writer.end();
     let report = namespace.until("db", "db-2 streams on its new node", |report| {
         report["head"]["ready"] == 3 && node_of(report, "db-2") != source.name && streams(row(report, "db-2"))
     });
-    nothing_lost(&namespace, "db-0", &acknowledged);
-    nothing_lost(&namespace, "db-2", &acknowledged);
+    assert_nothing_lost(&namespace, "db-0", &acknowledged);
+    assert_nothing_lost(&namespace, "db-2", &acknowledged);
     assert_eq!(namespace.volume_of("data-db-2"), volume, "the same volume");
     assert_eq!(attached(&volume), BTreeSet::from([node_of(&report, "db-2")]), "attached to the new node only");
     assert_eq!(["db-0", "db-1"].map(uid), others, "no other pod was replaced");
     assert_eq!(namespace.kubectl(&["get", "pod", "lodger", "--ignore-not-found", "-o", "name"]).ok(), "");
-    assert_eq!(declared(&source), format!("NoExecute {} db-2", namespace.name));
+    assert_eq!(out_of_service_taint(&source), format!("NoExecute {} db-2", namespace.name));
     proves(format!(
         "db-2 was migrated with its volume off a node that is off, {} acknowledged writes exist",
         acknowledged.len()
@@ -96,22 +97,22 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
 fn is_confirmed_by_name(namespace: &Namespace, source: &Node) {
     let recent = ["the last heartbeat of ", "a node counts as off after 60 s without heartbeat"];
     namespace.refuses("db", &MOVE, &recent);
-    assert_eq!(declared(source), "");
+    assert_eq!(out_of_service_taint(source), "");
     proves("a node with a recent heartbeat does not get the out-of-service taint");
-    source.has_been_silent();
+    source.backdate_heartbeat();
     let unsaid = eventually("a node without heartbeat for long enough", || {
-        let ran = namespace.stateful(&[&MOVE[..], &["--yes"]].concat());
-        if ran.everything().contains("--allow node-off") { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&[&MOVE[..], &["--yes"]].concat());
+        if result.combined().contains("--allow node-off") { Ok(result) } else { Err(result.combined()) }
     });
     assert!(unsaid.code == 4 && unsaid.stderr.contains("it is unknown whether db-2 still runs there"), "{unsaid:?}");
     let mut asked = Running::at_terminal(namespace, &MOVE);
-    asked.until_said("run these");
+    asked.wait_for_output("run these");
     asked.answer("y");
-    asked.until_said(&format!("type {} to confirm", source.name));
+    asked.wait_for_output(&format!("type {} to confirm", source.name));
     asked.answer("yes");
-    let said = asked.end().everything();
-    assert!(said.contains(&format!("nothing was changed: {} was not typed", source.name)), "{said}");
-    assert!(said.contains("lodger"), "{said}");
+    let output = asked.end().combined();
+    assert!(output.contains(&format!("nothing was changed: {} was not typed", source.name)), "{output}");
+    assert!(output.contains("lodger"), "{output}");
     proves("a node gets the taint only after its name was typed, or with --allow node-off");
 }
 
@@ -125,27 +126,27 @@ fn in_service_again(namespace: &Namespace, source: &Node, gone: &str) {
         (Some(next.as_str()), &format!("node/{}", source.name).into())
     );
     let young = namespace.stateful(&["migrate", "db-2", "--finish", "--yes"]);
-    look_at(&young.everything());
+    print_screen(&young.combined());
     assert!(young.code == 4 && young.stderr.contains("has been ready for"), "{young:?}");
-    source.has_been_ready();
+    source.backdate_readiness();
     let finished = eventually("a node that has been back for a while", || {
         assert_eq!(processes(gone), 0, "no second db-2 runs");
-        let ran = namespace.stateful(&["migrate", "db-2", "--finish", "--yes"]);
-        if ran.code == 0 { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&["migrate", "db-2", "--finish", "--yes"]);
+        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
-    look_at(&finished.everything());
-    assert_eq!((declared(source), processes(gone)), (String::new(), 0));
-    look_at(&network_volumes());
+    print_screen(&finished.combined());
+    assert_eq!((out_of_service_taint(source), processes(gone)), (String::new(), 0));
+    print_screen(&network_volumes());
     namespace.until("db", "no finding about the node", |report| !codes(report).contains(&"node-out-of-service"));
 }
 
 /// Creates a documented `ClusterRole` under another name, and binds it to a service account.
-fn grant(namespace: &Namespace, account: &str, role: &str, named: &str) -> [Made; 2] {
+fn grant(namespace: &Namespace, account: &str, role: &str, named: &str) -> [ClusterObject; 2] {
     let name = format!("{}-{named}", namespace.name);
     namespace.apply(&role.replace(named, &name));
-    let role = Made::new("clusterrole", &name);
+    let role = ClusterObject::new("clusterrole", &name);
     run("kubectl", &["create", "clusterrolebinding", &name, "--clusterrole", &name, "--serviceaccount", account]).ok();
-    [role, Made::new("clusterrolebinding", &name)]
+    [role, ClusterObject::new("clusterrolebinding", &name)]
 }
 
 #[test]
@@ -158,7 +159,7 @@ fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
     let source = Node::new(&node_of(&namespace.until_ready("box", 1), "box-0"));
     let _in_service = source.in_service_at_end();
     namespace.kubectl(&["exec", "box-0", "--", "sh", "-c", "echo kept >/data/mark && sync"]).ok();
-    let user = changer(&namespace, "mover", str::to_owned);
+    let user = user_with_role(&namespace, "mover", str::to_owned);
     let account = format!("{}:mover", namespace.name);
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/rbac.md")).expect("docs/rbac.md");
     let documented = |name: &str| {
@@ -172,24 +173,24 @@ fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
     source.until_down();
     let arguments = ["migrate", "box-0", "--yes", "--allow", "node-off", "--as", &user];
     let refused = eventually("a refusal without permissions", || {
-        let ran = namespace.stateful(&arguments);
-        if ran.code == 4 && ran.stderr.contains("list leases") { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&arguments);
+        if result.code == 4 && result.stderr.contains("list leases") { Ok(result) } else { Err(result.combined()) }
     });
     assert!(refused.stderr.contains("list pods"), "{refused:?}");
     let _off = grant(&namespace, &account, documented(of_off), of_off);
     proves("without permission to read the node's lease and pods, the migration is refused");
-    source.has_been_silent();
+    source.backdate_heartbeat();
 
     let begun = eventually("a waiting run", || {
         let mut moving = Running::begin(&namespace, &arguments);
-        if moving.says("/2 wait for box-0") { Ok(moving) } else { Err(moving.end().everything()) }
+        if moving.prints("/2 wait for box-0") { Ok(moving) } else { Err(moving.end().combined()) }
     });
     begun.signal("-INT");
     let ended = begun.end();
     assert!(ended.code == 130 || ended.code == 0, "{ended:?}");
-    assert!(declared(&source).starts_with("NoExecute"));
+    assert!(out_of_service_taint(&source).starts_with("NoExecute"));
     let undone = namespace.changes(&["undo", "box", "--yes", "--as", &user]);
-    assert_eq!(declared(&source), "", "{undone:?}");
+    assert_eq!(out_of_service_taint(&source), "", "{undone:?}");
     let how = if ended.code == 0 { "completed" } else { "interrupted" };
     proves(format!("a run that was {how} can be undone: the node has no taint"));
 

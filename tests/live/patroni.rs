@@ -103,22 +103,22 @@ fn status_shows_leader_pause_and_lag(namespace: &Namespace) {
     assert_eq!(report["head"]["timeline"], 2, "{}", short(&report));
     proves(format!("the leader moved from {leader} to {replica}, on timeline 2"));
     for arguments in [&["status", "pat", "-v", "-o", "json"][..], &["snapshot", "pat"]] {
-        assert!(!namespace.stateful(arguments).everything().contains("not-a-secret"), "{arguments:?}");
+        assert!(!namespace.stateful(arguments).combined().contains("not-a-secret"), "{arguments:?}");
     }
 }
 
 /// Writes through Patroni's Service, and tests writes on every member.
 fn watch<'a>(namespace: &'a Namespace, pod: &'a str) -> BackgroundLoops<'a> {
-    let beside = BackgroundLoops { namespace, pod, container: "patroni" };
+    let loops = BackgroundLoops { namespace, pod, container: "patroni" };
     let psql = "PGPASSWORD=$PATRONI_SUPERUSER_PASSWORD PGCONNECT_TIMEOUT=1 psql -U postgres -XAtq";
-    beside.write(&format!("{psql} -h pat"), "INSERT INTO written VALUES ($n) RETURNING n;");
-    beside.try_writes_of_postgres(["pat-0", "pat-1", "pat-2"], psql, "pat-members", 0.05);
-    beside.until_written(20);
-    beside
+    loops.write(&format!("{psql} -h pat"), "INSERT INTO written VALUES ($n) RETURNING n;");
+    loops.try_writes_of_postgres(["pat-0", "pat-1", "pat-2"], psql, "pat-members", 0.05);
+    loops.until_written(20);
+    loops
 }
 
 #[track_caller]
-pub(crate) fn until_led_by(namespace: &Namespace, to: &str) {
+pub(crate) fn wait_for_primary(namespace: &Namespace, to: &str) {
     namespace.until("pat", &format!("{to} leads, the others stream"), |report| runs(report) && leader(report) == to);
     // Patroni sets them in its next loop.
     eventually("role labels that match", || {
@@ -135,7 +135,7 @@ pub(crate) fn until_led_by(namespace: &Namespace, to: &str) {
 fn switches_over(namespace: &Namespace) {
     let (first, [second, third]) = members(namespace);
     sql(namespace, &first, "CREATE TABLE written (n bigint PRIMARY KEY); CREATE TABLE tried (pod text)");
-    let beside = watch(namespace, &third);
+    let loops = watch(namespace, &third);
     let killed_at = |to: &str, words: &str| {
         let running = Running::begin_until(namespace, &["promote", "pat", "--to", to, "--yes"], words);
         running.signal("-KILL");
@@ -143,12 +143,12 @@ fn switches_over(namespace: &Namespace) {
     };
     killed_at(&second, "2/3 run a Patroni switchover");
     namespace.changes(&["resume", "pat", "--take-over", "--yes"]);
-    until_led_by(namespace, &second);
-    beside.until_written(20);
+    wait_for_primary(namespace, &second);
+    loops.until_written(20);
     proves("killed during the request to Patroni: resume ends with the candidate as the only leader");
     killed_at(&first, "1/3 check that Patroni");
     namespace.changes(&["undo", "pat", "--take-over", "--yes"]);
-    until_led_by(namespace, &second);
+    wait_for_primary(namespace, &second);
     proves("killed before the request to Patroni: undo keeps the leader");
 
     let dry = namespace.changes(&["promote", "pat", "--to", &first, "--dry-run", "-o", "json"]);
@@ -156,12 +156,12 @@ fn switches_over(namespace: &Namespace) {
     let turns = there_and_back(&second, &first, 2);
     for (from, to) in &turns {
         let done = namespace.changes(&["promote", "pat", "--to", to, "--expected-primary", from, "--yes"]);
-        let says = format!("promote {from} -> {to} done; writes paused for at most");
-        assert!(done.everything().contains(&says), "{done:?}");
-        until_led_by(namespace, to);
-        beside.until_written(20);
+        let expected = format!("promote {from} -> {to} done; writes paused for at most");
+        assert!(done.combined().contains(&expected), "{done:?}");
+        wait_for_primary(namespace, to);
+        loops.until_written(20);
     }
-    let safe = beside.end_without_loss(&second, &[&second], &|pod| sql(namespace, pod, "SELECT n FROM written"));
+    let safe = loops.end_without_loss(&second, &[&second], &|pod| sql(namespace, pod, "SELECT n FROM written"));
     proves(format!("{} switchovers between {first} and {second}: {safe}", turns.len()));
     let undo = namespace.stateful(&["undo", "pat", "--yes"]);
     assert!(undo.code == 4 && undo.stderr.contains(&format!("promote --to {first}")), "{undo:?}");
@@ -228,7 +228,7 @@ fn unsuitable_candidates_are_refused(namespace: &Namespace) {
     let other = ["pat-0", "pat-1", "pat-2"].into_iter().find(|pod| *pod != first && sync != *pod).expect("another");
     namespace.refuses("pat", &to(other), &[&format!("commits wait for {}", sync.as_str().expect("a name"))]);
     namespace.changes(&["promote", "pat", "--yes"]);
-    until_led_by(namespace, sync.as_str().expect("a name"));
+    wait_for_primary(namespace, sync.as_str().expect("a name"));
     proves("in synchronous mode only the synchronous standby can be promoted");
     patronictl(&["edit-config", "--set", "synchronous_mode=false", "--force"]);
     namespace.until("pat", "no synchronous standby", |report| {

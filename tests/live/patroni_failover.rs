@@ -1,18 +1,18 @@
 //! `promote --failover` while Patroni is paused and does not replace an unresponsive leader.
 
 use crate::failover::freeze;
-use crate::patroni::{members, patronictl, sql, until_led_by};
-use crate::support::{Namespace, eventually, look_at, proves, row, run};
+use crate::patroni::{members, patronictl, sql, wait_for_primary};
+use crate::support::{Namespace, eventually, print_screen, proves, row, run};
 
 const FAILOVER: [&str; 3] = ["promote", "pat", "--failover"];
 
 /// Waits until a run ends with this exit code and message.
 #[track_caller]
-fn until_said(namespace: &Namespace, arguments: &[&str], code: i32, says: &str) -> String {
-    eventually(says, || {
-        let ran = namespace.stateful(&[&FAILOVER[..], arguments].concat());
-        let said = ran.everything().replace('\n', " ");
-        if ran.code == code && said.contains(says) { Ok(said) } else { Err(ran.everything()) }
+fn wait_for_output(namespace: &Namespace, arguments: &[&str], code: i32, expected: &str) -> String {
+    eventually(expected, || {
+        let result = namespace.stateful(&[&FAILOVER[..], arguments].concat());
+        let output = result.combined().replace('\n', " ");
+        if result.code == code && output.contains(expected) { Ok(output) } else { Err(result.combined()) }
     })
 }
 
@@ -25,7 +25,7 @@ pub(crate) fn the_leader_fails_while_patroni_is_paused(namespace: &Namespace) {
     sql(namespace, &first, "ALTER SYSTEM SET autovacuum = off");
     sql(namespace, &first, "SELECT pg_reload_conf()");
     sql(namespace, &first, "CREATE TABLE counted AS SELECT generate_series(1, 100) AS n");
-    until_led_by(namespace, &first);
+    wait_for_primary(namespace, &first);
 
     // No replica receives the next transactions.
     let receives = |_: &str, line: &str| line.contains("walreceiver");
@@ -38,20 +38,20 @@ pub(crate) fn the_leader_fails_while_patroni_is_paused(namespace: &Namespace) {
     for process in frozen {
         run("kill", &["-CONT", &process]).ok();
     }
-    let locked = until_said(namespace, &["--dry-run"], 4, &format!("Patroni still has {first} as the leader"));
-    look_at(&locked);
+    let locked = wait_for_output(namespace, &["--dry-run"], 4, &format!("Patroni still has {first} as the leader"));
+    print_screen(&locked);
     proves("no failover while Patroni's DCS has a leader");
-    let dry = until_said(namespace, &["--dry-run"], 0, "7 committed transactions");
-    look_at(&dry);
+    let dry = wait_for_output(namespace, &["--dry-run"], 0, "7 committed transactions");
+    print_screen(&dry);
     assert!(dry.contains("Patroni remains paused") && dry.contains("leader lock"), "{dry}");
     let from = format!("failover from {first} to ");
     let second =
         dry.split(&from).nth(1).and_then(|rest| rest.split_whitespace().next()).expect("a candidate").to_owned();
-    until_said(namespace, &["--yes"], 4, "unreplicated data (7 transactions)");
+    wait_for_output(namespace, &["--yes"], 4, "unreplicated data (7 transactions)");
     proves("seven unreplicated transactions are counted, and the failover is refused unless their loss is accepted");
 
     let done = namespace.changes(&[&FAILOVER[..], &["--to", &second, "--yes", "--accept-loss", "1MiB"]].concat());
-    assert!(done.everything().contains(&format!("failover {first} -> {second} done")), "{done:?}");
+    assert!(done.combined().contains(&format!("failover {first} -> {second} done")), "{done:?}");
     sql(namespace, &second, "INSERT INTO counted VALUES (200)");
     let numbers = |pod: &str| sql(namespace, pod, "SELECT count(*), max(n) FROM counted");
     assert_eq!(numbers(&second).trim(), "101|200");
@@ -69,7 +69,7 @@ pub(crate) fn the_leader_fails_while_patroni_is_paused(namespace: &Namespace) {
     ));
 
     patronictl(&second, &["resume", "--wait"]);
-    until_led_by(namespace, &second);
+    wait_for_primary(namespace, &second);
     eventually("the same on the old leader", || {
         let there = numbers(&first);
         if there.trim() == "101|200" { Ok(()) } else { Err(there) }

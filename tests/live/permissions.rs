@@ -4,7 +4,7 @@ use crate::postgres::postgres;
 use crate::support::{Namespace, eventually, proves};
 
 /// Binds the Roles of `status` and of changes in docs/rbac.md to a new service account, and returns its user name.
-pub(crate) fn changer(namespace: &Namespace, name: &str, change: impl Fn(&str) -> String) -> String {
+pub(crate) fn user_with_role(namespace: &Namespace, name: &str, change: impl Fn(&str) -> String) -> String {
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/rbac.md")).expect("docs/rbac.md");
     let roles: Vec<&str> = page.split("```").filter_map(|block| block.strip_prefix("yaml\n")).collect();
     let role = |kind: &str| {
@@ -25,12 +25,12 @@ pub(crate) fn changer(namespace: &Namespace, name: &str, change: impl Fn(&str) -
 #[test]
 fn the_documented_roles_are_sufficient_for_scale_down_and_undo() {
     let namespace = postgres("down-role");
-    let user = changer(&namespace, "full", str::to_owned);
+    let user = user_with_role(&namespace, "full", str::to_owned);
     let down = |more: &[&str]| {
         let words = [&["scale-down", "db", "--replicas=2", "--yes", "--as", &user], more].concat();
         eventually("a result other than a refusal", || {
-            let ran = namespace.stateful(&words);
-            if ran.code == 4 { Err(ran.stderr) } else { Ok(ran) }
+            let result = namespace.stateful(&words);
+            if result.code == 4 { Err(result.stderr) } else { Ok(result) }
         })
     };
     let done = down(&[]);

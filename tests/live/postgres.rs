@@ -51,7 +51,7 @@ const DOWN: [&str; 4] = ["scale-down", "db", "--replicas", "2"];
 fn problems_of_postgresql_are_reported_and_prevent_a_scale_down() {
     let namespace = postgres("pg");
     role_lag_and_safety_of_healthy_members_are_correct(&namespace);
-    sessions_are_counted_by_what_they_do(&namespace);
+    sessions_are_counted_by_state(&namespace);
     paused_replay_is_reported_as_lag(&namespace);
     hanging_commits_are_critical(&namespace);
     a_disconnected_replica_has_unknown_lag(&namespace);
@@ -71,7 +71,7 @@ fn role_lag_and_safety_of_healthy_members_are_correct(namespace: &Namespace) {
     assert_eq!(head["version"]["value"], version);
     assert_eq!(head["engine"]["engine"], "postgres");
     assert_eq!(head["timeline"], 1);
-    assert_eq!(row(&report, "db-0")["safe"]["holds"][0]["code"], "primary");
+    assert_eq!(row(&report, "db-0")["safe"]["blockers"][0]["code"], "primary");
     assert_eq!(row(&report, "db-1")["safe"]["answer"], "yes", "{}", short(&report));
     for row in rows(&report) {
         let zone = namespace
@@ -151,7 +151,7 @@ impl Drop for Session {
     }
 }
 
-fn sessions_are_counted_by_what_they_do(namespace: &Namespace) {
+fn sessions_are_counted_by_state(namespace: &Namespace) {
     let _open = Session::open(namespace, "db-0", "BEGIN; SELECT 1;");
     let _busy = Session::open(namespace, "db-0", "SELECT pg_sleep(300);");
     let report = namespace.until("db", "one session idle in a transaction and one active", |report| {
@@ -207,7 +207,7 @@ fn hanging_commits_are_critical(namespace: &Namespace) {
     let report = namespace.until("db", "two required synchronous standbys", |report| {
         report["head"]["sync"]["wanted"] == 2 && row(report, "db-2")["sync"] == "sync"
     });
-    let holds = row(&report, "db-2")["safe"]["holds"].to_string();
+    let holds = row(&report, "db-2")["safe"]["blockers"].to_string();
     assert!(holds.contains("syncStandby"), "{}", short(&report));
     namespace.refuses("db", &DOWN, &["1 synchronous replica would remain", "FIRST 2"]);
     wait_for("");

@@ -8,9 +8,9 @@ use std::thread::{self, JoinHandle};
 
 use serde_json::Value;
 
-use crate::permissions::changer;
+use crate::permissions::user_with_role;
 use crate::postgres::{Session, start, streams};
-use crate::support::{Namespace, Running, command, eventually, look_at, proves, row, rows, workload};
+use crate::support::{Namespace, Running, command, eventually, print_screen, proves, row, rows, workload};
 
 /// Writes numbers through a Service and directly to every member, from inside a running pod, and records which ones were
 /// acknowledged.
@@ -90,7 +90,7 @@ impl Drop for Writer {
 
 /// Proves that every acknowledged write is on every member.
 #[track_caller]
-pub(crate) fn nothing_lost(namespace: &Namespace, primary: &str, acknowledged: &BTreeSet<u64>) {
+pub(crate) fn assert_nothing_lost(namespace: &Namespace, primary: &str, acknowledged: &BTreeSet<u64>) {
     assert!(acknowledged.len() > 20, "only {} writes", acknowledged.len());
     let there = namespace.sql(primary, "SELECT n FROM written");
     let there: BTreeSet<u64> = there.lines().filter_map(|line| line.trim().parse().ok()).collect();
@@ -100,7 +100,7 @@ pub(crate) fn nothing_lost(namespace: &Namespace, primary: &str, acknowledged: &
 
 /// Waits until one member is the primary and the others stream from it.
 #[track_caller]
-pub(crate) fn until_led_by(namespace: &Namespace, primary: &str) -> Value {
+pub(crate) fn wait_for_primary(namespace: &Namespace, primary: &str) -> Value {
     namespace.until("db", &format!("{primary} is the primary, the others stream"), |report| {
         rows(report).len() == 3
             && report["head"]["ready"] == 3
@@ -110,12 +110,12 @@ pub(crate) fn until_led_by(namespace: &Namespace, primary: &str) -> Value {
     })
 }
 
-pub(crate) fn led_through_service(namespace: &Namespace) -> String {
+pub(crate) fn service_target(namespace: &Namespace) -> String {
     namespace.field("service/db-rw", "{.spec.selector.statefulset\\.kubernetes\\.io/pod-name}")
 }
 
 /// Services with manually managed addresses, as Endpoints and as an EndpointSlice; both point to db-0.
-const BY_HAND: &str = r#"
+const MANUAL_ENDPOINTS: &str = r#"
 apiVersion: v1
 kind: Service
 metadata: {name: by-endpoints}
@@ -141,7 +141,7 @@ ports: [{name: "", port: 5432, protocol: TCP}]
 
 /// Proves that Services with manually managed addresses lead to the primary.
 #[track_caller]
-fn led_by_hand(namespace: &Namespace, primary: &str) {
+fn assert_manual_endpoints(namespace: &Namespace, primary: &str) {
     let address = namespace.field(&format!("pod/{primary}"), "{.status.podIP}");
     assert_eq!(namespace.field("endpoints/by-endpoints", "{.subsets[*].addresses[*].ip}"), address);
     assert_eq!(namespace.field("endpoints/by-endpoints", "{.subsets[*].addresses[*].targetRef.name}"), primary);
@@ -151,8 +151,8 @@ fn led_by_hand(namespace: &Namespace, primary: &str) {
             format!("PGPASSWORD=$POSTGRES_PASSWORD psql -XAtqh {service} -U postgres -c 'SELECT inet_server_addr()'");
         // kube-proxy updates its rules a moment later.
         eventually("the primary behind a Service", || {
-            let ran = namespace.kubectl(&["exec", "db-2", "-c", "postgres", "--", "bash", "-c", &script]);
-            if ran.stdout.trim() == address { Ok(()) } else { Err(ran.everything()) }
+            let result = namespace.kubectl(&["exec", "db-2", "-c", "postgres", "--", "bash", "-c", &script]);
+            if result.stdout.trim() == address { Ok(()) } else { Err(result.combined()) }
         });
     }
 }
@@ -161,8 +161,8 @@ fn led_by_hand(namespace: &Namespace, primary: &str) {
 fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     let namespace = Namespace::new("promote-pg");
     start(&namespace);
-    namespace.apply(&BY_HAND.replace("ADDRESS", &namespace.field("pod/db-0", "{.status.podIP}")));
-    led_by_hand(&namespace, "db-0");
+    namespace.apply(&MANUAL_ENDPOINTS.replace("ADDRESS", &namespace.field("pod/db-0", "{.status.podIP}")));
+    assert_manual_endpoints(&namespace, "db-0");
     namespace.refuses(
         "db",
         &["promote", "db", "--expected-primary", "1"],
@@ -173,34 +173,34 @@ fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     let dry = namespace.changes(&["promote", "db", "--to", "db-1", "--dry-run", "-o", "json"]);
     let dry: Value = serde_json::from_str(&dry.stdout).expect("a plan");
     assert!(!dry.to_string().contains("not-a-secret"), "{dry}");
-    assert_eq!((led_through_service(&namespace).as_str(), namespace.journaled_plans().len()), ("db-0", 0));
+    assert_eq!((service_target(&namespace).as_str(), namespace.journaled_plans().len()), ("db-0", 0));
     proves("a dry run changes nothing, and the plan contains no secret");
 
     let writer = Writer::begin(&namespace, "db-2");
     let done = namespace.changes(&["promote", "db", "--to", "1", "--yes", "--verify-write"]);
-    assert!(done.everything().contains("test a write through db-rw: done"), "{done:?}");
-    assert!(done.everything().contains("promote db-0 -> db-1 done; writes paused for at most"), "{done:?}");
-    assert_eq!(led_through_service(&namespace), "db-1");
-    led_by_hand(&namespace, "db-1");
-    until_led_by(&namespace, "db-1");
+    assert!(done.combined().contains("test a write through db-rw: done"), "{done:?}");
+    assert!(done.combined().contains("promote db-0 -> db-1 done; writes paused for at most"), "{done:?}");
+    assert_eq!(service_target(&namespace), "db-1");
+    assert_manual_endpoints(&namespace, "db-1");
+    wait_for_primary(&namespace, "db-1");
     writer.until_more();
     namespace.changes(&["promote", "db", "--to", "0", "--yes"]);
-    until_led_by(&namespace, "db-0");
-    led_by_hand(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
+    assert_manual_endpoints(&namespace, "db-0");
     writer.until_more();
     let acknowledged = writer.end();
-    nothing_lost(&namespace, "db-0", &acknowledged);
-    assert_eq!(led_through_service(&namespace), "db-0");
+    assert_nothing_lost(&namespace, "db-0", &acknowledged);
+    assert_eq!(service_target(&namespace), "db-0");
     proves(format!("db-0 -> db-1 -> db-0 under load: all {} acknowledged writes exist", acknowledged.len()));
     proves("Services with manually managed Endpoints or EndpointSlices point to the current primary");
 
     let slots = |pod| namespace.sql(pod, "SELECT slot_name FROM pg_replication_slots ORDER BY 1").replace('\n', " ");
     assert_eq!((slots("db-0").trim(), slots("db-1").trim()), ("db_1 db_2", ""));
-    let held = namespace.sql("db-1", "SHOW default_transaction_read_only");
+    let assert_never_at_risk = namespace.sql("db-1", "SHOW default_transaction_read_only");
     let left = namespace
         .kubectl(&["exec", "db-1", "-c", "postgres", "--", "sh", "-c", "ls $PGDATA | grep -c kubectl || true"])
         .ok();
-    assert_eq!((held.trim(), left.trim()), ("off", "0"));
+    assert_eq!((assert_never_at_risk.trim(), left.trim()), ("off", "0"));
     proves("no slot, setting or file of the switchover remains on the old primary");
     for pod in ["db-1", "db-2"] {
         let conninfo = namespace.sql(pod, "SHOW primary_conninfo");
@@ -213,7 +213,7 @@ fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     assert!(undo.code == 4 && undo.stderr.contains("past its point of no return"), "{undo:?}");
     assert!(undo.stderr.contains("promote --to db-1"), "{undo:?}");
     let history = namespace.stateful(&["history", "db"]).ok();
-    look_at(&history);
+    print_screen(&history);
     assert!(history.contains("promote db-0 -> db-1") && history.contains("promote db-1 -> db-0"), "{history}");
     proves("a completed switchover cannot be undone, and history lists both");
 }
@@ -222,18 +222,18 @@ fn a_switchover_there_and_back_loses_no_acknowledged_write() {
 fn switchovers_of_postgresql_15_lose_no_write() {
     let namespace = Namespace::new("promote-15");
     namespace.apply(&workload("postgres").replace("postgres:17", "postgres:15"));
-    let report = until_led_by(&namespace, "db-0");
+    let report = wait_for_primary(&namespace, "db-0");
     let version = report["head"]["version"]["value"].as_str().unwrap_or_default();
     assert!(version.starts_with("15."), "{version}");
     let writer = Writer::begin(&namespace, "db-2");
     for (from, to) in [("db-0", "db-1"), ("db-1", "db-0")] {
         namespace.changes(&["promote", "db", "--to", to, "--expected-primary", from, "--yes"]);
-        until_led_by(&namespace, to);
-        assert_eq!(led_through_service(&namespace), to);
+        wait_for_primary(&namespace, to);
+        assert_eq!(service_target(&namespace), to);
         writer.until_more();
     }
     let acknowledged = writer.end();
-    nothing_lost(&namespace, "db-0", &acknowledged);
+    assert_nothing_lost(&namespace, "db-0", &acknowledged);
     proves(format!(
         "PostgreSQL {version}: {} acknowledged writes are all there after two switchovers",
         acknowledged.len()
@@ -254,13 +254,13 @@ fn behind_script(script: &str) -> String {
 fn the_first_switchover_of_an_unknown_start_up_script_waits_for_the_restart() {
     let namespace = Namespace::new("promote-safe");
     namespace.apply(&behind_script(""));
-    until_led_by(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
     let writer = Writer::begin(&namespace, "db-2");
     let done = namespace.changes(&["promote", "db", "--to", "1", "--yes"]);
     assert!(done.stderr.contains("not yet verified"), "{done:?}");
-    until_led_by(&namespace, "db-1");
+    wait_for_primary(&namespace, "db-1");
     writer.until_more();
-    nothing_lost(&namespace, "db-1", &writer.end());
+    assert_nothing_lost(&namespace, "db-1", &writer.end());
     proves("the first switchover of a revision waits for the old primary to restart, and loses nothing");
     let dry = namespace.changes(&["promote", "db", "--to", "0", "--dry-run"]);
     assert!(dry.stdout.contains("pods of this revision have restarted as standbys before"), "{dry:?}");
@@ -271,21 +271,21 @@ fn the_first_switchover_of_an_unknown_start_up_script_waits_for_the_restart() {
 fn no_member_is_promoted_if_the_old_primary_does_not_restart_as_a_standby() {
     let namespace = Namespace::new("promote-trap");
     namespace.apply(&behind_script("if [ $HOSTNAME = db-0 ]; then rm -f $PGDATA/standby.signal; fi;"));
-    until_led_by(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
     let writer = Writer::begin(&namespace, "db-2");
     let stopped = eventually("a run that stops", || {
-        let ran = namespace.stateful(&["promote", "db", "--to", "1", "--yes"]);
-        if ran.code == 5 { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&["promote", "db", "--to", "1", "--yes"]);
+        if result.code == 5 { Ok(result) } else { Err(result.combined()) }
     });
-    look_at(&stopped.everything());
+    print_screen(&stopped.combined());
     assert!(stopped.stderr.contains("accepts writes again: the container removes standby.signal"), "{stopped:?}");
-    assert_eq!(led_through_service(&namespace), "db-0");
-    until_led_by(&namespace, "db-0");
+    assert_eq!(service_target(&namespace), "db-0");
+    wait_for_primary(&namespace, "db-0");
     writer.until_more();
     proves("db-0 restarted as the primary, and no other member was promoted");
     namespace.changes(&["undo", "db", "--yes"]);
-    until_led_by(&namespace, "db-0");
-    nothing_lost(&namespace, "db-0", &writer.end());
+    wait_for_primary(&namespace, "db-0");
+    assert_nothing_lost(&namespace, "db-0", &writer.end());
     let slots = namespace.sql("db-1", "SELECT count(*) FROM pg_replication_slots");
     assert_eq!(slots.trim(), "0");
     proves("undo reverts the other steps");
@@ -303,16 +303,16 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
     };
     begun("2/8 configure db-0");
     namespace.changes(&["undo", "db", "--take-over", "--yes"]);
-    until_led_by(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
     writer.until_more();
     proves("killed while db-0 is configured to restart as a standby: undo keeps db-0 as the primary");
 
     begun("4/8 shut down PostgreSQL on db-0");
     namespace.changes(&["resume", "db", "--take-over", "--yes"]);
-    until_led_by(&namespace, "db-1");
+    wait_for_primary(&namespace, "db-1");
     writer.until_more();
-    nothing_lost(&namespace, "db-1", &writer.end());
-    assert_eq!(led_through_service(&namespace), "db-1");
+    assert_nothing_lost(&namespace, "db-1", &writer.end());
+    assert_eq!(service_target(&namespace), "db-1");
     proves("killed during the switchover: resume ends with db-1 as the only primary, without data loss");
 }
 
@@ -329,7 +329,7 @@ fn unsuitable_candidates_are_refused_with_the_reason() {
     assert!(best.stderr.contains("> db-2") && best.stderr.contains("no: db-1 is"), "{best:?}");
     proves("a candidate with paused replay and high lag is refused, and another one is proposed");
     namespace.sql("db-1", "SELECT pg_wal_replay_resume()");
-    until_led_by(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
 
     namespace.sql("db-0", "ALTER SYSTEM SET synchronous_standby_names = '\"db-1\"'");
     namespace.sql("db-0", "SELECT pg_reload_conf()");
@@ -366,7 +366,7 @@ fn restart(namespace: &Namespace, pod: &str) {
             "-XAtqc",
             "SELECT pg_postmaster_start_time()",
         ]);
-        if now.code == 0 && now.stdout != before { Ok(()) } else { Err(now.everything()) }
+        if now.code == 0 && now.stdout != before { Ok(()) } else { Err(now.combined()) }
     });
 }
 
@@ -396,20 +396,20 @@ fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that
     set("db-0", "archive_mode = 'on'");
     set("db-0", "archive_command = '/bin/true'");
     restart(&namespace, "db-0");
-    until_led_by(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
 
     let services = "    resources: [services]\n    verbs: [get, patch]";
-    let user = changer(&namespace, "unled", |role| {
+    let user = user_with_role(&namespace, "unled", |role| {
         assert!(role.contains(services), "{role}");
         role.replace(services, "    resources: [services]\n    verbs: [get]")
     });
     let forbidden = eventually("a permission that is missing", || {
         let words = ["promote", "db", "--to", "1", "--yes", "--as", user.as_str()];
-        let ran = namespace.stateful(&words);
-        if ran.code == 4 { Err(ran.stderr) } else { Ok(ran) }
+        let result = namespace.stateful(&words);
+        if result.code == 4 { Err(result.stderr) } else { Ok(result) }
     });
     assert!(forbidden.code == 7 && forbidden.stderr.contains("missing permission to patch services"), "{forbidden:?}");
-    assert_eq!((led_through_service(&namespace).as_str(), namespace.journaled_plans().len()), ("db-0", 0));
+    assert_eq!((service_target(&namespace).as_str(), namespace.journaled_plans().len()), ("db-0", 0));
     proves("without permission to patch the Service, the switchover is refused before it starts");
 
     set("db-0", "synchronous_standby_names = '2 (\"db-1\", elsewhere)'");
@@ -438,19 +438,19 @@ fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that
     );
     proves("a switchover while WAL files wait for a failing archiver is refused, with their number");
     eventually("a transaction that is old", || {
-        let said = namespace.stateful(&["promote", "db", "--to", "1", "--allow", "archive", "--dry-run"]).everything();
-        if said.contains("a transaction on db-0 is ") { Ok(()) } else { Err(said) }
+        let output = namespace.stateful(&["promote", "db", "--to", "1", "--allow", "archive", "--dry-run"]).combined();
+        if output.contains("a transaction on db-0 is ") { Ok(()) } else { Err(output) }
     });
     let done = namespace.changes(&["promote", "db", "--to", "1", "--allow", "archive", "--yes"]);
-    let said = done.everything().split_whitespace().collect::<Vec<_>>().join(" ");
+    let output = done.combined().split_whitespace().collect::<Vec<_>>().join(" ");
     for words in [
         "s old and will be rolled back",
         "1 idle in transaction, which is rolled back",
         "db-0 will rejoin as a standby in about 10 s",
     ] {
-        assert!(said.contains(words), "{words}: {said}");
+        assert!(output.contains(words), "{words}: {output}");
     }
-    until_led_by(&namespace, "db-1");
+    wait_for_primary(&namespace, "db-1");
     assert_eq!(namespace.sql("db-1", "SELECT count(*) FROM unfinished").trim(), "0");
     proves("a switchover ends open transactions; the plan lists them, and their rows are rolled back");
 

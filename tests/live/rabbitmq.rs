@@ -3,15 +3,15 @@
 use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
-use crate::migrate::moves;
+use crate::migrate::migrate_member;
 use crate::support::{BackgroundLoops, Namespace, Running, codes, eventually, proves, row, rows, short, workload};
 
 /// Each query starts an Erlang VM, and the machine is busy.
-const PATIENT: [&str; 2] = ["--probe-timeout", "60s"];
+const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
 
-const DOWN: [&str; 6] = ["scale-down", "mq", "--replicas", "2", PATIENT[0], PATIENT[1]];
+const DOWN: [&str; 6] = ["scale-down", "mq", "--replicas", "2", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
 
-fn is_whole(report: &Value) -> bool {
+fn is_healthy(report: &Value) -> bool {
     report["head"]["ready"] == 3
         && report["head"]["cluster"] == "3 of 3 nodes running"
         && rows(report).iter().all(|row| row["role"]["value"] == "peer" && row["safe"]["answer"] == "yes")
@@ -26,8 +26,8 @@ fn start() -> Namespace {
     let namespace = Namespace::new("mq");
     namespace.start(&workload("rabbitmq"), "mq", 3);
     // Right after the start, a probe may time out.
-    let settled = |report: &Value| is_whole(report) && codes(report).is_empty();
-    namespace.until_with("mq", &PATIENT, "three nodes in one cluster", settled);
+    let settled = |report: &Value| is_healthy(report) && codes(report).is_empty();
+    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes in one cluster", settled);
     for (name, kind) in [("orders", "quorum"), ("log", "stream")] {
         in_pod(&namespace, "mq-0", &["queue", "declare", name, kind]);
         put(&namespace, "mq-0", name, 0..100);
@@ -66,10 +66,10 @@ fn a_node_is_migrated_with_its_queues(namespace: &Namespace) {
     in_pod(namespace, "mq-0", &["queue", "declare", "moved", "quorum"]);
     let clients = BackgroundLoops { namespace, pod: "mq-0", container: "rabbitmq" };
     clients.begin("n=$((${n-0} + 1)); queue put moved $n && echo $n >>/tmp/acknowledged; sleep 0.5");
-    let done = moves(namespace, "mq-2", &PATIENT);
+    let done = migrate_member(namespace, "mq-2", &LONG_PROBE_TIMEOUT);
     clients.until_written(3);
     clients.end();
-    namespace.until_with("mq", &PATIENT, "three nodes again", is_whole);
+    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
     let there = in_pod(namespace, "mq-2", &["queue", "read", "moved"]);
     let acknowledged = clients.acknowledged();
     let lost: Vec<_> = acknowledged.iter().filter(|one| there.lines().all(|line| line != one.to_string())).collect();
@@ -89,7 +89,7 @@ fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
 }
 
 fn a_node_is_removed_and_added_again(namespace: &Namespace) {
-    let promote = ["promote", "mq", "--to", "1", PATIENT[0], PATIENT[1]];
+    let promote = ["promote", "mq", "--to", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
     namespace.refuses("mq", &promote, &["has no primary", "rabbitmq-queues rebalance all"]);
     in_pod(namespace, "mq-2", &["queue", "declare", "lone", "classic"]);
     namespace.refuses("mq", &DOWN, &["lone would be lost", "log and orders would have fewer than 3 replicas"]);
@@ -99,12 +99,12 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     let allowed = [&DOWN[..], &["--allow", "quorum", "--yes"]].concat();
     let change = eventually("a change that is not refused", || {
         let mut change = Running::begin(namespace, &allowed);
-        if change.says("(rabbitmq-upgrade drain): done") { Ok(change) } else { Err("refused".to_owned()) }
+        if change.prints("(rabbitmq-upgrade drain): done") { Ok(change) } else { Err("refused".to_owned()) }
     });
     change.signal("-INT");
     let _ = change.end();
     namespace.changes(&["undo", "mq", "--yes"]);
-    namespace.until_with("mq", &PATIENT, "three nodes again", is_whole);
+    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
     assert_eq!([online(namespace, "orders"), online(namespace, "log")], ["mq-0 mq-1 mq-2"; 2]);
     proves("an interrupted scale-down can be undone: every queue has its three replicas");
 
@@ -117,7 +117,7 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     proves("3 -> 2: the cluster no longer lists mq-2, and every message exists");
 
     namespace.changes(&["undo", "mq", "--yes"]);
-    namespace.until_with("mq", &PATIENT, "three nodes again", is_whole);
+    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
     assert_eq!([online(namespace, "orders"), online(namespace, "log")], ["mq-0 mq-1 mq-2"; 2]);
     has(namespace, "mq-2", 0..200);
     proves("2 -> 3: mq-2 joins again with its old volume, and has its queue replicas");
@@ -125,13 +125,13 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
 
 fn a_node_is_in_maintenance_mode(namespace: &Namespace) {
     in_pod(namespace, "mq-1", &["rabbitmq-upgrade", "drain"]);
-    let report = namespace.until_with("mq", &PATIENT, "mq-1 in maintenance mode", |report| {
+    let report = namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "mq-1 in maintenance mode", |report| {
         row(report, "mq-1")["shownAs"] == "maintenance mode" && row(report, "mq-2")["safe"]["answer"] == "no"
     });
     assert!(codes(&report).contains(&"member-not-serving"), "{}", short(&report));
     namespace.refuses("mq", &DOWN, &["rabbit@mq-1.mq in maintenance mode"]);
     in_pod(namespace, "mq-1", &["rabbitmq-upgrade", "revive"]);
-    namespace.until_with("mq", &PATIENT, "three nodes again", is_whole);
+    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
     proves("while one node is in maintenance mode, no other node is removed");
 }
 
@@ -147,14 +147,14 @@ fn a_node_does_not_respond(namespace: &Namespace) {
     for order in ["stop_app", "start_app"] {
         in_pod(namespace, "mq-1", &["rabbitmqctl", order]);
     }
-    namespace.until_with("mq", &PATIENT, "three nodes again", is_whole);
+    namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
     proves("RabbitMQ counts an unresponsive node as running for a minute; status does not");
 }
 
 fn nodes_are_down(namespace: &Namespace) {
     for (down, running) in [("mq-2", 2), ("mq-1", 1)] {
         in_pod(namespace, down, &["rabbitmqctl", "stop_app"]);
-        let report = namespace.until_with("mq", &PATIENT, "one node less", |report| {
+        let report = namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "one node less", |report| {
             report["head"]["cluster"] == format!("{running} of 3 nodes running")
                 && row(report, down)["role"]["unknown"].is_string()
         });
@@ -176,11 +176,11 @@ fn nodes_are_down(namespace: &Namespace) {
     in_pod(namespace, "mq-1", &["rabbitmqctl", "start_app"]);
     let gone = [&DOWN[..], &["--allow", "quorum", "--allow", "unknown-role", "--yes"]].concat();
     let done = namespace.changes(&gone);
-    assert!(done.everything().contains("kubectl delete pvc data-mq-2"), "{done:?}");
+    assert!(done.combined().contains("kubectl delete pvc data-mq-2"), "{done:?}");
     has(namespace, "mq-1", 0..300);
     namespace.kubectl(&["scale", "statefulset/mq", "--replicas", "3"]).ok();
     eventually("a node that does not start", || {
-        let log = namespace.kubectl(&["logs", "mq-2"]).everything();
+        let log = namespace.kubectl(&["logs", "mq-2"]).combined();
         if log.contains("inconsistent_cluster") { Ok(()) } else { Err(log) }
     });
     proves("a node that is down is removed from the cluster, and does not start on its old volume, as the plan says");

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::migrate::node_of;
-use crate::permissions::changer;
+use crate::permissions::user_with_role;
 use crate::postgres::streams;
-use crate::promote::{Writer, nothing_lost, until_led_by};
-use crate::support::{Made, Namespace, Node, Running, eventually, look_at, proves, row, rows, run, workload};
+use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
+use crate::support::{
+    ClusterObject, Namespace, Node, Running, eventually, print_screen, proves, row, rows, run, workload,
+};
 
 /// Starts the PostgreSQL workload on network volumes.
 pub(crate) fn start(namespace: &Namespace) -> Value {
@@ -16,7 +18,7 @@ pub(crate) fn start(namespace: &Namespace) -> Value {
     let manifest = workload("postgres");
     assert!(manifest.contains(local), "{manifest}");
     namespace.apply(&manifest.replace(local, "storageClassName: network"));
-    until_led_by(namespace, "db-0")
+    wait_for_primary(namespace, "db-0")
 }
 
 /// Names the nodes that a volume is attached to.
@@ -45,19 +47,19 @@ fn members_are_migrated_with_network_volumes() {
 }
 
 fn a_replica_is_migrated_while_clients_write(namespace: &Namespace) {
-    let report = until_led_by(namespace, "db-0");
+    let report = wait_for_primary(namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-2"));
     let _uncordoned = source.uncordoned_at_end();
     let volume = namespace.volume_of("data-db-2");
     assert_eq!(attached(&volume), BTreeSet::from([source.name.clone()]), "attached to the node of its pod");
     let other = node_of(&report, "db-1");
-    for (arguments, says) in [
+    for (arguments, expected) in [
         (&["migrate", "db-2", "--to", source.name.as_str()][..], &["is already on"][..]),
         (&["migrate", "db-2", "--to", other.as_str()], &["could also run db-2", "--allow other-node"]),
         (&["migrate", "db-2", "--strategy", "copy"], &["is not pinned to a node"]),
         (&["migrate", "db-2", "--finish"], &["its volumes are reattached"]),
     ] {
-        namespace.refuses("db", arguments, says);
+        namespace.refuses("db", arguments, expected);
     }
     proves("options that make no sense for network volumes are refused");
 
@@ -66,15 +68,15 @@ fn a_replica_is_migrated_while_clients_write(namespace: &Namespace) {
     let before = others(namespace);
     let writer = Writer::begin(namespace, "db-1");
     let done = namespace.changes(&["migrate", "db-2", "--yes"]);
-    look_at(&done.everything());
-    let says = format!("migrate db-2 off {} done; db-2 was down for at most", source.name);
-    assert!(done.stdout.contains(&says), "{done:?}");
+    print_screen(&done.combined());
+    let expected = format!("migrate db-2 off {} done; db-2 was down for at most", source.name);
+    assert!(done.stdout.contains(&expected), "{done:?}");
     writer.until_more();
     let acknowledged = writer.end();
     let report = namespace.until("db", "db-2 streams on its new node", |report| {
         report["head"]["ready"] == 3 && node_of(report, "db-2") != source.name && streams(row(report, "db-2"))
     });
-    nothing_lost(namespace, "db-0", &acknowledged);
+    assert_nothing_lost(namespace, "db-0", &acknowledged);
     assert_eq!(namespace.volume_of("data-db-2"), volume, "the same volume");
     assert_eq!(attached(&volume), BTreeSet::from([node_of(&report, "db-2")]), "attached to the new node only");
     assert_eq!(others(namespace), before, "no other pod was replaced");
@@ -93,12 +95,12 @@ fn a_replica_is_migrated_while_clients_write(namespace: &Namespace) {
 }
 
 fn a_primary_switches_over_first(namespace: &Namespace) {
-    let report = until_led_by(namespace, "db-0");
+    let report = wait_for_primary(namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-0"));
     let _uncordoned = source.uncordoned_at_end();
     let done = eventually("a primary off its node", || {
-        let ran = namespace.stateful(&["migrate", "db-0", "--yes"]);
-        if ran.code == 0 { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&["migrate", "db-0", "--yes"]);
+        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
     assert!(done.stderr.contains("db-0 is the primary. Two plans follow: switchover to "), "{done:?}");
     assert!(done.stderr.contains(", then migrate db-0 off"), "{done:?}");
@@ -111,7 +113,7 @@ fn a_primary_switches_over_first(namespace: &Namespace) {
 }
 
 fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &Namespace) {
-    let source = node_of(&until_led_by(namespace, "db-0"), "db-2");
+    let source = node_of(&wait_for_primary(namespace, "db-0"), "db-2");
     let nodes: Vec<Node> = ["node-1", "node-2", "node-3"].map(Node::new).into();
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
     let others: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).filter(|node| *node != source).collect();
@@ -120,7 +122,7 @@ fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &
 
     let moving = eventually("a migration that starts", || {
         let mut moving = Running::begin(namespace, &["migrate", "db-2", "--to", &target, "--yes"]);
-        if moving.says("/3 wait for db-2") { Ok(moving) } else { Err(moving.end().everything()) }
+        if moving.prints("/3 wait for db-2") { Ok(moving) } else { Err(moving.end().combined()) }
     });
     moving.signal("-INT");
     let ended = moving.end();
@@ -141,10 +143,10 @@ fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &
 }
 
 fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(namespace: &Namespace) {
-    let report = until_led_by(namespace, "db-0");
+    let report = wait_for_primary(namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-2"));
     let _uncordoned = source.uncordoned_at_end();
-    let user = changer(namespace, "mover", str::to_owned);
+    let user = user_with_role(namespace, "mover", str::to_owned);
     namespace.kubectl(&["create", "role", "evictor", "--verb=create", "--resource=pods/eviction"]).ok();
     let account = format!("{}:mover", namespace.name);
     namespace.kubectl(&["create", "rolebinding", "evictor", "--role=evictor", "--serviceaccount", &account]).ok();
@@ -155,13 +157,13 @@ fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(n
     let name = format!("{}-mover", namespace.name);
     let grant = |role: &str| namespace.apply(&role.replace("kubectl-stateful-migrate-cluster", &name));
     grant(&role.replace("volumeattachments, ", ""));
-    let _role = Made::new("clusterrole", &name);
+    let _role = ClusterObject::new("clusterrole", &name);
     run("kubectl", &["create", "clusterrolebinding", &name, "--clusterrole", &name, "--serviceaccount", &account]).ok();
-    let _binding = Made::new("clusterrolebinding", &name);
-    let call = |says: &str| {
-        eventually(says, || {
-            let ran = namespace.stateful(&["migrate", "db-2", "--yes", "--as", &user]);
-            if ran.everything().contains(says) { Ok(ran) } else { Err(ran.everything()) }
+    let _binding = ClusterObject::new("clusterrolebinding", &name);
+    let call = |expected: &str| {
+        eventually(expected, || {
+            let result = namespace.stateful(&["migrate", "db-2", "--yes", "--as", &user]);
+            if result.combined().contains(expected) { Ok(result) } else { Err(result.combined()) }
         })
     };
     let refused = call("forbidden: list volumeattachments");

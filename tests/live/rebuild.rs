@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::migrate::node_of;
-use crate::redis::{ask, healthy};
-use crate::support::{Namespace, Node, eventually, finding, look_at, proves, row, run, workload};
+use crate::redis::{healthy, redis_cli};
+use crate::support::{Namespace, Node, eventually, finding, print_screen, proves, row, run, workload};
 
 /// Number of keys on the master.
 const KEYS: &str = "1000";
@@ -12,9 +12,9 @@ const KEYS: &str = "1000";
 fn start(namespace: &Namespace) -> Value {
     namespace.apply(&workload("redis"));
     namespace.until("redis", "a master and two replicas that follow", healthy("redis"));
-    ask(namespace, "redis-0", &format!("EVAL \"for i=1,{KEYS} do redis.call('SET', 'key'..i, i) end\" 0"));
+    redis_cli(namespace, "redis-0", &format!("EVAL \"for i=1,{KEYS} do redis.call('SET', 'key'..i, i) end\" 0"));
     namespace.until("redis", "all replicas up to date", |report| {
-        healthy("redis")(report) && ["redis-1", "redis-2"].iter().all(|pod| ask(namespace, pod, "DBSIZE") == KEYS)
+        healthy("redis")(report) && ["redis-1", "redis-2"].iter().all(|pod| redis_cli(namespace, pod, "DBSIZE") == KEYS)
     })
 }
 
@@ -25,7 +25,7 @@ fn state_of(volume: &str) -> String {
 }
 
 /// Proves that no temporary pod, PVC or taint remains.
-fn nothing_left(namespace: &Namespace, node: &Node) {
+fn assert_no_leftovers(namespace: &Namespace, node: &Node) {
     let pods = namespace.kubectl(&["get", "pods", "-o", "name"]).ok();
     assert_eq!((pods.lines().count(), namespace.claims().len()), (3, 3), "{pods}");
     let taints = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.taints[*].key}"]).ok();
@@ -46,25 +46,25 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     assert!(done.stdout.contains(&format!("rebuild redis-2 {} -> ", source.name)), "{done:?}");
     let report = namespace.until("redis", "redis-2 replicates on its new node", healthy("redis"));
     assert_ne!(node_of(&report, "redis-2"), source.name);
-    assert_eq!(ask(&namespace, "redis-2", "DBSIZE"), KEYS, "it has all keys");
+    assert_eq!(redis_cli(&namespace, "redis-2", "DBSIZE"), KEYS, "it has all keys");
     let new = namespace.volume_of("data-redis-2");
     assert_ne!(new, old);
     assert_eq!((state_of(&old), state_of(&new)), ("Released Retain".to_owned(), policy.clone()));
     assert!(finding(&report, "volume-retained")["message"].as_str().is_some_and(|words| words.contains(&old)));
-    nothing_left(&namespace, &source);
+    assert_no_leftovers(&namespace, &source);
     proves(format!("redis-2 resynced from its master, and {old} is kept: {}", done.stdout.trim()));
 
-    ask(&namespace, "redis-0", "SET later yes");
+    redis_cli(&namespace, "redis-0", "SET later yes");
     namespace.changes(&["undo", "redis", "--yes"]);
     let report = namespace.until("redis", "redis-2 replicates on its old node", healthy("redis"));
     assert_eq!((node_of(&report, "redis-2"), namespace.volume_of("data-redis-2")), (source.name.clone(), old.clone()));
-    assert_eq!(ask(&namespace, "redis-2", "GET later"), "yes", "it has the new key");
+    assert_eq!(redis_cli(&namespace, "redis-2", "GET later"), "yes", "it has the new key");
     assert_eq!(
         (state_of(&old), state_of(&new)),
         (policy, "Released Retain".to_owned()),
         "redis-2 has used the new volume"
     );
-    nothing_left(&namespace, &source);
+    assert_no_leftovers(&namespace, &source);
     proves("undo binds the PVC to the old volume again, and keeps the new one until --finish");
 
     namespace.changes(&rebuild);
@@ -73,7 +73,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     let newest = history.lines().find(|line| line.contains("rebuild redis-2")).expect("a run");
     let back = ["undo", "redis", "--run", newest.split_whitespace().next().expect("its name"), "--yes"];
     namespace.changes(&["promote", "redis", "--to", "2", "--yes"]);
-    ask(&namespace, "redis-2", "SET latest yes");
+    redis_cli(&namespace, "redis-2", "SET latest yes");
     let refused = namespace.stateful(&back);
     assert!(refused.code == 4 && refused.stderr.contains("redis-2 is the primary"), "{refused:?}");
     proves("a rebuild is not undone if the member has become the primary");
@@ -97,10 +97,10 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
     let old = namespace.volume_of("data-redis-0");
     // With an empty volume, the start-up script of redis-0 configures a master.
     let stopped = eventually("a run that stops", || {
-        let ran = namespace.stateful(&["migrate", "redis-0", "--strategy", "rebuild", "--yes"]);
-        if ran.code == 5 { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&["migrate", "redis-0", "--strategy", "rebuild", "--yes"]);
+        if result.code == 5 { Ok(result) } else { Err(result.combined()) }
     });
-    look_at(&stopped.everything());
+    print_screen(&stopped.combined());
     assert!(stopped.stderr.contains("redis-0 is a master now") && stopped.stderr.contains("undo redis"), "{stopped:?}");
     namespace.changes(&["undo", "redis", "--yes"]);
     let report = namespace.until("redis", "redis-0 replicates again", |report| {
@@ -109,8 +109,8 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
             && row(report, "redis-0")["role"]["value"] == "replica"
     });
     assert_eq!((node_of(&report, "redis-0"), namespace.volume_of("data-redis-0")), (source.name.clone(), old));
-    assert_eq!(ask(&namespace, "redis-0", "DBSIZE"), KEYS);
-    nothing_left(&namespace, &source);
+    assert_eq!(redis_cli(&namespace, "redis-0", "DBSIZE"), KEYS);
+    assert_no_leftovers(&namespace, &source);
     proves("if a member starts as an empty master, the run stops, and undo starts it on its old volume as a replica");
 }
 
@@ -125,24 +125,27 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     let moving = ["migrate", "redis-2", "--probe-timeout", "3s", "--yes"];
     let rebuild = [&moving[..], &["--strategy", "rebuild", "--allow", "node-off"]].concat();
     namespace.until_found("redis", "volume-node-not-ready");
-    source.has_been_silent();
+    source.backdate_heartbeat();
     namespace.refuses("redis", &moving[..4], &["is pinned to it", "bring"]);
     let done = namespace.changes(&rebuild);
-    look_at(&done.everything());
+    print_screen(&done.combined());
     let report = namespace.until("redis", "redis-2 replicates on another node", healthy("redis"));
     assert_ne!(node_of(&report, "redis-2"), source.name);
-    assert_eq!((ask(&namespace, "redis-2", "DBSIZE").as_str(), state_of(&old).as_str()), (KEYS, "Released Retain"));
+    assert_eq!(
+        (redis_cli(&namespace, "redis-2", "DBSIZE").as_str(), state_of(&old).as_str()),
+        (KEYS, "Released Retain")
+    );
     proves("a replica whose node is off was rebuilt on another one, and its old volume is kept");
 
     drop(dead);
-    source.has_been_ready();
+    source.backdate_readiness();
     let finished = eventually("a node that has been back for a while", || {
-        let ran = namespace.stateful(&["migrate", "redis-2", "--finish", "--yes"]);
-        if ran.code == 0 { Ok(ran) } else { Err(ran.everything()) }
+        let result = namespace.stateful(&["migrate", "redis-2", "--finish", "--yes"]);
+        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
-    look_at(&finished.everything());
+    print_screen(&finished.combined());
     assert_eq!(state_of(&old), "");
     namespace.until("redis", "all replicas up to date", healthy("redis"));
-    nothing_left(&namespace, &source);
+    assert_no_leftovers(&namespace, &source);
     proves("the node is in service again, and the old volume is deleted");
 }

@@ -11,7 +11,7 @@ use crate::support::{
 
 /// Runs a command on the server of a pod, and returns its output without the last line break.
 #[track_caller]
-pub(crate) fn ask(namespace: &Namespace, pod: &str, words: &str) -> String {
+pub(crate) fn redis_cli(namespace: &Namespace, pod: &str, words: &str) -> String {
     let script = format!("REDISCLI_AUTH=${{REDIS_PASSWORD-}} redis-cli {words}");
     namespace.kubectl(&["exec", pod, "-c", "redis", "--", "sh", "-c", &script]).ok().trim_end().to_owned()
 }
@@ -22,7 +22,7 @@ pub(crate) fn follows(row: &Value) -> bool {
 }
 
 /// Whether this member is the master and the other two are up to date.
-pub(crate) fn is_led_by(report: &Value, master: &str) -> bool {
+pub(crate) fn has_master(report: &Value, master: &str) -> bool {
     report["head"]["ready"] == 3
         && report["head"]["primaries"]["value"] == serde_json::json!([master])
         && rows(report).len() == 3
@@ -32,7 +32,7 @@ pub(crate) fn is_led_by(report: &Value, master: &str) -> bool {
 /// Whether the first member is the master and the others are up to date.
 pub(crate) fn healthy(set: &str) -> impl Fn(&Value) -> bool {
     let master = format!("{set}-0");
-    move |report| is_led_by(report, &master)
+    move |report| has_master(report, &master)
 }
 
 /// How the clients of a StatefulSet write.
@@ -55,18 +55,18 @@ impl Writers {
         members: &[&str],
     ) -> BackgroundLoops<'a> {
         let Self { container, client, key } = self;
-        let beside = BackgroundLoops { namespace, pod, container };
+        let loops = BackgroundLoops { namespace, pod, container };
         let write = format!(r#"EVAL \"redis.call('SADD', KEYS[1], ARGV[1]) return ARGV[1]\" 1 {key} $n"#);
-        beside.write(&format!("{client} {options}"), &write);
+        loops.write(&format!("{client} {options}"), &write);
         let now = "local t = redis.call('TIME') return t[1] .. string.format('.%06d', t[2])";
         let write = format!(r#"EVAL \"redis.call('SET', KEYS[1], 1) {now}\" 1 {key}-seen"#);
         for member in members {
             let cases =
-                format!("[0-9]*) echo $said {member} 0 ;; READONLY* | MOVED*) echo $EPOCHREALTIME {member} 1 ;;");
-            beside.try_writes_on(&format!("{client} -h {member}.${{HOSTNAME%-*}}"), &write, 0.1, &cases);
+                format!("[0-9]*) echo $line {member} 0 ;; READONLY* | MOVED*) echo $EPOCHREALTIME {member} 1 ;;");
+            loops.try_writes_on(&format!("{client} -h {member}.${{HOSTNAME%-*}}"), &write, 0.1, &cases);
         }
-        beside.until_written(20);
-        beside
+        loops.until_written(20);
+        loops
     }
 
     /// Returns the numbers that a member has.
@@ -107,8 +107,8 @@ fn switchovers_migration_and_scale_down_of_redis_lose_no_data() {
     namespace.start(&workload("redis"), "redis", 3);
     namespace.until("redis", "a master and two replicas", healthy("redis"));
     status_is_correct(&namespace);
-    ask(&namespace, "redis-0", "EVAL \"for i=1,10000 do redis.call('SET', 'k' .. i, i) end\" 0");
-    a_primary_is_migrated(&namespace, "redis", &|pod| ask(&namespace, pod, "DBSIZE"));
+    redis_cli(&namespace, "redis-0", "EVAL \"for i=1,10000 do redis.call('SET', 'k' .. i, i) end\" 0");
+    a_primary_is_migrated(&namespace, "redis", &|pod| redis_cli(&namespace, pod, "DBSIZE"));
     namespace.changes(&["promote", "redis", "--to", "0", "--yes"]);
     namespace.until("redis", "redis-0 as the master", healthy("redis"));
     switches_over(&namespace);
@@ -131,34 +131,34 @@ fn status_is_correct(namespace: &Namespace) {
     namespace.until("redis", "two clients", |report| row(report, "redis-0")["sessions"]["value"]["unclassified"] == 2);
     proves("two clients are two sessions: probes and replicas are not counted");
 
-    ask(namespace, "redis-1", "REPLICAOF nowhere.invalid 6379");
+    redis_cli(namespace, "redis-1", "REPLICAOF nowhere.invalid 6379");
     let report = namespace.until_found("redis", "replica-disconnected");
     assert!(row(&report, "redis-1")["lag"]["bytes"]["unknown"].is_string(), "{}", short(&report));
     assert_eq!(row(&report, "redis-2")["safe"]["answer"], "no", "it is the only copy: {}", short(&report));
     namespace.screen("redis");
-    ask(namespace, "redis-1", "REPLICAOF redis-0.redis 6379");
+    redis_cli(namespace, "redis-1", "REPLICAOF redis-0.redis 6379");
     namespace.until("redis", "redis-1 replicates again", healthy("redis"));
     proves("a disconnected replica has unknown lag, not zero");
 
-    ask(namespace, "redis-0", "CONFIG SET min-replicas-to-write 3");
+    redis_cli(namespace, "redis-0", "CONFIG SET min-replicas-to-write 3");
     let report = namespace.until_found("redis", "min-replicas-unmet");
     assert_eq!(finding(&report, "min-replicas-unmet")["severity"], "critical");
-    assert!(ask(namespace, "redis-0", "SET k v").contains("NOREPLICAS"), "writes are refused");
-    ask(namespace, "redis-0", "CONFIG SET min-replicas-to-write 2");
+    assert!(redis_cli(namespace, "redis-0", "SET k v").contains("NOREPLICAS"), "writes are refused");
+    redis_cli(namespace, "redis-0", "CONFIG SET min-replicas-to-write 2");
     let report = namespace.until("redis", "enough replicas", |report| !codes(report).contains(&"min-replicas-unmet"));
     assert!(row(&report, "redis-2")["safe"].to_string().contains("minReplicas"), "{}", short(&report));
     let left = "writes would be refused: 1 of 2 required replicas would remain";
     namespace.refuses("redis", &DOWN, &[left]);
-    ask(namespace, "redis-0", "CONFIG SET min-replicas-to-write 0");
+    redis_cli(namespace, "redis-0", "CONFIG SET min-replicas-to-write 0");
     proves(
         "if Redis refuses writes because of missing replicas, this is critical, and required replicas are not safe to stop",
     );
 
-    ask(namespace, "redis-0", "CONFIG SET appendonly no");
-    ask(namespace, "redis-0", "CONFIG SET save ''");
+    redis_cli(namespace, "redis-0", "CONFIG SET appendonly no");
+    redis_cli(namespace, "redis-0", "CONFIG SET save ''");
     let report = namespace.until_found("redis", "persistence-off");
     assert_eq!(finding(&report, "persistence-off")["subject"], "pod/redis-0");
-    ask(namespace, "redis-0", "CONFIG SET appendonly yes");
+    redis_cli(namespace, "redis-0", "CONFIG SET appendonly yes");
     namespace.until("redis", "persistence", |report| !codes(report).contains(&"persistence-off"));
     proves("a master without persistence is found");
 }
@@ -166,32 +166,32 @@ fn status_is_correct(namespace: &Namespace) {
 /// Kills two switchovers, and completes others, while clients write.
 fn switches_over(namespace: &Namespace) {
     let members = ["redis-0", "redis-1", "redis-2"];
-    let beside = WRITERS.begin(namespace, "redis-2", "-h redis-rw", &members);
+    let loops = WRITERS.begin(namespace, "redis-2", "-h redis-rw", &members);
     let killed_at = |words: &str| {
         let running = Running::begin_until(namespace, &["promote", "redis", "--to", "1", "--yes"], words);
         running.signal("-KILL");
         running.end();
     };
-    let until_led_by = |master: &str| {
-        beside.until_written(20);
-        namespace.until("redis", &format!("{master} leads"), |report| is_led_by(report, master));
+    let wait_for_primary = |master: &str| {
+        loops.until_written(20);
+        namespace.until("redis", &format!("{master} leads"), |report| has_master(report, master));
     };
     killed_at("1/7 check that redis-0");
     namespace.changes(&["undo", "redis", "--take-over", "--yes"]);
-    until_led_by("redis-0");
+    wait_for_primary("redis-0");
     proves("killed before the switchover: undo keeps the master");
     killed_at("4/7 switch the master from redis-0");
     namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
-    until_led_by("redis-1");
+    wait_for_primary("redis-1");
     proves("killed during the switchover: resume ends with redis-1 as the only master");
 
     let turns = there_and_back("redis-1", "redis-0", 2);
     for (from, to) in turns.iter().copied() {
         let done = namespace.changes(&["promote", "redis", "--to", to, "--expected-primary", from, "--yes"]);
-        assert!(!done.everything().contains("not-a-secret"), "{done:?}");
-        until_led_by(to);
+        assert!(!done.combined().contains("not-a-secret"), "{done:?}");
+        wait_for_primary(to);
     }
-    let safe = beside.end_without_loss("redis-1", &members, &|pod| WRITERS.read(namespace, pod));
+    let safe = loops.end_without_loss("redis-1", &members, &|pod| WRITERS.read(namespace, pod));
     proves(format!("{} switchovers between redis-0 and redis-1: {safe}", turns.len()));
 
     namespace.changes(&["promote", "redis", "--to", "0", "--yes"]);
@@ -204,14 +204,14 @@ fn switches_over(namespace: &Namespace) {
 
 fn unsuitable_candidates_are_refused(namespace: &Namespace) {
     let promote = ["promote", "redis", "--to", "1"];
-    ask(namespace, "redis-1", "CONFIG SET min-replicas-to-write 3");
+    redis_cli(namespace, "redis-1", "CONFIG SET min-replicas-to-write 3");
     namespace.refuses("redis", &promote, &["redis-1 requires 3 replicas for writes"]);
-    ask(namespace, "redis-1", "CONFIG SET min-replicas-to-write 0");
-    ask(namespace, "redis-1", "REPLICAOF redis-2.redis 6379");
+    redis_cli(namespace, "redis-1", "CONFIG SET min-replicas-to-write 0");
+    redis_cli(namespace, "redis-1", "REPLICAOF redis-2.redis 6379");
     namespace.refuses("redis", &promote, &["redis-1 replicates from redis-2.redis, not from redis-0"]);
-    ask(namespace, "redis-1", "REPLICAOF nowhere.invalid 6379");
+    redis_cli(namespace, "redis-1", "REPLICAOF nowhere.invalid 6379");
     namespace.refuses("redis", &promote, &["lag of redis-1 unknown"]);
-    ask(namespace, "redis-1", "REPLICAOF redis-0.redis 6379");
+    redis_cli(namespace, "redis-1", "REPLICAOF redis-0.redis 6379");
     namespace.until("redis", "redis-1 replicates again", healthy("redis"));
     proves(
         "a replica that is disconnected, replicates from another replica or requires too many replicas is not promoted",
@@ -219,42 +219,42 @@ fn unsuitable_candidates_are_refused(namespace: &Namespace) {
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
-    let keys = || ["redis-0", "redis-1"].map(|pod| ask(namespace, pod, "DBSIZE"));
+    let keys = || ["redis-0", "redis-1"].map(|pod| redis_cli(namespace, pod, "DBSIZE"));
     let before = keys();
     let claim = namespace.field("pvc/data-redis-2", "{.metadata.uid}");
     namespace.changes(&["scale-down", "redis", "--replicas", "2", "--yes"]);
     assert_eq!(namespace.replicas("redis"), 2);
     assert_eq!(keys(), before);
-    assert!(ask(namespace, "redis-0", "INFO replication").contains("connected_slaves:1"));
+    assert!(redis_cli(namespace, "redis-0", "INFO replication").contains("connected_slaves:1"));
     proves("3 -> 2: every key exists, and the master has one replica");
 
-    ask(namespace, "redis-0", "SET one more");
+    redis_cli(namespace, "redis-0", "SET one more");
     namespace.changes(&["undo", "redis", "--yes"]);
     namespace.until("redis", "redis-2 replicates again", healthy("redis"));
-    assert_eq!(ask(namespace, "redis-2", "DBSIZE"), ask(namespace, "redis-0", "DBSIZE"));
-    assert_eq!(ask(namespace, "redis-2", "GET one"), "more");
+    assert_eq!(redis_cli(namespace, "redis-2", "DBSIZE"), redis_cli(namespace, "redis-0", "DBSIZE"));
+    assert_eq!(redis_cli(namespace, "redis-2", "GET one"), "more");
     assert_eq!(namespace.field("pvc/data-redis-2", "{.metadata.uid}"), claim);
     proves("undo starts redis-2 on its old volume, and it gets the new keys");
 
-    ask(namespace, "redis-2", "REPLICAOF NO ONE");
+    redis_cli(namespace, "redis-2", "REPLICAOF NO ONE");
     for pod in ["redis-0", "redis-1"] {
-        ask(namespace, pod, "REPLICAOF redis-2.redis 6379");
+        redis_cli(namespace, pod, "REPLICAOF redis-2.redis 6379");
     }
     let first = "first make a member below redis-2 the primary";
     namespace.refuses("redis", &DOWN, &["redis-2 is the primary", first]);
     proves("a master is not removed");
 
-    ask(namespace, "redis-1", "REPLICAOF redis-0.redis 6379");
-    ask(namespace, "redis-2", "REPLICAOF redis-1.redis 6379");
-    ask(namespace, "redis-0", "REPLICAOF NO ONE");
-    ask(namespace, "redis-1", "REPLICAOF redis-2.redis 6379");
-    ask(namespace, "redis-2", "REPLICAOF redis-0.redis 6379");
+    redis_cli(namespace, "redis-1", "REPLICAOF redis-0.redis 6379");
+    redis_cli(namespace, "redis-2", "REPLICAOF redis-1.redis 6379");
+    redis_cli(namespace, "redis-0", "REPLICAOF NO ONE");
+    redis_cli(namespace, "redis-1", "REPLICAOF redis-2.redis 6379");
+    redis_cli(namespace, "redis-2", "REPLICAOF redis-0.redis 6379");
     namespace.refuses("redis", &DOWN, &["redis-2 has replicas: redis-1"]);
     proves("a replica that has replicas is not removed");
 }
 
 fn two_masters_and_a_rejected_password_are_found(namespace: &Namespace) {
-    ask(namespace, "redis-2", "REPLICAOF NO ONE");
+    redis_cli(namespace, "redis-2", "REPLICAOF NO ONE");
     let report = namespace.until_found("redis", "two-primaries");
     assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
     let screen = namespace.screen("redis");
@@ -262,7 +262,7 @@ fn two_masters_and_a_rejected_password_are_found(namespace: &Namespace) {
     namespace.refuses("redis", &DOWN, &["redis-0 and redis-2 accept writes"]);
     proves("two masters are critical, and neither is safe to stop");
 
-    ask(namespace, "redis-1", "CONFIG SET requirepass another-one");
+    redis_cli(namespace, "redis-1", "CONFIG SET requirepass another-one");
     let report = namespace.until("redis", "redis-1 unknown", |report| {
         row(report, "redis-1")["role"]["unknown"].as_str().is_some_and(|why| why.contains("WRONGPASS"))
     });

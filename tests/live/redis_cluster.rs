@@ -13,7 +13,7 @@ fn valkey(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
 }
 
 /// Whether the first three nodes are masters with a replica each.
-fn is_whole(report: &Value) -> bool {
+fn is_healthy(report: &Value) -> bool {
     let roles: Vec<&str> = rows(report).iter().filter_map(|row| row["role"]["value"].as_str()).collect();
     roles == ["peer", "peer", "peer", "replica", "replica", "replica"]
         && rows(report)[3..].iter().all(follows)
@@ -29,7 +29,7 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     });
     assert!(codes(&report).contains(&"member-not-serving"), "{}", short(&report));
     namespace.kubectl(&["exec", "shard-0", "--", "sh", "/scripts/create.sh"]).ok();
-    let report = namespace.until("shard", "three masters with a replica each", is_whole);
+    let report = namespace.until("shard", "three masters with a replica each", is_healthy);
     assert_eq!(report["head"]["engine"]["title"], "Valkey");
     assert_eq!(report["head"]["cluster"], "cluster ok, 3 masters and 3 replicas, all slots served");
     namespace.screen("shard");
@@ -42,7 +42,7 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
 fn switches_over(namespace: &Namespace, report: &Value) {
     let replica = rows(report).iter().find(|row| row["share"] == "replica of shard-0").expect("a replica of shard-0");
     let second = replica["pod"].as_str().expect("a name");
-    let beside = WRITERS.begin(namespace, "shard-1", "-c -h 127.0.0.1", &["shard-0", second]);
+    let loops = WRITERS.begin(namespace, "shard-1", "-c -h 127.0.0.1", &["shard-0", second]);
     let unnamed = namespace.stateful(&["promote", "shard", "--yes"]);
     assert!(unnamed.code == 2 && unnamed.stderr.contains("--to POD"), "{unnamed:?}");
     let until_follows = |replica: &str, master: &str| {
@@ -53,13 +53,13 @@ fn switches_over(namespace: &Namespace, report: &Value) {
     };
     for (from, to) in [("shard-0", second), (second, "shard-0")] {
         namespace.changes(&["promote", "shard", "--to", to, "--expected-primary", from, "--yes"]);
-        beside.until_written(20);
+        loops.until_written(20);
         until_follows(from, to);
     }
     namespace.changes(&["promote", "shard", "--to", second, "--yes"]);
     namespace.changes(&["undo", "shard", "--yes"]);
     until_follows(second, "shard-0");
-    let safe = beside.end_without_loss(second, &["shard-0"], &|pod| WRITERS.read(namespace, pod));
+    let safe = loops.end_without_loss(second, &["shard-0"], &|pod| WRITERS.read(namespace, pod));
     proves(format!("shard-0 -> {second} -> shard-0, and again with undo: {safe}"));
 }
 
@@ -79,7 +79,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     proves("6 -> 5: no node lists the replica any more");
 
     namespace.changes(&["undo", "shard", "--yes"]);
-    namespace.until("shard", "three masters with a replica each again", is_whole);
+    namespace.until("shard", "three masters with a replica each again", is_healthy);
     proves("undo adds the replica to the cluster again, with the same master");
 }
 
@@ -95,7 +95,7 @@ fn a_master_with_slots_is_not_removed(namespace: &Namespace) {
     let share = row(&report, "shard-5")["share"].as_str().expect("a share").to_owned();
     assert!(share.contains("slots"), "{share}");
     let slots = share.split(' ').next().expect("a number");
-    let says = [&format!("shard-5 is the master of {slots} slots with"), "redis-cli --cluster reshard"];
-    namespace.refuses("shard", &["scale-down", "shard", "--replicas", "5", "--allow", "no-replica"], &says);
+    let expected = [&format!("shard-5 is the master of {slots} slots with"), "redis-cli --cluster reshard"];
+    namespace.refuses("shard", &["scale-down", "shard", "--replicas", "5", "--allow", "no-replica"], &expected);
     proves("a master with slots is not removed, and the number of slots is reported");
 }

@@ -1,25 +1,25 @@
 //! `promote --failover` of Redis and Valkey: the most advanced replica is promoted, and the old master rejoins as a replica.
 
 use crate::failover::freeze;
-use crate::redis::{ask, healthy};
+use crate::redis::{healthy, redis_cli};
 use crate::support::{
-    BackgroundLoops, Namespace, Node, eventually, look_at, proves, row, rows, run, two_at_once, workload,
+    BackgroundLoops, Namespace, Node, eventually, find_split_brain, print_screen, proves, row, rows, run, workload,
 };
 
 /// Repeats `promote --failover` until it ends with this exit code and these messages: a busy machine may cause other refusals at first.
 #[track_caller]
-fn ran(namespace: &Namespace, set: &str, arguments: &[&str], code: i32, says: &[&str]) -> String {
-    eventually(&says.join(", "), || {
-        let ran = namespace.stateful(&[&["promote", set, "--failover"], arguments].concat());
-        let said = ran.everything().replace('\n', " ");
-        let is_it = ran.code == code && says.iter().all(|word| said.contains(word));
-        if is_it { Ok(ran.everything()) } else { Err(ran.everything()) }
+fn assert_exits(namespace: &Namespace, set: &str, arguments: &[&str], code: i32, expected: &[&str]) -> String {
+    eventually(&expected.join(", "), || {
+        let result = namespace.stateful(&[&["promote", set, "--failover"], arguments].concat());
+        let output = result.combined().replace('\n', " ");
+        let is_it = result.code == code && expected.iter().all(|word| output.contains(word));
+        if is_it { Ok(result.combined()) } else { Err(result.combined()) }
     })
 }
 
 /// Waits until redis-1 is the master of the other two.
 #[track_caller]
-fn led(namespace: &Namespace, what: &str) {
+fn wait_for_leader(namespace: &Namespace, what: &str) {
     namespace.until("redis", what, |report| {
         report["head"]["ready"] == 3
             && report["head"]["primaries"]["value"] == serde_json::json!(["redis-1"])
@@ -36,35 +36,41 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
     let _uncordoned = node.uncordoned_at_end();
     let failover = ["promote", "redis", "--failover"];
     namespace.refuses("redis", &failover, &["redis-0 is the primary, and responds", "without --failover"]);
-    ask(&namespace, "redis-0", "SET kept 1");
-    assert_eq!(ask(&namespace, "redis-0", "WAIT 2 5000"), "2");
+    redis_cli(&namespace, "redis-0", "SET kept 1");
+    assert_eq!(redis_cli(&namespace, "redis-0", "WAIT 2 5000"), "2");
     // redis-1 gets one write more than redis-2, and no replica gets the last one. With a wrong password a replica cannot connect again.
     for (pod, key) in [("redis-2", "copied"), ("redis-1", "lost")] {
-        ask(&namespace, pod, "CONFIG SET masterauth wrong");
-        ask(&namespace, "redis-0", "CLIENT KILL TYPE replica");
+        redis_cli(&namespace, pod, "CONFIG SET masterauth wrong");
+        redis_cli(&namespace, "redis-0", "CLIENT KILL TYPE replica");
         let others = if pod == "redis-2" { "1" } else { "0" };
         eventually("the remaining replicas", || {
-            let said = ask(&namespace, "redis-0", "INFO replication");
-            let online = said.matches("state=online").count().to_string();
-            if online == others { Ok(()) } else { Err(said) }
+            let output = redis_cli(&namespace, "redis-0", "INFO replication");
+            let online = output.matches("state=online").count().to_string();
+            if online == others { Ok(()) } else { Err(output) }
         });
-        ask(&namespace, "redis-0", &format!("SET {key} 1"));
-        assert_eq!(ask(&namespace, "redis-0", &format!("WAIT {others} 5000")), others);
+        redis_cli(&namespace, "redis-0", &format!("SET {key} 1"));
+        assert_eq!(redis_cli(&namespace, "redis-0", &format!("WAIT {others} 5000")), others);
     }
     freeze(&namespace, "redis-0", |name, _| name == "redis-server");
     for pod in ["redis-1", "redis-2"] {
-        ask(&namespace, pod, "CONFIG SET masterauth not-a-secret");
+        redis_cli(&namespace, pod, "CONFIG SET masterauth not-a-secret");
     }
-    let says = [
+    let expected = [
         "failover from redis-0 to redis-1",
         "its size is unknown",
         "redis-1 has replicated up to offset",
         "lost its connection",
     ];
-    let dry = ran(&namespace, "redis", &["--dry-run"], 0, &says);
-    look_at(&dry);
-    ran(&namespace, "redis", &["--to", "2", "--dry-run"], 4, &["redis-2 is at replication offset", "--to redis-1"]);
-    ran(
+    let dry = assert_exits(&namespace, "redis", &["--dry-run"], 0, &expected);
+    print_screen(&dry);
+    assert_exits(
+        &namespace,
+        "redis",
+        &["--to", "2", "--dry-run"],
+        4,
+        &["redis-2 is at replication offset", "--to redis-1"],
+    );
+    assert_exits(
         &namespace,
         "redis",
         &["--yes"],
@@ -74,23 +80,23 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
     proves("unreplicated data of unknown size must be accepted, and a failover to a replica with less data is refused");
 
     let done = namespace.changes(&[&failover[..], &["--yes", "--accept-loss", "any"]].concat());
-    assert!(done.everything().contains("failover redis-0 -> redis-1 done"), "{done:?}");
-    assert!(!done.everything().contains("not-a-secret"), "{done:?}");
-    led(&namespace, "both replicate from redis-1");
+    assert!(done.combined().contains("failover redis-0 -> redis-1 done"), "{done:?}");
+    assert!(!done.combined().contains("not-a-secret"), "{done:?}");
+    wait_for_leader(&namespace, "both replicate from redis-1");
     assert_eq!(
         namespace.field("service/redis-rw", "{.spec.selector.statefulset\\.kubernetes\\.io/pod-name}"),
         "redis-1"
     );
     let cordoned = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
     assert_eq!(cordoned, "", "the node is uncordoned");
-    ask(&namespace, "redis-1", "SET after 1");
-    assert_eq!(ask(&namespace, "redis-1", "WAIT 2 5000"), "2");
+    redis_cli(&namespace, "redis-1", "SET after 1");
+    assert_eq!(redis_cli(&namespace, "redis-1", "WAIT 2 5000"), "2");
     for pod in ["redis-0", "redis-1", "redis-2"] {
-        assert_eq!(ask(&namespace, pod, "EXISTS kept copied after"), "3", "{pod}");
-        assert_eq!(ask(&namespace, pod, "EXISTS lost"), "0", "{pod}");
+        assert_eq!(redis_cli(&namespace, pod, "EXISTS kept copied after"), "3", "{pod}");
+        assert_eq!(redis_cli(&namespace, pod, "EXISTS lost"), "0", "{pod}");
     }
     namespace.kubectl(&["delete", "pod", "redis-0", "redis-1"]).ok();
-    led(&namespace, "the same roles after restarts");
+    wait_for_leader(&namespace, "the same roles after restarts");
     proves("redis-1 is the master with all replicated data, redis-2 and redis-0 are its replicas, also after restarts");
 }
 
@@ -102,24 +108,24 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
     let _uncordoned = node.uncordoned_at_end();
     for pod in ["redis-0", "redis-1", "redis-2"] {
-        ask(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 10");
+        redis_cli(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 10");
     }
-    ask(&namespace, "redis-0", "SET kept 1");
-    assert_eq!(ask(&namespace, "redis-0", "WAIT 2 5000"), "2");
+    redis_cli(&namespace, "redis-0", "SET kept 1");
+    assert_eq!(redis_cli(&namespace, "redis-0", "WAIT 2 5000"), "2");
     let dead = node.kill();
-    let beside = BackgroundLoops { namespace: &namespace, pod: "redis-2", container: "redis" };
+    let loops = BackgroundLoops { namespace: &namespace, pod: "redis-2", container: "redis" };
     let write = "said=$(REDISCLI_AUTH=$REDIS_PASSWORD timeout 1 redis-cli -h $pod.redis SET tried 1)";
-    let tried = format!("{{ {write}; case $said in OK) ;; READONLY*) echo read-only; false ;; *) false ;; esac; }}");
-    beside.try_writes(["redis-0", "redis-1", "redis-2"], &tried, 0.3);
+    let tried = format!("{{ {write}; case $line in OK) ;; READONLY*) echo read-only; false ;; *) false ;; esac; }}");
+    loops.try_writes(["redis-0", "redis-1", "redis-2"], &tried, 0.3);
     namespace.until_found("redis", "volume-node-not-ready");
     let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
-    ran(&namespace, "redis", &all, 4, &["it is unknown whether redis-0 still runs there", "--allow node-off"]);
+    assert_exits(&namespace, "redis", &all, 4, &["it is unknown whether redis-0 still runs there", "--allow node-off"]);
     let waits = format!("node/{} is NotReady", node.name);
     let stopped =
-        ran(&namespace, "redis", &[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, "resume redis"]);
-    look_at(&stopped);
-    ask(&namespace, "redis-1", "SET after 1");
-    assert_eq!(ask(&namespace, "redis-1", "WAIT 1 5000"), "1");
+        assert_exits(&namespace, "redis", &[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, "resume redis"]);
+    print_screen(&stopped);
+    redis_cli(&namespace, "redis-1", "SET after 1");
+    assert_eq!(redis_cli(&namespace, "redis-1", "WAIT 1 5000"), "1");
     let undo = namespace.stateful(&["undo", "redis", "--yes"]);
     assert!(undo.code == 4 && undo.stderr.contains("undo --abandon"), "{undo:?}");
     proves("the node of the master fails: redis-1 accepts writes, and the run waits for the node");
@@ -130,14 +136,14 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
         if phase.trim() == "Pending" { Ok(()) } else { Err(phase) }
     });
     let done = namespace.changes(&["resume", "redis", "--yes"]);
-    assert!(done.everything().contains("failover redis-0 -> redis-1 done"), "{done:?}");
-    led(&namespace, "both replicate from redis-1");
-    beside.end();
-    let seen = beside.seen();
+    assert!(done.combined().contains("failover redis-0 -> redis-1 done"), "{done:?}");
+    wait_for_leader(&namespace, "both replicate from redis-1");
+    loops.end();
+    let seen = loops.seen();
     assert!(seen.lines().any(|line| line == "redis-1 0"), "redis-1 never accepted writes: {seen}");
-    assert_eq!(two_at_once(&seen), None);
+    assert_eq!(find_split_brain(&seen), None);
     for pod in ["redis-0", "redis-1", "redis-2"] {
-        assert_eq!(ask(&namespace, pod, "EXISTS kept after"), "2", "{pod}");
+        assert_eq!(redis_cli(&namespace, pod, "EXISTS kept after"), "2", "{pod}");
     }
     proves(format!(
         "the node is back: redis-0 was fenced and replicates; {} test writes found one writable member at a time",
@@ -152,21 +158,33 @@ fn a_redis_master_without_a_persistent_configuration_becomes_a_replica_when_it_r
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
     let _uncordoned = node.uncordoned_at_end();
-    ask(&namespace, "redis-0", "SET kept 1");
-    assert_eq!(ask(&namespace, "redis-0", "WAIT 2 5000"), "2");
+    redis_cli(&namespace, "redis-0", "SET kept 1");
+    assert_eq!(redis_cli(&namespace, "redis-0", "WAIT 2 5000"), "2");
     for pod in ["redis-0", "redis-1", "redis-2"] {
-        ask(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 20");
+        redis_cli(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 20");
     }
     freeze(&namespace, "redis-0", |name, _| name == "redis-server");
-    ran(&namespace, "redis", &["--dry-run"], 4, &["redis-1 is still connected to redis-0", "wait for repl-timeout"]);
+    assert_exits(
+        &namespace,
+        "redis",
+        &["--dry-run"],
+        4,
+        &["redis-1 is still connected to redis-0", "wait for repl-timeout"],
+    );
     proves("no failover while a replica is connected to the master");
-    ran(&namespace, "redis", &["--dry-run"], 0, &["it comes back as a master, and becomes a replica of redis-1"]);
+    assert_exits(
+        &namespace,
+        "redis",
+        &["--dry-run"],
+        0,
+        &["it comes back as a master, and becomes a replica of redis-1"],
+    );
     let done = namespace.changes(&["promote", "redis", "--failover", "--to", "1", "--yes", "--accept-loss", "any"]);
     let step = "make redis-0 replicate from redis-1 as soon as it responds: done";
-    assert!(done.everything().contains(step), "{done:?}");
-    led(&namespace, "both replicate from redis-1");
+    assert!(done.combined().contains(step), "{done:?}");
+    wait_for_leader(&namespace, "both replicate from redis-1");
     for pod in ["redis-0", "redis-1", "redis-2"] {
-        assert_eq!(ask(&namespace, pod, "EXISTS kept"), "1", "{pod}");
+        assert_eq!(redis_cli(&namespace, pod, "EXISTS kept"), "1", "{pod}");
     }
     let cordoned = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
     assert_eq!(cordoned, "", "the node is uncordoned");
@@ -186,23 +204,29 @@ fn a_failover_works_when_too_few_sentinels_agree() {
         namespace
             .kubectl(&[&["exec", pod, "-c", "sentinel", "--", "redis-cli", "-p", "26379"], &quorum[..]].concat())
             .ok();
-        ask(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 10");
+        redis_cli(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 10");
     }
-    ask(&namespace, "node-0", "SET kept 1");
-    assert_eq!(ask(&namespace, "node-0", "WAIT 2 5000"), "2");
+    redis_cli(&namespace, "node-0", "SET kept 1");
+    assert_eq!(redis_cli(&namespace, "node-0", "WAIT 2 5000"), "2");
     freeze(&namespace, "node-0", |name, line| name == "redis-server" && !line.contains("sentinel"));
-    ran(&namespace, "node", &["--to", "1", "--dry-run"], 0, &["failover from node-0 to node-1", "(SENTINEL FAILOVER)"]);
+    assert_exits(
+        &namespace,
+        "node",
+        &["--to", "1", "--dry-run"],
+        0,
+        &["failover from node-0 to node-1", "(SENTINEL FAILOVER)"],
+    );
     let done = namespace.changes(&["promote", "node", "--failover", "--to", "1", "--yes", "--accept-loss", "any"]);
-    assert!(done.everything().contains("failover node-0 -> node-1 done"), "{done:?}");
-    assert!(!done.everything().contains("not-a-secret"), "{done:?}");
+    assert!(done.combined().contains("failover node-0 -> node-1 done"), "{done:?}");
+    assert!(!done.combined().contains("not-a-secret"), "{done:?}");
     namespace.until("node", "both replicate from node-1", |report| {
         report["head"]["ready"] == 3
             && report["head"]["primaries"]["value"] == serde_json::json!(["node-1"])
             && ["node-0", "node-2"].iter().all(|pod| row(report, pod)["lag"]["bytes"]["value"].is_u64())
     });
-    assert!(ask(&namespace, "node-1", "CONFIG GET replica-priority").ends_with("100"));
+    assert!(redis_cli(&namespace, "node-1", "CONFIG GET replica-priority").ends_with("100"));
     for pod in nodes {
-        assert_eq!(ask(&namespace, pod, "EXISTS kept"), "1", "{pod}");
+        assert_eq!(redis_cli(&namespace, pod, "EXISTS kept"), "1", "{pod}");
     }
     proves(
         "sentinels without a quorum do nothing; one of them promotes node-1 on request, and node-0 rejoins as a replica",
@@ -232,16 +256,22 @@ fn a_failover_works_when_the_cluster_does_not_promote_a_replica() {
     // The key's slot, 5061, belongs to shard-0.
     // Each node must first learn that every slot has a master.
     eventually("a cluster that accepts writes", || {
-        let said = valkey("shard-0", &["SET", "{bar}", "kept"]);
-        if said == "OK" { Ok(()) } else { Err(said) }
+        let output = valkey("shard-0", &["SET", "{bar}", "kept"]);
+        if output == "OK" { Ok(()) } else { Err(output) }
     });
     assert_eq!(valkey("shard-0", &["WAIT", "1", "5000"]), "1");
     freeze(&namespace, "shard-0", |name, _| name == "valkey-server");
     let words = ["failover from shard-0 to", "(CLUSTER FAILOVER FORCE)"];
-    ran(&namespace, "shard", &["--to", &second, "--dry-run"], 0, &words);
-    ran(&namespace, "shard", &["--to", &other, "--dry-run"], 4, &["is a replica of shard-1, which is not failing"]);
+    assert_exits(&namespace, "shard", &["--to", &second, "--dry-run"], 0, &words);
+    assert_exits(
+        &namespace,
+        "shard",
+        &["--to", &other, "--dry-run"],
+        4,
+        &["is a replica of shard-1, which is not failing"],
+    );
     let done = namespace.changes(&["promote", "shard", "--failover", "--to", &second, "--yes", "--accept-loss", "any"]);
-    assert!(done.everything().contains(&format!("failover shard-0 -> {second} done")), "{done:?}");
+    assert!(done.combined().contains(&format!("failover shard-0 -> {second} done")), "{done:?}");
     namespace.until("shard", "shard-0 is back as a replica", |report| {
         whole(report) && row(report, "shard-0")["share"] == format!("replica of {second}")
     });

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::redis::{WRITERS, ask, is_led_by};
+use crate::redis::{WRITERS, has_master, redis_cli};
 use crate::support::{Namespace, codes, eventually, proves, there_and_back, workload};
 
 /// Returns a field of the master, as the sentinel of a pod reports it.
@@ -15,8 +15,8 @@ fn sentinel(namespace: &Namespace, pod: &str, field: &str) -> String {
 }
 
 /// Whether this member is the master, with two replicas and three sentinels.
-fn is_whole(report: &Value, master: &str) -> bool {
-    is_led_by(report, master) && report["head"]["cluster"] == "3 sentinels for mymaster, quorum 2"
+fn is_healthy(report: &Value, master: &str) -> bool {
+    has_master(report, master) && report["head"]["cluster"] == "3 sentinels for mymaster, quorum 2"
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn switchovers_and_scale_down_with_sentinel_lose_no_data() {
     let namespace = Namespace::new("sentinel");
     namespace.start(&workload("redis-sentinel"), "node", 3);
     namespace.until("node", "a master, two replicas and three sentinels", |report| {
-        is_whole(report, "node-0") && codes(report).is_empty()
+        is_healthy(report, "node-0") && codes(report).is_empty()
     });
     namespace.screen("node");
     proves("three sentinels and their master are shown, without findings");
@@ -33,12 +33,12 @@ fn switchovers_and_scale_down_with_sentinel_lose_no_data() {
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
-    ask(namespace, "node-0", "SET kept 1");
+    redis_cli(namespace, "node-0", "SET kept 1");
     namespace.changes(&["scale-down", "node", "--replicas", "2", "--yes"]);
     for pod in ["node-0", "node-1"] {
         assert_eq!(sentinel(namespace, pod, "num-slaves"), "1", "{pod}");
         assert_eq!(sentinel(namespace, pod, "num-other-sentinels"), "1", "{pod}");
-        assert_eq!(ask(namespace, pod, "GET kept"), "1", "{pod}");
+        assert_eq!(redis_cli(namespace, pod, "GET kept"), "1", "{pod}");
     }
     proves("3 -> 2: both sentinels no longer list node-2, and still list each other and the replica");
 
@@ -47,7 +47,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     proves("a sentinel that is needed for the quorum is not removed");
 
     namespace.changes(&["undo", "node", "--yes"]);
-    namespace.until("node", "node-2 is back", |report| is_whole(report, "node-0"));
+    namespace.until("node", "node-2 is back", |report| is_healthy(report, "node-0"));
     eventually("the sentinels list node-2", || {
         let listed = |pod| ["num-slaves", "num-other-sentinels"].map(|field| sentinel(namespace, pod, field));
         let all = ["node-0", "node-1", "node-2"].map(listed);
@@ -57,21 +57,21 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
 }
 
 fn switches_over(namespace: &Namespace) {
-    ask(namespace, "node-1", "CONFIG SET replica-priority 0");
+    redis_cli(namespace, "node-1", "CONFIG SET replica-priority 0");
     namespace.refuses("node", &["promote", "node", "--to", "1"], &["replica-priority of node-1 is 0"]);
-    ask(namespace, "node-1", "CONFIG SET replica-priority 100");
+    redis_cli(namespace, "node-1", "CONFIG SET replica-priority 100");
     let members = ["node-0", "node-1", "node-2"];
     let master =
         "-h $(redis-cli -h node-2.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster 2>/dev/null | head -n 1)";
-    let beside = WRITERS.begin(namespace, "node-2", master, &members);
+    let loops = WRITERS.begin(namespace, "node-2", master, &members);
     let turns = there_and_back("node-0", "node-1", 2);
     for (from, to) in turns.iter().copied() {
         let done = namespace.changes(&["promote", "node", "--to", to, "--expected-primary", from, "--yes"]);
-        assert!(!done.everything().contains("not-a-secret"), "{done:?}");
-        beside.until_written(20);
-        namespace.until("node", "all replicas up to date", |report| is_whole(report, to));
-        assert!(ask(namespace, to, "CONFIG GET replica-priority").ends_with("100"));
+        assert!(!done.combined().contains("not-a-secret"), "{done:?}");
+        loops.until_written(20);
+        namespace.until("node", "all replicas up to date", |report| is_healthy(report, to));
+        assert!(redis_cli(namespace, to, "CONFIG GET replica-priority").ends_with("100"));
     }
-    let safe = beside.end_without_loss("node-1", &members, &|pod| WRITERS.read(namespace, pod));
+    let safe = loops.end_without_loss("node-1", &members, &|pod| WRITERS.read(namespace, pod));
     proves(format!("{} switchovers by sentinels: {safe}", turns.len()));
 }

@@ -1,6 +1,6 @@
 //! A rollout that is stuck.
 
-use crate::support::{Namespace, codes, finding, plain_set, proves, row, short, type_in};
+use crate::support::{Namespace, codes, finding, plain_set, proves, row, run_suggestion, short};
 
 /// This image does not exist, and is never pulled.
 const BROKEN: &str = "main=docker.io/library/busybox:no-such-tag";
@@ -19,7 +19,7 @@ fn the_suggested_commands_free_a_rollout_that_is_stuck_at_a_broken_revision() {
     namespace.screen("q");
 
     // First the template is reverted. That is not enough: the controller waits for the broken pod.
-    let typed = type_in(stuck);
+    let typed = run_suggestion(stuck);
     let report = namespace.until("q", "the old revision is the broken one", |report| {
         codes(report).contains(&"rollout-stuck")
             && finding(report, "rollout-stuck")["next"].as_str().is_some_and(|next| next.contains("delete pod q-1"))
@@ -27,7 +27,7 @@ fn the_suggested_commands_free_a_rollout_that_is_stuck_at_a_broken_revision() {
     std::thread::sleep(std::time::Duration::from_secs(3));
     assert_ne!(namespace.report("q", &[])["head"]["ready"], 2, "it was not stuck");
     namespace.screen("q");
-    let deleted = type_in(finding(&report, "rollout-stuck"));
+    let deleted = run_suggestion(finding(&report, "rollout-stuck"));
     namespace.until("q", "all ready again", |report| {
         report["head"]["ready"] == 2 && report["head"]["rollout"]["state"] == "complete"
     });

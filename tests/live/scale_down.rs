@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use crate::postgres::{cascade, start, streams};
-use crate::support::{Namespace, codes, eventually, finding, look_at, proves, row, short, type_in};
+use crate::support::{Namespace, codes, eventually, finding, print_screen, proves, row, run_suggestion, short};
 
 /// Removes the fields that differ between two equal plans: the notes list current sessions.
-fn without_moment(plan: &Value) -> Value {
+fn without_volatile_fields(plan: &Value) -> Value {
     let mut plan = plan.clone();
     let fields = plan.as_object_mut().expect("a plan");
     for moment in ["id", "madeAt", "notes"] {
@@ -62,9 +62,9 @@ fn a_plan_is_shown_applied_and_undone(namespace: &Namespace) {
 
     let dry: Value = serde_json::from_str(&dry).expect("a plan");
     let stored = namespace.journaled_plans();
-    assert_eq!(stored.iter().map(without_moment).collect::<Vec<_>>(), [without_moment(&dry)]);
+    assert_eq!(stored.iter().map(without_volatile_fields).collect::<Vec<_>>(), [without_volatile_fields(&dry)]);
     let history = namespace.stateful(&["history", "db"]).ok();
-    look_at(&history);
+    print_screen(&history);
     assert!(history.contains("scale-down 3 -> 2") && history.contains("2/2") && history.contains("done"), "{history}");
     assert!(namespace.events("db", "Changed").contains("scale-down 3 -> 2 done, 2/2 steps, by "));
     proves("the journal has the same plan as the dry run; history and an Event show the result");
@@ -78,7 +78,7 @@ fn a_plan_is_shown_applied_and_undone(namespace: &Namespace) {
     assert_eq!(namespace.sql("db-2", "SELECT count(*), sum(n) FROM kept").trim(), "10001|50005000");
     assert_eq!(namespace.field("pvc/data-db-2", "{.metadata.uid}"), claim);
     let history = namespace.stateful(&["history", "db"]).ok();
-    look_at(&history);
+    print_screen(&history);
     assert!(history.contains("undone"), "{history}");
     proves("undo starts db-2 on its old volume; it streams from its slot");
 }
@@ -109,7 +109,7 @@ fn the_suggested_command_deletes_an_orphaned_pvc(namespace: &Namespace) {
     assert_eq!(report["leftovers"][0]["claim"]["name"], "data-db-2");
     assert!(codes(&report).contains(&"slot-inactive"), "the slot of db-2 stays: {}", short(&report));
     namespace.screen("db");
-    let typed = type_in(finding(&report, "pvc-orphaned"));
+    let typed = run_suggestion(finding(&report, "pvc-orphaned"));
     namespace.until("db", "no orphaned PVC", |report| report["leftovers"].as_array().is_some_and(Vec::is_empty));
     proves(format!("`{typed}` deletes the orphaned PVC"));
 }

@@ -1,6 +1,6 @@
 //! A terminating PVC, with a real provisioner.
 
-use crate::support::{Made, Namespace, codes, finding, plain_set, proves, row, short, type_in};
+use crate::support::{ClusterObject, Namespace, codes, finding, plain_set, proves, row, run_suggestion, short};
 
 #[test]
 fn a_terminating_claim_is_reported_with_the_command_that_keeps_its_data() {
@@ -16,8 +16,8 @@ fn a_terminating_claim_is_reported_with_the_command_that_keeps_its_data() {
     assert_eq!(row(&report, "q-0")["safe"]["answer"], "no", "{}", short(&report));
     namespace.screen("q");
 
-    let typed = type_in(finding(&report, "pvc-terminating"));
-    let _volume = Made::new("persistentvolume", &volume);
+    let typed = run_suggestion(finding(&report, "pvc-terminating"));
+    let _volume = ClusterObject::new("persistentvolume", &volume);
     namespace.kubectl(&["delete", "pod", "q-0", "--now"]).ok();
     let report = namespace.until("q", "a new PVC, and the old PV", |report| {
         report["head"]["ready"] == 1 && codes(report).contains(&"volume-released")

@@ -1,8 +1,8 @@
 //! Many switchovers of PostgreSQL in a row, while clients write and test writes check which members are writable.
 
 use crate::postgres::{start, streams};
-use crate::promote::nothing_lost;
-use crate::support::{BackgroundLoops, Namespace, proves, row, rows, there_and_back, two_at_once};
+use crate::promote::assert_nothing_lost;
+use crate::support::{BackgroundLoops, Namespace, find_split_brain, proves, row, rows, there_and_back};
 
 /// Number of switchovers, unless `KUBECTL_STATEFUL_SWITCHOVERS` is set.
 const SWITCHOVERS: usize = 4;
@@ -11,17 +11,17 @@ const SWITCHOVERS: usize = 4;
 /// seconds.
 pub(crate) fn watch(namespace: &Namespace, pause: f32) -> BackgroundLoops<'_> {
     namespace.sql("db-0", "CREATE TABLE written (n bigint PRIMARY KEY); CREATE TABLE tried (pod text)");
-    let beside = BackgroundLoops { namespace, pod: "db-2", container: "postgres" };
+    let loops = BackgroundLoops { namespace, pod: "db-2", container: "postgres" };
     let psql = "PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=1 psql -d postgres -U postgres -XAtq";
-    beside.write(&format!("{psql} -h db-rw"), "INSERT INTO written VALUES ($n) RETURNING n;");
-    beside.try_writes_of_postgres(["db-0", "db-1", "db-2"], psql, "db", pause);
-    beside.until_written(20);
-    beside
+    loops.write(&format!("{psql} -h db-rw"), "INSERT INTO written VALUES ($n) RETURNING n;");
+    loops.try_writes_of_postgres(["db-0", "db-1", "db-2"], psql, "db", pause);
+    loops.until_written(20);
+    loops
 }
 
 /// Waits until one member leads and the others stream from it.
 #[track_caller]
-pub(crate) fn until_led_by(namespace: &Namespace, primary: &str) {
+pub(crate) fn wait_for_primary(namespace: &Namespace, primary: &str) {
     namespace.until("db", &format!("{primary} is the primary, the others stream"), |report| {
         report["head"]["ready"] == 3
             && rows(report).iter().all(|row| row["pod"] == primary || streams(row))
@@ -33,23 +33,23 @@ pub(crate) fn until_led_by(namespace: &Namespace, primary: &str) {
 fn many_switchovers_lose_no_write_and_have_one_primary_at_a_time() {
     let namespace = Namespace::new("promote-many");
     start(&namespace);
-    let beside = watch(&namespace, 0.05);
+    let loops = watch(&namespace, 0.05);
     let mut pauses = Vec::new();
     let turns = there_and_back("db-0", "db-1", SWITCHOVERS);
     for (from, to) in turns.iter().copied() {
-        let done = namespace.changes(&["promote", "db", "--to", to, "--expected-primary", from, "--yes"]).everything();
+        let done = namespace.changes(&["promote", "db", "--to", to, "--expected-primary", from, "--yes"]).combined();
         let pause =
             done.split("paused for at most ").nth(1).and_then(|rest| rest.split(" s").next()?.parse::<f64>().ok());
         pauses.push(pause.unwrap_or_else(|| panic!("no pause: {done}")));
-        beside.until_written(5);
+        loops.until_written(5);
         // A new pod has no restart back-off: the tenth restart would be delayed by five minutes.
         namespace.kubectl(&["delete", "pod", from, "--wait=true"]).ok();
-        until_led_by(&namespace, to);
+        wait_for_primary(&namespace, to);
     }
-    beside.end();
-    let (seen, acknowledged) = (beside.seen(), beside.acknowledged());
-    assert_eq!(two_at_once(&seen), None);
-    nothing_lost(&namespace, "db-0", &acknowledged);
+    loops.end();
+    let (seen, acknowledged) = (loops.seen(), loops.acknowledged());
+    assert_eq!(find_split_brain(&seen), None);
+    assert_nothing_lost(&namespace, "db-0", &acknowledged);
     let conninfo = namespace.sql("db-2", "SHOW primary_conninfo");
     assert_eq!(conninfo.matches("host=").count(), 1, "its connection string does not grow");
     pauses.sort_by(f64::total_cmp);

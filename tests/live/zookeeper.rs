@@ -1,7 +1,7 @@
 //! ZooKeeper: servers are migrated, removed and added again by reconfiguration, and lost.
 
-use crate::etcd::{is_whole, loses_its_majority};
-use crate::migrate::moves;
+use crate::etcd::{is_healthy, loses_its_majority};
+use crate::migrate::migrate_member;
 use crate::support::{Namespace, codes, proves, row, short, workload};
 
 fn client(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
@@ -12,13 +12,13 @@ fn client(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
 fn zookeeper_servers_are_migrated_removed_and_added_again() {
     let namespace = Namespace::new("zk");
     namespace.start(&workload("zookeeper"), "zk", 3);
-    let report = namespace.until("zk", "three voting servers", is_whole);
+    let report = namespace.until("zk", "three voting servers", is_healthy);
     assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
     namespace.screen("zk");
     namespace.refuses("zk", &["promote", "zk", "--to", "1"], &["ZooKeeper has no primary"]);
     client(&namespace, "zk-1", &["create", "/shop", "kept"]);
-    let done = moves(&namespace, "zk-1", &[]);
-    namespace.until("zk", "three voting servers", is_whole);
+    let done = migrate_member(&namespace, "zk-1", &[]);
+    namespace.until("zk", "three voting servers", is_healthy);
     assert!(client(&namespace, "zk-1", &["get", "/shop"]).contains("kept"));
     proves(format!("a server is migrated with its data: {done}"));
 
@@ -34,7 +34,7 @@ fn zookeeper_servers_are_migrated_removed_and_added_again() {
     namespace.refuses("zk", &["scale-down", "zk", "--by", "1", "--allow", "quorum"], &["needs at least 2 voters"]);
     client(&namespace, "zk-0", &["create", "/meanwhile", "kept"]);
     namespace.changes(&["undo", "zk", "--yes"]);
-    let report = namespace.until("zk", "three voting servers", is_whole);
+    let report = namespace.until("zk", "three voting servers", is_healthy);
     assert!(row(&report, "zk-2")["role"]["value"] == "peer", "{}", short(&report));
     assert!(client(&namespace, "zk-2", &["get", "/meanwhile"]).contains("kept"));
     proves("a second server is not removed; undo adds the first one again, with a vote and the new data");

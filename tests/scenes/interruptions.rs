@@ -175,9 +175,8 @@ fn replicas_that_another_user_has_set_are_kept() {
     assert!(output.contains("replicas is 5, not 2: another user or controller changed it"), "{output:?}");
     let resumed = scene.run(&RESUME).expect_exit(5);
     assert!(resumed.contains("replicas is 5, not 3: another user or controller changed it"), "{resumed:?}");
-    let undone = scene.run(&UNDO).expect_exit(4);
-    assert!(undone.contains("replicas is 5") && undone.contains("kubectl stateful undo --abandon q"), "{undone:?}");
-    scene.run(&[&UNDO[..], &["--abandon"]].concat()).expect_exit(0);
+    remove_finalizer(&scene, "q-2");
+    scene.run(&UNDO).expect_exit(0);
     assert_eq!(replicas(&scene), 5);
 }
 

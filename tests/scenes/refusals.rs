@@ -240,5 +240,5 @@ fn untested_engine_without_unverified() {
 fn remaining_volumes_without_space() {
     let scene = unverified_scene();
     scene.cluster(|cluster| cluster.used_bytes = 10 << 30);
-    assert_refused(&scene, &["scale-down", "ledger-crdb", "--replicas", "3", "--unverified"], &["--allow room"]);
+    assert_refused(&scene, &["scale-down", "ledger-crdb", "--replicas", "3", "--unverified"], &["--allow free-space"]);
 }

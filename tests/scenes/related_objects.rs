@@ -35,7 +35,7 @@ fn missing_pdb_blocking_pdb_and_overlapping_pdbs() {
     scene.add("poddisruptionbudgets", serde_json::from_str(&made.stdout).unwrap());
     let report = scene.status("q");
     assert!(!codes(&report).contains(&"pdb-missing"), "{}", short(&report));
-    assert_eq!(report["head"]["budgets"]["value"][0]["rule"], "maxUnavailable 1", "{}", short(&report));
+    assert_eq!(report["head"]["pdbs"]["value"][0]["rule"], "maxUnavailable 1", "{}", short(&report));
     scene.cluster(|cluster| cluster.remove("poddisruptionbudgets/q"));
 
     scene.add("poddisruptionbudgets", pdb("one", &json!({"minAvailable": 2})));

@@ -67,7 +67,7 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
         title: "Helm".to_owned(),
         by: format!("label {mark}=Helm"),
         instead: Some(format!("{setting} in the values of {source}")),
-        delivers: true,
+        is_gitops: true,
         // Helm reverts changes only with the next upgrade.
         ..Owner::default()
     })

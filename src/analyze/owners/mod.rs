@@ -33,7 +33,7 @@ fn argo_cd(meta: &Meta, kind: &str) -> Option<Owner> {
         own.then(|| (application, format!("annotation {annotation}")))
     })?;
     let instead = Some(format!("the source of application {name}"));
-    Some(Owner { title: "Argo CD".to_owned(), by, instead, reverts: true, delivers: true, ..Owner::default() })
+    Some(Owner { title: "Argo CD".to_owned(), by, instead, reverts: true, is_gitops: true, ..Owner::default() })
 }
 
 fn flux(meta: &Meta) -> Option<Owner> {
@@ -45,7 +45,7 @@ fn flux(meta: &Meta) -> Option<Owner> {
             by: format!("label {key}={name}"),
             instead: Some(format!("the source of {resource}/{name}")),
             reverts: true,
-            delivers: true,
+            is_gitops: true,
             ..Owner::default()
         })
     };

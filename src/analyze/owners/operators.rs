@@ -164,7 +164,7 @@ impl Operator {
             only_grows: self.only_grows,
             switch: self.switch.map(str::to_owned),
             reverts: true,
-            delivers: false,
+            is_gitops: false,
         }
     }
 }

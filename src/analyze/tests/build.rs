@@ -245,17 +245,17 @@ pub(crate) fn gap(resource: Resource, why: &str) -> Gap {
 }
 
 /// A change of the healthy cluster.
-pub(crate) type Change = fn(&mut World);
+pub(crate) type Change = fn(&mut TestCluster);
 
 /// A snapshot and its topology.
 #[derive(Clone)]
-pub(crate) struct World {
+pub(crate) struct TestCluster {
     pub(crate) snapshot: Snapshot,
     pub(crate) topology: Topology,
     pub(crate) engine: &'static str,
 }
 
-impl World {
+impl TestCluster {
     /// A healthy cluster without findings.
     pub(crate) fn healthy() -> Self {
         let places = [(0, "node-1", "a"), (1, "node-2", "b"), (2, "node-3", "c")];
@@ -285,9 +285,9 @@ impl World {
 
     /// The healthy cluster with one change.
     pub(crate) fn with(change: impl FnOnce(&mut Self)) -> Self {
-        let mut world = Self::healthy();
-        change(&mut world);
-        world
+        let mut cluster = Self::healthy();
+        change(&mut cluster);
+        cluster
     }
 
     pub(crate) fn set(&mut self) -> &mut Workload {

@@ -1,24 +1,24 @@
 //! Nodes that are Ready but still tainted as out of service.
 
-use super::build::{Change, World, labels};
+use super::build::{Change, TestCluster, labels};
 use crate::model::{Code, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, Severity, Taint};
 
-fn add_taint(world: &mut World) {
+fn add_taint(cluster: &mut TestCluster) {
     let [key, value, effect] = [OUT_OF_SERVICE_TAINT, "nodeshutdown", "NoExecute"].map(str::to_owned);
-    world.node(2).taints.push(Taint { key, value, effect });
+    cluster.node(2).taints.push(Taint { key, value, effect });
 }
 
-fn for_member(world: &mut World, namespace: &str, pod: &str) {
-    add_taint(world);
+fn for_member(cluster: &mut TestCluster, namespace: &str, pod: &str) {
+    add_taint(cluster);
     let [of_namespace, of_pod] = OUT_OF_SERVICE_LABELS;
-    world.node(2).meta.labels.extend(labels(&[(of_namespace, namespace), (of_pod, pod)]));
+    cluster.node(2).meta.labels.extend(labels(&[(of_namespace, namespace), (of_pod, pod)]));
     // No volume of the StatefulSet is pinned there any more.
-    world.volume(2).node_terms.clear();
+    cluster.volume(2).node_terms.clear();
 }
 
 #[test]
 fn migrate_finish_is_suggested_for_a_node_that_migrate_tainted() {
-    let finding = World::with(|world| for_member(world, "shop", "db-2")).finding(Code::NodeOutOfService);
+    let finding = TestCluster::with(|cluster| for_member(cluster, "shop", "db-2")).finding(Code::NodeOutOfService);
     assert_eq!((finding.severity, finding.subject.as_str()), (Severity::Warning, "node/node-3"));
     assert_eq!(finding.message, "node/node-3 is Ready but still marked out of service since db-2 was migrated off it");
     assert_eq!(finding.next.as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
@@ -26,7 +26,7 @@ fn migrate_finish_is_suggested_for_a_node_that_migrate_tainted() {
 
 #[test]
 fn another_out_of_service_taint_is_reported_if_a_volume_is_pinned_there() {
-    let finding = World::with(add_taint).finding(Code::NodeOutOfService);
+    let finding = TestCluster::with(add_taint).finding(Code::NodeOutOfService);
     assert_eq!(finding.message, "node/node-3 is Ready but still marked out of service");
     assert_eq!(
         finding.next.as_deref(),
@@ -38,18 +38,18 @@ fn another_out_of_service_taint_is_reported_if_a_volume_is_pinned_there() {
 fn out_of_service_nodes_that_are_down_or_unrelated_are_not_reported() {
     let cases: [Change; 5] = [
         |_| (),
-        |world| for_member(world, "other", "db-2"),
-        |world| for_member(world, "shop", "web-0"),
-        |world| {
-            for_member(world, "shop", "db-2");
-            world.node_down(2);
+        |cluster| for_member(cluster, "other", "db-2"),
+        |cluster| for_member(cluster, "shop", "web-0"),
+        |cluster| {
+            for_member(cluster, "shop", "db-2");
+            cluster.node_down(2);
         },
-        |world| {
-            for_member(world, "shop", "db-2");
-            world.node(2).taints[0].effect = "NoSchedule".to_owned();
+        |cluster| {
+            for_member(cluster, "shop", "db-2");
+            cluster.node(2).taints[0].effect = "NoSchedule".to_owned();
         },
     ];
     for (at, change) in cases.into_iter().enumerate() {
-        assert!(!World::with(change).has_finding(Code::NodeOutOfService), "case {at}");
+        assert!(!TestCluster::with(change).has_finding(Code::NodeOutOfService), "case {at}");
     }
 }

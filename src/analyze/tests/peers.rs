@@ -12,84 +12,85 @@ fn objection(pod: &str, code: &'static str, why: Known<String>) -> MemberBlocker
 }
 
 /// A cluster of peers with one change.
-fn peer_cluster(change: impl FnOnce(&mut World)) -> World {
-    World::with(|world| {
-        world.engine = "cassandra";
-        world.topology = Topology { members: ["db-0", "db-1", "db-2"].map(peer).to_vec(), ..Topology::unknown([], "") };
-        change(world);
+fn peer_cluster(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
+    TestCluster::with(|cluster| {
+        cluster.engine = "cassandra";
+        cluster.topology =
+            Topology { members: ["db-0", "db-1", "db-2"].map(peer).to_vec(), ..Topology::unknown([], "") };
+        change(cluster);
     })
 }
 
 #[test]
 fn a_cluster_of_peers_needs_no_primary() {
-    let world = peer_cluster(|_| {});
-    let report = world.report();
+    let cluster = peer_cluster(|_| {});
+    let report = cluster.report();
     assert_eq!(report.findings, Vec::<Finding>::new());
     assert_eq!(report.head.verdict, "safe to stop: db-0..db-2, one at a time");
     assert_eq!(report.head.primaries.value().map(Vec::len), Some(3));
-    assert_eq!([world.safe(0), world.safe(1), world.safe(2)], ["yes", "yes", "yes"]);
+    assert_eq!([cluster.safe(0), cluster.safe(1), cluster.safe(2)], ["yes", "yes", "yes"]);
 }
 
 #[test]
 fn an_objection_of_the_engine_applies_only_to_its_ordinal() {
-    let world = peer_cluster(|world| {
+    let cluster = peer_cluster(|cluster| {
         let known = Known::Value("k1 would keep 0 of 1 copies".to_owned());
         let unknown = Known::unknown("replication is not known (not asked)");
-        world.topology.objections =
+        cluster.topology.objections =
             vec![objection("db-0", "quorum", known.clone()), objection("db-1", "quorum", unknown)];
     });
-    assert_eq!([world.safe(0), world.safe(1), world.safe(2)], ["no quorum", "unknown quorum", "yes"]);
-    assert_eq!(world.report().head.verdict, "safe to stop: db-2");
+    assert_eq!([cluster.safe(0), cluster.safe(1), cluster.safe(2)], ["no quorum", "unknown quorum", "yes"]);
+    assert_eq!(cluster.report().head.verdict, "safe to stop: db-2");
 }
 
 #[test]
 fn a_member_that_does_not_respond_is_unknown_and_the_others_are_not() {
-    let world = peer_cluster(|world| *world.member(2) = Member::unknown("db-2".into(), "no answer within 5s"));
-    assert_eq!([world.safe(0), world.safe(1), world.safe(2)], ["yes", "yes", "unknown roleUnknown"]);
-    assert!(!world.has_finding(Code::NoPrimary));
-    assert_eq!(world.finding(Code::ProbeFailed).severity, Severity::Warning);
+    let cluster = peer_cluster(|cluster| *cluster.member(2) = Member::unknown("db-2".into(), "no answer within 5s"));
+    assert_eq!([cluster.safe(0), cluster.safe(1), cluster.safe(2)], ["yes", "yes", "unknown roleUnknown"]);
+    assert!(!cluster.has_finding(Code::NoPrimary));
+    assert_eq!(cluster.finding(Code::ProbeFailed).severity, Severity::Warning);
 }
 
 #[test]
 fn a_detached_member_accepts_no_writes() {
-    let world = peer_cluster(|world| world.member(2).role = Known::Value(Role::Detached));
-    assert_eq!(world.report().head.primaries.value().map(Vec::len), Some(2));
-    assert!(!world.has_finding(Code::NoPrimary));
+    let cluster = peer_cluster(|cluster| cluster.member(2).role = Known::Value(Role::Detached));
+    assert_eq!(cluster.report().head.primaries.value().map(Vec::len), Some(2));
+    assert!(!cluster.has_finding(Code::NoPrimary));
 }
 
 #[test]
 fn a_detached_member_does_not_turn_replicas_into_peers() {
-    let detached = |world: &mut World| world.member(2).role = Known::Value(Role::Detached);
-    let world = World::with(detached);
-    assert!(!world.topology.is_peer_cluster());
-    assert_eq!(world.report().head.primaries, Known::Value(vec!["db-0".into()]));
-    let two = World::with(|world| {
-        detached(world);
-        world.member(1).role = Known::Value(Role::Primary);
+    let detached = |cluster: &mut TestCluster| cluster.member(2).role = Known::Value(Role::Detached);
+    let cluster = TestCluster::with(detached);
+    assert!(!cluster.topology.is_peer_cluster());
+    assert_eq!(cluster.report().head.primaries, Known::Value(vec!["db-0".into()]));
+    let two = TestCluster::with(|cluster| {
+        detached(cluster);
+        cluster.member(1).role = Known::Value(Role::Primary);
     });
     assert!(two.has_finding(Code::TwoPrimaries));
-    let none = World::with(|world| {
-        detached(world);
-        world.member(0).role = Known::Value(Role::Replica);
+    let none = TestCluster::with(|cluster| {
+        detached(cluster);
+        cluster.member(0).role = Known::Value(Role::Replica);
     });
     assert!(none.has_finding(Code::NoPrimary));
 }
 
 #[test]
 fn pdbs_and_pod_states_count_for_peers_too() {
-    let world = peer_cluster(|world| {
-        world.snapshot.pdbs = vec![mk_pdb("db", 0)];
-        world.not_ready(2);
+    let cluster = peer_cluster(|cluster| {
+        cluster.snapshot.pdbs = vec![mk_pdb("db", 0)];
+        cluster.not_ready(2);
     });
-    assert_eq!([world.safe(0), world.safe(1), world.safe(2)], ["no budget", "no budget", "no alreadyDown"]);
+    assert_eq!([cluster.safe(0), cluster.safe(1), cluster.safe(2)], ["no pdb", "no pdb", "no alreadyDown"]);
 }
 
 #[test]
 fn peers_with_different_cluster_ids_are_reported() {
-    let world = peer_cluster(|world| {
+    let cluster = peer_cluster(|cluster| {
         for (ordinal, id) in ["a", "a", "b"].into_iter().enumerate() {
-            world.member(ordinal).system_id = Some(id.to_owned());
+            cluster.member(ordinal).system_id = Some(id.to_owned());
         }
     });
-    assert_eq!(world.finding(Code::TimelineDiverged).message, "statefulset/db has members of 2 different clusters");
+    assert_eq!(cluster.finding(Code::TimelineDiverged).message, "statefulset/db has members of 2 different clusters");
 }

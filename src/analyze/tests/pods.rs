@@ -10,8 +10,8 @@ fn end(exit_code: i32, reason: &str, seconds_ago: i64) -> End {
     End { exit_code, reason: reason.to_owned(), at: ago(seconds_ago), ..End::default() }
 }
 
-fn unscheduled(world: &mut World, ordinal: usize, message: &str) {
-    let pod = world.pod(ordinal);
+fn unscheduled(cluster: &mut TestCluster, ordinal: usize, message: &str) {
+    let pod = cluster.pod(ordinal);
     pod.phase = "Pending".to_owned();
     pod.node = None;
     pod.container_states.clear();
@@ -20,102 +20,102 @@ fn unscheduled(world: &mut World, ordinal: usize, message: &str) {
 
 #[test]
 fn a_pending_pod_shows_the_schedulers_reason() {
-    let world = World::with(|world| {
+    let cluster = TestCluster::with(|cluster| {
         let message = "0/3 nodes are available: 3 Insufficient memory. preemption: 0/3 nodes are available.";
-        unscheduled(world, 2, message);
-        world.pod(2).meta.created = ago(300);
+        unscheduled(cluster, 2, message);
+        cluster.pod(2).meta.created = ago(300);
     });
-    let finding = world.finding(Code::PodPending);
+    let finding = cluster.finding(Code::PodPending);
     assert_eq!(finding.message, "pod/db-2 has been pending for 5m: 0/3 nodes are available: 3 Insufficient memory");
     assert_eq!(finding.next.as_deref(), Some("kubectl describe pod db-2 -n shop"));
 }
 
 #[test]
 fn a_failed_image_pull_shows_the_kubelets_reason() {
-    let world = World::with(|world| {
-        world.pod(2).phase = "Pending".to_owned();
-        world.pod(2).conditions = vec![condition("Ready", "False", "", "")];
-        world.pod(2).container_states[0].now = waiting("ImagePullBackOff", "Back-off pulling image \"x\"");
+    let cluster = TestCluster::with(|cluster| {
+        cluster.pod(2).phase = "Pending".to_owned();
+        cluster.pod(2).conditions = vec![condition("Ready", "False", "", "")];
+        cluster.pod(2).container_states[0].now = waiting("ImagePullBackOff", "Back-off pulling image \"x\"");
     });
     let why = "container postgres: ImagePullBackOff: Back-off pulling image \"x\"";
-    assert_eq!(world.row(2).state, PodState::Pending(why.to_owned()));
+    assert_eq!(cluster.row(2).state, PodState::Pending(why.to_owned()));
 }
 
 #[test]
 fn a_new_pod_may_be_pending() {
-    let world = World::with(|world| {
-        world.pod(2).phase = "Pending".to_owned();
-        world.pod(2).conditions = vec![condition("Ready", "False", "", "")];
-        world.pod(2).container_states[0].now = waiting("ContainerCreating", "");
-        world.pod(2).conditions[0].since = ago(5);
-        world.pod(2).meta.created = ago(5);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.pod(2).phase = "Pending".to_owned();
+        cluster.pod(2).conditions = vec![condition("Ready", "False", "", "")];
+        cluster.pod(2).container_states[0].now = waiting("ContainerCreating", "");
+        cluster.pod(2).conditions[0].since = ago(5);
+        cluster.pod(2).meta.created = ago(5);
     });
-    assert!(!world.has_finding(Code::PodPending));
-    assert_eq!(world.row(2).state, PodState::Pending("containers are being created".to_owned()));
+    assert!(!cluster.has_finding(Code::PodPending));
+    assert_eq!(cluster.row(2).state, PodState::Pending("containers are being created".to_owned()));
 }
 
 #[test]
 fn a_running_init_container_is_named() {
-    let world = World::with(|world| {
-        world.pod(2).phase = "Pending".to_owned();
-        world.pod(2).conditions = vec![condition("Ready", "False", "", "")];
+    let cluster = TestCluster::with(|cluster| {
+        cluster.pod(2).phase = "Pending".to_owned();
+        cluster.pod(2).conditions = vec![condition("Ready", "False", "", "")];
         let init = ContainerState {
             name: "clone".into(),
             init: true,
             now: Phase::Running { since: ago(50) },
             ..ContainerState::default()
         };
-        world.pod(2).container_states.insert(0, init);
+        cluster.pod(2).container_states.insert(0, init);
     });
-    assert_eq!(world.row(2).state, PodState::Pending("running init container clone".to_owned()));
+    assert_eq!(cluster.row(2).state, PodState::Pending("running init container clone".to_owned()));
 }
 
 #[test]
 fn a_pod_that_is_not_ready_shows_duration_and_reason() {
-    let world = World::with(|world| world.not_ready(1));
+    let cluster = TestCluster::with(|cluster| cluster.not_ready(1));
     assert_eq!(
-        world.finding(Code::PodNotReady).message,
+        cluster.finding(Code::PodNotReady).message,
         "pod/db-1 has not been ready for 10m: container postgres fails its readiness probe"
     );
-    assert_eq!(world.report().head.ready, 2);
-    assert!(!World::healthy().has_finding(Code::PodNotReady));
+    assert_eq!(cluster.report().head.ready, 2);
+    assert!(!TestCluster::healthy().has_finding(Code::PodNotReady));
 }
 
 #[test]
 fn pods_of_a_failed_node_are_one_finding() {
-    let world = World::with(|world| {
-        world.not_ready(0);
-        world.not_ready(1);
-        world.pod(1).node = Some("node-1".into());
-        world.node_down(0);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.not_ready(0);
+        cluster.not_ready(1);
+        cluster.pod(1).node = Some("node-1".into());
+        cluster.node_down(0);
     });
-    let finding = world.finding(Code::PodNotReady);
+    let finding = cluster.finding(Code::PodNotReady);
     assert_eq!(finding.message, "pods db-0 and db-1 have not been ready for 10m: node/node-1 is NotReady");
     assert_eq!(finding.next.as_deref(), Some("kubectl describe node node-1"));
 }
 
 #[test]
 fn an_evicted_pod_has_terminated() {
-    let world = World::with(|world| {
-        let pod = world.pod(1);
+    let cluster = TestCluster::with(|cluster| {
+        let pod = cluster.pod(1);
         pod.phase = "Failed".to_owned();
         pod.reason = "Evicted".to_owned();
         pod.message = "The node was low on resource: ephemeral-storage.".to_owned();
         pod.conditions.clear();
     });
     assert_eq!(
-        world.finding(Code::PodNotReady).message,
+        cluster.finding(Code::PodNotReady).message,
         "pod/db-1 has terminated: Evicted: The node was low on resource: ephemeral-storage"
     );
 }
 
 #[test]
 fn a_pod_on_a_failed_node_is_stuck_terminating_after_its_grace_period() {
-    let world = World::with(|world| {
-        world.pod(0).meta.deleting = ago(240);
-        world.node_down(0);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.pod(0).meta.deleting = ago(240);
+        cluster.node_down(0);
     });
-    let finding = world.finding(Code::PodStuckTerminating);
+    let finding = cluster.finding(Code::PodStuckTerminating);
     assert_eq!(finding.message, "pod/db-0 has been stuck terminating for 4m: node/node-1 has been NotReady for 10m");
     assert_eq!(finding.severity, Severity::Critical);
     assert!(
@@ -126,42 +126,42 @@ fn a_pod_on_a_failed_node_is_stuck_terminating_after_its_grace_period() {
 
 #[test]
 fn a_finalizer_that_blocks_a_deletion_is_named() {
-    let world = World::with(|world| {
-        world.pod(0).meta.deleting = ago(240);
-        world.pod(0).meta.finalizers = vec!["example.com/backup".to_owned()];
+    let cluster = TestCluster::with(|cluster| {
+        cluster.pod(0).meta.deleting = ago(240);
+        cluster.pod(0).meta.finalizers = vec!["example.com/backup".to_owned()];
     });
     assert_eq!(
-        world.finding(Code::PodStuckTerminating).message,
+        cluster.finding(Code::PodStuckTerminating).message,
         "pod/db-0 has been stuck terminating for 4m; finalizer example.com/backup is set"
     );
 }
 
 #[test]
 fn a_terminating_pod_of_a_deleted_node_is_critical() {
-    let world = World::with(|world| {
-        world.pod(0).meta.deleting = ago(240);
-        world.snapshot.nodes.remove(0);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.pod(0).meta.deleting = ago(240);
+        cluster.snapshot.nodes.remove(0);
     });
-    assert!(world.finding(Code::PodStuckTerminating).message.contains("node/node-1 does not exist"));
+    assert!(cluster.finding(Code::PodStuckTerminating).message.contains("node/node-1 does not exist"));
 }
 
 #[test]
 fn a_pod_within_its_grace_period_is_not_stuck() {
-    let world = World::with(|world| world.pod(0).meta.deleting = ago(-20));
-    assert!(!world.has_finding(Code::PodStuckTerminating));
-    assert_eq!(world.row(0).state, PodState::Terminating);
+    let cluster = TestCluster::with(|cluster| cluster.pod(0).meta.deleting = ago(-20));
+    assert!(!cluster.has_finding(Code::PodStuckTerminating));
+    assert_eq!(cluster.row(0).state, PodState::Terminating);
 }
 
 #[test]
 fn a_crash_loop_shows_the_last_exit_code_and_the_command_for_the_log() {
-    let world = World::with(|world| {
-        world.not_ready(1);
-        let state = &mut world.pod(1).container_states[0];
+    let cluster = TestCluster::with(|cluster| {
+        cluster.not_ready(1);
+        let state = &mut cluster.pod(1).container_states[0];
         state.now = waiting("CrashLoopBackOff", "back-off 5m0s restarting failed container");
         state.restarts = 7;
         state.last_end = Some(end(137, "OOMKilled", 90));
     });
-    let finding = world.finding(Code::PodRestarting);
+    let finding = cluster.finding(Code::PodRestarting);
     assert_eq!(
         finding.message,
         "pod/db-1 is restarting repeatedly: container postgres restarted 7 times, last exit code 137 (OOMKilled) 90s \
@@ -169,16 +169,16 @@ fn a_crash_loop_shows_the_last_exit_code_and_the_command_for_the_log() {
     );
     assert_eq!(finding.why, "the container exceeded its memory limit");
     assert_eq!(finding.next.as_deref(), Some("kubectl logs db-1 -c postgres --previous -n shop"));
-    assert!(!world.has_finding(Code::PodNotReady));
+    assert!(!cluster.has_finding(Code::PodNotReady));
     let why = "container postgres: CrashLoopBackOff, exit code 137 (OOMKilled)";
-    assert_eq!(world.row(1).state, PodState::NotReady(why.to_owned()));
+    assert_eq!(cluster.row(1).state, PodState::NotReady(why.to_owned()));
 }
 
 #[test]
 fn many_recent_restarts_are_a_restart_loop() {
     let restarted = |times, seconds_ago| {
-        World::with(|world| {
-            let state = &mut world.pod(1).container_states[0];
+        TestCluster::with(|cluster| {
+            let state = &mut cluster.pod(1).container_states[0];
             state.restarts = times;
             state.last_end = Some(end(1, "Error", seconds_ago));
         })
@@ -190,97 +190,97 @@ fn many_recent_restarts_are_a_restart_loop() {
 
 #[test]
 fn a_pod_of_another_controller_with_an_ordinals_name_is_reported() {
-    let world = World::with(|world| {
-        world.pod(1).meta.owners[0] = owner("ReplicaSet", "web");
+    let cluster = TestCluster::with(|cluster| {
+        cluster.pod(1).meta.owners[0] = owner("ReplicaSet", "web");
     });
-    let finding = world.finding(Code::PodNotOwned);
+    let finding = cluster.finding(Code::PodNotOwned);
     assert_eq!(finding.message, "pod/db-1 is not controlled by this StatefulSet but by ReplicaSet web");
-    assert_eq!(world.row(1).state, PodState::Missing);
-    assert!(!world.has_finding(Code::PodMissing));
+    assert_eq!(cluster.row(1).state, PodState::Missing);
+    assert!(!cluster.has_finding(Code::PodMissing));
 }
 
 #[test]
 fn a_pod_of_an_earlier_statefulset_of_the_same_name_is_reported() {
-    let world = World::with(|world| world.pod(1).meta.owners[0].uid = "uid-before".into());
-    assert!(world.has_finding(Code::PodNotOwned));
+    let cluster = TestCluster::with(|cluster| cluster.pod(1).meta.owners[0].uid = "uid-before".into());
+    assert!(cluster.has_finding(Code::PodNotOwned));
 }
 
 #[test]
 fn without_uids_pods_are_matched_by_owner_name() {
-    let world = World::with(|world| {
-        world.set().meta.uid = "".into();
-        for pod in &mut world.snapshot.pods {
+    let cluster = TestCluster::with(|cluster| {
+        cluster.set().meta.uid = "".into();
+        for pod in &mut cluster.snapshot.pods {
             pod.meta.owners = vec![OwnerReference { uid: "".into(), ..owner("StatefulSet", "db") }];
         }
     });
-    assert_eq!(world.report().head.ready, 3);
+    assert_eq!(cluster.report().head.ready, 3);
 }
 
 #[test]
 fn a_missing_pod_shows_why_it_cannot_be_created() {
-    let world = World::with(|world| {
-        world.remove_pod(1);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.remove_pod(1);
         let message = "create Pod db-1 in StatefulSet db failed error: pods \"db-1\" is forbidden: exceeded quota";
-        world.snapshot.events = vec![
+        cluster.snapshot.events = vec![
             mk_event("StatefulSet", "db", "Warning", "FailedCreate", message),
             mk_event("StatefulSet", "db", "Warning", "FailedCreate", "create Pod db-11 failed error: something else"),
         ];
     });
     assert_eq!(
-        world.finding(Code::PodMissing).message,
+        cluster.finding(Code::PodMissing).message,
         "pod/db-1 does not exist: pods \"db-1\" is forbidden: exceeded quota"
     );
 }
 
 #[test]
 fn missing_pods_that_wait_for_a_lower_ordinal_are_one_finding() {
-    let world = World::with(|world| {
-        world.set().replicas = 5;
-        world.not_ready(2);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.set().replicas = 5;
+        cluster.not_ready(2);
     });
     assert_eq!(
-        world.finding(Code::PodMissing).message,
+        cluster.finding(Code::PodMissing).message,
         "pods db-3 and db-4 do not exist: OrderedReady waits for db-2, which is not ready"
     );
-    let parallel = World::with(|world| {
-        world.set().replicas = 5;
-        world.set().pod_management = PodManagement::Parallel;
-        world.not_ready(2);
+    let parallel = TestCluster::with(|cluster| {
+        cluster.set().replicas = 5;
+        cluster.set().pod_management = PodManagement::Parallel;
+        cluster.not_ready(2);
     });
     assert_eq!(parallel.finding(Code::PodMissing).message, "pods db-3 and db-4 do not exist");
 }
 
 #[test]
 fn a_missing_pod_waits_for_its_terminating_pvc() {
-    let world = World::with(|world| {
-        world.remove_pod(1);
-        world.claim(1).meta.deleting = ago(100);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.remove_pod(1);
+        cluster.claim(1).meta.deleting = ago(100);
     });
     assert_eq!(
-        world.finding(Code::PodMissing).message,
+        cluster.finding(Code::PodMissing).message,
         "pod/db-1 does not exist: it is created after pvc/data-db-1, which is terminating, is deleted"
     );
 }
 
 #[test]
 fn unreadable_pods_are_not_reported_as_missing() {
-    let world = World::with(|world| {
-        world.snapshot.pods.clear();
-        world.topology.members.clear();
-        world.gap(Resource::Pods, "not in the file");
+    let cluster = TestCluster::with(|cluster| {
+        cluster.snapshot.pods.clear();
+        cluster.topology.members.clear();
+        cluster.gap(Resource::Pods, "not in the file");
     });
-    assert!(!world.has_finding(Code::PodMissing));
-    assert_eq!(world.row(0).state, PodState::Unknown("not in the file".to_owned()));
-    assert_eq!(world.report().head.verdict, "pods unknown (not in the file)");
+    assert!(!cluster.has_finding(Code::PodMissing));
+    assert_eq!(cluster.row(0).state, PodState::Unknown("not in the file".to_owned()));
+    assert_eq!(cluster.report().head.verdict, "pods unknown (not in the file)");
 }
 
 #[test]
 fn ordinals_start_at_the_first_ordinal() {
-    let world = World::with(|world| {
-        world.set().first_ordinal = 1;
-        world.set().replicas = 2;
+    let cluster = TestCluster::with(|cluster| {
+        cluster.set().first_ordinal = 1;
+        cluster.set().replicas = 2;
     });
-    let rows: Vec<_> = world.report().rows.iter().map(|row| (row.ordinal, row.wanted)).collect();
+    let rows: Vec<_> = cluster.report().rows.iter().map(|row| (row.ordinal, row.wanted)).collect();
     assert_eq!(rows, [(0, false), (1, true), (2, true)]);
-    assert!(!world.has_finding(Code::PodMissing));
+    assert!(!cluster.has_finding(Code::PodMissing));
 }

@@ -28,38 +28,38 @@ fn failed(pod: &str, why: &str) -> ProbeOutput {
 
 #[test]
 fn two_writable_members_are_two_primaries() {
-    let world = World::with(|world| {
-        *world.member(1) = mk_primary("db-1");
-        world.member(1).timeline = Some(5);
+    let cluster = TestCluster::with(|cluster| {
+        *cluster.member(1) = mk_primary("db-1");
+        cluster.member(1).timeline = Some(5);
     });
-    let finding = world.finding(Code::TwoPrimaries);
+    let finding = cluster.finding(Code::TwoPrimaries);
     assert_eq!(finding.message, "statefulset/db has 2 primaries: db-0 (timeline 4) and db-1 (timeline 5)");
-    assert_eq!(world.report().head.verdict, "TWO PRIMARIES; no pod is safe to stop");
-    assert!(!World::healthy().has_finding(Code::TwoPrimaries));
+    assert_eq!(cluster.report().head.verdict, "TWO PRIMARIES; no pod is safe to stop");
+    assert!(!TestCluster::healthy().has_finding(Code::TwoPrimaries));
 }
 
 #[test]
 fn replicas_without_a_primary_are_critical() {
-    let world = World::with(|world| {
-        *world.member(0) = mk_replica("db-0", 0);
-        for member in &mut world.topology.members {
+    let cluster = TestCluster::with(|cluster| {
+        *cluster.member(0) = mk_replica("db-0", 0);
+        for member in &mut cluster.topology.members {
             member.receiving = Some(Known::Value(false));
         }
     });
-    let finding = world.finding(Code::NoPrimary);
+    let finding = cluster.finding(Code::NoPrimary);
     assert_eq!(finding.message, "statefulset/db has no primary: none of its 3 members accepts writes");
-    assert_eq!(world.report().head.verdict, "NO PRIMARY; no pod is safe to stop");
-    assert_eq!(world.report().head.primaries, Known::Value(Vec::new()));
-    assert!(!world.has_finding(Code::ReplicaDisconnected));
+    assert_eq!(cluster.report().head.verdict, "NO PRIMARY; no pod is safe to stop");
+    assert_eq!(cluster.report().head.primaries, Known::Value(Vec::new()));
+    assert!(!cluster.has_finding(Code::ReplicaDisconnected));
 }
 
 #[test]
 fn a_member_with_an_unknown_role_may_be_the_primary() {
     let unreported = |receiving: bool| {
-        World::with(|world| {
-            *world.member(0) = Member::unknown("db-0".into(), "no answer within 5s");
+        TestCluster::with(|cluster| {
+            *cluster.member(0) = Member::unknown("db-0".into(), "no answer within 5s");
             for ordinal in 1..3 {
-                world.member(ordinal).receiving = Some(Known::Value(receiving));
+                cluster.member(ordinal).receiving = Some(Known::Value(receiving));
             }
         })
     };
@@ -73,33 +73,36 @@ fn a_member_with_an_unknown_role_may_be_the_primary() {
 
 #[test]
 fn a_standby_leader_or_unknown_roles_are_not_reported_as_no_primary() {
-    let standby = World::with(|world| world.member(0).role = Known::Value(Role::StandbyLeader));
+    let standby = TestCluster::with(|cluster| cluster.member(0).role = Known::Value(Role::StandbyLeader));
     assert!(!standby.has_finding(Code::NoPrimary));
-    assert!(!World::with(World::without_roles).has_finding(Code::NoPrimary));
+    assert!(!TestCluster::with(TestCluster::without_roles).has_finding(Code::NoPrimary));
 }
 
 #[test]
 fn a_replica_that_receives_no_changes_is_disconnected() {
-    let world = World::with(|world| {
-        world.member(1).receiving = Some(Known::Value(false));
-        world.member(1).replication = Some("in archive recovery".to_owned());
+    let cluster = TestCluster::with(|cluster| {
+        cluster.member(1).receiving = Some(Known::Value(false));
+        cluster.member(1).replication = Some("in archive recovery".to_owned());
     });
-    assert_eq!(world.finding(Code::ReplicaDisconnected).message, "pod/db-1 receives no changes (in archive recovery)");
-    let unknown = World::with(|world| world.member(1).receiving = Some(Known::unknown("not said")));
+    assert_eq!(
+        cluster.finding(Code::ReplicaDisconnected).message,
+        "pod/db-1 receives no changes (in archive recovery)"
+    );
+    let unknown = TestCluster::with(|cluster| cluster.member(1).receiving = Some(Known::unknown("not said")));
     assert!(!unknown.has_finding(Code::ReplicaDisconnected));
 }
 
 #[test]
 fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
-    let newer = World::with(|world| world.member(1).timeline = Some(5));
+    let newer = TestCluster::with(|cluster| cluster.member(1).timeline = Some(5));
     assert_eq!(newer.finding(Code::TimelineDiverged).message, "pod/db-1 is on timeline 5, db-0 is on 4");
-    let older = World::with(|world| {
-        world.member(1).timeline = Some(3);
-        world.member(1).receiving = Some(Known::Value(false));
+    let older = TestCluster::with(|cluster| {
+        cluster.member(1).timeline = Some(3);
+        cluster.member(1).receiving = Some(Known::Value(false));
     });
     assert!(older.has_finding(Code::TimelineDiverged));
     assert!(!older.has_finding(Code::ReplicaDisconnected));
-    let foreign = World::with(|world| world.member(1).system_id = Some("99".to_owned()));
+    let foreign = TestCluster::with(|cluster| cluster.member(1).system_id = Some("99".to_owned()));
     assert_eq!(
         foreign.finding(Code::TimelineDiverged).message,
         "pod/db-1 has the data of another cluster than db-0: cluster ID 99, not 71"
@@ -108,41 +111,41 @@ fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
 
 #[test]
 fn a_streaming_replica_on_an_older_timeline_has_not_diverged() {
-    let world = World::with(|world| world.member(1).timeline = Some(3));
-    assert!(!world.has_finding(Code::TimelineDiverged));
+    let cluster = TestCluster::with(|cluster| cluster.member(1).timeline = Some(3));
+    assert!(!cluster.has_finding(Code::TimelineDiverged));
 }
 
 #[test]
 fn data_of_two_clusters_is_reported_even_without_a_primary() {
-    let world = World::with(|world| {
-        world.member(0).role = Known::Value(Role::Replica);
-        world.member(1).system_id = Some("99".to_owned());
+    let cluster = TestCluster::with(|cluster| {
+        cluster.member(0).role = Known::Value(Role::Replica);
+        cluster.member(1).system_id = Some("99".to_owned());
     });
-    assert_eq!(world.finding(Code::TimelineDiverged).message, "statefulset/db has members of 2 different clusters");
+    assert_eq!(cluster.finding(Code::TimelineDiverged).message, "statefulset/db has members of 2 different clusters");
 }
 
 #[test]
 fn lag_is_reported_only_above_the_limit() {
-    let world = World::with(|world| *world.member(2) = mk_replica("db-2", 18 << 20));
-    assert_eq!(world.finding(Code::LagHigh).message, "pod/db-2 is 18Mi (4s) behind, limit 16Mi (--max-lag)");
-    assert!(!World::with(|world| *world.member(2) = mk_replica("db-2", 16 << 20)).has_finding(Code::LagHigh));
-    let unknown = World::with(|world| world.member(2).lag = None);
+    let cluster = TestCluster::with(|cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20));
+    assert_eq!(cluster.finding(Code::LagHigh).message, "pod/db-2 is 18Mi (4s) behind, limit 16Mi (--max-lag)");
+    assert!(!TestCluster::with(|cluster| *cluster.member(2) = mk_replica("db-2", 16 << 20)).has_finding(Code::LagHigh));
+    let unknown = TestCluster::with(|cluster| cluster.member(2).lag = None);
     assert!(!unknown.has_finding(Code::LagHigh));
 }
 
 #[test]
 fn paused_replay_is_reported() {
-    let world = World::with(|world| world.member(2).replay_paused = true);
-    assert_eq!(world.finding(Code::ReplayPaused).message, "pod/db-2 has replay paused");
-    assert!(!World::healthy().has_finding(Code::ReplayPaused));
+    let cluster = TestCluster::with(|cluster| cluster.member(2).replay_paused = true);
+    assert_eq!(cluster.finding(Code::ReplayPaused).message, "pod/db-2 has replay paused");
+    assert!(!TestCluster::healthy().has_finding(Code::ReplayPaused));
 }
 
 #[test]
 fn too_few_synchronous_standbys_are_critical() {
     let rule = |confirming| {
-        World::with(|world| {
+        TestCluster::with(|cluster| {
             let setting = "ANY 2 (db_1, db_2)".to_owned();
-            world.topology.sync = Some(SyncRule { setting, wanted: 2, confirming });
+            cluster.topology.sync = Some(SyncRule { setting, wanted: 2, confirming });
         })
     };
     let finding = rule(Known::Value(1)).finding(Code::SyncStandbyMissing);
@@ -156,7 +159,7 @@ fn too_few_synchronous_standbys_are_critical() {
 
 #[test]
 fn an_inactive_slot_retains_wal() {
-    let with = |slot: Slot| World::with(|world| world.topology.slots = vec![slot]);
+    let with = |slot: Slot| TestCluster::with(|cluster| cluster.topology.slots = vec![slot]);
     let finding = with(slot("db-0", false, 2 * GIB)).finding(Code::SlotInactive);
     assert_eq!(
         (finding.severity, finding.message.as_str()),
@@ -165,8 +168,8 @@ fn an_inactive_slot_retains_wal() {
     assert_eq!(with(slot("db-0", false, 10 * GIB)).finding(Code::SlotInactive).severity, Severity::Critical);
     assert!(!with(slot("db-0", true, 10 * GIB)).has_finding(Code::SlotInactive));
     assert!(!with(slot("db-1", false, 1024)).has_finding(Code::SlotInactive));
-    let two = World::with(|world| {
-        world.topology.slots =
+    let two = TestCluster::with(|cluster| {
+        cluster.topology.slots =
             vec![slot("db-0", false, GIB), Slot { name: "new".to_owned(), ..slot("db-0", false, 2 * GIB) }];
     });
     let reported = two.findings(Code::SlotInactive);
@@ -193,32 +196,33 @@ fn an_inactive_slot_retains_wal() {
 
 #[test]
 fn members_without_pod_and_pods_without_member_are_reported() {
-    let stranger = World::with(|world| world.topology.members_without_pod = Known::Value(vec!["db-9".to_owned()]));
-    assert_eq!(stranger.finding(Code::MemberWithoutPod).message, "statefulset/db has member db-9, which has no pod");
-    let unknown = World::with(|world| drop(world.topology.members.remove(2)));
+    let non_member =
+        TestCluster::with(|cluster| cluster.topology.members_without_pod = Known::Value(vec!["db-9".to_owned()]));
+    assert_eq!(non_member.finding(Code::MemberWithoutPod).message, "statefulset/db has member db-9, which has no pod");
+    let unknown = TestCluster::with(|cluster| drop(cluster.topology.members.remove(2)));
     assert_eq!(unknown.finding(Code::PodWithoutMember).message, "pod/db-2 runs without being a member of the cluster");
-    assert!(!World::healthy().has_finding(Code::MemberWithoutPod));
-    assert!(!World::healthy().has_finding(Code::PodWithoutMember));
+    assert!(!TestCluster::healthy().has_finding(Code::MemberWithoutPod));
+    assert!(!TestCluster::healthy().has_finding(Code::PodWithoutMember));
 }
 
 #[test]
 fn a_service_or_label_for_writes_must_not_select_a_replica() {
-    let mislabelled = |world: &mut World| {
-        world.pod(1).meta.labels.insert("example.com/role".to_owned(), "primary".to_owned());
+    let mislabelled = |cluster: &mut TestCluster| {
+        cluster.pod(1).meta.labels.insert("example.com/role".to_owned(), "primary".to_owned());
     };
-    let finding = World::with(mislabelled).finding(Code::WritesToReplica);
+    let finding = TestCluster::with(mislabelled).finding(Code::WritesToReplica);
     assert_eq!(finding.message, "pod/db-1 is labelled example.com/role=primary despite being a replica");
-    let with_service = World::with(|world| {
-        mislabelled(world);
+    let with_service = TestCluster::with(|cluster| {
+        mislabelled(cluster);
         let selector = [("app", "db"), ("example.com/role", "primary")];
-        world.snapshot.services.push(mk_service("db-rw", &selector));
+        cluster.snapshot.services.push(mk_service("db-rw", &selector));
     });
     assert_eq!(
         with_service.finding(Code::WritesToReplica).message,
         "service/db-rw sends writes to db-1, which is a replica"
     );
-    let right = World::with(|world| {
-        world.pod(0).meta.labels.insert("example.com/role".to_owned(), "primary".to_owned());
+    let right = TestCluster::with(|cluster| {
+        cluster.pod(0).meta.labels.insert("example.com/role".to_owned(), "primary".to_owned());
     });
     assert!(!right.has_finding(Code::WritesToReplica));
 }
@@ -226,9 +230,9 @@ fn a_service_or_label_for_writes_must_not_select_a_replica() {
 #[test]
 fn a_service_for_writes_that_selects_one_pod_must_select_the_primary() {
     let pinned = |name: &str, pod: &str| {
-        World::with(|world| {
+        TestCluster::with(|cluster| {
             let selector = [("statefulset.kubernetes.io/pod-name", pod)];
-            world.snapshot.services.push(mk_service(name, &selector));
+            cluster.snapshot.services.push(mk_service(name, &selector));
         })
     };
     let finding = pinned("db-primary", "db-1").finding(Code::WritesToReplica);
@@ -245,12 +249,12 @@ fn a_service_for_writes_that_selects_one_pod_must_select_the_primary() {
 
 #[test]
 fn members_that_do_not_respond_are_one_finding_per_reason() {
-    let world = World::with(|world| {
-        world.topology = Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "no answer");
+    let cluster = TestCluster::with(|cluster| {
+        cluster.topology = Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "no answer");
         let why = "no answer within 5s";
-        world.snapshot.probes = vec![failed("db-0", why), failed("db-1", why), failed("db-2", "psql: not found")];
+        cluster.snapshot.probes = vec![failed("db-0", why), failed("db-1", why), failed("db-2", "psql: not found")];
     });
-    let messages: Vec<_> = world.findings(Code::ProbeFailed).into_iter().map(|finding| finding.message).collect();
+    let messages: Vec<_> = cluster.findings(Code::ProbeFailed).into_iter().map(|finding| finding.message).collect();
     assert_eq!(
         messages,
         [
@@ -262,29 +266,29 @@ fn members_that_do_not_respond_are_one_finding_per_reason() {
 
 #[test]
 fn members_that_were_not_queried_are_not_reported_as_failed() {
-    let world = World::with(|world| {
-        world.topology = Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "not asked");
-        world.gap(Resource::Probes, "not asked (--no-probe)");
+    let cluster = TestCluster::with(|cluster| {
+        cluster.topology = Topology::unknown(["db-0".into(), "db-1".into(), "db-2".into()], "not asked");
+        cluster.gap(Resource::Probes, "not asked (--no-probe)");
     });
-    assert!(!world.has_finding(Code::ProbeFailed));
-    assert_eq!(world.finding(Code::NotRead).message, "roles unknown (not asked (--no-probe))");
-    assert!(!World::with(World::without_roles).has_finding(Code::ProbeFailed));
+    assert!(!cluster.has_finding(Code::ProbeFailed));
+    assert_eq!(cluster.finding(Code::NotRead).message, "roles unknown (not asked (--no-probe))");
+    assert!(!TestCluster::with(TestCluster::without_roles).has_finding(Code::ProbeFailed));
 }
 
 #[test]
 fn the_output_of_an_earlier_pod_is_ignored() {
-    let world = World::with(|world| {
+    let cluster = TestCluster::with(|cluster| {
         let mut old = failed("db-0", "no answer within 5s");
         old.pod_uid = "uid-before".into();
-        world.snapshot.probes = vec![old];
+        cluster.snapshot.probes = vec![old];
     });
-    assert!(!world.has_finding(Code::ProbeFailed));
+    assert!(!cluster.has_finding(Code::ProbeFailed));
 }
 
 #[test]
 fn findings_of_the_engine_are_included() {
-    let world = World::with(|world| {
-        world.topology.findings = vec![Finding {
+    let cluster = TestCluster::with(|cluster| {
+        cluster.topology.findings = vec![Finding {
             severity: Severity::Warning,
             code: Code::FailoverPaused,
             subject: "statefulset/db".to_owned(),
@@ -293,6 +297,6 @@ fn findings_of_the_engine_are_included() {
             next: None,
         }];
     });
-    assert_eq!(world.finding(Code::FailoverPaused).message, "statefulset/db is paused");
-    assert!(!World::healthy().has_finding(Code::FailoverPaused));
+    assert_eq!(cluster.finding(Code::FailoverPaused).message, "statefulset/db is paused");
+    assert!(!TestCluster::healthy().has_finding(Code::FailoverPaused));
 }

@@ -5,115 +5,119 @@ use crate::model::{
 
 type Case = (&'static str, Change, [&'static str; 3]);
 
-fn no_lag(world: &mut World, ordinal: usize) {
-    world.member(ordinal).lag = Some(Lag { bytes: Known::unknown("not said"), delay_ms: Known::unknown("not said") });
+fn no_lag(cluster: &mut TestCluster, ordinal: usize) {
+    cluster.member(ordinal).lag = Some(Lag { bytes: Known::unknown("not said"), delay_ms: Known::unknown("not said") });
 }
 
-fn sync(world: &mut World, wanted: u32, states: [SyncState; 2]) {
+fn sync(cluster: &mut TestCluster, wanted: u32, states: [SyncState; 2]) {
     let setting = "a test".to_owned();
-    world.topology.sync = Some(SyncRule { setting, wanted, confirming: Known::Value(wanted) });
-    world.member(1).sync = Some(states[0]);
-    world.member(2).sync = Some(states[1]);
+    cluster.topology.sync = Some(SyncRule { setting, wanted, confirming: Known::Value(wanted) });
+    cluster.member(1).sync = Some(states[0]);
+    cluster.member(2).sync = Some(states[1]);
 }
 
 const BLOCKERS: &[Case] = &[
     ("healthy", |_| {}, ["no primary", "yes", "yes"]),
     (
         "a replica lags: then the other one is needed",
-        |world| *world.member(2) = mk_replica("db-2", 18 << 20),
+        |cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20),
         ["no primary", "no lag", "yes"],
     ),
-    ("a replica is down", |world| world.not_ready(2), ["no primary", "no lastCopy", "no alreadyDown"]),
+    ("a replica is down", |cluster| cluster.not_ready(2), ["no primary", "no lastCopy", "no alreadyDown"]),
     (
         "a lower ordinal is down under OrderedReady",
-        |world| world.not_ready(1),
+        |cluster| cluster.not_ready(1),
         ["no primary", "no alreadyDown", "no lowerOrdinals lastCopy"],
     ),
     (
         "a lower ordinal is down under Parallel",
-        |world| {
-            world.set().pod_management = PodManagement::Parallel;
-            world.not_ready(1);
+        |cluster| {
+            cluster.set().pod_management = PodManagement::Parallel;
+            cluster.not_ready(1);
         },
         ["no primary", "no alreadyDown", "no lastCopy"],
     ),
     (
         "a replica is disconnected",
-        |world| world.member(2).receiving = Some(Known::Value(false)),
+        |cluster| cluster.member(2).receiving = Some(Known::Value(false)),
         ["no primary", "no lastCopy", "yes"],
     ),
-    ("the lag of a needed copy is unknown", |world| no_lag(world, 2), ["no primary", "unknown lag", "yes"]),
+    ("the lag of a needed copy is unknown", |cluster| no_lag(cluster, 2), ["no primary", "unknown lag", "yes"]),
     (
         "the role of a possible copy is unknown",
-        |world| *world.member(2) = Member::unknown("db-2".into(), "no answer within 5s"),
+        |cluster| *cluster.member(2) = Member::unknown("db-2".into(), "no answer within 5s"),
         ["no primary", "unknown lag", "unknown roleUnknown"],
     ),
     (
         "the primary is down",
-        |world| world.not_ready(0),
+        |cluster| cluster.not_ready(0),
         ["no primary alreadyDown", "no lowerOrdinals noPrimary", "no lowerOrdinals noPrimary"],
     ),
     (
         "there is no primary",
-        |world| *world.member(0) = mk_replica("db-0", 0),
+        |cluster| *cluster.member(0) = mk_replica("db-0", 0),
         ["no noPrimary", "no noPrimary", "no noPrimary"],
     ),
     (
         "a running member did not report its role",
-        |world| *world.member(0) = Member::unknown("db-0".into(), "no answer within 5s"),
+        |cluster| *cluster.member(0) = Member::unknown("db-0".into(), "no answer within 5s"),
         ["unknown noPrimary roleUnknown", "unknown noPrimary", "unknown noPrimary"],
     ),
     (
         "a terminating member did not report its role",
-        |world| {
-            world.pod(0).meta.deleting = ago(10);
-            *world.member(0) = Member::unknown("db-0".into(), "no answer within 5s");
+        |cluster| {
+            cluster.pod(0).meta.deleting = ago(10);
+            *cluster.member(0) = Member::unknown("db-0".into(), "no answer within 5s");
         },
         ["no alreadyDown", "no lowerOrdinals noPrimary", "no lowerOrdinals noPrimary"],
     ),
-    ("two primaries", |world| *world.member(1) = mk_primary("db-1"), ["no primary", "no primary", "no twoPrimaries"]),
+    (
+        "two primaries",
+        |cluster| *cluster.member(1) = mk_primary("db-1"),
+        ["no primary", "no primary", "no twoPrimaries"],
+    ),
     (
         "a standby cluster",
-        |world| world.member(0).role = Known::Value(Role::StandbyLeader),
+        |cluster| cluster.member(0).role = Known::Value(Role::StandbyLeader),
         ["no primary", "yes", "yes"],
     ),
     (
         "a PDB allows no eviction",
-        |world| world.snapshot.pdbs = vec![mk_pdb("db", 0)],
-        ["no primary budget", "no budget", "no budget"],
+        |cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)],
+        ["no primary pdb", "no pdb", "no pdb"],
     ),
-    ("two PDBs", |world| world.snapshot.pdbs.push(mk_pdb("other", 1)), ["no primary budget", "no budget", "no budget"]),
+    ("two PDBs", |cluster| cluster.snapshot.pdbs.push(mk_pdb("other", 1)), ["no primary pdb", "no pdb", "no pdb"]),
     (
         "PDBs are forbidden",
-        |world| world.gap(Resource::Budgets, "forbidden"),
-        ["no primary", "unknown budget", "unknown budget"],
+        |cluster| cluster.gap(Resource::Pdbs, "forbidden"),
+        ["no primary", "unknown pdb", "unknown pdb"],
     ),
     (
         "a PDB without status",
-        |world| world.snapshot.pdbs[0].observed = false,
-        ["no primary", "unknown budget", "unknown budget"],
+        |cluster| cluster.snapshot.pdbs[0].observed = false,
+        ["no primary", "unknown pdb", "unknown pdb"],
     ),
     (
         "the only synchronous standby",
-        |world| sync(world, 1, [SyncState::Sync, SyncState::Async]),
+        |cluster| sync(cluster, 1, [SyncState::Sync, SyncState::Async]),
         ["no primary", "no syncStandby", "yes"],
     ),
     (
         "another standby would confirm instead",
-        |world| sync(world, 1, [SyncState::Sync, SyncState::Potential]),
+        |cluster| sync(cluster, 1, [SyncState::Sync, SyncState::Potential]),
         ["no primary", "yes", "yes"],
     ),
     (
         "a quorum that needs both",
-        |world| sync(world, 2, [SyncState::Quorum, SyncState::Quorum]),
+        |cluster| sync(cluster, 2, [SyncState::Quorum, SyncState::Quorum]),
         ["no primary", "no syncStandby", "no syncStandby"],
     ),
-    ("another timeline", |world| world.member(2).timeline = Some(9), ["no primary", "no lastCopy", "no diverged"]),
-    ("a volume on a cordoned node", |world| world.node(1).unschedulable = true, ["no primary", "no node", "yes"]),
-    ("a terminating PVC", |world| world.claim(1).meta.deleting = ago(10), ["no primary", "no claim", "yes"]),
+    ("another timeline", |cluster| cluster.member(2).timeline = Some(9), ["no primary", "no lastCopy", "no diverged"]),
+    ("a volume on a cordoned node", |cluster| cluster.node(1).unschedulable = true, ["no primary", "no node", "yes"]),
+    ("a terminating PVC", |cluster| cluster.claim(1).meta.deleting = ago(10), ["no primary", "no claim", "yes"]),
     (
         "the StatefulSet is being deleted",
-        |world| world.set().meta.deleting = ago(10),
+        |cluster| cluster.set().meta.deleting = ago(10),
         ["no primary deleting", "no deleting", "no deleting"],
     ),
 ];
@@ -121,20 +125,20 @@ const BLOCKERS: &[Case] = &[
 #[test]
 fn all_reasons_against_stopping_an_ordinal_are_listed() {
     for (case, change, expected) in BLOCKERS {
-        let world = World::with(change);
-        let answers = [world.safe(0), world.safe(1), world.safe(2)];
+        let cluster = TestCluster::with(change);
+        let answers = [cluster.safe(0), cluster.safe(1), cluster.safe(2)];
         assert_eq!(&answers.each_ref().map(String::as_str), expected, "{case}");
     }
 }
 
 const WITHOUT_ROLES: &[Case] = &[
     ("no roles", |_| {}, ["unknown roleUnknown", "unknown roleUnknown", "unknown roleUnknown"]),
-    ("no quorum would remain", |world| world.not_ready(2), ["no quorum", "no quorum", "no alreadyDown"]),
+    ("no quorum would remain", |cluster| cluster.not_ready(2), ["no quorum", "no quorum", "no alreadyDown"]),
     (
         "one member is ready",
-        |world| {
-            world.not_ready(1);
-            world.not_ready(2);
+        |cluster| {
+            cluster.not_ready(1);
+            cluster.not_ready(2);
         },
         ["no lastCopy", "no alreadyDown", "no alreadyDown"],
     ),
@@ -143,83 +147,86 @@ const WITHOUT_ROLES: &[Case] = &[
 #[test]
 fn without_roles_no_pod_is_safe_to_stop() {
     for (case, change, expected) in WITHOUT_ROLES {
-        let world = World::with(|world| {
-            world.without_roles();
-            change(world);
+        let cluster = TestCluster::with(|cluster| {
+            cluster.without_roles();
+            change(cluster);
         });
-        let answers = [world.safe(0), world.safe(1), world.safe(2)];
+        let answers = [cluster.safe(0), cluster.safe(1), cluster.safe(2)];
         assert_eq!(&answers.each_ref().map(String::as_str), expected, "{case}");
     }
 }
 
 #[test]
 fn a_role_from_a_label_does_not_prove_an_up_to_date_replica() {
-    let world = World::with(|world| {
-        for member in &mut world.topology.members {
+    let cluster = TestCluster::with(|cluster| {
+        for member in &mut cluster.topology.members {
             (member.receiving, member.lag, member.sync) = (None, None, None);
         }
     });
-    assert_eq!(world.safe(1), "unknown lag");
+    assert_eq!(cluster.safe(1), "unknown lag");
 }
 
 #[test]
 fn the_only_member_is_never_safe() {
-    let world = World::with(|world| {
-        world.set().replicas = 1;
-        world.snapshot.pods.truncate(1);
-        world.topology.members.truncate(1);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.set().replicas = 1;
+        cluster.snapshot.pods.truncate(1);
+        cluster.topology.members.truncate(1);
     });
-    assert_eq!(world.safe(0), "no primary lastCopy");
-    assert_eq!(world.report().head.verdict, "no pod is safe to stop");
+    assert_eq!(cluster.safe(0), "no primary lastCopy");
+    assert_eq!(cluster.report().head.verdict, "no pod is safe to stop");
 }
 
 #[test]
 fn a_pod_that_would_restart_with_a_broken_revision_is_not_safe_to_stop() {
-    let world = World::with(|world| {
-        world.set().update = UpdateStrategy::default();
-        world.set().status.update_revision = "rev-2".to_owned();
-        world.pod(2).meta.labels.insert(crate::model::REVISION_LABEL.to_owned(), "rev-2".to_owned());
-        world.not_ready(2);
+    let cluster = TestCluster::with(|cluster| {
+        cluster.set().update = UpdateStrategy::default();
+        cluster.set().status.update_revision = "rev-2".to_owned();
+        cluster.pod(2).meta.labels.insert(crate::model::REVISION_LABEL.to_owned(), "rev-2".to_owned());
+        cluster.not_ready(2);
     });
-    assert_eq!(world.safe(1), "no rollout lastCopy");
+    assert_eq!(cluster.safe(1), "no rollout lastCopy");
 }
 
 #[test]
 fn a_pod_whose_data_is_not_on_a_pvc_is_not_safe_to_stop() {
-    let world = World::with(|world| {
-        world.set().claim_templates.clear();
-        for pod in &mut world.snapshot.pods {
+    let cluster = TestCluster::with(|cluster| {
+        cluster.set().claim_templates.clear();
+        for pod in &mut cluster.snapshot.pods {
             pod.claims.clear();
         }
     });
-    assert_eq!(world.safe(1), "no noClaim");
+    assert_eq!(cluster.safe(1), "no noClaim");
 }
 
 #[test]
 fn unreadable_pods_are_unknown() {
-    let world = World::with(|world| {
-        world.snapshot.pods.clear();
-        world.topology.members.clear();
-        world.gap(Resource::Pods, "not in the file");
+    let cluster = TestCluster::with(|cluster| {
+        cluster.snapshot.pods.clear();
+        cluster.topology.members.clear();
+        cluster.gap(Resource::Pods, "not in the file");
     });
-    assert_eq!(world.safe(0), "unknown notRead");
+    assert_eq!(cluster.safe(0), "unknown notRead");
 }
 
 #[test]
 fn the_verdict_lists_the_pods_that_are_safe_to_stop() {
     let cases: [(Change, &str); 7] = [
         (|_| {}, "safe to stop: db-1 or db-2, one at a time"),
-        (|world| *world.member(2) = mk_replica("db-2", 18 << 20), "safe to stop: db-2"),
-        (|world| world.snapshot.pdbs = vec![mk_pdb("db", 0)], "no pod is safe to stop"),
-        (World::without_roles, "unknown which pods are safe to stop: cluster role unknown (no engine recognised)"),
-        (|world| *world.member(0) = mk_replica("db-0", 0), "NO PRIMARY; no pod is safe to stop"),
+        (|cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20), "safe to stop: db-2"),
+        (|cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)], "no pod is safe to stop"),
         (
-            |world| *world.member(0) = Member::unknown("db-0".into(), "no answer"),
+            TestCluster::without_roles,
+            "unknown which pods are safe to stop: cluster role unknown (no engine recognised)",
+        ),
+        (|cluster| *cluster.member(0) = mk_replica("db-0", 0), "NO PRIMARY; no pod is safe to stop"),
+        (
+            |cluster| *cluster.member(0) = Member::unknown("db-0".into(), "no answer"),
             "NO KNOWN PRIMARY; unknown which pods are safe to stop: it is unknown which member is the primary",
         ),
-        (|world| world.set().when_scaled = ClaimPolicy::Delete, "safe to stop: db-1 or db-2, one at a time"),
+        (|cluster| cluster.set().when_scaled = ClaimPolicy::Delete, "safe to stop: db-1 or db-2, one at a time"),
     ];
     for (change, words) in cases {
-        assert_eq!(World::with(change).report().head.verdict, words);
+        assert_eq!(TestCluster::with(change).report().head.verdict, words);
     }
 }

@@ -19,70 +19,72 @@ fn usage(used_percent: u64, used_inodes_percent: u64, capacity: u64) -> VolumeUs
 
 #[test]
 fn a_missing_pv_of_a_bound_pvc_is_reported() {
-    let world = World::with(|world| drop(world.snapshot.volumes.remove(1)));
-    assert_eq!(world.finding(Code::VolumeMissing).message, "pv/pv-1 (data-db-1) does not exist");
+    let cluster = TestCluster::with(|cluster| drop(cluster.snapshot.volumes.remove(1)));
+    assert_eq!(cluster.finding(Code::VolumeMissing).message, "pv/pv-1 (data-db-1) does not exist");
 }
 
 #[test]
 fn unreadable_pvs_are_not_reported_as_missing() {
-    let world = World::with(|world| {
-        world.snapshot.volumes.clear();
-        world.gap(Resource::Volumes, "forbidden: list persistentvolumes");
+    let cluster = TestCluster::with(|cluster| {
+        cluster.snapshot.volumes.clear();
+        cluster.gap(Resource::Volumes, "forbidden: list persistentvolumes");
     });
-    assert!(!world.has_finding(Code::VolumeMissing));
-    assert_eq!(world.finding(Code::NotRead).message, "PVs unknown (forbidden: list persistentvolumes)");
+    assert!(!cluster.has_finding(Code::VolumeMissing));
+    assert_eq!(cluster.finding(Code::NotRead).message, "PVs unknown (forbidden: list persistentvolumes)");
 }
 
 #[test]
 fn a_released_pv_of_an_earlier_pvc_may_have_the_data() {
-    let world = World::with(|world| {
-        world.claim(1).phase = "Pending".to_owned();
-        world.claim(1).volume = None;
-        world.volume(1).phase = "Released".to_owned();
-        world.volume(1).claim.as_mut().unwrap().uid = "uid-before".into();
+    let cluster = TestCluster::with(|cluster| {
+        cluster.claim(1).phase = "Pending".to_owned();
+        cluster.claim(1).volume = None;
+        cluster.volume(1).phase = "Released".to_owned();
+        cluster.volume(1).claim.as_mut().unwrap().uid = "uid-before".into();
     });
-    let finding = world.finding(Code::VolumeReleased);
+    let finding = cluster.finding(Code::VolumeReleased);
     assert_eq!((finding.severity, finding.why.as_str()), (Severity::Warning, "it may have the data of this ordinal"));
     let kept = |replicas| {
-        let world = World::with(|world| {
+        let cluster = TestCluster::with(|cluster| {
             let mut old = mk_volume("pv-old", "data-db-0", "node-2");
             old.phase = "Released".to_owned();
-            world.snapshot.volumes.push(old);
-            world.set().replicas = replicas;
+            cluster.snapshot.volumes.push(old);
+            cluster.set().replicas = replicas;
         });
-        world.finding(Code::VolumeReleased).severity
+        cluster.finding(Code::VolumeReleased).severity
     };
     assert_eq!((kept(3), kept(1)), (Severity::Note, Severity::Warning));
 }
 
 #[test]
 fn a_released_pv_of_another_pvc_is_not_reported() {
-    let world = World::with(|world| {
+    let cluster = TestCluster::with(|cluster| {
         let mut other = mk_volume("pv-x", "data-other-1", "node-2");
         other.phase = "Released".to_owned();
-        world.snapshot.volumes.push(other);
+        cluster.snapshot.volumes.push(other);
     });
-    assert!(!world.has_finding(Code::VolumeReleased));
+    assert!(!cluster.has_finding(Code::VolumeReleased));
 }
 
 #[test]
 fn a_failed_pv_shows_its_message() {
-    let world = World::with(|world| {
-        world.volume(0).phase = "Failed".to_owned();
-        world.volume(0).message = "could not be recycled.".to_owned();
+    let cluster = TestCluster::with(|cluster| {
+        cluster.volume(0).phase = "Failed".to_owned();
+        cluster.volume(0).message = "could not be recycled.".to_owned();
     });
-    assert_eq!(world.finding(Code::VolumeFailed).message, "pv/pv-0 (data-db-0) has failed: could not be recycled");
-    assert!(!World::with(|world| world.volume(0).phase = "Available".to_owned()).has_finding(Code::VolumeFailed));
+    assert_eq!(cluster.finding(Code::VolumeFailed).message, "pv/pv-0 (data-db-0) has failed: could not be recycled");
+    assert!(
+        !TestCluster::with(|cluster| cluster.volume(0).phase = "Available".to_owned()).has_finding(Code::VolumeFailed)
+    );
 }
 
 #[test]
 fn a_pv_that_belongs_to_another_or_an_earlier_pvc_is_reported() {
-    let world = World::with(|world| world.volume(0).claim.as_mut().unwrap().uid = "uid-before".into());
+    let cluster = TestCluster::with(|cluster| cluster.volume(0).claim.as_mut().unwrap().uid = "uid-before".into());
     assert_eq!(
-        world.finding(Code::VolumeOfAnotherClaim).message,
+        cluster.finding(Code::VolumeOfAnotherClaim).message,
         "pv/pv-0 (data-db-0) belongs to an earlier PVC of the same name"
     );
-    let renamed = World::with(|world| world.volume(0).claim.as_mut().unwrap().name = "other".into());
+    let renamed = TestCluster::with(|cluster| cluster.volume(0).claim.as_mut().unwrap().name = "other".into());
     assert_eq!(
         renamed.finding(Code::VolumeOfAnotherClaim).message,
         "pv/pv-0 (data-db-0) belongs to pvc/other in namespace shop"
@@ -91,8 +93,8 @@ fn a_pv_that_belongs_to_another_or_an_earlier_pvc_is_reported() {
 
 #[test]
 fn a_reference_without_uid_is_only_a_reservation() {
-    let world = World::with(|world| world.volume(0).claim.as_mut().unwrap().uid = "".into());
-    assert!(!world.has_finding(Code::VolumeOfAnotherClaim));
+    let cluster = TestCluster::with(|cluster| cluster.volume(0).claim.as_mut().unwrap().uid = "".into());
+    assert!(!cluster.has_finding(Code::VolumeOfAnotherClaim));
 }
 
 #[test]
@@ -104,11 +106,11 @@ fn a_volume_is_reported_from_85_percent_of_its_bytes_or_inodes() {
         (10, 90, Some((Severity::Warning, "pvc/data-db-1 is nearly out of inodes (90% used; 10% of its bytes used)"))),
     ];
     for (bytes, inodes, expected) in cases {
-        let world = World::with(|world| world.snapshot.usage = vec![usage(bytes, inodes, 20 * GIB)]);
+        let cluster = TestCluster::with(|cluster| cluster.snapshot.usage = vec![usage(bytes, inodes, 20 * GIB)]);
         match expected {
-            None => assert!(!world.has_finding(Code::VolumeFull), "{bytes} {inodes}"),
+            None => assert!(!cluster.has_finding(Code::VolumeFull), "{bytes} {inodes}"),
             Some((severity, message)) => {
-                let finding = world.finding(Code::VolumeFull);
+                let finding = cluster.finding(Code::VolumeFull);
                 assert_eq!((finding.severity, finding.message.as_str()), (severity, message));
             }
         }
@@ -117,113 +119,113 @@ fn a_volume_is_reported_from_85_percent_of_its_bytes_or_inodes() {
 
 #[test]
 fn for_a_directory_on_a_node_the_nodes_disk_counts() {
-    let world = World::with(|world| world.snapshot.usage = vec![usage(90, 0, 400 * GIB)]);
+    let cluster = TestCluster::with(|cluster| cluster.snapshot.usage = vec![usage(90, 0, 400 * GIB)]);
     assert_eq!(
-        world.finding(Code::VolumeFull).message,
+        cluster.finding(Code::VolumeFull).message,
         "pvc/data-db-1 is a directory on a disk of node-2 that is 90% full (360Gi of 400Gi)"
     );
 }
 
 #[test]
 fn a_volume_pinned_to_a_missing_node_is_critical() {
-    let world = World::with(|world| drop(world.snapshot.nodes.remove(1)));
-    let finding = world.finding(Code::VolumeNodeGone);
+    let cluster = TestCluster::with(|cluster| drop(cluster.snapshot.nodes.remove(1)));
+    let finding = cluster.finding(Code::VolumeNodeGone);
     assert_eq!(finding.message, "pv/pv-1 (data-db-1) is pinned to node/node-2, which does not exist");
-    let unread = World::with(|world| {
-        world.snapshot.nodes.clear();
-        world.gap(Resource::Nodes, "forbidden: list nodes");
+    let unread = TestCluster::with(|cluster| {
+        cluster.snapshot.nodes.clear();
+        cluster.gap(Resource::Nodes, "forbidden: list nodes");
     });
     assert!(!unread.has_finding(Code::VolumeNodeGone));
 }
 
 #[test]
 fn a_volume_can_be_pinned_by_node_name() {
-    let world = World::with(|world| {
-        let term = &mut world.volume(1).node_terms[0];
+    let cluster = TestCluster::with(|cluster| {
+        let term = &mut cluster.volume(1).node_terms[0];
         term.labels.clear();
         term.fields = vec![requirement("metadata.name", &["node-2"])];
-        world.node(1).unschedulable = true;
+        cluster.node(1).unschedulable = true;
     });
     assert_eq!(
-        world.finding(Code::VolumeNodeCordoned).message,
+        cluster.finding(Code::VolumeNodeCordoned).message,
         "pv/pv-1 (data-db-1) is pinned to node-2, which is cordoned"
     );
 }
 
 #[test]
 fn volumes_of_a_failed_node_show_since_when() {
-    let world = World::with(|world| world.node_down(1));
-    let finding = world.finding(Code::VolumeNodeNotReady);
+    let cluster = TestCluster::with(|cluster| cluster.node_down(1));
+    let finding = cluster.finding(Code::VolumeNodeNotReady);
     assert_eq!(finding.message, "pv/pv-1 (data-db-1) is pinned to node-2, which has been NotReady for 10m");
     assert_eq!(finding.next.as_deref(), Some("kubectl describe node node-2"));
 }
 
 #[test]
 fn a_zonal_volume_is_usable_if_another_node_of_the_zone_is_ready() {
-    let world = World::with(|world| {
-        world.volume(1).node_terms[0].labels = vec![requirement(ZONE_LABEL, &["b"])];
-        world.node_down(1);
-        world.snapshot.nodes.push(mk_node("node-4", "b"));
+    let cluster = TestCluster::with(|cluster| {
+        cluster.volume(1).node_terms[0].labels = vec![requirement(ZONE_LABEL, &["b"])];
+        cluster.node_down(1);
+        cluster.snapshot.nodes.push(mk_node("node-4", "b"));
     });
-    assert!(!world.has_finding(Code::VolumeNodeNotReady));
-    assert!(!world.has_finding(Code::VolumeNodeCordoned));
+    assert!(!cluster.has_finding(Code::VolumeNodeNotReady));
+    assert!(!cluster.has_finding(Code::VolumeNodeCordoned));
 }
 
 #[test]
 fn node_affinity_without_values_is_matched_against_every_node() {
     let exists = Requirement { key: "disk".to_owned(), operator: "Exists".to_owned(), values: Vec::new() };
-    let world = World::with(|world| {
-        world.volume(1).node_terms[0].labels = vec![exists.clone()];
+    let cluster = TestCluster::with(|cluster| {
+        cluster.volume(1).node_terms[0].labels = vec![exists.clone()];
     });
-    assert!(world.has_finding(Code::VolumeNodeGone));
-    let labelled = World::with(|world| {
-        world.volume(1).node_terms[0].labels = vec![exists];
-        world.node(0).meta.labels.insert("disk".to_owned(), "ssd".to_owned());
+    assert!(cluster.has_finding(Code::VolumeNodeGone));
+    let labelled = TestCluster::with(|cluster| {
+        cluster.volume(1).node_terms[0].labels = vec![exists];
+        cluster.node(0).meta.labels.insert("disk".to_owned(), "ssd".to_owned());
     });
     assert!(!labelled.has_finding(Code::VolumeNodeGone));
 }
 
 #[test]
 fn all_volumes_in_one_zone_are_reported_only_if_another_zone_has_nodes() {
-    let in_zone_a = |world: &mut World| {
+    let in_zone_a = |cluster: &mut TestCluster| {
         for ordinal in 0..3 {
-            world.volume(ordinal).node_terms[0].labels = vec![requirement(ZONE_LABEL, &["a"])];
+            cluster.volume(ordinal).node_terms[0].labels = vec![requirement(ZONE_LABEL, &["a"])];
         }
     };
     assert_eq!(
-        World::with(in_zone_a).finding(Code::VolumesInOneZone).message,
+        TestCluster::with(in_zone_a).finding(Code::VolumesInOneZone).message,
         "statefulset/db has all volumes in zone a, while zones b and c have nodes, too"
     );
-    let only_zone = World::with(|world| {
-        in_zone_a(world);
-        world.snapshot.nodes.truncate(1);
+    let only_zone = TestCluster::with(|cluster| {
+        in_zone_a(cluster);
+        cluster.snapshot.nodes.truncate(1);
     });
     assert!(!only_zone.has_finding(Code::VolumesInOneZone));
-    assert!(!World::healthy().has_finding(Code::VolumesInOneZone));
+    assert!(!TestCluster::healthy().has_finding(Code::VolumesInOneZone));
 }
 
 #[test]
 fn a_database_without_a_pvc_is_critical() {
-    let homeless = |world: &mut World| {
-        world.set().claim_templates.clear();
-        for pod in &mut world.snapshot.pods {
+    let without_home = |cluster: &mut TestCluster| {
+        cluster.set().claim_templates.clear();
+        for pod in &mut cluster.snapshot.pods {
             pod.claims.clear();
         }
     };
-    let finding = World::with(homeless).finding(Code::DataWithoutClaim);
+    let finding = TestCluster::with(without_home).finding(Code::DataWithoutClaim);
     assert_eq!(
         (finding.severity, finding.message.as_str()),
         (Severity::Critical, "statefulset/db stores the data of container postgres (postgres) outside of PVCs")
     );
-    let cache = World::with(|world| {
-        homeless(world);
-        world.set().template.containers[0].image = "docker.io/library/redis:7".to_owned();
+    let cache = TestCluster::with(|cluster| {
+        without_home(cluster);
+        cluster.set().template.containers[0].image = "docker.io/library/redis:7".to_owned();
     });
     assert_eq!(cache.finding(Code::DataWithoutClaim).severity, Severity::Warning);
-    let node_directory = World::with(|world| {
-        homeless(world);
+    let node_directory = TestCluster::with(|cluster| {
+        without_home(cluster);
         let volume = EphemeralVolume { name: "data".to_owned(), kind: EphemeralKind::HostPath };
-        world.set().template.ephemeral_volumes = vec![volume];
+        cluster.set().template.ephemeral_volumes = vec![volume];
     });
     assert_eq!(
         node_directory.finding(Code::DataWithoutClaim).message,
@@ -233,58 +235,59 @@ fn a_database_without_a_pvc_is_critical() {
 
 #[test]
 fn a_pvc_that_only_a_sidecar_mounts_does_not_count() {
-    let world = World::with(|world| {
-        world.set().template.containers[0].mounts = vec![("scratch".to_owned(), "/var/lib/postgresql/data".to_owned())];
+    let cluster = TestCluster::with(|cluster| {
+        cluster.set().template.containers[0].mounts =
+            vec![("scratch".to_owned(), "/var/lib/postgresql/data".to_owned())];
     });
-    assert!(world.has_finding(Code::DataWithoutClaim));
+    assert!(cluster.has_finding(Code::DataWithoutClaim));
 }
 
 #[test]
 fn stateless_images_and_pvcs_of_the_pod_template_are_not_reported() {
-    let stateless = World::with(|world| {
-        world.engine = "generic";
-        world.set().claim_templates.clear();
-        world.set().template.containers[0].image = "nginx".to_owned();
-        for pod in &mut world.snapshot.pods {
+    let stateless = TestCluster::with(|cluster| {
+        cluster.engine = "generic";
+        cluster.set().claim_templates.clear();
+        cluster.set().template.containers[0].image = "nginx".to_owned();
+        for pod in &mut cluster.snapshot.pods {
             pod.claims.clear();
         }
     });
     assert!(!stateless.has_finding(Code::DataWithoutClaim));
-    let named = World::with(|world| world.set().claim_templates.clear());
+    let named = TestCluster::with(|cluster| cluster.set().claim_templates.clear());
     assert!(!named.has_finding(Code::DataWithoutClaim));
     assert_eq!(named.row(1).claims[0].name.as_str(), "data-db-1");
 }
 
 #[test]
 fn a_node_that_an_interrupted_migration_blocks_is_reported_with_its_run() {
-    let world = World::with(|world| {
+    let cluster = TestCluster::with(|cluster| {
         let key = format!("{RELOCATION_TAINT}20261121-093015-001");
-        world.node(2).taints = vec![Taint { key, effect: "NoSchedule".to_owned(), ..Taint::default() }];
+        cluster.node(2).taints = vec![Taint { key, effect: "NoSchedule".to_owned(), ..Taint::default() }];
     });
-    let finding = world.finding(Code::VolumeNodeHeld);
+    let finding = cluster.finding(Code::VolumeNodeTainted);
     assert!(
         finding.message.contains("node-3, which is blocked by migrate run 20261121-093015-001"),
         "{}",
         finding.message
     );
-    let other = World::with(|world| {
-        world.node(2).taints =
+    let other = TestCluster::with(|cluster| {
+        cluster.node(2).taints =
             vec![Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() }];
     });
-    assert!(!other.has_finding(Code::VolumeNodeHeld));
+    assert!(!other.has_finding(Code::VolumeNodeTainted));
 }
 
 #[test]
 fn a_volume_retained_by_a_migration_is_only_a_note() {
-    let world = World::with(|world| {
+    let cluster = TestCluster::with(|cluster| {
         let mut volume = mk_volume("pv-old", "data-db-2", "node-1");
         volume.phase = "Released".to_owned();
         volume.meta.labels = labels(&[(RETAINED_LABEL, "shop.db-2")]);
-        world.snapshot.volumes.push(volume);
+        cluster.snapshot.volumes.push(volume);
     });
-    let finding = world.finding(Code::VolumeRetained);
+    let finding = cluster.finding(Code::VolumeRetained);
     assert_eq!(finding.severity, Severity::Note);
     assert_eq!(finding.next.as_deref(), Some("kubectl stateful migrate db-2 --finish -n shop"));
-    assert!(!world.has_finding(Code::VolumeReleased));
-    assert!(!World::healthy().has_finding(Code::VolumeRetained));
+    assert!(!cluster.has_finding(Code::VolumeReleased));
+    assert!(!TestCluster::healthy().has_finding(Code::VolumeRetained));
 }

@@ -6,7 +6,7 @@ mod policies;
 mod retained;
 mod volumes;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 pub(crate) use copy::{CopyError, VolumeCopy};
 use pods::{Side, manifest};
@@ -187,24 +187,9 @@ impl Cluster {
 
     /// Adds or removes the taint that keeps the member off its old node.
     async fn set_relocation_taint(&self, context: &RelocationContext<'_>, add: bool) -> Result<(), ClusterError> {
-        let node = &context.relocation.source.node;
-        let address = Address::cluster_scoped("nodes", Some(&node.name));
-        let found = self.read_pinned(&address, node).await?;
-        let taints = found.pointer("/spec/taints").and_then(Value::as_array).cloned().unwrap_or_default();
         let key = format!("{RELOCATION_TAINT}{}", context.run);
-        let is_ours = |taint: &Value| taint["key"] == key;
-        if taints.iter().any(is_ours) == add {
-            return Ok(());
-        }
-        let mut desired: Vec<Value> = taints.into_iter().filter(|taint| !is_ours(taint)).collect();
-        if add {
-            desired.push(json!({"key": key, "effect": "NoSchedule"}));
-        }
-        let patch = json!({
-            "metadata": {"resourceVersion": found.pointer("/metadata/resourceVersion")},
-            "spec": {"taints": desired},
-        });
-        self.patch_object(&address, &patch).await.map(|_| ())
+        self.set_taint(&context.relocation.source.node, (&key, context.workload.uid.as_str()), add, RequestMode::Apply)
+            .await
     }
 
     /// Lets the member run on its old node again. If another user has cordoned it, it is uncordoned until the member is scheduled.

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use super::Change;
-use crate::commands::journal_args::{resume_hint, undo_hint};
+use crate::commands::journal_args::{resume_hint, with_recovery_hints};
 use crate::execute::StopReason;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
@@ -45,13 +45,13 @@ impl Change<'_> {
         }
         let line = event::line(event, plan);
         match event {
-            Event::Done { .. } | Event::TriesAgain { .. } => progress.suspend(|| self.context.ui.status(&line)),
-            Event::Begins { .. } if self.context.ui.shows_progress() => progress.set(&line),
-            Event::Waits { progress: measured, .. } if self.context.ui.shows_progress() => {
+            Event::Done { .. } | Event::Retrying { .. } => progress.suspend(|| self.context.ui.status(&line)),
+            Event::Started { .. } if self.context.ui.shows_progress() => progress.set(&line),
+            Event::Waiting { progress: measured, .. } if self.context.ui.shows_progress() => {
                 progress.set_with(&line, *measured);
             }
-            Event::Begins { .. } => self.context.ui.status(&line),
-            Event::Waits { why, progress: measured, .. } => {
+            Event::Started { .. } => self.context.ui.status(&line),
+            Event::Waiting { why, progress: measured, .. } => {
                 // Without the measured progress after the colon, which changes all the time.
                 let reason = if measured.is_some() { why.split(':').next().unwrap_or_default() } else { why };
                 if last_reported.replace(reason.to_owned()) != reason {
@@ -118,25 +118,9 @@ impl Change<'_> {
     }
 
     pub(super) fn stop_failure(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Failure {
-        let workload = &journals.workload;
-        let steps = run.plan.steps.len();
-        let at = |step: usize, why: &dyn std::fmt::Display| {
-            (FailureKind::Stopped, format!("stopped at step {} of {steps}: {why}", (step + 1).min(steps)))
-        };
-        let (kind, message) = match stop {
-            StopReason::Interrupted { step, wait_reason } => {
-                let wait_reason = if wait_reason.is_empty() { String::new() } else { format!(", while {wait_reason}") };
-                (FailureKind::Interrupted, format!("interrupted at step {} of {steps}{wait_reason}", step + 1))
-            }
-            StopReason::Failed { step, why } | StopReason::Pending { step, why } => at(*step, why),
-            StopReason::Journal { step, why } => at(*step, why),
-        };
+        let (kind, message) = describe_stop(stop, run);
         self.context.ui.print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
-        let failure = Failure::new(kind, message).hint(resume_hint(workload, journals.location));
-        match run.irreversible_reason() {
-            None => failure.hint(undo_hint(workload, journals.location)),
-            Some(_) => failure,
-        }
+        with_recovery_hints(Failure::new(kind, message), Some(run), &journals.workload, journals.location)
     }
 
     /// Converts a refusal: its headline and its reasons become the message of the error.
@@ -145,6 +129,21 @@ impl Change<'_> {
         let reasons = refusal::refusal(refused, &screen);
         let message = format!("refused, nothing was changed: {}\n{}", refused.operation, reasons.trim_end());
         Failure::new(FailureKind::Refused, message)
+    }
+}
+
+pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, String) {
+    let steps = run.plan.steps.len();
+    let at = |step: usize, why: &dyn std::fmt::Display| {
+        (FailureKind::Stopped, format!("stopped at step {} of {steps}: {why}", (step + 1).min(steps)))
+    };
+    match stop {
+        StopReason::Interrupted { step, wait_reason } => {
+            let wait_reason = if wait_reason.is_empty() { String::new() } else { format!(", while {wait_reason}") };
+            (FailureKind::Interrupted, format!("interrupted at step {} of {steps}{wait_reason}", step + 1))
+        }
+        StopReason::Failed { step, why } | StopReason::Pending { step, why } => at(*step, why),
+        StopReason::Journal { step, why } => at(*step, why),
     }
 }
 

@@ -94,8 +94,13 @@ fn objections(
     if others > 0 {
         let measured = format!("{} already being decommissioned", count(others, "other node"));
         found.push(
-            Objection::new("leaving", ObjectionKind::Permanent, measured, "only one node can be removed at a time")
-                .hint("`cockroach node status --decommission` lists them; `cockroach node recommission ID` cancels it"),
+            Objection::new(
+                "removalInProgress",
+                ObjectionKind::Permanent,
+                measured,
+                "only one node can be removed at a time",
+            )
+            .hint("`cockroach node status --decommission` lists them; `cockroach node recommission ID` cancels it"),
         );
     }
     found

@@ -17,7 +17,7 @@ pub(super) fn objection(node: &str, removed: &[&str], view: &ClusterView) -> Opt
         Ok(found) => found,
         Err(why) => {
             let limit = "the remaining nodes must have space below their high disk watermark";
-            Some(Objection::new("watermark", ObjectionKind::Unknown, why, limit).allow("room"))
+            Some(Objection::new("watermark", ObjectionKind::Unknown, why, limit).allow("free-space"))
         }
     }
 }
@@ -51,7 +51,7 @@ fn judge(node: &str, removed: &[&str], view: &ClusterView) -> Result<Option<Obje
         let limit = format!("the remaining nodes must have space below their disk watermarks ({description})");
         Objection::new("watermark", ObjectionKind::Permanent, measured, limit)
             .hint("free disk space on the remaining nodes or expand their volumes first")
-            .allow("room")
+            .allow("free-space")
     }))
 }
 

@@ -61,10 +61,10 @@ pub(super) fn is_serving(server: &Server) -> bool {
 }
 
 fn member(probed: &ProbedPod<'_>, server: &Server) -> Member {
-    let takes_part = server.is_galera() && is_serving(server);
+    let is_member = server.is_galera() && is_serving(server);
     Member {
         name: server.variable("wsrep_node_name").filter(|name| *name != probed.name()).map(one_line),
-        role: Known::Value(if takes_part { Role::Peer } else { Role::Detached }),
+        role: Known::Value(if is_member { Role::Peer } else { Role::Detached }),
         shown_as: state(server).map(one_line),
         position: server.status("wsrep_last_committed").map(one_line),
         sessions: server.count_sessions(),

@@ -26,7 +26,7 @@ mod tests;
 use super::fingerprint::Fingerprint;
 use super::peers::unresponsive_peers;
 use super::removal::no_resync;
-use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest};
+use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, RepairRequest};
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
 use crate::plan::{Check, EngineCheck, Objection, Verdict};
 use probed_pod::ProbedPod;
@@ -103,6 +103,10 @@ impl Engine for Family {
 
     fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
         promotion::promotion(answers, request)
+    }
+
+    fn repair(&self, answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
+        promotion::repair(answers, request)
     }
 
     fn supports_failover(&self) -> bool {

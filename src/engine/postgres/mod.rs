@@ -16,7 +16,7 @@ mod topology;
 mod tests;
 
 use super::removal::no_resync;
-use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest};
+use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, RepairRequest};
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
 use crate::plan::{Check, EngineCheck, Objection, Verdict};
 
@@ -78,6 +78,10 @@ impl Engine for Postgres {
 
     fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
         promotion::promotion(answers, request)
+    }
+
+    fn repair(&self, answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
+        promotion::repair(answers, request)
     }
 
     fn supports_failover(&self) -> bool {

@@ -16,6 +16,10 @@ SELECT jsonb_build_object(
     'receive_lsn', CASE WHEN me.in_recovery THEN pg_last_wal_receive_lsn() END,
     'replay_lsn', CASE WHEN me.in_recovery THEN pg_last_wal_replay_lsn() END,
     'replay_paused', CASE WHEN me.in_recovery THEN pg_is_wal_replay_paused() END,
+    'replay_idle', (SELECT wait_event IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalAll', 'RecoveryWalStream')
+        FROM pg_stat_activity WHERE backend_type = 'startup'),
+    'primary_host', (SELECT substring(' ' || setting FROM '.* host *= *''?([[:alnum:]._:-]+)')
+        FROM pg_settings WHERE name = 'primary_conninfo'),
     'replay_age_ms', CASE WHEN me.in_recovery THEN
         (extract(epoch FROM clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000)::bigint END,
     'wal_receiver', (SELECT to_jsonb(receiver) - 'conninfo' FROM pg_stat_wal_receiver AS receiver),

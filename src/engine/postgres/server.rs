@@ -40,6 +40,10 @@ pub(in crate::engine) struct Server {
     pub(super) replay_lsn: Option<Lsn>,
     /// Whether replay is paused.
     pub(super) replay_paused: Option<bool>,
+    /// Whether replay waits for more WAL.
+    pub(super) replay_idle: Option<bool>,
+    /// The host in `primary_conninfo`.
+    pub(super) primary_host: Option<String>,
     /// Age of the last replayed transaction, in milliseconds by the standby's clock.
     pub(super) replay_age_ms: Option<i64>,
     /// The WAL receiver; `None` if there is none.

@@ -17,7 +17,7 @@ const STATUS: &str = "rabbitmq";
 /// ID of the probe for the queues.
 const QUEUES: &str = "rabbitmq-queues";
 
-const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("probe.sh"));
+const SCRIPT: &str = concat!(include_str!("../sections.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
 /// Creates the probes.
 pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {

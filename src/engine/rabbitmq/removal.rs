@@ -24,7 +24,7 @@ const TIMEOUT: Limit = Limit::seconds(10 * 60);
 /// With fewer replicas a queue does not survive the loss of a node.
 const MIN_SAFE_REPLICAS: usize = 3;
 
-const SCRIPT: &str = include_str!("change.sh");
+const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("change.sh"));
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {

@@ -108,7 +108,7 @@ fn sentinel_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<
             let predicate = format!("has a sentinel that reports {} as the master of {}", one.master.host, one.name);
             let why =
                 format!("the master is {}: clients that use this sentinel connect to the wrong server", master.name());
-            found.push(pod_finding(Severity::Warning, Code::SentinelAstray, probed, &predicate, &why));
+            found.push(pod_finding(Severity::Warning, Code::SentinelWrongMaster, probed, &predicate, &why));
         }
     }
     found.extend(blocked.map(|why| {

@@ -22,7 +22,7 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
-use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest};
+use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, RepairRequest};
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
 use crate::plan::{Check, EngineCheck, Objection, Verdict};
 
@@ -75,6 +75,10 @@ impl Engine for Redis {
 
     fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
         promotion::promotion(answers, request)
+    }
+
+    fn repair(&self, answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
+        promotion::repair(answers, request)
     }
 
     fn shard_primary_of(&self, answers: &ProbeAnswers<'_>, candidate: &PodName) -> Option<PodName> {

@@ -143,12 +143,12 @@ fn only_a_replica_without_unique_data_may_start_empty() {
         let found = resync(scene, set, names, member);
         assert!(found.starts_with(expected), "{expected}, not {found}");
     };
-    assert_refused("healthy", "redis", &REDIS, "redis-0", "refill: redis-0 is the master");
+    assert_refused("healthy", "redis", &REDIS, "redis-0", "resync: redis-0 is the master");
     assert_refused("chained", "redis", &REDIS, "redis-2", "cascade: redis-2 has replicas: redis-1");
-    assert_refused("split", "redis", &REDIS, "redis-1", "refill: several members are masters");
-    assert_refused("healthy", "redis", &REDIS[1..], "redis-2", "refill: no member is known to be the master");
-    assert_refused("healthy", "node", &NODE, "node-2", "refill: the sentinel of node-2");
-    assert_refused("healthy", "shard", &SHARD, "shard-5", "refill: a Redis Cluster node");
+    assert_refused("split", "redis", &REDIS, "redis-1", "resync: several members are masters");
+    assert_refused("healthy", "redis", &REDIS[1..], "redis-2", "resync: no member is known to be the master");
+    assert_refused("healthy", "node", &NODE, "node-2", "resync: the sentinel of node-2");
+    assert_refused("healthy", "shard", &SHARD, "shard-5", "resync: a Redis Cluster node");
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn sentinels_that_cannot_run_a_failover_or_report_another_master_are_found() {
     assert_eq!(findings_of(&topology), []);
     let topology = scene("helpless", &NODE);
     let reported: Vec<_> = topology.findings.iter().map(|finding| (finding.code, finding.subject.as_str())).collect();
-    assert_eq!(reported, [(Code::SentinelAstray, "pod/node-2"), (Code::SentinelQuorum, "statefulset/db")]);
+    assert_eq!(reported, [(Code::SentinelWrongMaster, "pod/node-2"), (Code::SentinelQuorum, "statefulset/db")]);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use proptest::test_runner::{RngSeed, TestRunner};
 use super::scenes::{Scene, scenes};
 use super::*;
 use crate::analyze::report::{Report, Row, Safe};
-use crate::analyze::tests::build::{World, labels, mk_claim, mk_endpoint, mk_node, mk_pod, mk_volume, now};
+use crate::analyze::tests::build::{TestCluster, labels, mk_claim, mk_endpoint, mk_node, mk_pod, mk_volume, now};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyze};
 use crate::model::Snapshot;
 use crate::plan::{Plan, RunId};
@@ -139,13 +139,13 @@ fn build_snapshot(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
     let first = scene.pods[0].meta.name.clone();
     let (set, ordinal) = first.rsplit_once('-').expect("names end in ordinals");
     let ordinal: u32 = ordinal.parse().expect("an ordinal");
-    let mut world = World::healthy();
-    let workload = world.set();
+    let mut cluster = TestCluster::healthy();
+    let workload = cluster.set();
     set.clone_into(&mut workload.meta.name);
     workload.first_ordinal = ordinal;
     workload.replicas = u32::try_from(scene.pods.len()).expect("few");
     let uid = workload.meta.uid.clone();
-    let mut snapshot = world.snapshot;
+    let mut snapshot = cluster.snapshot;
     (snapshot.pods, snapshot.claims, snapshot.volumes, snapshot.nodes, snapshot.endpoints) = Default::default();
     for (at, own) in scene.pods.iter().enumerate() {
         let (name, node) = (&own.meta.name, format!("node-{at}"));

@@ -97,11 +97,11 @@ mod tests {
     fn a_server_is_removable_once_the_others_do_not_list_it() {
         let mut outputs = answers(&["leader", "follower", "follower"]);
         let refusals = removal_refusals(&KEEPER, &pods(), &outputs, "keeper-2");
-        assert_eq!(refusals, ["notTakenOut: the other members still list server 3 (keeper-2.keeper)"]);
+        assert_eq!(refusals, ["stillMember: the other members still list server 3 (keeper-2.keeper)"]);
         outputs =
             crate::engine::tests::replace_in_outputs(&outputs, "server.3=keeper-2.keeper:9234;participant;1\n", "");
         assert_eq!(removal_refusals(&KEEPER, &pods(), &outputs, "keeper-2"), [] as [&str; 0]);
-        let unknown = "notTakenOut: it is unknown whether keeper-2 is still part of its cluster \
+        let unknown = "stillMember: it is unknown whether keeper-2 is still part of its cluster \
             (its configuration lists no servers)";
         assert_eq!(removal_refusals(&KEEPER, &pods(), &answers(&["quorum-lost"]), "keeper-2"), [unknown]);
     }

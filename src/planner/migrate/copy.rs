@@ -148,7 +148,7 @@ fn steps(
     let swapped = steps.len() - 1;
     // If the swap is resumed, the member may already run on its new volumes.
     let target = NodeName(relocation.target.node.name.clone());
-    let but_on = |step: &Step| {
+    let allowed_node = |step: &Step| {
         let swaps = matches!(step.effect, Effect::Relocate { stage: Stage::Swap, .. });
         swaps.then(|| target.clone())
     };
@@ -159,7 +159,7 @@ fn steps(
             Check::NotScheduled {
                 member: relocation.member.clone(),
                 terminating: Some(pod),
-                allowed_node: but_on(step),
+                allowed_node: allowed_node(step),
             },
             Check::Replicas { are: situation.workload.replicas },
         ];

@@ -175,7 +175,7 @@ fn evict(
     undo_note: &str,
 ) -> Step {
     Step {
-        when: When::Always,
+        when: When::UnlessApplied,
         requires: vec![Check::SafeToMove { pod: member.row.pod.clone(), to }],
         effect: Effect::Evict { pod: member.pod.clone() },
         applied_when: AppliedWhen::Observed(Check::PodGone { pod: member.pod.clone() }),

@@ -91,7 +91,7 @@ pub(in crate::planner) fn recheck(
 }
 
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
-    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && !owner.delivers)?;
+    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
     Some(
         Objection::new(
             "owner",
@@ -178,7 +178,7 @@ fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {
         situation.snapshot.pdbs.iter().filter(covers_pods).map(|one| one.meta.name.as_str()).collect();
     (names.len() > 1).then(|| {
         Objection::new(
-            "budget",
+            "pdb",
             ObjectionKind::Permanent,
             format!("{} PDBs cover its pods: {}", names.len(), names.join(", ")),
             "a pod with more than one PDB cannot be evicted",

@@ -45,7 +45,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
         return found;
     }
     found.extend(check_node_off(situation, member.node));
-    if let Some(gap) = situation.snapshot.gap(Resource::Neighbours) {
+    if let Some(gap) = situation.snapshot.gap(Resource::StrandedPods) {
         let measured = format!("the pods on {} are unknown ({})", member.node.meta.name, gap.why);
         let limit = "all pods that the taint deletes must be known";
         found.push(Objection::new("notRead", ObjectionKind::Unknown, measured, limit));

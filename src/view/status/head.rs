@@ -130,7 +130,7 @@ fn describe_network(report: &Report) -> String {
         _ => format!("ordinals {}-{last}", head.first_ordinal),
     };
     let parallel = if head.pod_management == "Parallel" { " (Parallel)" } else { "" };
-    let service = match (head.service.name.as_str(), &head.service.names_answering) {
+    let service = match (head.service.name.as_str(), &head.service.resolved_names) {
         ("", _) => "no governing Service".to_owned(),
         (name, _) if head.replicas == 0 => format!("service/{name}"),
         (name, Known::Value(names)) => format!("service/{name}: {names}/{} names resolve", head.replicas),
@@ -183,7 +183,7 @@ fn rollout(report: &Report) -> String {
 }
 
 fn describe_pdbs(report: &Report) -> String {
-    match &report.head.budgets {
+    match &report.head.pdbs {
         Known::Unknown(why) => format!("PDBs unknown: {why}"),
         Known::Value(pdbs) if pdbs.is_empty() => {
             let reported = report.findings.iter().any(|finding| finding.code == Code::PdbMissing);

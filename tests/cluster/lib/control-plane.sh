@@ -16,7 +16,7 @@ api_start() {
     ip addr add "$HOST/24" dev "$BRIDGE"
     ip link set "$BRIDGE" up
   fi
-  service control-plane/etcd "$BIN/etcd" --data-dir "$STATE/etcd" --unsafe-no-fsync --quota-backend-bytes=8589934592 \
+  service control-plane/etcd "$BIN/etcd" --data-dir "$STATE/etcd" --unsafe-no-fsync --heartbeat-interval=500 --election-timeout=2500 --backend-batch-interval=1s --quota-backend-bytes=8589934592 \
     --listen-client-urls "http://$LOOPBACK:2379" --advertise-client-urls "http://$LOOPBACK:2379" \
     --listen-peer-urls "http://$LOOPBACK:2380" --initial-advertise-peer-urls "http://$LOOPBACK:2380" --initial-cluster "default=http://$LOOPBACK:2380"
   # The limits of requests and the QPS below are for benchmarks with 10,000 pods and more.
@@ -26,7 +26,7 @@ api_start() {
     --service-account-key-file="$pki/sa.pub" --service-account-signing-key-file="$pki/sa.key" --service-account-issuer=https://kubernetes.default.svc \
     --service-cluster-ip-range="$SERVICES" --authorization-mode=Node,RBAC --allow-privileged=true \
     --kubelet-client-certificate="$pki/admin.crt" --kubelet-client-key="$pki/admin.key" --kubelet-preferred-address-types=InternalIP \
-    --max-requests-inflight=4000 --max-mutating-requests-inflight=2000
+    --enable-priority-and-fairness=false --max-requests-inflight=4000 --max-mutating-requests-inflight=2000
   wait_for 180 "the API server to be ready" control-plane/apiserver kubectl get --raw /readyz
 }
 

@@ -53,8 +53,8 @@ pub(crate) fn broken() -> Report {
     report.head.ready = 2;
     report.head.primaries = Known::Value(Vec::new());
     report.head.sessions = Known::unknown("not reported by db-0");
-    report.head.service.names_answering = Known::Value(2);
-    report.head.budgets = Known::Value(vec![pdb(0)]);
+    report.head.service.resolved_names = Known::Value(2);
+    report.head.pdbs = Known::Value(vec![pdb(0)]);
     report.head.verdict = "NO PRIMARY; no pod is safe to stop".into();
     report.rows[0] = Row {
         state: PodState::Terminating,
@@ -74,7 +74,7 @@ pub(crate) fn broken() -> Report {
         report.rows[at].lag =
             Some(Lag { bytes: Known::Value(bytes), delay_ms: Known::unknown("no primary to compare with") });
         report.rows[at].safe =
-            Safe::No(vec![no_primary(), blocker("budget", "pdb/db allows no eviction (2 healthy, 2 required)", None)]);
+            Safe::No(vec![no_primary(), blocker("pdb", "pdb/db allows no eviction (2 healthy, 2 required)", None)]);
     }
     report.leftovers =
         vec![Leftover { ordinal: 3, claim: claim("data-db-3"), node: Some(NodeName::from("node-2")), used_by: None }];
@@ -148,8 +148,8 @@ pub(crate) fn generic() -> Report {
     head.primaries = Known::unknown("no engine to query");
     head.sessions = Known::unknown("no engine to query");
     head.timeline = None;
-    head.service.names_answering = Known::Value(2);
-    head.budgets = Known::Value(Vec::new());
+    head.service.resolved_names = Known::Value(2);
+    head.pdbs = Known::Value(Vec::new());
     head.pod_management = "Parallel".into();
     head.rollout = Rollout::InProgress { updated: 2 };
     Report { head, rows, leftovers: Vec::new(), findings: Vec::new() }
@@ -165,7 +165,7 @@ pub(crate) fn empty() -> Report {
     report.head.version = Known::unknown("no pod is running");
     report.head.timeline = None;
     report.head.verdict = "scaled to 0".into();
-    report.head.budgets = Known::Value(Vec::new());
+    report.head.pdbs = Known::Value(Vec::new());
     report.rows = Vec::new();
     report.leftovers = (0..2)
         .map(|ordinal| Leftover {
@@ -204,7 +204,7 @@ pub(crate) fn twelve() -> Report {
     report.rows.extend((3..12).map(|ordinal| Row { lag: Some(lag(0, 0)), ..row("db", ordinal) }));
     report.head.replicas = 12;
     report.head.ready = 12;
-    report.head.service.names_answering = Known::Value(12);
+    report.head.service.resolved_names = Known::Value(12);
     report.head.verdict = "safe to stop: db-1..db-11, one at a time".into();
     report
 }
@@ -332,10 +332,10 @@ pub(crate) fn head(name: &str, verdict: &str) -> Head {
         timeline: Some(4),
         sync: None,
         sessions: sessions(3, 13, 0),
-        service: ServiceSummary { name: name.to_owned(), names_answering: Known::Value(3) },
+        service: ServiceSummary { name: name.to_owned(), resolved_names: Known::Value(3) },
         classes: vec!["fast-local".to_owned()],
         node_bound: Known::Value(true),
-        budgets: Known::Value(vec![pdb(1)]),
+        pdbs: Known::Value(vec![pdb(1)]),
         verdict: verdict.to_owned(),
     }
 }

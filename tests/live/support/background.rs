@@ -24,18 +24,18 @@ impl BackgroundLoops<'_> {
     }
 
     /// Starts a client that sends a statement again and again over one connection: a new client for each would use a whole core. `$n` is a new
-    /// number in each statement. `cases` handle a line of output `$said`, and write to the file. If they set the file's `.again`, a new client starts.
+    /// number in each statement. `cases` handle a line of output `$line`, and write to the file. If they set the file's `.again`, a new client starts.
     fn send(&self, client: &str, statement: &str, pause: f32, cases: &str, file: &str) {
         self.begin(&format!(
             "while [ ! -e /tmp/end ] && [ ! -e /tmp/{file}.again ]; do n=${{EPOCHREALTIME/./}}; echo \"{statement}\"; sleep {pause}; done \
-             | {client} 2>&1 | while read -r said; do case $said in {cases} esac; done >>/tmp/{file}; rm -f /tmp/{file}.again; sleep {pause}"
+             | {client} 2>&1 | while read -r line; do case $line in {cases} esac; done >>/tmp/{file}; rm -f /tmp/{file}.again; sleep {pause}"
         ));
     }
 
     /// Starts a client that writes `$n`. The statement must return it when it is written; after an error the client connects again.
     pub(crate) fn write(&self, client: &str, statement: &str) {
         // The client of a Redis Cluster prints `-> Redirected to slot`.
-        let cases = "[0-9]*) echo $said ;; '' | '->'*) ;; *) touch /tmp/acknowledged.again ;;";
+        let cases = "[0-9]*) echo $line ;; '' | '->'*) ;; *) touch /tmp/acknowledged.again ;;";
         self.send(client, statement, 0.1, cases, "acknowledged");
     }
 
@@ -50,8 +50,8 @@ impl BackgroundLoops<'_> {
     pub(crate) fn try_writes(&self, members: [&str; 3], write: &str, pause: f32) {
         let members = members.join(" ");
         self.begin(&format!(
-            "for pod in {members}; do said=$({write} 2>&1) && echo $pod 0 >>/tmp/seen || \
-             case $said in *read-only*) echo $pod 1 >>/tmp/seen ;; esac; done; sleep {pause}"
+            "for pod in {members}; do line=$({write} 2>&1) && echo $pod 0 >>/tmp/seen || \
+             case $line in *read-only*) echo $pod 1 >>/tmp/seen ;; esac; done; sleep {pause}"
         ));
     }
 
@@ -60,7 +60,7 @@ impl BackgroundLoops<'_> {
         let alone = "PGOPTIONS='-c synchronous_commit=local -c statement_timeout=1s'";
         for pod in members {
             let write = format!("INSERT INTO tried VALUES ('{pod}') RETURNING extract(epoch FROM clock_timestamp());");
-            let cases = format!("*read-only*) echo $EPOCHREALTIME {pod} 1 ;; [0-9]*.*[0-9]) echo $said {pod} 0 ;;");
+            let cases = format!("*read-only*) echo $EPOCHREALTIME {pod} 1 ;; [0-9]*.*[0-9]) echo $line {pod} 0 ;;");
             self.try_writes_on(&format!("{alone} {psql} -h {pod}.{service}"), &write, pause, &cases);
         }
     }
@@ -102,7 +102,7 @@ impl BackgroundLoops<'_> {
         self.end();
         let (acknowledged, seen) = (self.acknowledged(), self.seen());
         assert!(seen.lines().any(|line| line == format!("{tried} 0")), "{tried} never accepted writes: {seen}");
-        assert_eq!(two_at_once(&seen), None);
+        assert_eq!(find_split_brain(&seen), None);
         for member in members {
             let there: BTreeSet<u64> = read(member).lines().filter_map(|line| line.parse().ok()).collect();
             let lost: Vec<_> = acknowledged.difference(&there).collect();
@@ -117,7 +117,7 @@ impl BackgroundLoops<'_> {
 }
 
 /// Finds two members that were writable at the same time, in the output of [`BackgroundLoops::seen`]: one accepted a write between two writes of the other.
-pub(crate) fn two_at_once(seen: &str) -> Option<String> {
+pub(crate) fn find_split_brain(seen: &str) -> Option<String> {
     let polls: Vec<(&str, bool)> =
         seen.lines().filter_map(|line| line.split_once(' ')).map(|(pod, read_only)| (pod, read_only == "0")).collect();
     let (mut last, mut found) = (BTreeMap::new(), None);
@@ -132,7 +132,7 @@ pub(crate) fn two_at_once(seen: &str) -> Option<String> {
 
 #[test]
 fn two_writable_members_at_the_same_time_are_detected() {
-    assert_eq!(two_at_once("a 0\nb 1\na 0\nb 1\na 1\nb 0\na 1\nb 0\n"), None);
-    assert_eq!(two_at_once("a 0\nb 0\na 1\nb 0\n"), None);
-    assert!(two_at_once("a 0\nb 0\na 0\n").is_some());
+    assert_eq!(find_split_brain("a 0\nb 1\na 0\nb 1\na 1\nb 0\na 1\nb 0\n"), None);
+    assert_eq!(find_split_brain("a 0\nb 0\na 1\nb 0\n"), None);
+    assert!(find_split_brain("a 0\nb 0\na 0\n").is_some());
 }

@@ -7,19 +7,19 @@ use std::thread::{self, JoinHandle};
 
 use serde_json::Value;
 
-use super::{Namespace, Ran, command, cut, eventually, look_at, run};
+use super::{CommandResult, Namespace, command, eventually, print_screen, run, truncate};
 
 /// A running command, and its output so far.
 pub(crate) struct Running {
     child: Child,
-    said: Arc<Mutex<String>>,
+    output: Arc<Mutex<String>>,
     listeners: Vec<JoinHandle<()>>,
 }
 
 impl Running {
     /// Starts `kubectl stateful ...`. kubectl replaces its process with the plugin.
     pub(crate) fn begin(namespace: &Namespace, arguments: &[&str]) -> Self {
-        Self::listened_to(command("kubectl").arg("stateful").args(arguments).args(["-n", &namespace.name]))
+        Self::spawn(command("kubectl").arg("stateful").args(arguments).args(["-n", &namespace.name]))
     }
 
     /// Starts it, again if it is refused, and returns once it has printed `text`.
@@ -27,50 +27,50 @@ impl Running {
     pub(crate) fn begin_until(namespace: &Namespace, arguments: &[&str], text: &str) -> Self {
         eventually("a run that begins", || {
             let mut running = Self::begin(namespace, arguments);
-            if running.says(text) { Ok(running) } else { Err("refused".to_owned()) }
+            if running.prints(text) { Ok(running) } else { Err("refused".to_owned()) }
         })
     }
 
     /// Starts it on a new terminal, where it can prompt.
     pub(crate) fn at_terminal(namespace: &Namespace, arguments: &[&str]) -> Self {
         let line = format!("kubectl stateful {} -n {}", arguments.join(" "), namespace.name);
-        Self::listened_to(command("script").args(["-qefc", &line, "/dev/null"]).stdin(Stdio::piped()))
+        Self::spawn(command("script").args(["-qefc", &line, "/dev/null"]).stdin(Stdio::piped()))
     }
 
-    fn listened_to(command: &mut Command) -> Self {
+    fn spawn(command: &mut Command) -> Self {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("kubectl");
-        let said = Arc::<Mutex<String>>::default();
+        let output = Arc::<Mutex<String>>::default();
         let (stdout, stderr) = (child.stdout.take().expect("stdout"), child.stderr.take().expect("stderr"));
-        let listeners = vec![listen(stdout, &said), listen(stderr, &said)];
-        Self { child, said, listeners }
+        let listeners = vec![listen(stdout, &output), listen(stderr, &output)];
+        Self { child, output, listeners }
     }
 
-    fn said(&self) -> String {
-        self.said.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    fn output(&self) -> String {
+        self.output.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Waits for this output.
     #[track_caller]
-    pub(crate) fn until_said(&mut self, words: &str) {
+    pub(crate) fn wait_for_output(&mut self, words: &str) {
         eventually(words, || {
-            let said = self.said();
-            if said.contains(words) {
+            let output = self.output();
+            if output.contains(words) {
                 return Ok(());
             }
             let ended = self.child.try_wait().expect("a child");
-            assert!(ended.is_none() || self.said().contains(words), "ended without \"{words}\": {}", self.said());
-            Err(said)
+            assert!(ended.is_none() || self.output().contains(words), "ended without \"{words}\": {}", self.output());
+            Err(output)
         });
     }
 
     /// Waits for this output. Returns false if the change was refused: on a busy machine a member may be not ready for a moment.
     #[track_caller]
-    pub(crate) fn says(&mut self, words: &str) -> bool {
-        eventually(words, || match (self.said().contains(words), self.child.try_wait().expect("a child")) {
+    pub(crate) fn prints(&mut self, words: &str) -> bool {
+        eventually(words, || match (self.output().contains(words), self.child.try_wait().expect("a child")) {
             (true, _) => Ok(true),
             (false, Some(status)) if status.code() == Some(4) => Ok(false),
-            (false, Some(_)) => panic!("ended without \"{words}\": {}", self.said()),
-            (false, None) => Err(self.said()),
+            (false, Some(_)) => panic!("ended without \"{words}\": {}", self.output()),
+            (false, None) => Err(self.output()),
         })
     }
 
@@ -87,16 +87,16 @@ impl Running {
 
     /// Waits for its end. Standard output and standard error are combined.
     #[track_caller]
-    pub(crate) fn end(mut self) -> Ran {
+    pub(crate) fn end(mut self) -> CommandResult {
         let code = eventually("the end of a change", || match self.child.try_wait().expect("a child") {
             Some(status) => Ok(status.code().unwrap_or(-1)),
-            None => Err(self.said()),
+            None => Err(self.output()),
         });
         for listener in self.listeners.drain(..) {
             listener.join().expect("a listener");
         }
-        look_at(&self.said());
-        Ran { code, stdout: String::new(), stderr: self.said() }
+        print_screen(&self.output());
+        CommandResult { code, stdout: String::new(), stderr: self.output() }
     }
 }
 
@@ -148,41 +148,42 @@ impl Namespace {
     /// Proves that a change is refused with these messages, and that the StatefulSet is unchanged. Repeats it without `--yes` until the
     /// expected condition holds, and then once with `--yes`.
     #[track_caller]
-    pub(crate) fn refuses(&self, set: &str, arguments: &[&str], says: &[&str]) {
+    pub(crate) fn refuses(&self, set: &str, arguments: &[&str], expected: &[&str]) {
         let set = format!("statefulset/{set}");
         let version = || self.field(&set, "{.metadata.uid} {.metadata.resourceVersion} {.spec.replicas}");
-        let words = says.join(", ");
+        let words = expected.join(", ");
         let try_it = |more: &[&str]| {
             let before = version();
-            let ran = self.stateful(&[arguments, more].concat());
-            let refused = ran.code == 4 && says.iter().all(|word| ran.stderr.replace('\n', " ").contains(word));
-            (refused, before == version(), ran)
+            let result = self.stateful(&[arguments, more].concat());
+            let refused =
+                result.code == 4 && expected.iter().all(|word| result.stderr.replace('\n', " ").contains(word));
+            (refused, before == version(), result)
         };
         // The StatefulSet also gets a new resource version for each change of its status.
         eventually(&words, || match try_it(&[]) {
             (true, true, _) => Ok(()),
-            (_, same, ran) => Err(format!("unchanged: {same}; {} {}", ran.code, ran.everything())),
+            (_, same, result) => Err(format!("unchanged: {same}; {} {}", result.code, result.combined())),
         });
         eventually(&words, || match try_it(&["--yes"]) {
-            (true, true, ran) => {
-                look_at(&ran.stderr);
+            (true, true, result) => {
+                print_screen(&result.stderr);
                 Ok(())
             }
             (true, false, _) => Err("the status of the StatefulSet changes".to_owned()),
-            (false, _, ran) => panic!("{words}: not refused: {} {}", ran.code, cut(&ran.everything())),
+            (false, _, result) => panic!("{words}: not refused: {} {}", result.code, truncate(&result.combined())),
         });
     }
 
     /// Runs a change that must succeed. On a busy machine a member may be not ready for a moment, so the change is refused: it is then repeated.
     #[track_caller]
-    pub(crate) fn changes(&self, arguments: &[&str]) -> Ran {
-        let ran = eventually("a change", || match self.stateful(arguments) {
+    pub(crate) fn changes(&self, arguments: &[&str]) -> CommandResult {
+        let result = eventually("a change", || match self.stateful(arguments) {
             refused if refused.code == 4 => Err(refused.stderr),
-            ran => Ok(ran),
+            result => Ok(result),
         });
-        look_at(&ran.everything());
-        assert_eq!(ran.code, 0, "{arguments:?}: {}", cut(&ran.everything()));
-        ran
+        print_screen(&result.combined());
+        assert_eq!(result.code, 0, "{arguments:?}: {}", truncate(&result.combined()));
+        result
     }
 
     /// Reads the plans of all journals, the oldest first.

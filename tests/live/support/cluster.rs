@@ -8,10 +8,10 @@ use std::time::Instant;
 use super::{eventually, run};
 
 /// The label of all objects of a test run; its value is the process ID.
-const MARK: &str = "kubectl-stateful-live";
+const RUN_LABEL: &str = "kubectl-stateful-live";
 
 /// The cluster-scoped kinds that tests create.
-const MARKED: &str = "namespaces,persistentvolumes,clusterroles,clusterrolebindings,storageclasses";
+const CLUSTER_SCOPED_KINDS: &str = "namespaces,persistentvolumes,clusterroles,clusterrolebindings,storageclasses";
 
 fn name() -> String {
     std::env::var("KUBECTL_STATEFUL_CLUSTER").unwrap_or_else(|_| "stateful".to_owned())
@@ -29,16 +29,16 @@ fn script(arguments: &[&str]) -> String {
 
 /// Labels an object, so that a later run can delete it if this one is killed.
 pub(super) fn mark(kind: &str, name: &str) {
-    run("kubectl", &["label", kind, name, &format!("{MARK}={}", std::process::id())]).ok();
+    run("kubectl", &["label", kind, name, &format!("{RUN_LABEL}={}", std::process::id())]).ok();
 }
 
 /// A cluster-scoped object that is deleted at the end, even after a failed test.
-pub(crate) struct Made {
+pub(crate) struct ClusterObject {
     kind: &'static str,
     name: String,
 }
 
-impl Made {
+impl ClusterObject {
     /// Takes ownership of an existing object.
     pub(crate) fn new(kind: &'static str, name: &str) -> Self {
         mark(kind, name);
@@ -46,7 +46,7 @@ impl Made {
     }
 }
 
-impl Drop for Made {
+impl Drop for ClusterObject {
     fn drop(&mut self) {
         run("kubectl", &["delete", self.kind, &self.name, "--wait=false", "--ignore-not-found"]);
     }
@@ -59,7 +59,7 @@ pub(crate) struct Node {
 }
 
 /// A failed node. It is started again when this is dropped, even after a failed test.
-pub(crate) struct Dead<'a>(&'a Node);
+pub(crate) struct KilledNode<'a>(&'a Node);
 
 /// A node that loses its out-of-service taint when this is dropped.
 pub(crate) struct InService<'a>(&'a Node);
@@ -74,8 +74,8 @@ impl Node {
     }
 
     /// Kills all processes of the node, like a power loss.
-    pub(crate) fn kill(&self) -> Dead<'_> {
-        let dead = Dead(self);
+    pub(crate) fn kill(&self) -> KilledNode<'_> {
+        let dead = KilledNode(self);
         script(&["node", "kill", &self.number]);
         dead
     }
@@ -96,14 +96,14 @@ impl Node {
     }
 
     /// Moves the last heartbeat of a failed node into the past, so that the node counts as off at once.
-    pub(crate) fn has_been_silent(&self) {
+    pub(crate) fn backdate_heartbeat(&self) {
         let lease = format!("lease/{}", self.name);
         let renewed = format!(r#"{{"spec":{{"renewTime":"{}.000000Z"}}}}"#, two_minutes_ago());
         run("kubectl", &["patch", &lease, "-n", "kube-node-lease", "--type=merge", "-p", &renewed]).ok();
     }
 
     /// Moves the time when a node became ready into the past. The kubelet keeps it.
-    pub(crate) fn has_been_ready(&self) {
+    pub(crate) fn backdate_readiness(&self) {
         let since = two_minutes_ago();
         let ready = format!(r#"{{"status":{{"conditions":[{{"type":"Ready","lastTransitionTime":"{since}Z"}}]}}}}"#);
         run("kubectl", &["patch", "node", &self.name, "--subresource=status", "-p", &ready]).ok();
@@ -133,7 +133,7 @@ fn two_minutes_ago() -> String {
     run("date", &["-u", "-d", "2 minutes ago", "+%FT%T"]).ok().trim().to_owned()
 }
 
-impl Drop for Dead<'_> {
+impl Drop for KilledNode<'_> {
     fn drop(&mut self) {
         self.0.start();
     }
@@ -173,19 +173,19 @@ pub(super) fn lock() {
 /// Deletes the objects of killed runs, and repairs their nodes.
 fn sweep() {
     let query = format!(
-        "jsonpath={{range .items[*]}}{{.kind}}/{{.metadata.name}} {{.metadata.labels.{MARK}}}{{\"\\n\"}}{{end}}"
+        "jsonpath={{range .items[*]}}{{.kind}}/{{.metadata.name}} {{.metadata.labels.{RUN_LABEL}}}{{\"\\n\"}}{{end}}"
     );
-    let all = run("kubectl", &["get", MARKED, "-l", MARK, "-o", &query]).ok();
+    let all = run("kubectl", &["get", CLUSTER_SCOPED_KINDS, "-l", RUN_LABEL, "-o", &query]).ok();
     for (object, run_id) in all.lines().filter_map(|line| line.split_once(' ')) {
         if !Path::new("/proc").join(run_id).exists() {
             run("kubectl", &["delete", object, "--wait=false", "--ignore-not-found"]).ok();
         }
     }
-    mend_nodes();
+    repair_nodes();
 }
 
 /// Repairs nodes that a killed run has cordoned, tainted or stopped.
-fn mend_nodes() {
+fn repair_nodes() {
     let query = "jsonpath={range .items[*]}{.metadata.name} {.spec.unschedulable} {.spec.taints[*].key} \
                  {.status.conditions[?(@.type==\"Ready\")].status}{\"\\n\"}{end}";
     let nodes = run("kubectl", &["get", "nodes", "-l", "type!=kwok", "-o", query]).ok();

@@ -4,11 +4,11 @@ mod background;
 mod cases;
 mod change;
 mod cluster;
+mod faulty_client;
 mod proxy;
 mod report;
 mod switchovers;
-mod watched;
-mod way;
+mod volume_watch;
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -18,18 +18,18 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-pub(crate) use background::{BackgroundLoops, two_at_once};
+pub(crate) use background::{BackgroundLoops, find_split_brain};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
-pub(crate) use cluster::{Made, Node, network_volumes};
-pub(crate) use proxy::{Fault, Gate, Proxy};
+pub(crate) use cluster::{ClusterObject, Node, network_volumes};
+pub(crate) use faulty_client::FaultyClient;
+pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
 pub(crate) use report::{codes, finding, row, rows, short};
 pub(crate) use switchovers::there_and_back;
-pub(crate) use watched::Watched;
-pub(crate) use way::Way;
+pub(crate) use volume_watch::VolumeWatch;
 
 /// Timeout of every wait, also on a busy machine.
-const LIMIT: Duration = Duration::from_secs(240);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// The minimum pause between two checks.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -38,7 +38,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// Maximum characters of output in a failure message.
-const SHOWN: usize = 2000;
+const MAX_OUTPUT_CHARS: usize = 2000;
 
 /// A namespace that is deleted at the end, even after a failed test.
 pub(crate) struct Namespace {
@@ -47,13 +47,13 @@ pub(crate) struct Namespace {
 
 /// The result of a command.
 #[derive(Debug)]
-pub(crate) struct Ran {
+pub(crate) struct CommandResult {
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
-impl Ran {
+impl CommandResult {
     pub(crate) fn of(output: &Output) -> Self {
         Self {
             code: output.status.code().unwrap_or(-1),
@@ -65,26 +65,26 @@ impl Ran {
     /// Fails the test unless the command succeeded.
     #[track_caller]
     pub(crate) fn ok(self) -> String {
-        assert_eq!(self.code, 0, "stdout: {}\nstderr: {}", cut(&self.stdout), cut(&self.stderr));
+        assert_eq!(self.code, 0, "stdout: {}\nstderr: {}", truncate(&self.stdout), truncate(&self.stderr));
         self.stdout
     }
 
     /// Returns standard output and standard error together.
-    pub(crate) fn everything(&self) -> String {
+    pub(crate) fn combined(&self) -> String {
         format!("{}{}", self.stdout, self.stderr)
     }
 }
 
 /// Truncates a text for a failure message.
-pub(crate) fn cut(text: &str) -> String {
-    match text.char_indices().nth(SHOWN) {
+pub(crate) fn truncate(text: &str) -> String {
+    match text.char_indices().nth(MAX_OUTPUT_CHARS) {
         Some((end, _)) => format!("{} [...]", &text[..end]),
         None => text.to_owned(),
     }
 }
 
 /// Prints a screen if `LIVE_SCREENS=1` is set.
-pub(crate) fn look_at(screen: &str) {
+pub(crate) fn print_screen(screen: &str) {
     if std::env::var_os("LIVE_SCREENS").is_some() {
         println!("{screen}");
     }
@@ -109,24 +109,24 @@ pub(crate) fn command(program: &str) -> Command {
 }
 
 /// Runs a command and waits for its end.
-pub(crate) fn run(program: &str, arguments: &[&str]) -> Ran {
+pub(crate) fn run(program: &str, arguments: &[&str]) -> CommandResult {
     let output = command(program).args(arguments).output();
-    Ran::of(&output.unwrap_or_else(|error| panic!("{program}: {error}")))
+    CommandResult::of(&output.unwrap_or_else(|error| panic!("{program}: {error}")))
 }
 
-/// Repeats `look` until it succeeds, and fails with its last error after the timeout. Checks use at most a third of the time, so that they do
+/// Repeats `check` until it succeeds, and fails with its last error after the timeout. Checks use at most a third of the time, so that they do
 /// not slow down a busy machine.
 #[track_caller]
-pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T, String>) -> T {
+pub(crate) fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
     let began = Instant::now();
     loop {
-        let looked = Instant::now();
-        match look() {
+        let checked = Instant::now();
+        match check() {
             Ok(found) => return found,
-            Err(seen) if began.elapsed() > LIMIT => {
-                panic!("{what}: not within {LIMIT:?}; last seen: {}", cut(&seen));
+            Err(seen) if began.elapsed() > WAIT_TIMEOUT => {
+                panic!("{what}: not within {WAIT_TIMEOUT:?}; last seen: {}", truncate(&seen));
             }
-            Err(_) => std::thread::sleep(PAUSE.max(looked.elapsed() * 2)),
+            Err(_) => std::thread::sleep(PAUSE.max(checked.elapsed() * 2)),
         }
     }
 }
@@ -143,7 +143,7 @@ impl Namespace {
     }
 
     /// Runs kubectl in the namespace.
-    pub(crate) fn kubectl(&self, arguments: &[&str]) -> Ran {
+    pub(crate) fn kubectl(&self, arguments: &[&str]) -> CommandResult {
         let arguments: Vec<&str> = ["-n", &self.name].into_iter().chain(arguments.iter().copied()).collect();
         run("kubectl", &arguments)
     }
@@ -159,7 +159,7 @@ impl Namespace {
             .spawn()
             .expect("kubectl");
         child.stdin.take().expect("stdin").write_all(manifest.as_bytes()).expect("write");
-        Ran::of(&child.wait_with_output().expect("kubectl")).ok();
+        CommandResult::of(&child.wait_with_output().expect("kubectl")).ok();
     }
 
     /// Applies a workload, and waits until this number of members is ready. A report would need the CPU to probe them, while they need it to start.
@@ -167,7 +167,7 @@ impl Namespace {
     pub(crate) fn start(&self, manifest: &str, set: &str, members: u32) {
         self.apply(manifest);
         let ready = format!("--for=jsonpath={{.status.readyReplicas}}={members}");
-        let timeout = format!("--timeout={}s", 2 * LIMIT.as_secs());
+        let timeout = format!("--timeout={}s", 2 * WAIT_TIMEOUT.as_secs());
         self.kubectl(&["wait", &format!("statefulset/{set}"), &ready, &timeout]).ok();
     }
 
@@ -178,7 +178,7 @@ impl Namespace {
     }
 
     /// Runs the program through kubectl, as users do.
-    pub(crate) fn stateful(&self, arguments: &[&str]) -> Ran {
+    pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
         let arguments: Vec<&str> =
             ["stateful"].into_iter().chain(arguments.iter().copied()).chain(["-n", &self.name]).collect();
         run("kubectl", &arguments)
@@ -187,15 +187,15 @@ impl Namespace {
     /// Returns the report for one StatefulSet.
     #[track_caller]
     pub(crate) fn report(&self, set: &str, flags: &[&str]) -> Value {
-        self.try_report(set, flags).unwrap_or_else(|seen| panic!("no report: {}", cut(&seen)))
+        self.try_report(set, flags).unwrap_or_else(|seen| panic!("no report: {}", truncate(&seen)))
     }
 
     fn try_report(&self, set: &str, flags: &[&str]) -> Result<Value, String> {
         let arguments: Vec<&str> = ["status", set, "-o", "json"].into_iter().chain(flags.iter().copied()).collect();
         // Reports are polled, and kubectl needs more CPU time to start than the plugin needs to run.
-        let ran = run("kubectl-stateful", &[&arguments[..], &["-n", &self.name]].concat());
-        let json: Result<Value, _> = serde_json::from_str(&ran.stdout);
-        json.map(|list| list["items"][0].clone()).map_err(|error| format!("{error}: {}", ran.everything()))
+        let result = run("kubectl-stateful", &[&arguments[..], &["-n", &self.name]].concat());
+        let json: Result<Value, _> = serde_json::from_str(&result.stdout);
+        json.map(|list| list["items"][0].clone()).map_err(|error| format!("{error}: {}", result.combined()))
     }
 
     /// Waits until the report for one StatefulSet fulfils a condition, and returns it.
@@ -229,7 +229,7 @@ impl Namespace {
     #[track_caller]
     pub(crate) fn screen(&self, set: &str) -> String {
         let screen = self.stateful(&["status", set]).ok();
-        look_at(&screen);
+        print_screen(&screen);
         screen
     }
 
@@ -249,10 +249,10 @@ impl Drop for Namespace {
 
 /// Runs the command that a finding suggests, in a shell.
 #[track_caller]
-pub(crate) fn type_in(finding: &Value) -> String {
+pub(crate) fn run_suggestion(finding: &Value) -> String {
     let line = finding["next"].as_str().unwrap_or_else(|| panic!("no command in {finding}"));
-    let ran = run("sh", &["-c", line]);
-    assert_eq!(ran.code, 0, "{line}: {}", cut(&ran.everything()));
+    let result = run("sh", &["-c", line]);
+    assert_eq!(result.code, 0, "{line}: {}", truncate(&result.combined()));
     line.to_owned()
 }
 

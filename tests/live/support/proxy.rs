@@ -24,12 +24,12 @@ pub(crate) enum Fault {
 }
 
 /// `kubectl proxy`, which adds the credentials.
-pub(crate) struct Gate {
+pub(crate) struct KubectlProxy {
     child: Child,
     address: String,
 }
 
-impl Gate {
+impl KubectlProxy {
     pub(crate) fn open() -> Self {
         let mut child =
             // By default it rejects exec requests.
@@ -41,7 +41,7 @@ impl Gate {
     }
 }
 
-impl Drop for Gate {
+impl Drop for KubectlProxy {
     fn drop(&mut self) {
         // It may have ended already.
         let _ = self.child.kill();
@@ -70,15 +70,15 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 
 impl Proxy {
     /// Starts the proxy; it ends with the test.
-    pub(crate) fn open(gate: &Gate) -> Self {
+    pub(crate) fn open(upstream: &KubectlProxy) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).expect("bind");
         let port = listener.local_addr().expect("an address").port();
         let state = Arc::<Mutex<State>>::default();
-        let (shared, gate) = (Arc::clone(&state), gate.address.clone());
+        let (shared, upstream) = (Arc::clone(&state), upstream.address.clone());
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let (state, gate) = (Arc::clone(&shared), gate.clone());
-                thread::spawn(move || serve(client, &gate, &state));
+                let (state, upstream) = (Arc::clone(&shared), upstream.clone());
+                thread::spawn(move || serve(client, &upstream, &state));
             }
         });
         Self { port, state }
@@ -94,12 +94,12 @@ impl Proxy {
     }
 
     /// Resets the counter, and sets the fault for the changing request with this number, from 1.
-    pub(crate) fn breaks(&self, fault: Option<(u32, Fault)>) {
+    pub(crate) fn set_fault(&self, fault: Option<(u32, Fault)>) {
         *lock(&self.state) = State { fault, ..State::default() };
     }
 
     /// Sets the process ID of the client.
-    pub(crate) fn client_is(&self, pid: u32) {
+    pub(crate) fn set_client(&self, pid: u32) {
         lock(&self.state).client = Some(pid);
     }
 
@@ -152,8 +152,8 @@ impl Request {
         upgrades(&self.head) || !line.starts_with("GET ") && !line.contains("/selfsubject")
     }
 
-    fn forward(&self, gate: &str) -> Option<Vec<u8>> {
-        let mut server = TcpStream::connect(gate).ok()?;
+    fn forward(&self, upstream: &str) -> Option<Vec<u8>> {
+        let mut server = TcpStream::connect(upstream).ok()?;
         server.write_all(self.head.as_bytes()).and_then(|()| server.write_all(&self.body)).ok()?;
         let mut answer = Vec::new();
         server.read_to_end(&mut answer).ok()?;
@@ -161,18 +161,18 @@ impl Request {
     }
 }
 
-fn serve(mut client: TcpStream, gate: &str, state: &Mutex<State>) {
+fn serve(mut client: TcpStream, upstream: &str, state: &Mutex<State>) {
     let Some(request) = Request::read(&client) else { return };
     let fault = if request.changes() { count(state) } else { None };
     if upgrades(&request.head) {
-        run_through(client, &request, gate, state, fault);
+        forward_exec(client, &request, upstream, state, fault);
         return;
     }
     let answer = match fault {
-        None => request.forward(gate),
+        None => request.forward(upstream),
         Some(Fault::Refused) => None,
         Some(Fault::AnswerLost) => {
-            request.forward(gate);
+            request.forward(upstream);
             None
         }
         Some(Fault::KilledBefore) => {
@@ -180,7 +180,7 @@ fn serve(mut client: TcpStream, gate: &str, state: &Mutex<State>) {
             None
         }
         Some(Fault::KilledAfter) => {
-            request.forward(gate);
+            request.forward(upstream);
             kill(state);
             None
         }
@@ -198,13 +198,13 @@ fn upgrades(head: &str) -> bool {
 const CUT_OFF: Duration = Duration::from_millis(300);
 
 /// Forwards a command, or injects the fault.
-fn run_through(mut client: TcpStream, request: &Request, gate: &str, state: &Mutex<State>, fault: Option<Fault>) {
+fn forward_exec(mut client: TcpStream, request: &Request, upstream: &str, state: &Mutex<State>, fault: Option<Fault>) {
     match fault {
         Some(Fault::Refused) => return,
         Some(Fault::KilledBefore) => return kill(state),
         Some(Fault::AnswerLost | Fault::KilledAfter) | None => {}
     }
-    let Ok(mut server) = TcpStream::connect(gate) else { return };
+    let Ok(mut server) = TcpStream::connect(upstream) else { return };
     if server.write_all(request.head.as_bytes()).is_err() {
         return;
     }

@@ -20,6 +20,7 @@ pub(in crate::engine::mysql) fn judge(check: &EngineCheck, answers: &ProbeAnswer
         "fenced" => is_fenced,
         "replicates-from" => replicates_from,
         "ready-to-promote" => ready_to_promote,
+        "all-transactions" => |check, server, all| has_all_transactions(check.param("pod"), None, server, all),
         "fully-replicated" => has_no_unreplicated_transactions,
         "rejoined" => has_rejoined,
         "semi-sync-source" => is_semi_sync_source,
@@ -137,7 +138,17 @@ fn has_enough_acks(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedP
 /// Right before the candidate becomes writable in a failover: no member may be connected to the failed primary, and the
 /// candidate must have executed all transactions that any member has.
 fn ready_to_promote(check: &EngineCheck, candidate: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, from) = (check.param("pod"), check.param("from"));
+    has_all_transactions(check.param("pod"), Some(check.param("from")), candidate, probed_pods)
+}
+
+/// The candidate has executed all transactions of all members, except for a failed primary.
+pub(super) fn has_all_transactions(
+    pod: &str,
+    failed: Option<&str>,
+    candidate: &Server,
+    probed_pods: &[ProbedPod<'_>],
+) -> Verdict {
+    let from = failed.unwrap_or_default();
     let Some(executed) = candidate.executed_gtids() else {
         return Verdict::unknown(format!("the executed transactions of {pod} are unknown"));
     };

@@ -68,11 +68,14 @@ fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
             [channel] if from(channel) != switchover.from.pod.name => {
                 let measured =
                     format!("{name} replicates from {}, not from {}", from(channel), switchover.from.pod.name);
-                objections.push(permanent_objection(
-                    "source",
-                    measured,
-                    "all replicas must replicate from the primary before a switchover",
-                ));
+                objections.push(
+                    permanent_objection(
+                        "source",
+                        measured,
+                        "all replicas must replicate from the primary before a switchover",
+                    )
+                    .hint(switchover.from.repair_hint()),
+                );
             }
             [channel] if channel.delay_seconds > 0 => {
                 let measured = format!("{name} applies transactions with a delay of {}s", channel.delay_seconds);

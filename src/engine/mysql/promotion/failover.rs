@@ -87,7 +87,7 @@ impl<'a> Failover<'a> {
         let read = |member: &MemberServer| {
             server_state(answers, member).map_err(|why| {
                 let measured = format!("{} does not respond: {why}", member.pod.name);
-                Objection::new("silent", ObjectionKind::Unknown, measured, "all remaining members must respond")
+                Objection::new("unresponsive", ObjectionKind::Unknown, measured, "all remaining members must respond")
             })
         };
         let candidate = read(&request.candidate)?;
@@ -144,7 +144,8 @@ impl<'a> Failover<'a> {
         } else {
             format!("{version} does not persist read_only across restarts")
         };
-        let objection = permanent_objection("comesBack", measured, "the failed primary must not come back writable");
+        let objection =
+            permanent_objection("restartsWritable", measured, "the failed primary must not come back writable");
         Some(objection.hint(
             "fail over manually: make sure that the failed primary cannot start; on the most advanced replica, run \
              `STOP SLAVE; RESET SLAVE ALL` and set read_only = OFF; on the others, run `CHANGE MASTER TO MASTER_HOST`",

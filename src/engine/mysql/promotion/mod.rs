@@ -13,6 +13,7 @@
 mod check;
 mod eligibility;
 mod failover;
+mod repair;
 mod semi_sync_settings;
 mod steps;
 
@@ -28,6 +29,7 @@ use crate::plan::Objection;
 
 pub(super) use check::judge;
 pub(super) use failover::measure_data_loss;
+pub(super) use repair::repair;
 
 /// The members of a switchover, with their servers.
 struct Switchover<'a> {

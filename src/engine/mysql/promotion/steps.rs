@@ -194,28 +194,50 @@ pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &
 
 /// The candidate becomes writable in a failover, once it has all transactions that any remaining member has.
 pub(super) fn promote_without_primary(to: &MemberServer, from: &str) -> Step {
-    let reversal = Reversal {
-        effect: to
-            .command(format!("keep {} as a replica", name(to)), script_argv(include_str!("cancel-promotion.sh"), &[])),
-        applied_when: AppliedWhen::Idempotent,
-        ensures: vec![fenced(name(to))],
-    };
     let params = [("pod", name(to)), ("from", from)];
     let description = format!(
         "{} has applied all received transactions, no replica is ahead of it, and none is connected to {from}",
         name(to)
     );
     let why = format!("transactions that exist only on {from} are lost, and {from} stays read-only");
-    Step {
-        requires: vec![check("ready-to-promote", &params, description)],
-        ..step(
-            to.command(format!("promote {}", name(to)), script_argv(include_str!("promote.sh"), &[])),
-            AppliedWhen::Observed(is_primary(to)),
-            vec![is_primary(to)],
-            Undo::PointOfNoReturn { by: Box::new(reversal), why },
-            REPLICATION_TIMEOUT,
-        )
-    }
+    Step { requires: vec![check("ready-to-promote", &params, description)], ..make_writable(to, why) }
+}
+
+/// A member becomes the primary while there is none. `why` explains the point of no return.
+pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
+    let reversal = Reversal {
+        effect: to
+            .command(format!("keep {} as a replica", name(to)), script_argv(include_str!("cancel-promotion.sh"), &[])),
+        applied_when: AppliedWhen::Idempotent,
+        ensures: vec![fenced(name(to))],
+    };
+    step(
+        to.command(format!("promote {}", name(to)), script_argv(include_str!("promote.sh"), &[])),
+        AppliedWhen::Observed(is_primary(to)),
+        vec![is_primary(to)],
+        Undo::PointOfNoReturn { by: Box::new(reversal), why },
+        REPLICATION_TIMEOUT,
+    )
+}
+
+/// A member without a source replicates from the primary, with the credentials of another replica.
+pub(super) fn attach(member: &MemberServer, replica: &MemberServer, to: &MemberServer, server: &Server) -> Step {
+    let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
+    let flags = semi_sync_settings::failed_primary_flags(server);
+    let effect = Effect::Pipe {
+        from: credentials(replica),
+        into: member.process(script_argv(include_str!("demote.sh"), &demote_args(host, port, &flags))),
+        description: format!(
+            "make {} replicate from {}{}",
+            name(member),
+            name(to),
+            semi_sync_settings::describe(&flags)
+        ),
+    };
+    let params = [("pod", name(member)), ("primary", name(to))];
+    let contained =
+        check("fully-replicated", &params, format!("{} has all transactions of {}", name(to), name(member)));
+    Step { requires: vec![contained], effect, ..replicate_from(member, to, server) }
 }
 
 /// Builds the command of the helper pod that configures a failed primary to start read-only.

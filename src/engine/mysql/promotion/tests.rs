@@ -103,7 +103,7 @@ fn group_replication_changes_its_primary_itself() {
     assert_eq!((objections(&group), group.fence.len(), group.promote.len()), (vec![], 0, 1));
     assert_eq!(group.promote[0].effect.to_string(), "make db-1 the primary of the group");
     let unresponsive = promotion_of(&[answer(MY, "healthy", "db-0"), answer(MY, "healthy", "db-1")]);
-    assert_eq!(objections(&unresponsive), [("silent", "db-2 does not respond: not queried")]);
+    assert_eq!(objections(&unresponsive), [("unresponsive", "db-2 does not respond: not queried")]);
 }
 
 #[test]
@@ -378,15 +378,15 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
     assert_eq!(codes(without_primary(MY, "group-healthy", UNCHANGED), true), ["noPromotion"]);
     assert_eq!(
         codes(without_primary(MARIA, "healthy", UNCHANGED), true),
-        ["comesBack"],
+        ["restartsWritable"],
         "this recording has no home directory"
     );
     assert_eq!(codes(without_primary(MARIA, "orphaned", UNCHANGED), true), [] as [&str; 0]);
     let elsewhere = ("db-1", "home\t/var/lib/mysql", "home\t/home/mysql");
-    assert_eq!(codes(without_primary(MARIA, "orphaned", elsewhere), true), ["comesBack"]);
+    assert_eq!(codes(without_primary(MARIA, "orphaned", elsewhere), true), ["restartsWritable"]);
     let further = ("db-2", "Slave_Pos\t0-100-3", "Slave_Pos\t0-100-9");
     assert_eq!(codes(without_primary(MARIA, "orphaned", further), true), ["behind"]);
-    assert!(codes(vec![answer(MY, "healthy", "db-1")], true) == ["silent"]);
+    assert!(codes(vec![answer(MY, "healthy", "db-1")], true) == ["unresponsive"]);
 }
 
 #[test]

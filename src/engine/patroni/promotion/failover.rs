@@ -66,7 +66,7 @@ impl<'a> PatroniFailover<'a> {
         let cluster = candidate_state.and_then(|api_state| api_state.cluster.clone()).ok_or_else(|| {
             let measured = format!("Patroni on {} cannot reach its DCS", request.candidate.pod.name);
             let limit = "the DCS must respond: it stores the leader";
-            Objection::new("store", ObjectionKind::Unknown, measured, limit).hint("restore the DCS first")
+            Objection::new("dcs", ObjectionKind::Unknown, measured, limit).hint("restore the DCS first")
         })?;
         let candidate = candidate_state.and_then(ApiState::name).unwrap_or(&request.candidate.pod.name).to_owned();
         Ok(Self { request, failed_primary: failed, cluster, api_states, candidate })

@@ -134,7 +134,7 @@ fn a_switchover_is_refused_without_a_response_and_under_crunchy_pgo() {
     let mut unresponsive = outputs("quorum", UNCHANGED);
     unresponsive.retain(|output| !(output.pod.as_str() == "pg-2" && output.id == "patroni"));
     let refused = promotion_for_workload(&Workload::default(), &unresponsive, "pg-1");
-    assert_eq!(objections(&refused), [("silent", "Patroni on pg-2 does not respond: not queried")]);
+    assert_eq!(objections(&refused), [("unresponsive", "Patroni on pg-2 does not respond: not queried")]);
     let mut workload = Workload::default();
     workload.meta.labels.insert("postgres-operator.crunchydata.com/cluster".to_owned(), "hippo".to_owned());
     let refused = promotion_for_workload(&workload, &outputs("quorum", UNCHANGED), "pg-1");
@@ -203,7 +203,7 @@ fn a_failover_is_refused_while_a_member_holds_the_leader_lock() {
         let Answer::Ended { stdout, .. } = &mut output.answer else { panic!("an answer") };
         *stdout = stdout.lines().next().map(str::to_owned).unwrap_or_default();
     }
-    assert_eq!(objections(&failover_by(without_dcs, None, true)), [("store", "Patroni on pg-1 cannot reach its DCS")]);
+    assert_eq!(objections(&failover_by(without_dcs, None, true)), [("dcs", "Patroni on pg-1 cannot reach its DCS")]);
     let tagged = failover(
         &[(r#""name": "pg-1", "role""#, r#""name": "pg-1", "tags": {"nofailover": true}, "role""#)],
         None,

@@ -37,6 +37,7 @@ pub(in crate::engine::postgres) fn judge(check: &EngineCheck, answers: &ProbeAns
         "restarted-as-standby" => restarted_as_standby,
         "ready-to-stop" => ready_to_stop,
         "ready-to-promote" => super::failover::ready_to_promote,
+        "most-wal" => super::repair::has_most_wal,
         "streams-from" => streams_from,
         "all-streaming" => return Some(all_stream_from(check, answers)),
         _ => return None,
@@ -126,18 +127,23 @@ fn streams_from(check: &EngineCheck, standby: &Server, answers: &ProbeAnswers<'_
         return Verdict::broken(format!("{pod} accepts writes: there are two primaries"));
     }
     with_server(answers, primary, |primary_server| {
-        let is_streaming =
-            standby.wal_receiver.as_ref().and_then(|receiver| receiver.status.as_deref()) == Some("streaming");
-        let listed = primary_server
-            .standbys
-            .iter()
-            .any(|row| row.state.as_deref() == Some("streaming") && belongs_to_pod(row, pod, answers));
-        if is_streaming && listed && standby.timeline() == primary_server.timeline() {
+        if is_streaming_from(pod, standby, primary_server, answers) {
             Verdict::Holds
         } else {
             Verdict::not_yet(format!("{pod} is not streaming from {primary} yet"))
         }
     })
+}
+
+/// Whether a standby streams directly from a server, on its timeline.
+pub(super) fn is_streaming_from(pod: &str, standby: &Server, upstream: &Server, answers: &ProbeAnswers<'_>) -> bool {
+    let is_listed = upstream
+        .standbys
+        .iter()
+        .any(|row| row.state.as_deref() == Some("streaming") && belongs_to_pod(row, pod, answers));
+    let is_streaming =
+        standby.wal_receiver.as_ref().and_then(|receiver| receiver.status.as_deref()) == Some("streaming");
+    is_streaming && is_listed && standby.timeline() == upstream.timeline()
 }
 
 /// Whether a row of `pg_stat_replication` belongs to a pod.

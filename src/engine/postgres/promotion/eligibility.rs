@@ -69,10 +69,14 @@ fn check_system_id_and_timeline(switchover: &Switchover<'_>) -> Vec<Objection> {
         (Some(candidate_value), Some(other)) if candidate_value == other => {}
         (Some(_), Some(_)) => {
             let measured = format!("system identifier of {name} differs from the primary's");
-            objections.push(permanent_objection("otherData", measured, "the candidate must be a copy of the primary"));
+            objections.push(permanent_objection(
+                "systemIdentifier",
+                measured,
+                "the candidate must be a copy of the primary",
+            ));
         }
         (_, _) => objections.push(Objection::new(
-            "otherData",
+            "systemIdentifier",
             ObjectionKind::Unknown,
             format!("system identifier of {name} or of the primary is unknown (`pg_control_system()`)"),
             "unknown counts as unsafe",
@@ -105,6 +109,18 @@ fn check_streaming(switchover: &Switchover<'_>) -> Vec<Objection> {
             format!("{name} is not streaming ({state})"),
             "only a streaming standby receives all WAL when the primary shuts down",
         ));
+    }
+    let upstream = switchover
+        .candidate
+        .wal_receiver
+        .as_ref()
+        .and_then(|receiver| receiver.sender_host.as_deref()?.split('.').next());
+    if let Some((standby, _)) =
+        switchover.siblings.iter().find(|(member, _)| Some(member.pod.name.as_str()) == upstream)
+    {
+        let measured = format!("{name} streams from {}, which is a standby", standby.pod.name);
+        let objection = permanent_objection("chained", measured, "the candidate must stream from the primary");
+        objections.push(objection.hint(switchover.from.repair_hint()));
     }
     objections
 }

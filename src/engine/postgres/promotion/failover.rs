@@ -92,7 +92,7 @@ impl<'a> Failover<'a> {
         let read = |member: &MemberServer| {
             server_state(answers, &member.pod.name).map_err(|why| {
                 let measured = format!("{} does not respond: {why}", member.pod.name);
-                Objection::new("silent", ObjectionKind::Unknown, measured, "all remaining members must respond")
+                Objection::new("unresponsive", ObjectionKind::Unknown, measured, "all remaining members must respond")
             })
         };
         let candidate = read(&request.candidate)?;
@@ -195,7 +195,7 @@ impl<'a> Failover<'a> {
         let same = matches!(ids, (Some(candidate_value), Some(other)) if candidate_value == other);
         let differs = (!same).then(|| {
             let measured = format!("system identifiers of {other} and {} do not match", self.candidate_name());
-            permanent_objection("otherData", measured, "all members must be copies of the same primary")
+            permanent_objection("systemIdentifier", measured, "all members must be copies of the same primary")
         });
         too_low.chain(differs).collect()
     }
@@ -366,7 +366,8 @@ pub(super) fn ready_to_promote(check: &EngineCheck, candidate: &Server, answers:
             Ok(_) => {}
         }
     }
-    if replayed < wal_end {
+    // The last record is incomplete if the primary failed while sending it. It is never replayed.
+    if replayed < wal_end && candidate.replay_idle != Some(true) {
         return Verdict::not_yet(format!("{pod} has replayed WAL up to {replayed}, received up to {wal_end}"));
     }
     Verdict::Holds

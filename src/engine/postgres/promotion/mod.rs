@@ -11,6 +11,7 @@ mod check;
 mod eligibility;
 mod failover;
 mod names;
+mod repair;
 mod steps;
 
 use super::Server;
@@ -24,6 +25,7 @@ mod tests;
 
 pub(super) use check::judge;
 pub(in crate::engine) use failover::{Failover, describe_data_loss, measure_data_loss};
+pub(super) use repair::repair;
 
 /// Major versions on which the fast path's detection of the end of WAL was tested.
 const FAST_PATH_MAJORS: std::ops::RangeInclusive<u32> = 15..=17;

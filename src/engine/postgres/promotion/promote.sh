@@ -1,4 +1,9 @@
 # Promotes a standby with the statements $2, after the statements $1 have succeeded.
+# The old primary of an unfinished switchover is read-only by default.
+if [ -e "$dir/kubectl-stateful.default_transaction_read_only" ]; then
+  restore_setting default_transaction_read_only
+  reload
+fi
 # cancel-promotion.sh finds the session by its name, and the request by a file with the server's start time.
 export PGAPPNAME='kubectl-stateful promote' MARKER="$TMPDIR/kubectl-stateful.promoting"
 sed -n 3p "$dir/postmaster.pid" >"$MARKER.new" || failed

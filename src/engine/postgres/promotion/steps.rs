@@ -153,10 +153,10 @@ pub(super) fn stop(switchover: &Switchover<'_>) -> Step {
 /// Promotes the candidate, which has all WAL already.
 pub(super) fn promote_after_fencing(switchover: &Switchover<'_>) -> Step {
     let to = &switchover.request.candidate;
-    promote_step(switchover.request, &switchover.from.pod.name, promote(to), Vec::new())
+    promote_step(to, &switchover.from.pod.name, promote(to), Vec::new())
 }
 
-fn promote(to: &MemberServer) -> Effect {
+pub(super) fn promote(to: &MemberServer) -> Effect {
     to.command(format!("promote {}", to.pod.name), promote_argv(""))
 }
 
@@ -174,7 +174,7 @@ pub(super) fn promote_without_primary(request: &PromotionRequest<'_>, from: &str
         to.pod.name
     );
     let received = check("ready-to-promote", &[("pod", &to.pod.name), ("from", from)], description);
-    promote_step(request, from, promote(to), vec![received])
+    promote_step(to, from, promote(to), vec![received])
 }
 
 /// Shuts the primary down, and promotes the candidate as soon as it has the end of the primary's WAL.
@@ -193,11 +193,10 @@ pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
     };
     let params = [("pod", from.pod.name.as_str()), ("candidate", to.pod.name.as_str())];
     let description = format!("{} is the primary and {} streams from it", from.pod.name, to.pod.name);
-    promote_step(switchover.request, &from.pod.name, effect, vec![check("ready-to-stop", &params, description)])
+    promote_step(to, &from.pod.name, effect, vec![check("ready-to-stop", &params, description)])
 }
 
-fn promote_step(request: &PromotionRequest<'_>, from: &str, effect: Effect, requires: Vec<Check>) -> Step {
-    let to = &request.candidate;
+pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requires: Vec<Check>) -> Step {
     let is_primary = check("primary", &[("pod", &to.pod.name)], format!("{} is the primary", to.pod.name));
     let is_standby = check("in-recovery", &[("pod", &to.pod.name)], format!("{} is a standby", to.pod.name));
     let description = format!("keep {} as a standby, by a restart if necessary", to.pod.name);
@@ -228,7 +227,7 @@ pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
         .map(|(member, server)| replicate_from(member, to, &address, server.slot().unwrap_or_default()))
         .collect();
     steps.push(wait_for_rejoin(switchover));
-    steps.push(clean_up_old_primary(switchover));
+    steps.push(clean_up_standby(switchover.from, to, &switchover.obsolete_slots()));
     steps
 }
 
@@ -271,14 +270,25 @@ pub(super) fn all_stream_from(primary: &str) -> Check {
     check("all-streaming", &[("primary", primary)], description)
 }
 
-fn clean_up_old_primary(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate.pod.name);
-    let names = switchover.obsolete_slots();
-    let argv =
-        script_argv(include_str!("clean-up-old-primary.sh"), &names.iter().map(String::as_str).collect::<Vec<_>>());
-    let dropped = if names.is_empty() { String::new() } else { format!(" and {}", slot_names(&names)) };
+/// Removes the configuration with which a primary would restart as a standby.
+pub(super) fn keep_as_primary(primary: &MemberServer) -> Step {
+    let description = format!("configure {} to restart as the primary", primary.pod.name);
+    let effect = primary.command(description, script_argv(include_str!("restore-primary.sh"), &[]));
+    step(
+        effect,
+        AppliedWhen::Idempotent,
+        Vec::new(),
+        Undo::NotNeeded { why: "it is the primary".to_owned() },
+        SETTING_TIMEOUT,
+    )
+}
+
+/// Removes the temporary settings and the slots `names` from a standby of `to`.
+pub(super) fn clean_up_standby(from: &MemberServer, to: &str, names: &[String]) -> Step {
+    let argv = script_argv(include_str!("clean-up-standby.sh"), &names.iter().map(String::as_str).collect::<Vec<_>>());
+    let dropped = if names.is_empty() { String::new() } else { format!(" and {}", slot_names(names)) };
     let all_streaming = all_stream_from(to);
-    let slots_dropped = (!names.is_empty()).then(|| slots("slots-dropped", &from.pod.name, &names));
+    let slots_dropped = (!names.is_empty()).then(|| slots("slots-dropped", &from.pod.name, names));
     step(
         from.command(format!("remove the temporary read-only setting{dropped} from {}", from.pod.name), argv),
         AppliedWhen::Idempotent,

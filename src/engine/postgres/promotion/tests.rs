@@ -177,8 +177,8 @@ fn candidates_that_are_unfit_as_primary_are_refused() {
         ("replayPaused", 1, "/replay_paused", json!(null)),
         ("replayDelayed", 1, "/settings/recovery_min_apply_delay", json!("60000")),
         ("notStreaming", 1, "/wal_receiver", json!(null)),
-        ("otherData", 1, "/system_identifier", json!("1")),
-        ("otherData", 1, "/system_identifier", json!(null)),
+        ("systemIdentifier", 1, "/system_identifier", json!("1")),
+        ("systemIdentifier", 1, "/system_identifier", json!(null)),
         ("timeline", 1, "/wal_receiver/received_tli", json!(99)),
         ("settings", 1, "/settings/max_connections", json!("50")),
         ("settings", 1, "/settings/max_connections", json!("150")),
@@ -233,7 +233,7 @@ fn synchronous_standby_names_that_would_make_commits_hang_are_refused() {
 fn a_switchover_is_refused_while_a_member_does_not_respond() {
     let mut scene = Scene::new();
     scene.0[2] = json!({});
-    assert_eq!(scene.objection_codes(), ["silent"]);
+    assert_eq!(scene.objection_codes(), ["unresponsive"]);
 }
 
 #[test]
@@ -336,7 +336,7 @@ fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
     assert_eq!(codes(without_primary().with(2, "/recovery_timeline", json!(9)), true), ["behind"]);
     assert_eq!(codes(without_primary().with(1, "/replay_paused", json!(true)), true), ["replayPaused"]);
     assert_eq!(codes(without_primary().with(2, "/settings/max_connections", json!("50")), true), ["settings"]);
-    assert_eq!(codes(without_primary().with(2, "/system_identifier", json!("1")), true), ["otherData"]);
+    assert_eq!(codes(without_primary().with(2, "/system_identifier", json!("1")), true), ["systemIdentifier"]);
     let receiving = || {
         let receiver = Scene::new().0[2]["wal_receiver"].clone();
         let timeline = receiver["received_tli"].clone();

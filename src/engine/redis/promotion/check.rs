@@ -30,6 +30,16 @@ pub(super) fn is_most_advanced(member: &MemberServer, from: &str) -> Check {
     Check::Engine(EngineCheck::new("most-advanced", &[("pod", pod), ("from", from)], description))
 }
 
+/// Builds the check that all members are replicas, and that none is ahead of this one.
+pub(super) fn has_highest_offset(member: &MemberServer) -> Check {
+    let pod = member.pod.name.as_str();
+    Check::Engine(EngineCheck::new(
+        "highest-offset",
+        &[("pod", pod)],
+        format!("no member is a master or ahead of {pod}"),
+    ))
+}
+
 /// Builds the check that all sentinels would promote a member first.
 pub(super) fn sentinels_prefer(member: &MemberServer, priority: &str) -> Check {
     let pod = &member.pod.name;
@@ -68,6 +78,7 @@ pub(in crate::engine::redis) fn judge(check: &EngineCheck, answers: &ProbeAnswer
         "is-master" => judge_master,
         "replicates-from" => judge_replicates_from,
         "most-advanced" => judge_most_advanced,
+        "highest-offset" => judge_highest_offset,
         "preferred" => {
             |check, probed, all| judge_sentinels(check, all, |monitored| is_preferred(check, probed, monitored))
         }
@@ -161,6 +172,17 @@ fn judge_replicates_from(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pod
         (Some(upstream), Some(_)) if upstream.is_up && !upstream.is_syncing => Verdict::Holds,
         (Some(_), Some(_)) => Verdict::not_yet(format!("{pod} does not replicate from {master} yet")),
     }
+}
+
+fn judge_highest_offset(_: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let compare = |other: &ProbedPod<'_>| match (probed.server(), other.server()) {
+        (Some(candidate), Some(server)) if !other.is_master() && super::repair::contains(candidate, server) => {
+            Verdict::Holds
+        }
+        (Some(_), Some(_)) => Verdict::broken(format!("{} is a master or ahead of {}", other.name(), probed.name())),
+        (None, _) | (_, None) => Verdict::unknown(format!("{} does not respond", other.name())),
+    };
+    probed_pods.iter().map(compare).fold(Verdict::Holds, Verdict::and)
 }
 
 fn judge_most_advanced(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {

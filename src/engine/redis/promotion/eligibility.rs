@@ -109,11 +109,14 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
             ));
         } else if !master.is_some_and(|master| master.is_host(&upstream.host)) {
             let measured = format!("{name} replicates from {}, not from {}", upstream.host, switchover.from.pod.name);
-            objections.push(permanent_objection(
-                "chained",
-                measured,
-                "all replicas must replicate from the master before a switchover",
-            ));
+            objections.push(
+                permanent_objection(
+                    "chained",
+                    measured,
+                    "all replicas must replicate from the master before a switchover",
+                )
+                .hint(switchover.from.repair_hint()),
+            );
         }
     }
     objections
@@ -173,7 +176,7 @@ pub(super) fn check_role_set_by_image(workload: &Workload, container: &Container
     variable
         .map(|name| {
             let measured = format!("the pods start with fixed roles (environment variable {name})");
-            permanent_objection("roleGiven", measured, "a restart must not create a second master")
+            permanent_objection("roleSetByImage", measured, "a restart must not create a second master")
                 .hint("change the roles in the configuration that sets this variable")
         })
         .into_iter()

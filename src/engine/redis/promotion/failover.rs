@@ -87,7 +87,7 @@ impl<'a> Failover<'a> {
             let server = found.map_or(Err("no pod"), |one| one.server.as_ref().map_err(String::as_str));
             server.cloned().map_err(|why| {
                 let measured = format!("{} does not respond: {why}", member.pod.name);
-                Objection::new("silent", ObjectionKind::Unknown, measured, "all remaining members must respond")
+                Objection::new("unresponsive", ObjectionKind::Unknown, measured, "all remaining members must respond")
             })
         };
         let candidate = read(&request.candidate)?;

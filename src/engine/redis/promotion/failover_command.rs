@@ -86,8 +86,13 @@ pub(super) fn test_config_rewrite(member: &MemberServer) -> Step {
 /// The master switches roles with the candidate.
 fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String, String)) -> Step {
     let description = format!("switch the master from {} to {} (FAILOVER)", name(from), name(to));
-    let effect = from
-        .command(description, script_argv(include_str!("switchover.sh"), &["server", host, port, FAILOVER_TIMEOUT_MS]));
+    let effect = from.command(
+        description,
+        script_argv(
+            include_str!("switchover.sh"),
+            &["server", host, port, FAILOVER_TIMEOUT_MS, to.host.as_deref().unwrap_or(host)],
+        ),
+    );
     let reversal = Reversal {
         effect: from.poll(
             format!("keep {} as the master", name(from)),
@@ -104,16 +109,15 @@ fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String,
 /// The new master saves its role, and all others replicate from it.
 fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let to = &switchover.request.candidate;
-    let description = format!("save the new role of {} (CONFIG REWRITE)", name(to));
-    let written = step(
-        to.command(description, script_argv(include_str!("rewrite-config.sh"), &["server"])),
-        AppliedWhen::Idempotent,
-        Vec::new(),
-        Undo::NotNeeded { why: "it only saves the current configuration".to_owned() },
-        COMMAND_TIMEOUT,
-    );
     let others = std::iter::once(switchover.from).chain(switchover.siblings.iter().map(|(member, _)| *member));
-    std::iter::once(written).chain(others.map(|member| replicate_from(member, to, host, port))).collect()
+    std::iter::once(save_role(to)).chain(others.map(|member| replicate_from(member, to, host, port))).collect()
+}
+
+/// The master saves its role. The promoting script does that too, unless it is killed.
+pub(super) fn save_role(master: &MemberServer) -> Step {
+    let description = format!("save the new role of {} (CONFIG REWRITE)", name(master));
+    let effect = master.command(description, script_argv(include_str!("rewrite-config.sh"), &["server"]));
+    Step { effect, ..test_config_rewrite(master) }
 }
 
 /// A member replicates from the new master, and saves that.

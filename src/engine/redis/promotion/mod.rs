@@ -15,6 +15,7 @@ mod cluster_failover_force;
 mod eligibility;
 mod failover;
 mod failover_command;
+mod repair;
 mod sentinel_failover;
 mod sentinel_switchover;
 
@@ -29,6 +30,7 @@ use crate::model::PodName;
 use crate::plan::Objection;
 
 pub(super) use check::judge;
+pub(super) use repair::repair;
 
 /// The members of a switchover, with their servers.
 struct Switchover<'a> {

@@ -143,8 +143,9 @@ pub(super) fn check_priorities<'s>(
         );
     }
     let first = HIGHEST_PRIORITY.parse().unwrap_or_default();
-    let rivals = siblings.filter(|(_, server)| server.priority.is_some_and(|one| (1..=first).contains(&one)));
-    for (member, _) in rivals {
+    let preferred_siblings =
+        siblings.filter(|(_, server)| server.priority.is_some_and(|one| (1..=first).contains(&one)));
+    for (member, _) in preferred_siblings {
         let measured = format!("replica-priority of {} is {HIGHEST_PRIORITY}", member.pod.name);
         objections.push(permanent_objection("priority", measured, format!("sentinels must prefer {name}")));
     }

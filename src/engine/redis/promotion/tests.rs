@@ -114,9 +114,9 @@ fn roles_set_by_environment_variables_are_refused() {
     workload.template.containers = vec![ContainerSpec { name: "redis".into(), env_names, ..ContainerSpec::default() }];
     let refused = promotion_for_workload(&workload, &answers("healthy", &REDIS), "redis-0", "redis-1");
     let expected = "the pods start with fixed roles (environment variable REDIS_REPLICATION_MODE)";
-    assert_eq!(objections(&refused), [("roleGiven", expected)]);
+    assert_eq!(objections(&refused), [("roleSetByImage", expected)]);
     let unresponsive = promotion(&answers("healthy", &REDIS[..2]), "redis-0", "redis-1");
-    assert_eq!(objections(&unresponsive), [("silent", "redis-2 does not respond: not queried")]);
+    assert_eq!(objections(&unresponsive), [("unresponsive", "redis-2 does not respond: not queried")]);
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn a_cluster_replica_replaces_its_own_master() {
     assert!(planned.moves_clients && planned.before.is_empty() && planned.after.is_empty());
     // shard-5, the replica of another master, has died.
     let failing = promotion(&answers("failing", &SHARD[..5]), from, to);
-    assert_eq!(objections(&failing), [("silent", "shard-5 does not respond: not queried")]);
+    assert_eq!(objections(&failing), [("unresponsive", "shard-5 does not respond: not queried")]);
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
     let two = without_primary("redis-1", "min-replicas-to-write\n0", "min-replicas-to-write\n2");
     let notes = failover_in(&on_volumes(), &two).notes;
     assert!(notes[1].starts_with("redis-1 refuses writes until redis-0 replicates from it"), "{notes:?}");
-    assert_eq!(codes(&without_primary("", "", "")[..1]), ["silent"]);
+    assert_eq!(codes(&without_primary("", "", "")[..1]), ["unresponsive"]);
 }
 
 #[test]
@@ -405,7 +405,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     assert!(planned.moves_clients && planned.before.is_empty() && planned.after.is_empty());
     assert_eq!(codes(&failing(UP, &[]), to), ["alive"]);
     assert_eq!(codes(&failing(DOWN, &[]), other), ["otherMaster"]);
-    assert_eq!(codes(&failing(DOWN, &["shard-5"]), to), ["silent"]);
+    assert_eq!(codes(&failing(DOWN, &["shard-5"]), to), ["unresponsive"]);
     let mut alone = failing(DOWN, &[]);
     for output in &mut alone {
         let Answer::Ended { stdout, .. } = &mut output.answer else { panic!("an answer") };

@@ -1,8 +1,8 @@
 //! Members whose engine needs steps before and after their downtime.
 
 use super::reattach::network;
-use super::{default_request, situation, stages, world};
-use crate::analyze::tests::build::World;
+use super::{cluster, default_request, situation, stages};
+use crate::analyze::tests::build::TestCluster;
 use crate::engine;
 use crate::model::{Answer, ProbeOutput};
 use crate::plan::{Check, Plan, RunId, Step, Undo};
@@ -16,9 +16,9 @@ const ANSWERS: [&str; 3] = [
 ];
 
 /// Plans the migration of the last of three OpenSearch nodes, with recorded answers.
-fn plan_migration(mut world: World) -> Plan {
+fn plan_migration(mut cluster: TestCluster) -> Plan {
     let answers = ANSWERS.iter().enumerate().map(|(ordinal, text)| {
-        let pod = world.snapshot.pods.iter().find(|pod| pod.meta.name == format!("db-{ordinal}")).expect("a pod");
+        let pod = cluster.snapshot.pods.iter().find(|pod| pod.meta.name == format!("db-{ordinal}")).expect("a pod");
         ProbeOutput {
             namespace: pod.meta.namespace.clone(),
             pod: pod.name(),
@@ -27,11 +27,11 @@ fn plan_migration(mut world: World) -> Plan {
             answer: Answer::Ended { exit_code: 0, stdout: (*text).to_owned(), stderr: String::new() },
         }
     });
-    world.snapshot.probes = answers.collect();
+    cluster.snapshot.probes = answers.collect();
     let engine = engine::by_name("elasticsearch").expect("an engine");
-    let situation = Situation { engine, container: Some("search"), ..situation(&world) };
+    let situation = Situation { engine, container: Some("search"), ..situation(&cluster) };
     let id = RunId("20261121-093015-001".to_owned());
-    migrate(&situation, &"db-2".into(), &default_request(), id, world.snapshot.taken_at).expect("a plan")
+    migrate(&situation, &"db-2".into(), &default_request(), id, cluster.snapshot.taken_at).expect("a plan")
 }
 
 fn describe_checks(checks: &[Check]) -> Vec<String> {
@@ -45,7 +45,7 @@ fn describe_undo(step: &Step) -> Vec<String> {
 
 #[test]
 fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
-    let plan = plan_migration(world(|_| ()));
+    let plan = plan_migration(cluster(|_| ()));
     let all: Vec<_> = "Protect Prepare Copy disable cordon BlockNode \
         evict Finish Reserve Swap UnblockNode Finalize wait enable"
         .split(' ')
@@ -53,14 +53,14 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     assert_eq!(stages(&plan), all);
     let pause = plan.write_pause.expect("a pause");
     assert_eq!((pause.first, pause.last), (6, 12), "it rejoins before its pod is ready");
-    let takes_part = ["db-2 has rejoined the cluster"];
-    assert_eq!(describe_checks(&plan.steps[12].ensures), takes_part);
+    let is_member = ["db-2 has rejoined the cluster"];
+    assert_eq!(describe_checks(&plan.steps[12].ensures), is_member);
     assert_eq!(
         describe_checks(&plan.steps[13].ensures),
         ["allocation of replicas is enabled", "cluster health is green", "db-2 is ready on node-4", "3 pods are ready"]
     );
     // The undo in its order: the member returns to its node, rejoins, and then the setting is restored.
-    assert_eq!(describe_undo(&plan.steps[4]), takes_part);
+    assert_eq!(describe_undo(&plan.steps[4]), is_member);
     assert_eq!(
         describe_undo(&plan.steps[3]),
         ["allocation of replicas is enabled", "cluster health is green", "3 pods are ready"]

@@ -7,7 +7,7 @@ mod reattached;
 mod rebuild;
 
 use super::{Migrate, Strategy, finish, migrate};
-use crate::analyze::tests::build::{Change, GIB, World, mk_node, mk_pdb, mk_pod, mk_volume};
+use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
 use crate::engine;
 use crate::model::{
     EphemeralKind, EphemeralVolume, NodeName, OwnerReference, PodName, RETAINED_LABEL, Resource, StorageClass, Taint,
@@ -17,16 +17,16 @@ use crate::plan::{Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId, St
 use crate::planner::{Refusal, Situation, judge, undo};
 
 /// A healthy cluster whose nodes could run each other's members.
-fn world(change: impl FnOnce(&mut World)) -> World {
-    World::with(|world| {
-        world.snapshot.nodes.push(mk_node("node-4", "a"));
-        for node in &mut world.snapshot.nodes {
+fn cluster(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
+    TestCluster::with(|cluster| {
+        cluster.snapshot.nodes.push(mk_node("node-4", "a"));
+        for node in &mut cluster.snapshot.nodes {
             node.meta.labels.insert("kubernetes.io/arch".to_owned(), "amd64".to_owned());
         }
         let mut class = StorageClass { waits_for_consumer: true, ..StorageClass::default() };
         "fast".clone_into(&mut class.meta.name);
-        world.snapshot.classes = vec![class];
-        change(world);
+        cluster.snapshot.classes = vec![class];
+        change(cluster);
     })
 }
 
@@ -44,26 +44,26 @@ fn default_request() -> Migrate {
     }
 }
 
-fn situation(world: &World) -> Situation<'_> {
+fn situation(cluster: &TestCluster) -> Situation<'_> {
     Situation {
-        snapshot: &world.snapshot,
-        workload: &world.snapshot.workloads[0],
-        report: world.report(),
-        topology: world.topology.clone(),
+        snapshot: &cluster.snapshot,
+        workload: &cluster.snapshot.workloads[0],
+        report: cluster.report(),
+        topology: cluster.topology.clone(),
         engine: engine::by_name("postgres").expect("PostgreSQL"),
         container: None,
         max_lag_bytes: 16 << 20,
     }
 }
 
-fn plan_migration(world: &World, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
+fn plan_migration(cluster: &TestCluster, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
     let id = RunId("20261121-093015-001".to_owned());
-    migrate(&situation(world), &PodName(member.to_owned()), request, id, world.snapshot.taken_at)
+    migrate(&situation(cluster), &PodName(member.to_owned()), request, id, cluster.snapshot.taken_at)
 }
 
 /// The codes of the reasons not to migrate db-2.
-fn refusal_reasons(change: impl FnOnce(&mut World)) -> Vec<&'static str> {
-    match plan_migration(&world(change), "db-2", &default_request()) {
+fn refusal_reasons(change: impl FnOnce(&mut TestCluster)) -> Vec<&'static str> {
+    match plan_migration(&cluster(change), "db-2", &default_request()) {
         Ok(_) => Vec::new(),
         Err(refusal) => refusal.objections.iter().map(|one| one.code).collect(),
     }
@@ -79,7 +79,7 @@ fn stages(plan: &Plan) -> Vec<String> {
 
 #[test]
 fn a_replica_goes_to_the_node_with_the_fewest_members() {
-    let plan = plan_migration(&world(|_| ()), "db-2", &default_request()).unwrap();
+    let plan = plan_migration(&cluster(|_| ()), "db-2", &default_request()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
     let all: Vec<_> = "Protect Prepare Copy cordon BlockNode \
         evict Finish Reserve Swap UnblockNode Finalize wait"
@@ -97,26 +97,28 @@ fn a_replica_goes_to_the_node_with_the_fewest_members() {
 
 #[test]
 fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
-    let unwell = |more: fn(&mut World)| {
-        world(|world| {
-            world.not_ready(2);
-            more(world);
+    let unhealthy = |more: fn(&mut TestCluster)| {
+        cluster(|cluster| {
+            cluster.not_ready(2);
+            more(cluster);
         })
     };
-    let refusal = plan_migration(&unwell(|_| ()), "db-2", &default_request()).unwrap_err();
+    let refusal = plan_migration(&unhealthy(|_| ()), "db-2", &default_request()).unwrap_err();
     let codes: Vec<_> = refusal.objections.iter().map(|one| (one.code, one.allow)).collect();
     assert_eq!(codes, [("notReady", Some("not-ready"))]);
     let allowed = Migrate { allowed: vec!["not-ready".to_owned()], ..default_request() };
-    let plan = plan_migration(&unwell(|_| ()), "db-2", &allowed).unwrap();
+    let plan = plan_migration(&unhealthy(|_| ()), "db-2", &allowed).unwrap();
     let Undo::Reverse(uncordon) = &plan.steps[3].undo else { panic!("{:?}", plan.steps[3]) };
     assert_eq!(uncordon.ensures, [], "the undo does not wait for a member that was not ready");
-    let refusal = plan_migration(&unwell(|world| world.snapshot.pdbs.push(mk_pdb("second", 1))), "db-2", &allowed);
-    assert_eq!(refusal.unwrap_err().objections[0].code, "budget", "all other checks still apply");
+    let refusal =
+        plan_migration(&unhealthy(|cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))), "db-2", &allowed);
+    assert_eq!(refusal.unwrap_err().objections[0].code, "pdb", "all other checks still apply");
 }
 
 #[test]
 fn a_node_that_was_cordoned_before_still_accepts_the_member_on_undo() {
-    let plan = plan_migration(&world(|world| world.node(2).unschedulable = true), "db-2", &default_request()).unwrap();
+    let plan =
+        plan_migration(&cluster(|cluster| cluster.node(2).unschedulable = true), "db-2", &default_request()).unwrap();
     assert!(!stages(&plan).contains(&"cordon".to_owned()));
     let evict = plan.steps.iter().find(|step| matches!(step.effect, Effect::Evict { .. })).unwrap();
     let Undo::Reverse(back) = &evict.undo else { panic!("{:?}", evict.undo) };
@@ -126,7 +128,7 @@ fn a_node_that_was_cordoned_before_still_accepts_the_member_on_undo() {
 #[test]
 fn the_new_volume_has_the_largest_of_all_requested_sizes() {
     let plan = plan_migration(
-        &world(|world| world.set().claim_templates[0].size_bytes = Some(30 * GIB)),
+        &cluster(|cluster| cluster.set().claim_templates[0].size_bytes = Some(30 * GIB)),
         "db-2",
         &default_request(),
     );
@@ -138,44 +140,44 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
 #[test]
 fn each_reason_to_refuse_has_its_code() {
     let cases: [(&str, Change); 20] = [
-        ("block", |world| world.claim(2).volume_mode = "Block".to_owned()),
-        ("accessMode", |world| world.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]),
-        ("resize", |world| {
+        ("block", |cluster| cluster.claim(2).volume_mode = "Block".to_owned()),
+        ("accessMode", |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]),
+        ("resize", |cluster| {
             let resizing = crate::analyze::tests::build::condition("FileSystemResizePending", "True", "", "");
-            world.claim(2).conditions = vec![resizing];
+            cluster.claim(2).conditions = vec![resizing];
         }),
-        ("dataSource", |world| world.set().claim_templates[0].has_source = true),
-        ("class", |world| world.snapshot.classes[0].waits_for_consumer = false),
-        ("class", |world| world.snapshot.classes.clear()),
-        ("claim", |world| world.volume(2).claim = None),
-        ("volume", |world| world.volume(2).phase = "Failed".to_owned()),
-        ("tolerations", |world| {
+        ("dataSource", |cluster| cluster.set().claim_templates[0].has_source = true),
+        ("class", |cluster| cluster.snapshot.classes[0].waits_for_consumer = false),
+        ("class", |cluster| cluster.snapshot.classes.clear()),
+        ("claim", |cluster| cluster.volume(2).claim = None),
+        ("volume", |cluster| cluster.volume(2).phase = "Failed".to_owned()),
+        ("tolerations", |cluster| {
             let every = Toleration { operator: "Exists".to_owned(), ..Toleration::default() };
-            world.set().template.scheduling.tolerations = vec![every];
+            cluster.set().template.scheduling.tolerations = vec![every];
         }),
-        ("onDelete", |world| world.set().update = UpdateStrategy::OnDelete),
-        ("rollout", |world| {
-            world.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
+        ("onDelete", |cluster| cluster.set().update = UpdateStrategy::OnDelete),
+        ("rollout", |cluster| {
+            cluster.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
         }),
-        ("hostPath", |world| {
+        ("hostPath", |cluster| {
             let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
-            world.set().template.ephemeral_volumes = vec![volume];
+            cluster.set().template.ephemeral_volumes = vec![volume];
         }),
-        ("budget", |world| world.snapshot.pdbs.push(mk_pdb("second", 1))),
-        ("unsafe", |world| world.snapshot.pdbs[0].disruptions_allowed = 0),
-        ("unsafe", |world| world.not_ready(1)),
-        ("source", |world| world.node_down(2)),
-        ("shared", |world| {
+        ("pdb", |cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))),
+        ("unsafe", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
+        ("unsafe", |cluster| cluster.not_ready(1)),
+        ("source", |cluster| cluster.node_down(2)),
+        ("shared", |cluster| {
             let mut other = mk_pod("report", 0, "node-3");
             other.claims = vec![("data".to_owned(), "data-db-2".into())];
-            world.snapshot.pods.push(other);
+            cluster.snapshot.pods.push(other);
         }),
-        ("architecture", |world| {
-            world.node(2).meta.labels.insert("kubernetes.io/arch".to_owned(), "s390x".to_owned());
+        ("architecture", |cluster| {
+            cluster.node(2).meta.labels.insert("kubernetes.io/arch".to_owned(), "s390x".to_owned());
         }),
-        ("notRead", |world| world.gap(Resource::Volumes, "forbidden")),
-        ("owner", |world| {
-            world.set().meta.owners = vec![OwnerReference {
+        ("notRead", |cluster| cluster.gap(Resource::Volumes, "forbidden")),
+        ("owner", |cluster| {
+            cluster.set().meta.owners = vec![OwnerReference {
                 api_version: "elasticsearch.k8s.elastic.co/v1".to_owned(),
                 kind: "Elasticsearch".to_owned(),
                 name: "db".to_owned(),
@@ -193,40 +195,40 @@ fn each_reason_to_refuse_has_its_code() {
 
 #[test]
 fn a_target_node_that_cannot_run_the_member_is_refused() {
-    let to = |node: &str, change: fn(&mut World)| {
+    let to = |node: &str, change: fn(&mut TestCluster)| {
         let request = Migrate { to: Some(NodeName(node.to_owned())), ..default_request() };
-        let refusal = plan_migration(&world(change), "db-2", &request).unwrap_err();
+        let refusal = plan_migration(&cluster(change), "db-2", &request).unwrap_err();
         refusal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect::<Vec<_>>().join("; ")
     };
     assert_eq!(to("node-3", |_| ()), "target: db-2 is already on node-3");
     assert_eq!(to("node-9", |_| ()), "target: node/node-9 does not exist");
     assert_eq!(
-        to("node-2", |world| world.node(1).unschedulable = true),
+        to("node-2", |cluster| cluster.node(1).unschedulable = true),
         "target: node/node-2 does not accept new pods"
     );
-    let tainted = |world: &mut World| {
+    let tainted = |cluster: &mut TestCluster| {
         let taint = Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() };
-        world.node(1).taints = vec![taint];
+        cluster.node(1).taints = vec![taint];
     };
     assert_eq!(to("node-2", tainted), "target: node/node-2 does not accept new pods");
 }
 
 #[test]
 fn a_primary_is_migrated_only_with_an_override() {
-    let refusal = plan_migration(&world(|_| ()), "db-0", &default_request()).unwrap_err();
+    let refusal = plan_migration(&cluster(|_| ()), "db-0", &default_request()).unwrap_err();
     let objection = &refusal.objections[0];
     assert_eq!((objection.code, objection.allow), ("unsafe", Some("downtime")));
     assert!(objection.hint.as_deref().unwrap_or_default().contains("promote"), "{objection:?}");
     let allowed = Migrate { allowed: vec!["downtime".to_owned()], ..default_request() };
-    assert!(plan_migration(&world(|_| ()), "db-0", &allowed).is_ok());
+    assert!(plan_migration(&cluster(|_| ()), "db-0", &allowed).is_ok());
 }
 
 #[test]
 fn an_unknown_role_can_be_overridden_only_without_a_known_engine() {
     let unknown = |engine: &'static str| {
-        world(|world| {
-            world.without_roles();
-            world.engine = engine;
+        cluster(|cluster| {
+            cluster.without_roles();
+            cluster.engine = engine;
         })
     };
     let word = |engine| plan_migration(&unknown(engine), "db-2", &default_request()).unwrap_err().objections[0].allow;
@@ -238,22 +240,22 @@ fn an_unknown_role_can_be_overridden_only_without_a_known_engine() {
 
 #[test]
 fn cleanup_deletes_only_the_old_volumes_of_the_member() {
-    let kept = |world: &mut World| {
+    let kept = |cluster: &mut TestCluster| {
         let mut volume = mk_volume("pv-old", "data-db-2", "node-1");
         "Released".clone_into(&mut volume.phase);
         volume.meta.labels.insert(RETAINED_LABEL.to_owned(), "shop.db-2".to_owned());
-        world.snapshot.volumes.push(volume);
+        cluster.snapshot.volumes.push(volume);
     };
-    let end = |world: &World, member: &str| {
+    let end = |cluster: &TestCluster, member: &str| {
         let id = RunId("20261121-093015-001".to_owned());
-        finish(&situation(world), &PodName(member.to_owned()), id, world.snapshot.taken_at)
+        finish(&situation(cluster), &PodName(member.to_owned()), id, cluster.snapshot.taken_at)
     };
-    let plan = end(&world(kept), "db-2").unwrap();
+    let plan = end(&cluster(kept), "db-2").unwrap();
     assert_eq!(plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
     assert!(matches!(plan.steps[0].undo, Undo::Impossible { .. }));
-    let orphaned = world(|world| {
-        kept(world);
-        world.snapshot.nodes.retain(|node| node.meta.name != "node-1");
+    let orphaned = cluster(|cluster| {
+        kept(cluster);
+        cluster.snapshot.nodes.retain(|node| node.meta.name != "node-1");
     });
     let plan = end(&orphaned, "db-2").unwrap();
     assert_eq!(
@@ -262,23 +264,24 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         "no provisioner could delete its data"
     );
     assert!(plan.notes[0].starts_with("node/node-1 no longer exists"), "{:?}", plan.notes);
-    assert_eq!(end(&world(kept), "db-1").unwrap_err().objections[0].code, "nothing");
-    let used = world(|world| {
-        kept(world);
-        world.volume(3).phase = "Bound".to_owned();
+    assert_eq!(end(&cluster(kept), "db-1").unwrap_err().objections[0].code, "nothing");
+    let used = cluster(|cluster| {
+        kept(cluster);
+        cluster.volume(3).phase = "Bound".to_owned();
     });
     assert_eq!(end(&used, "db-2").unwrap_err().objections[0].code, "volume");
-    let unwell = world(|world| {
-        kept(world);
-        world.not_ready(2);
+    let unhealthy = cluster(|cluster| {
+        kept(cluster);
+        cluster.not_ready(2);
     });
-    assert_eq!(end(&unwell, "db-2").unwrap_err().objections[0].code, "notReady");
+    assert_eq!(end(&unhealthy, "db-2").unwrap_err().objections[0].code, "notReady");
 }
 
 #[test]
 fn once_scheduled_with_its_new_volumes_a_member_can_be_resumed_but_not_undone() {
-    let mut world = world(|_| ());
-    let (plan, now) = (plan_migration(&world, "db-2", &default_request()).expect("a plan"), world.snapshot.taken_at);
+    let mut cluster = cluster(|_| ());
+    let (plan, now) =
+        (plan_migration(&cluster, "db-2", &default_request()).expect("a plan"), cluster.snapshot.taken_at);
     let Goal::Migrate { to, .. } = plan.goal.clone() else { panic!("{:?}", plan.goal) };
     let swaps = |effect: &Effect| matches!(effect, Effect::Relocate { stage: Stage::Swap, .. });
     let swap = plan.steps.iter().position(|step| swaps(&step.effect)).expect("a swap");
@@ -286,11 +289,11 @@ fn once_scheduled_with_its_new_volumes_a_member_can_be_resumed_but_not_undone() 
     let entries = vec![entry(JournalEvent::Opened), entry(JournalEvent::Began { step: swap })];
     let back = undo(&Run { plan: plan.clone(), entries }, RunId("20261121-093016-001".to_owned()), now);
     let mut is_allowed = |node: Option<NodeName>| {
-        let pods = &mut world.snapshot.pods;
+        let pods = &mut cluster.snapshot.pods;
         let pod = pods.iter_mut().find(|pod| pod.meta.name == "db-2").expect("db-2");
         (pod.meta.uid, pod.node) = ("another".into(), node);
         [&plan.steps[swap].requires, &back.steps[0].requires]
-            .map(|checks| judge(checks, &plan, &world.snapshot) == Verdict::Holds)
+            .map(|checks| judge(checks, &plan, &cluster.snapshot) == Verdict::Holds)
     };
     assert_eq!(is_allowed(None), [true, true]);
     assert_eq!(is_allowed(to), [true, false]);

@@ -1,8 +1,8 @@
 //! Members whose node is off and whose volumes are reattached: reasons to refuse the out-of-service taint, the plan, and the cleanup.
 
 use super::reattach::{network, objection_messages, plan_migration, refusal_reasons, to};
-use super::{default_request, situation, stages, world};
-use crate::analyze::tests::build::{Change, World, ago, condition, labels, meta, mk_pdb};
+use super::{cluster, default_request, situation, stages};
+use crate::analyze::tests::build::{Change, TestCluster, ago, condition, labels, meta, mk_pdb};
 use crate::model::{
     Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OwnerReference, Resource,
     StrandedPod, Taint, Toleration,
@@ -17,35 +17,35 @@ fn neighbour(namespace: &str, name: &str) -> StrandedPod {
 }
 
 /// A cluster whose volumes are reattached, in which the node of db-2 is down and has sent no heartbeat for 95 s.
-fn world_with_node_off(change: impl FnOnce(&mut World)) -> World {
-    network(|world| {
-        world.node_down(2);
-        world.not_ready(2);
-        world.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(95) }];
-        change(world);
+fn cluster_with_node_off(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
+    network(|cluster| {
+        cluster.node_down(2);
+        cluster.not_ready(2);
+        cluster.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(95) }];
+        change(cluster);
     })
 }
 
-fn add_taint(world: &mut World) {
+fn add_taint(cluster: &mut TestCluster) {
     let [key, value, effect] = [OUT_OF_SERVICE_TAINT, "nodeshutdown", "NoExecute"].map(str::to_owned);
-    world.node(2).taints.push(Taint { key, value, effect });
+    cluster.node(2).taints.push(Taint { key, value, effect });
 }
 
 /// Adds the out-of-service taint for db-2, as a run does.
-fn add_taint_for_member(world: &mut World) {
-    add_taint(world);
+fn add_taint_for_member(cluster: &mut TestCluster) {
+    add_taint(cluster);
     let [namespace, pod] = OUT_OF_SERVICE_LABELS;
-    world.node(2).meta.labels.extend(labels(&[(namespace, "shop"), (pod, "db-2")]));
+    cluster.node(2).meta.labels.extend(labels(&[(namespace, "shop"), (pod, "db-2")]));
 }
 
-fn plan(world: &World) -> Plan {
-    plan_migration(world, "db-2", &default_request())
+fn plan(cluster: &TestCluster) -> Plan {
+    plan_migration(cluster, "db-2", &default_request())
         .unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)))
 }
 
 #[test]
 fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
-    let plan = plan(&world_with_node_off(|_| ()));
+    let plan = plan(&cluster_with_node_off(|_| ()));
     assert_eq!(stages(&plan), ["taint", "wait"], "nobody is evicted, and nothing is cordoned");
     assert_eq!(plan.goal.to_string(), "migrate db-2 off node-3");
     let typed: Vec<&str> = plan.confirmations.iter().map(|one| one.word.as_str()).collect();
@@ -71,43 +71,49 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
 
 #[test]
 fn without_a_prompt_an_override_must_confirm_that_the_node_is_off() {
-    let unasked = Migrate { interactive: false, ..default_request() };
-    let refused = plan_migration(&world_with_node_off(|_| ()), "db-2", &unasked).unwrap_err();
+    let not_probed = Migrate { interactive: false, ..default_request() };
+    let refused = plan_migration(&cluster_with_node_off(|_| ()), "db-2", &not_probed).unwrap_err();
     assert_eq!(refused.objections[0].allow, Some("node-off"));
     assert_eq!(
         objection_messages(&refused),
         ["nodeOff: node/node-3 is NotReady: it is unknown whether db-2 still runs there"]
     );
-    let allowed = Migrate { allowed: vec!["node-off".to_owned()], ..unasked };
-    assert!(plan_migration(&world_with_node_off(|_| ()), "db-2", &allowed).is_ok());
+    let allowed = Migrate { allowed: vec!["node-off".to_owned()], ..not_probed };
+    assert!(plan_migration(&cluster_with_node_off(|_| ()), "db-2", &allowed).is_ok());
 }
 
 #[test]
 fn a_node_that_may_still_run_is_not_tainted() {
     let cases: [(&str, Change); 7] = [
-        ("source: the last heartbeat of node-3 was 59 s ago", |world| world.snapshot.heartbeats[0].renewed = ago(59)),
-        ("source: the last heartbeat of node-3 was 0 s ago", |world| world.snapshot.heartbeats[0].renewed = ago(-30)),
-        ("source: the last heartbeat of node-3 is unknown (it has no lease)", |world| {
-            world.snapshot.heartbeats.clear();
+        ("source: the last heartbeat of node-3 was 59 s ago", |cluster| {
+            cluster.snapshot.heartbeats[0].renewed = ago(59);
         }),
-        ("source: the last heartbeat of node-3 is unknown (forbidden)", |world| {
-            world.gap(Resource::Heartbeats, "forbidden");
+        ("source: the last heartbeat of node-3 was 0 s ago", |cluster| {
+            cluster.snapshot.heartbeats[0].renewed = ago(-30);
         }),
-        ("source: the kubelet of node-3 reports that it is not ready (KubeletNotReady)", |world| {
-            world.node(2).conditions = vec![condition("Ready", "False", "KubeletNotReady", "")];
+        ("source: the last heartbeat of node-3 is unknown (it has no lease)", |cluster| {
+            cluster.snapshot.heartbeats.clear();
         }),
-        ("notRead: the pods on node-3 are unknown (forbidden)", |world| world.gap(Resource::Neighbours, "forbidden")),
-        ("tolerations: its pods tolerate node.kubernetes.io/out-of-service", |world| {
+        ("source: the last heartbeat of node-3 is unknown (forbidden)", |cluster| {
+            cluster.gap(Resource::Heartbeats, "forbidden");
+        }),
+        ("source: the kubelet of node-3 reports that it is not ready (KubeletNotReady)", |cluster| {
+            cluster.node(2).conditions = vec![condition("Ready", "False", "KubeletNotReady", "")];
+        }),
+        ("notRead: the pods on node-3 are unknown (forbidden)", |cluster| {
+            cluster.gap(Resource::StrandedPods, "forbidden");
+        }),
+        ("tolerations: its pods tolerate node.kubernetes.io/out-of-service", |cluster| {
             let key = OUT_OF_SERVICE_TAINT.to_owned();
             let bears = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
-            world.set().template.scheduling.tolerations = vec![bears];
+            cluster.set().template.scheduling.tolerations = vec![bears];
         }),
     ];
     for (description, change) in cases {
-        assert_eq!(refusal_reasons(&world_with_node_off(change), &default_request()), [description]);
+        assert_eq!(refusal_reasons(&cluster_with_node_off(change), &default_request()), [description]);
     }
     let refused = plan_migration(
-        &world_with_node_off(|world| world.snapshot.heartbeats[0].renewed = ago(59)),
+        &cluster_with_node_off(|cluster| cluster.snapshot.heartbeats[0].renewed = ago(59)),
         "db-2",
         &default_request(),
     )
@@ -118,7 +124,7 @@ fn a_node_that_may_still_run_is_not_tainted() {
     assert_eq!(objection.allow, None, "this cannot be overridden");
     assert_eq!(
         refusal_reasons(
-            &world_with_node_off(|world| world.snapshot.heartbeats[0].renewed = ago(60)),
+            &cluster_with_node_off(|cluster| cluster.snapshot.heartbeats[0].renewed = ago(60)),
             &default_request()
         ),
         [""; 0]
@@ -127,26 +133,26 @@ fn a_node_that_may_still_run_is_not_tainted() {
 
 #[test]
 fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
-    let bears = |world: &mut World| {
+    let bears = |cluster: &mut TestCluster| {
         let key = "node.kubernetes.io/unschedulable".to_owned();
         let bears = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
-        world.set().template.scheduling.tolerations = vec![bears];
+        cluster.set().template.scheduling.tolerations = vec![bears];
     };
-    assert_eq!(refusal_reasons(&world_with_node_off(bears), &default_request()), [""; 0], "the node is not cordoned");
+    assert_eq!(refusal_reasons(&cluster_with_node_off(bears), &default_request()), [""; 0], "the node is not cordoned");
     assert_eq!(
         refusal_reasons(
-            &world_with_node_off(|world| world.snapshot.pdbs.push(mk_pdb("second", 1))),
+            &cluster_with_node_off(|cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))),
             &default_request()
         ),
         [""; 0]
     );
     assert_eq!(
-        refusal_reasons(&world_with_node_off(|world| world.pod(2).meta.deleting = ago(100)), &default_request()),
+        refusal_reasons(&cluster_with_node_off(|cluster| cluster.pod(2).meta.deleting = ago(100)), &default_request()),
         [""; 0],
         "it waits for that"
     );
     assert_eq!(
-        refusal_reasons(&world_with_node_off(|_| ()), &to("node-3")),
+        refusal_reasons(&cluster_with_node_off(|_| ()), &to("node-3")),
         ["target: db-2 is already on node-3"],
         "all other checks still apply"
     );
@@ -154,7 +160,7 @@ fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
 
 #[test]
 fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
-    let kept = world(|world| world.node_down(2));
+    let kept = cluster(|cluster| cluster.node_down(2));
     let refused = plan_migration(&kept, "db-2", &default_request()).unwrap_err();
     let source = refused.objections.iter().find(|one| one.code == "source").expect("the node");
     assert_eq!(source.measured, "node/node-3 is NotReady, and pv-2 is pinned to it");
@@ -166,7 +172,7 @@ fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
 
 #[test]
 fn all_pods_that_the_taint_deletes_are_listed() {
-    let crowd = world_with_node_off(|world| {
+    let crowd = cluster_with_node_off(|cluster| {
         let mut cache = neighbour("web", "cache-1");
         cache.meta.owners = vec![OwnerReference {
             kind: "StatefulSet".to_owned(),
@@ -177,9 +183,9 @@ fn all_pods_that_the_taint_deletes_are_listed() {
         let mut agent = neighbour("kube-system", "agent");
         agent.tolerations = vec![Toleration { operator: "Exists".to_owned(), ..Toleration::default() }];
         let mut own = neighbour("shop", "db-2");
-        own.meta.uid = world.pod(2).meta.uid.clone();
+        own.meta.uid = cluster.pod(2).meta.uid.clone();
         let elsewhere = StrandedPod { node: "node-1".into(), ..neighbour("web", "other") };
-        world.snapshot.stranded_pods = vec![cache, agent, own, elsewhere, neighbour("web", "report")];
+        cluster.snapshot.stranded_pods = vec![cache, agent, own, elsewhere, neighbour("web", "report")];
     });
     let notes = plan(&crowd).notes;
     let ended = notes.iter().find(|note| note.contains("the taint also deletes")).expect("a note");
@@ -190,24 +196,24 @@ fn all_pods_that_the_taint_deletes_are_listed() {
 
 #[test]
 fn the_notes_warn_of_a_second_primary_and_of_volumes_that_cannot_be_detached() {
-    let notes = |change: fn(&mut World)| plan(&world_with_node_off(change)).notes.join("; ");
+    let notes = |change: fn(&mut TestCluster)| plan(&cluster_with_node_off(change)).notes.join("; ");
     assert!(!notes(|_| ()).contains("second one"), "db-2 is known to be a replica");
-    let role_unknown = notes(|world| world.member(2).role = Known::Unknown("no answer".to_owned()));
+    let role_unknown = notes(|cluster| cluster.member(2).role = Known::Unknown("no answer".to_owned()));
     assert!(role_unknown.contains("db-0 is the primary: if db-2 was the primary before"), "{role_unknown}");
-    let unknown = notes(World::without_roles);
+    let unknown = notes(TestCluster::without_roles);
     assert!(!unknown.contains("second one"), "no primary is known: {unknown}");
-    let loose = notes(|world| world.snapshot.attachments.clear());
+    let loose = notes(|cluster| cluster.snapshot.attachments.clear());
     assert!(loose.contains("pv-2 cannot be detached from node-3"), "{loose}");
-    let both = notes(|world| world.not_ready(1));
+    let both = notes(|cluster| cluster.not_ready(1));
     assert!(both.contains("db-1 is not ready: this plan does not wait for that"), "{both}");
-    let waits = plan(&world_with_node_off(|world| world.not_ready(1))).steps[1].ensures.clone();
+    let waits = plan(&cluster_with_node_off(|cluster| cluster.not_ready(1))).steps[1].ensures.clone();
     assert!(!waits.iter().any(|check| matches!(check, Check::Ready { .. })), "{waits:?}");
 }
 
 #[test]
 fn a_plan_for_a_node_that_already_has_the_taint_only_waits() {
     let plan =
-        plan_migration(&world_with_node_off(add_taint), "db-2", &Migrate { interactive: false, ..default_request() })
+        plan_migration(&cluster_with_node_off(add_taint), "db-2", &Migrate { interactive: false, ..default_request() })
             .expect("nothing to be typed");
     assert_eq!(stages(&plan), ["wait"]);
     assert_eq!(
@@ -218,50 +224,54 @@ fn a_plan_for_a_node_that_already_has_the_taint_only_waits() {
 
 #[test]
 fn a_node_that_sends_a_heartbeat_again_is_not_tainted() {
-    let plan = plan(&world_with_node_off(|_| ()));
-    let verdict_after =
-        |change: fn(&mut World)| judge(&plan.steps[0].requires[1..], &plan, &world_with_node_off(change).snapshot);
+    let plan = plan(&cluster_with_node_off(|_| ()));
+    let verdict_after = |change: fn(&mut TestCluster)| {
+        judge(&plan.steps[0].requires[1..], &plan, &cluster_with_node_off(change).snapshot)
+    };
     assert_eq!(verdict_after(|_| ()), Verdict::Holds);
-    let later = verdict_after(|world| world.snapshot.taken_at += jiff::SignedDuration::from_secs(600));
+    let later = verdict_after(|cluster| cluster.snapshot.taken_at += jiff::SignedDuration::from_secs(600));
     assert_eq!(later, Verdict::Holds, "the current time does not matter");
     let broken = |change, description: &str| assert_eq!(verdict_after(change), Verdict::broken(description));
-    broken(|world| world.snapshot.heartbeats[0].renewed = ago(94), "node/node-3 has sent a heartbeat: it is not off");
     broken(
-        |world| world.node(2).conditions = vec![condition("Ready", "True", "KubeletReady", "")],
+        |cluster| cluster.snapshot.heartbeats[0].renewed = ago(94),
+        "node/node-3 has sent a heartbeat: it is not off",
+    );
+    broken(
+        |cluster| cluster.node(2).conditions = vec![condition("Ready", "True", "KubeletReady", "")],
         "node/node-3 is ready: it is not off",
     );
-    broken(|world| world.node(2).meta.uid = "another".into(), "node/node-3 no longer exists");
-    assert!(matches!(verdict_after(|world| world.snapshot.heartbeats.clear()), Verdict::Unknown { .. }));
-    assert!(matches!(verdict_after(|world| world.gap(Resource::Heartbeats, "forbidden")), Verdict::Unknown { .. }));
+    broken(|cluster| cluster.node(2).meta.uid = "another".into(), "node/node-3 no longer exists");
+    assert!(matches!(verdict_after(|cluster| cluster.snapshot.heartbeats.clear()), Verdict::Unknown { .. }));
+    assert!(matches!(verdict_after(|cluster| cluster.gap(Resource::Heartbeats, "forbidden")), Verdict::Unknown { .. }));
 }
 
 #[test]
 fn undo_removes_the_taint_and_does_not_move_the_member() {
-    let world = world_with_node_off(|_| ());
-    let plan = plan(&world);
-    let now = world.snapshot.taken_at;
+    let cluster = cluster_with_node_off(|_| ());
+    let plan = plan(&cluster);
+    let now = cluster.snapshot.taken_at;
     let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
     let run = Run { plan, entries: (0..2).map(done).collect() };
     assert_eq!(run.irreversible_reason(), None);
     let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
     let description: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
     assert_eq!(description, ["remove the out-of-service taint from node/node-3"]);
-    let is_off = |snapshot: &World| judge(&back.steps[0].requires, &back, &snapshot.snapshot);
-    assert_eq!(is_off(&world), Verdict::Holds, "whatever the state of the node");
+    let is_off = |snapshot: &TestCluster| judge(&back.steps[0].requires, &back, &snapshot.snapshot);
+    assert_eq!(is_off(&cluster), Verdict::Holds, "whatever the state of the node");
 }
 
 #[test]
 fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
-    let back = |seconds: i64, change: fn(&mut World)| {
-        let world = network(|world| {
-            add_taint_for_member(world);
+    let back = |seconds: i64, change: fn(&mut TestCluster)| {
+        let cluster = network(|cluster| {
+            add_taint_for_member(cluster);
             let mut ready = condition("Ready", "True", "KubeletReady", "");
             ready.since = ago(seconds);
-            world.node(2).conditions = vec![ready];
-            change(world);
+            cluster.node(2).conditions = vec![ready];
+            change(cluster);
         });
         let id = RunId("20261121-093015-001".to_owned());
-        finish(&situation(&world), &"db-2".into(), id, world.snapshot.taken_at)
+        finish(&situation(&cluster), &"db-2".into(), id, cluster.snapshot.taken_at)
     };
     let plan = back(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
     assert_eq!(stages(&plan), ["remove"]);
@@ -272,16 +282,16 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     assert!(matches!(plan.steps[0].undo, Undo::NotNeeded { .. }));
     let messages = |seconds, change| objection_messages(&back(seconds, change).unwrap_err());
     assert_eq!(messages(12, |_| ()), ["nodeOff: node/node-3 has been ready for 12 s"]);
-    assert_eq!(messages(60, |world| world.node_down(2)), ["nodeOff: node/node-3 is NotReady"]);
+    assert_eq!(messages(60, |cluster| cluster.node_down(2)), ["nodeOff: node/node-3 is NotReady"]);
     assert_eq!(
-        messages(60, |world| world.node(2).conditions[0].since = None),
+        messages(60, |cluster| cluster.node(2).conditions[0].since = None),
         ["nodeOff: it is unknown since when node/node-3 is ready"]
     );
     let nothing = "nothing: db-2 has no old volume: its volumes are reattached, not copied";
     assert_eq!(
-        messages(60, |world| world.node(2).meta.labels.clear()),
+        messages(60, |cluster| cluster.node(2).meta.labels.clear()),
         [nothing],
         "a taint that was added by somebody else is kept"
     );
-    assert_eq!(messages(60, |world| world.node(2).taints.clear()), [nothing]);
+    assert_eq!(messages(60, |cluster| cluster.node(2).taints.clear()), [nothing]);
 }

@@ -1,8 +1,8 @@
 //! Members whose volumes are reattached, and members with both kinds of volumes: reasons to refuse, and the plan.
 
-use super::{default_request, situation, stages, world};
+use super::{cluster, default_request, situation, stages};
 use crate::analyze::tests::build::{
-    Change, GIB, World, ago, condition, labels, meta, mk_claim, mk_pdb, mk_pod, mk_volume, requirement,
+    Change, GIB, TestCluster, ago, condition, labels, meta, mk_claim, mk_pdb, mk_pod, mk_volume, requirement,
 };
 use crate::model::{
     AntiAffinityTerm, Attachment, ClaimTemplate, CsiDriver, CsiNode, EphemeralKind, EphemeralVolume, Meta, Namespace,
@@ -32,39 +32,39 @@ fn make_network_volume(volume: &mut Volume) {
 }
 
 /// A cluster whose volumes are all reattached.
-pub(super) fn network(change: impl FnOnce(&mut World)) -> World {
-    world(|world| {
-        world.snapshot.volumes.iter_mut().for_each(make_network_volume);
-        world.snapshot.attachments =
+pub(super) fn network(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
+    cluster(|cluster| {
+        cluster.snapshot.volumes.iter_mut().for_each(make_network_volume);
+        cluster.snapshot.attachments =
             (0..3).map(|ordinal| mk_attachment(&format!("pv-{ordinal}"), &format!("node-{}", ordinal + 1))).collect();
         let driver = CsiDriver { name: DRIVER.to_owned(), limit: Some(2) };
         let drivers = |node: &Node| CsiNode { meta: node.meta.clone(), drivers: vec![driver.clone()] };
-        world.snapshot.csi_nodes = world.snapshot.nodes.iter().map(drivers).collect();
-        change(world);
+        cluster.snapshot.csi_nodes = cluster.snapshot.nodes.iter().map(drivers).collect();
+        change(cluster);
     })
 }
 
 /// A cluster in which each member has one volume that is pinned to its node, and one that is reattached.
-fn mixed(change: impl FnOnce(&mut World)) -> World {
-    network(|world| {
-        world.snapshot.volumes.clear();
-        world.set().claim_templates.push(ClaimTemplate { name: "log".to_owned(), ..ClaimTemplate::default() });
+fn mixed(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
+    network(|cluster| {
+        cluster.snapshot.volumes.clear();
+        cluster.set().claim_templates.push(ClaimTemplate { name: "log".to_owned(), ..ClaimTemplate::default() });
         for ordinal in 0..3 {
             let node = format!("node-{}", ordinal + 1);
             let (data, log) = (format!("data-db-{ordinal}"), format!("log-db-{ordinal}"));
-            world.snapshot.volumes.push(mk_volume(&format!("local-{ordinal}"), &data, &node));
-            world.claim(ordinal).volume = Some(format!("local-{ordinal}").into());
-            world.snapshot.claims.push(mk_claim(&log, &format!("pv-{ordinal}")));
+            cluster.snapshot.volumes.push(mk_volume(&format!("local-{ordinal}"), &data, &node));
+            cluster.claim(ordinal).volume = Some(format!("local-{ordinal}").into());
+            cluster.snapshot.claims.push(mk_claim(&log, &format!("pv-{ordinal}")));
             let mut volume = mk_volume(&format!("pv-{ordinal}"), &log, &node);
             make_network_volume(&mut volume);
-            world.snapshot.volumes.push(volume);
+            cluster.snapshot.volumes.push(volume);
         }
-        change(world);
+        change(cluster);
     })
 }
 
-pub(super) fn plan_migration(world: &World, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
-    super::plan_migration(world, member, request)
+pub(super) fn plan_migration(cluster: &TestCluster, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
+    super::plan_migration(cluster, member, request)
 }
 
 pub(super) fn objection_messages(refusal: &Refusal) -> Vec<String> {
@@ -72,8 +72,8 @@ pub(super) fn objection_messages(refusal: &Refusal) -> Vec<String> {
 }
 
 /// The reasons not to migrate db-2, each with its code.
-pub(super) fn refusal_reasons(world: &World, request: &Migrate) -> Vec<String> {
-    plan_migration(world, "db-2", request).map_or_else(|refusal| objection_messages(&refusal), |_| Vec::new())
+pub(super) fn refusal_reasons(cluster: &TestCluster, request: &Migrate) -> Vec<String> {
+    plan_migration(cluster, "db-2", request).map_or_else(|refusal| objection_messages(&refusal), |_| Vec::new())
 }
 
 pub(super) fn to(node: &str) -> Migrate {
@@ -114,7 +114,7 @@ fn only_the_wait_for_volumes_reads_attachments() {
     let reads = |at: usize| RequiredReads::of(&plan.steps[at].requires).and(RequiredReads::of(&plan.steps[at].ensures));
     assert_eq!([0, 1, 2].map(|at| reads(at).attachments), [false, true, true]);
     assert_eq!([0, 1, 2].map(|at| reads(at).everything), [false, true, false]);
-    let mounted = network(|world| world.snapshot.attachments.clear());
+    let mounted = network(|cluster| cluster.snapshot.attachments.clear());
     let plan = plan_migration(&mounted, "db-2", &default_request()).unwrap();
     let followed = &plan.steps[2].ensures[0];
     assert_eq!(followed.to_string(), "db-2 is ready on a node other than node-3", "nothing was attached");
@@ -125,12 +125,12 @@ fn only_the_wait_for_volumes_reads_attachments() {
 #[test]
 fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
     let cases: [Change; 6] = [
-        |world| world.claim(2).volume_mode = "Block".to_owned(),
-        |world| world.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()],
-        |world| world.claim(2).conditions = vec![condition("FileSystemResizePending", "True", "", "")],
-        |world| world.set().claim_templates[0].has_source = true,
-        |world| world.snapshot.classes.clear(),
-        |world| world.node(2).meta.labels.retain(|label, _| label != "kubernetes.io/arch"),
+        |cluster| cluster.claim(2).volume_mode = "Block".to_owned(),
+        |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()],
+        |cluster| cluster.claim(2).conditions = vec![condition("FileSystemResizePending", "True", "", "")],
+        |cluster| cluster.set().claim_templates[0].has_source = true,
+        |cluster| cluster.snapshot.classes.clear(),
+        |cluster| cluster.node(2).meta.labels.retain(|label, _| label != "kubernetes.io/arch"),
     ];
     for (at, change) in cases.into_iter().enumerate() {
         assert_eq!(refusal_reasons(&network(change), &default_request()), [""; 0], "case {at}");
@@ -140,41 +140,41 @@ fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
 #[test]
 fn each_reason_to_refuse_is_named() {
     let cases: [(&str, Change); 15] = [
-        ("claim: pvc/data-db-2 is Pending", |world| world.claim(2).phase = "Pending".to_owned()),
-        ("claim: pvc/data-db-2 is terminating", |world| {
-            world.claim(2).meta.deleting = ago(1);
+        ("claim: pvc/data-db-2 is Pending", |cluster| cluster.claim(2).phase = "Pending".to_owned()),
+        ("claim: pvc/data-db-2 is terminating", |cluster| {
+            cluster.claim(2).meta.deleting = ago(1);
         }),
-        ("volume: pv/pv-2 is Failed", |world| world.volume(2).phase = "Failed".to_owned()),
-        ("hostPath: pv/pv-2 is a hostPath directory", |world| world.volume(2).source = "hostPath".to_owned()),
-        ("hostPath: volume cache is a hostPath directory", |world| {
+        ("volume: pv/pv-2 is Failed", |cluster| cluster.volume(2).phase = "Failed".to_owned()),
+        ("hostPath: pv/pv-2 is a hostPath directory", |cluster| cluster.volume(2).source = "hostPath".to_owned()),
+        ("hostPath: volume cache is a hostPath directory", |cluster| {
             let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
-            world.set().template.ephemeral_volumes = vec![volume];
+            cluster.set().template.ephemeral_volumes = vec![volume];
         }),
-        ("tolerations: its pods tolerate the taint of a cordoned node", |world| {
+        ("tolerations: its pods tolerate the taint of a cordoned node", |cluster| {
             let cordon = "node.kubernetes.io/unschedulable".to_owned();
             let bears = Toleration { key: cordon, operator: "Exists".to_owned(), ..Toleration::default() };
-            world.set().template.scheduling.tolerations = vec![bears];
+            cluster.set().template.scheduling.tolerations = vec![bears];
         }),
-        ("notReady: db-2 is not ready", |world| world.not_ready(2)),
-        ("onDelete: the update strategy is OnDelete", |world| world.set().update = UpdateStrategy::OnDelete),
-        ("budget: 2 PDBs cover its pods: db, second", |world| {
-            world.snapshot.pdbs.push(mk_pdb("second", 1));
+        ("notReady: db-2 is not ready", |cluster| cluster.not_ready(2)),
+        ("onDelete: the update strategy is OnDelete", |cluster| cluster.set().update = UpdateStrategy::OnDelete),
+        ("pdb: 2 PDBs cover its pods: db, second", |cluster| {
+            cluster.snapshot.pdbs.push(mk_pdb("second", 1));
         }),
-        ("unsafe: ", |world| world.snapshot.pdbs[0].disruptions_allowed = 0),
-        ("shared: pvc/data-db-2 is also used by report-0", |world| {
+        ("unsafe: ", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
+        ("shared: pvc/data-db-2 is also used by report-0", |cluster| {
             let mut other = mk_pod("report", 0, "node-3");
             other.claims = vec![("data".to_owned(), "data-db-2".into())];
-            world.snapshot.pods.push(other);
+            cluster.snapshot.pods.push(other);
         }),
-        ("notRead: VolumeAttachments are unknown (forbidden)", |world| {
-            world.gap(Resource::Attachments, "forbidden");
+        ("notRead: VolumeAttachments are unknown (forbidden)", |cluster| {
+            cluster.gap(Resource::Attachments, "forbidden");
         }),
-        ("notRead: CSINodes are unknown (forbidden)", |world| world.gap(Resource::CsiNodes, "forbidden")),
-        ("autoscaler: autoscalers are unknown (forbidden)", |world| {
-            world.gap(Resource::Autoscalers, "forbidden");
+        ("notRead: CSINodes are unknown (forbidden)", |cluster| cluster.gap(Resource::CsiNodes, "forbidden")),
+        ("autoscaler: autoscalers are unknown (forbidden)", |cluster| {
+            cluster.gap(Resource::Autoscalers, "forbidden");
         }),
-        ("rollout: partition 1 is set", |world| {
-            world.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
+        ("rollout: partition 1 is set", |cluster| {
+            cluster.set().update = UpdateStrategy::RollingUpdate { partition: 1, max_unavailable: None };
         }),
     ];
     for (description, change) in cases {
@@ -185,80 +185,83 @@ fn each_reason_to_refuse_is_named() {
 
 #[test]
 fn attachments_do_not_matter_if_all_volumes_are_copied() {
-    let blind = world(|world| {
-        world.gap(Resource::Attachments, "forbidden");
-        world.gap(Resource::CsiNodes, "forbidden");
+    let blind = cluster(|cluster| {
+        cluster.gap(Resource::Attachments, "forbidden");
+        cluster.gap(Resource::CsiNodes, "forbidden");
     });
     assert_eq!(refusal_reasons(&blind, &default_request()), [""; 0]);
 }
 
 #[test]
 fn nothing_is_changed_if_no_node_could_run_the_member() {
-    let full = |world: &mut World| {
-        world.node(0).unschedulable = true;
-        world.node_down(1);
-        world.node(3).taints =
+    let full = |cluster: &mut TestCluster| {
+        cluster.node(0).unschedulable = true;
+        cluster.node_down(1);
+        cluster.node(3).taints =
             vec![Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() }];
     };
     assert_eq!(
         refusal_reasons(&network(full), &default_request()),
         ["target: node-2: NotReady", "target: node-1: cordoned", "target: node-4: taint gpu (NoSchedule)"]
     );
-    let bears = |world: &mut World| {
-        full(world);
+    let bears = |cluster: &mut TestCluster| {
+        full(cluster);
         let gpu = Toleration { key: "gpu".to_owned(), operator: "Exists".to_owned(), ..Toleration::default() };
-        world.set().template.scheduling.tolerations = vec![gpu];
+        cluster.set().template.scheduling.tolerations = vec![gpu];
     };
     assert_eq!(refusal_reasons(&network(bears), &default_request()), [""; 0], "its pods tolerate that taint");
-    let alone = |world: &mut World| world.snapshot.nodes.retain(|node| node.meta.name == "node-3");
+    let alone = |cluster: &mut TestCluster| cluster.snapshot.nodes.retain(|node| node.meta.name == "node-3");
     assert_eq!(refusal_reasons(&network(alone), &default_request()), ["target: there is no node except node-3"]);
 }
 
 #[test]
 fn every_reason_against_a_node_counts() {
     let zone = |zones: &'static [&str]| NodeTerm { labels: vec![requirement(ZONE_LABEL, zones)], fields: Vec::new() };
-    let reason = |change: &dyn Fn(&mut World)| {
-        let world = network(|world| {
-            world.snapshot.nodes.retain(|node| matches!(node.meta.name.as_str(), "node-3" | "node-4"));
-            change(world);
+    let reason = |change: &dyn Fn(&mut TestCluster)| {
+        let cluster = network(|cluster| {
+            cluster.snapshot.nodes.retain(|node| matches!(node.meta.name.as_str(), "node-3" | "node-4"));
+            change(cluster);
         });
-        refusal_reasons(&world, &default_request()).join("; ")
+        refusal_reasons(&cluster, &default_request()).join("; ")
     };
     assert_eq!(reason(&|_| ()), "");
     assert_eq!(
-        reason(&|world| world.volume(2).node_terms = vec![zone(&["b", "c"])]),
+        reason(&|cluster| cluster.volume(2).node_terms = vec![zone(&["b", "c"])]),
         format!("target: node-4: cannot use pv/pv-2, which is pinned to nodes with {ZONE_LABEL} In b or c")
     );
-    assert_eq!(reason(&|world| world.volume(2).node_terms = vec![zone(&["a"])]), "");
-    assert_eq!(reason(&|world| world.snapshot.csi_nodes.clear()), format!("target: node-4: no CSI driver {DRIVER}"));
-    let attached = |world: &mut World, count: usize| {
-        let more = (0..count).map(|at| mk_attachment(&format!("other-{at}"), "node-4"));
-        world.snapshot.attachments.extend(more);
-    };
-    assert_eq!(reason(&|world| attached(world, 1)), "");
-    let crowded = format!("target: node-4: 2 of 2 volumes of {DRIVER} are attached");
-    assert_eq!(reason(&|world| attached(world, 2)), crowded);
+    assert_eq!(reason(&|cluster| cluster.volume(2).node_terms = vec![zone(&["a"])]), "");
     assert_eq!(
-        reason(&|world| {
-            attached(world, 2);
-            world.snapshot.csi_nodes[3].drivers[0].limit = None;
+        reason(&|cluster| cluster.snapshot.csi_nodes.clear()),
+        format!("target: node-4: no CSI driver {DRIVER}")
+    );
+    let attached = |cluster: &mut TestCluster, count: usize| {
+        let more = (0..count).map(|at| mk_attachment(&format!("other-{at}"), "node-4"));
+        cluster.snapshot.attachments.extend(more);
+    };
+    assert_eq!(reason(&|cluster| attached(cluster, 1)), "");
+    let crowded = format!("target: node-4: 2 of 2 volumes of {DRIVER} are attached");
+    assert_eq!(reason(&|cluster| attached(cluster, 2)), crowded);
+    assert_eq!(
+        reason(&|cluster| {
+            attached(cluster, 2);
+            cluster.snapshot.csi_nodes[3].drivers[0].limit = None;
         }),
         "",
         "a driver that reports no limit has none"
     );
-    let labelled = |world: &mut World| world.set().template.scheduling.labels = labels(&[("disk", "ssd")]);
+    let labelled = |cluster: &mut TestCluster| cluster.set().template.scheduling.labels = labels(&[("disk", "ssd")]);
     let unlike = "target: node-4: does not match the pod's node selector or affinity";
     assert_eq!(reason(&labelled), unlike);
-    assert_eq!(reason(&|world| world.set().template.scheduling.terms = vec![zone(&["b"])]), unlike);
-    let apart = |world: &mut World| {
+    assert_eq!(reason(&|cluster| cluster.set().template.scheduling.terms = vec![zone(&["b"])]), unlike);
+    let apart = |cluster: &mut TestCluster| {
         let from = Selector { labels: labels(&[("app", "db")]), expressions: Vec::new() };
-        world.set().template.scheduling.anti_affinity =
+        cluster.set().template.scheduling.anti_affinity =
             vec![AntiAffinityTerm { from, topology: ZONE_LABEL.to_owned() }];
     };
     assert_eq!(reason(&apart), "", "the nodes of db-0 and db-1 do not exist");
-    let near = |world: &mut World| {
-        apart(world);
-        world.pod(1).node = Some("node-4".into());
+    let near = |cluster: &mut TestCluster| {
+        apart(cluster);
+        cluster.pod(1).node = Some("node-4".into());
     };
     assert_eq!(
         reason(&near),
@@ -272,7 +275,7 @@ fn the_scheduler_must_have_no_other_choice_than_the_given_node() {
     assert_eq!(refusal_reasons(&network(|_| ()), &to("node-9")), ["target: node/node-9 does not exist"]);
     let others = refusal_reasons(&network(|_| ()), &to("node-4"));
     assert_eq!(others, ["otherNode: node-1 and node-2 could also run db-2"]);
-    let only = |world: &mut World| (0..2).for_each(|at| world.node(at).unschedulable = true);
+    let only = |cluster: &mut TestCluster| (0..2).for_each(|at| cluster.node(at).unschedulable = true);
     let plan = plan_migration(&network(only), "db-2", &to("node-4")).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
     assert_eq!(plan.steps[2].effect.to_string(), "wait for db-2 to be ready on node-4 with data-db-2");
@@ -283,7 +286,7 @@ fn the_scheduler_must_have_no_other_choice_than_the_given_node() {
     let allowed = Migrate { allowed: vec!["other-node".to_owned()], ..to("node-4") };
     let plan = plan_migration(&network(|_| ()), "db-2", &allowed).unwrap();
     assert!(matches!(&plan.goal, Goal::Migrate { to: None, .. }), "{:?}", plan.goal);
-    let cordoned = |world: &mut World| world.node(3).unschedulable = true;
+    let cordoned = |cluster: &mut TestCluster| cluster.node(3).unschedulable = true;
     assert_eq!(
         refusal_reasons(&network(cordoned), &allowed),
         ["target: node-4: cordoned"],
@@ -300,10 +303,10 @@ fn a_strategy_that_a_volume_does_not_support_is_refused() {
     );
     assert_eq!(refusal_reasons(&network(|_| ()), &by(Strategy::Reattach)), [""; 0]);
     assert_eq!(
-        refusal_reasons(&world(|_| ()), &by(Strategy::Reattach)),
+        refusal_reasons(&cluster(|_| ()), &by(Strategy::Reattach)),
         ["strategy: pv/pv-2 of pvc/data-db-2 is pinned to node-3"]
     );
-    assert_eq!(refusal_reasons(&world(|_| ()), &by(Strategy::Copy)), [""; 0]);
+    assert_eq!(refusal_reasons(&cluster(|_| ()), &by(Strategy::Copy)), [""; 0]);
     assert_eq!(
         refusal_reasons(&mixed(|_| ()), &by(Strategy::Copy)),
         ["strategy: pv/pv-2 of pvc/log-db-2 is not pinned to a node"]
@@ -330,23 +333,24 @@ fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
 
 #[test]
 fn the_target_of_a_copy_can_use_the_reattached_volumes() {
-    let zone = |world: &mut World, name: &str, zones: &[&str]| {
-        let volume = world.snapshot.volumes.iter_mut().find(|volume| volume.meta.name == name).expect("a volume");
+    let zone = |cluster: &mut TestCluster, name: &str, zones: &[&str]| {
+        let volume = cluster.snapshot.volumes.iter_mut().find(|volume| volume.meta.name == name).expect("a volume");
         volume.node_terms = vec![NodeTerm { labels: vec![requirement(ZONE_LABEL, zones)], fields: Vec::new() }];
     };
-    let plan = plan_migration(&mixed(|world| zone(world, "pv-2", &["b", "c"])), "db-2", &default_request()).unwrap();
+    let plan =
+        plan_migration(&mixed(|cluster| zone(cluster, "pv-2", &["b", "c"])), "db-2", &default_request()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-2", "not to node-4, which has fewer members");
     let kept = format!("cannot use pv/pv-2, which is pinned to nodes with {ZONE_LABEL} In c");
-    let nowhere = mixed(|world| zone(world, "pv-2", &["c"]));
+    let nowhere = mixed(|cluster| zone(cluster, "pv-2", &["c"]));
     assert_eq!(refusal_reasons(&nowhere, &default_request()), [format!("target: node-1, node-2 and node-4: {kept}")]);
     assert_eq!(refusal_reasons(&nowhere, &to("node-4")), [format!("target: node-4: {kept}")]);
 }
 
 #[test]
 fn undo_only_uncordons_the_node() {
-    let world = network(|_| ());
-    let plan = plan_migration(&world, "db-2", &default_request()).unwrap();
-    let now = world.snapshot.taken_at;
+    let cluster = network(|_| ());
+    let plan = plan_migration(&cluster, "db-2", &default_request()).unwrap();
+    let now = cluster.snapshot.taken_at;
     let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
     let run = Run { plan, entries: (0..3).map(done).collect() };
     assert_eq!((run.progress(2), run.irreversible_reason()), (Progress::Done, None));
@@ -354,15 +358,15 @@ fn undo_only_uncordons_the_node() {
     let description: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
     assert_eq!(description, ["uncordon node/node-3"], "the member stays where it is");
     let cordoned =
-        plan_migration(&network(|world| world.node(2).unschedulable = true), "db-2", &default_request()).unwrap();
+        plan_migration(&network(|cluster| cluster.node(2).unschedulable = true), "db-2", &default_request()).unwrap();
     assert_eq!(stages(&cordoned), ["evict", "wait"], "a node that was cordoned before stays cordoned");
 }
 
 #[test]
 fn there_is_nothing_to_clean_up_after_reattaching() {
-    let world = network(|_| ());
+    let cluster = network(|_| ());
     let id = RunId("20261121-093015-001".to_owned());
-    let refusal = finish(&situation(&world), &"db-2".into(), id, world.snapshot.taken_at).unwrap_err();
+    let refusal = finish(&situation(&cluster), &"db-2".into(), id, cluster.snapshot.taken_at).unwrap_err();
     assert_eq!(
         objection_messages(&refusal),
         ["nothing: db-2 has no old volume: its volumes are reattached, not copied"]

@@ -1,34 +1,34 @@
 //! Members that start with empty volumes: reasons to refuse, the plan, its undo, and a node that is off.
 
 use super::reattach::{network, objection_messages};
-use super::{default_request, situation, stages, world};
-use crate::analyze::tests::build::{Change, World, ago, mk_service};
+use super::{cluster, default_request, situation, stages};
+use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
 use crate::engine;
 use crate::model::{Heartbeat, Known, PodName, Role};
 use crate::plan::{Check, Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId, Verdict};
 use crate::planner::migrate::{Migrate, Strategy, migrate};
 use crate::planner::{Refusal, Situation, judge, undo};
 
-fn plan_with_engine(world: &World, engine: &str, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
-    let situation = Situation { engine: engine::by_name(engine).expect("an engine"), ..situation(world) };
+fn plan_with_engine(cluster: &TestCluster, engine: &str, member: &str, request: &Migrate) -> Result<Plan, Refusal> {
+    let situation = Situation { engine: engine::by_name(engine).expect("an engine"), ..situation(cluster) };
     let request = Migrate { strategy: Strategy::Rebuild, ..request.clone() };
     let id = RunId("20261121-093015-001".to_owned());
-    migrate(&situation, &PodName(member.to_owned()), &request, id, world.snapshot.taken_at)
+    migrate(&situation, &PodName(member.to_owned()), &request, id, cluster.snapshot.taken_at)
 }
 
-fn plan_migration(world: &World) -> Plan {
-    plan_with_engine(world, "redis", "db-2", &default_request())
+fn plan_migration(cluster: &TestCluster) -> Plan {
+    plan_with_engine(cluster, "redis", "db-2", &default_request())
         .unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)))
 }
 
-fn refusal_reasons(world: &World, member: &str) -> Vec<String> {
-    plan_with_engine(world, "redis", member, &default_request())
+fn refusal_reasons(cluster: &TestCluster, member: &str) -> Vec<String> {
+    plan_with_engine(cluster, "redis", member, &default_request())
         .map_or_else(|refusal| objection_messages(&refusal), |_| Vec::new())
 }
 
 #[test]
 fn a_replica_starts_empty_on_another_node() {
-    let plan = plan_migration(&world(|_| ()));
+    let plan = plan_migration(&cluster(|_| ()));
     let all = ["Protect", "Prepare", "cordon", "BlockNode", "evict", "Reserve", "Swap", "UnblockNode", "Finalize"];
     assert_eq!(stages(&plan), all);
     assert_eq!(plan.goal.to_string(), "rebuild db-2 node-3 -> node-4");
@@ -53,8 +53,8 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
         ("elasticsearch", "without a copy on another node"),
         ("generic", "it is unknown whether"),
     ] {
-        let refused = plan_with_engine(&world(|_| ()), name, "db-2", &default_request()).expect_err(name);
-        let objection = refused.objections.iter().find(|one| one.code == "refill").expect(name);
+        let refused = plan_with_engine(&cluster(|_| ()), name, "db-2", &default_request()).expect_err(name);
+        let objection = refused.objections.iter().find(|one| one.code == "resync").expect(name);
         assert!(objection.measured.contains(description) && objection.allow.is_none(), "{name}: {objection:?}");
     }
 }
@@ -62,44 +62,44 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
 #[test]
 fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
     let cases: [(&str, Change); 5] = [
-        ("refill: no member is known to be the master", |world| {
-            world.member(0).role = Known::Unknown("no answer".to_owned());
+        ("resync: no member is known to be the master", |cluster| {
+            cluster.member(0).role = Known::Unknown("no answer".to_owned());
         }),
-        ("refill: several members are masters", |world| world.member(1).role = Known::Value(Role::Primary)),
-        ("cascade: db-2 has replicas: db-1", |world| {
-            world.member(2).followers = Some(vec!["db-1".to_owned()]);
+        ("resync: several members are masters", |cluster| cluster.member(1).role = Known::Value(Role::Primary)),
+        ("cascade: db-2 has replicas: db-1", |cluster| {
+            cluster.member(2).followers = Some(vec!["db-1".to_owned()]);
         }),
-        ("writes: service/db-primary sends writes to db-2", |world| {
+        ("writes: service/db-primary sends writes to db-2", |cluster| {
             let selector = [("statefulset.kubernetes.io/pod-name", "db-2")];
-            world.snapshot.services.push(mk_service("db-primary", &selector));
+            cluster.snapshot.services.push(mk_service("db-primary", &selector));
         }),
-        ("source: the last heartbeat of node-3 was 59 s ago", |world| {
-            world.node_down(2);
-            world.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(59) }];
+        ("source: the last heartbeat of node-3 was 59 s ago", |cluster| {
+            cluster.node_down(2);
+            cluster.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(59) }];
         }),
     ];
     for (description, change) in cases {
-        let found = refusal_reasons(&world(change), "db-2");
+        let found = refusal_reasons(&cluster(change), "db-2");
         assert!(found.iter().any(|one| one.starts_with(description)), "{description}, not {found:?}");
     }
-    let master = refusal_reasons(&world(|_| ()), "db-0");
-    assert!(master.iter().any(|one| one.starts_with("refill: db-0 is the master")), "{master:?}");
+    let master = refusal_reasons(&cluster(|_| ()), "db-0");
+    assert!(master.iter().any(|one| one.starts_with("resync: db-0 is the master")), "{master:?}");
     let follows = refusal_reasons(&network(|_| ()), "db-2");
     assert_eq!(follows, ["strategy: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]);
 }
 
 #[test]
 fn the_architecture_does_not_matter_if_nothing_is_copied() {
-    let odd = world(|world| {
-        world.node(2).meta.labels.insert("kubernetes.io/arch".to_owned(), "s390x".to_owned());
+    let odd = cluster(|cluster| {
+        cluster.node(2).meta.labels.insert("kubernetes.io/arch".to_owned(), "s390x".to_owned());
     });
     assert_eq!(refusal_reasons(&odd, "db-2"), [""; 0], "no copy program runs there");
 }
 
 #[test]
 fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
-    let mut world = world(|_| ());
-    let (plan, now) = (plan_migration(&world), world.snapshot.taken_at);
+    let mut cluster = cluster(|_| ());
+    let (plan, now) = (plan_migration(&cluster), cluster.snapshot.taken_at);
     let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
     let run = Run { entries: (0..plan.steps.len()).map(done).collect(), plan };
     assert_eq!(run.irreversible_reason(), None);
@@ -112,17 +112,17 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
         needs,
         ["pv/pv-2 still exists", "a member other than db-2 is the primary", "db-2 replicates from its master"]
     );
-    let kept = |world: &World| judge(&back.steps[0].requires[..1], &back, &world.snapshot);
-    assert_eq!(kept(&world), Verdict::Holds);
+    let kept = |cluster: &TestCluster| judge(&back.steps[0].requires[..1], &back, &cluster.snapshot);
+    assert_eq!(kept(&cluster), Verdict::Holds);
     let Check::WhileOnNode { node, .. } = &back.steps[0].requires[2] else { panic!("{needs:?}") };
-    let replicating = |world: &World| judge(&back.steps[0].requires[2..], &back, &world.snapshot);
-    world.member(2).role = Known::Unknown("no answer".to_owned());
-    world.snapshot.pods[2].node = Some(node.clone());
-    assert_ne!(replicating(&world), Verdict::Holds);
-    world.snapshot.pods[2].node = None;
-    assert_eq!(replicating(&world), Verdict::Holds, "the undo does not wait for a member that it has evicted");
-    world.snapshot.volumes.remove(2);
-    assert_eq!(kept(&world), Verdict::broken("pv/pv-2 was deleted, with its data"));
+    let replicating = |cluster: &TestCluster| judge(&back.steps[0].requires[2..], &back, &cluster.snapshot);
+    cluster.member(2).role = Known::Unknown("no answer".to_owned());
+    cluster.snapshot.pods[2].node = Some(node.clone());
+    assert_ne!(replicating(&cluster), Verdict::Holds);
+    cluster.snapshot.pods[2].node = None;
+    assert_eq!(replicating(&cluster), Verdict::Holds, "the undo does not wait for a member that it has evicted");
+    cluster.snapshot.volumes.remove(2);
+    assert_eq!(kept(&cluster), Verdict::broken("pv/pv-2 was deleted, with its data"));
     let begun = Run { entries: vec![JournalEntry { event: JournalEvent::Began { step: 6 }, ..done(6) }], ..run };
     let back = undo(&begun, RunId("20261121-093016-001".to_owned()), now);
     assert_eq!(back.steps[0].requires.len(), 2, "a member that never resynced does not have to replicate");
@@ -130,22 +130,22 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
 
 #[test]
 fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
-    let world_with_node_off = |change: fn(&mut World)| {
-        world(|world| {
-            world.node_down(2);
-            world.not_ready(2);
-            world.member(2).role = Known::Unknown("no answer".to_owned());
-            world.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(95) }];
-            change(world);
+    let cluster_with_node_off = |change: fn(&mut TestCluster)| {
+        cluster(|cluster| {
+            cluster.node_down(2);
+            cluster.not_ready(2);
+            cluster.member(2).role = Known::Unknown("no answer".to_owned());
+            cluster.snapshot.heartbeats = vec![Heartbeat { node: "node-3".into(), renewed: ago(95) }];
+            change(cluster);
         })
     };
-    let plan = plan_migration(&world_with_node_off(|_| ()));
+    let plan = plan_migration(&cluster_with_node_off(|_| ()));
     assert_eq!(stages(&plan), ["Protect", "Prepare", "taint", "Reserve", "Swap", "Finalize"], "no eviction");
     assert_eq!((plan.confirmations.len(), plan.confirmations[0].word.as_str(), plan.write_pause), (1, "node-3", None));
     assert!(matches!(plan.steps[2].requires[1], Check::NodeUnreachable { .. }));
     assert!(matches!(plan.steps[3].requires[0], Check::PodGone { .. }));
     let refused = plan_with_engine(
-        &world_with_node_off(|_| ()),
+        &cluster_with_node_off(|_| ()),
         "redis",
         "db-2",
         &Migrate { interactive: false, ..default_request() },
@@ -153,9 +153,9 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
     .unwrap_err();
     assert_eq!(refused.objections[0].allow, Some("node-off"));
     let Goal::Migrate { empty: true, .. } = plan.goal else { panic!("{:?}", plan.goal) };
-    let lost = world_with_node_off(|world| world.member(0).role = Known::Unknown("no answer".to_owned()));
+    let lost = cluster_with_node_off(|cluster| cluster.member(0).role = Known::Unknown("no answer".to_owned()));
     assert!(
-        refusal_reasons(&lost, "db-2").iter().any(|one| one.starts_with("refill: no member")),
+        refusal_reasons(&lost, "db-2").iter().any(|one| one.starts_with("resync: no member")),
         "db-2 may have been the master"
     );
 }

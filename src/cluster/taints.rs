@@ -1,4 +1,4 @@
-//! Sets and removes the out-of-service taint of Kubernetes on a node.
+//! Sets and removes taints of nodes.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,34 @@ use crate::plan::Pin;
 const VALUE: &str = "nodeshutdown";
 
 impl Cluster {
-    /// Adds the taint to a node for a member, if the node has the planned uid and is not ready; or removes it. Labels on the node
+    /// Adds or removes a `NoSchedule` taint, if the node has the planned uid.
+    pub(crate) async fn set_taint(
+        &self,
+        node: &Pin,
+        (key, value): (&str, &str),
+        add: bool,
+        mode: RequestMode,
+    ) -> Result<(), ClusterError> {
+        let address = Address::cluster_scoped("nodes", Some(&node.name));
+        let found = match self.read_pinned(&address, node).await {
+            // The taint was deleted with its node.
+            Err(ClusterError::NotFound(_)) if !add => return Ok(()),
+            found => found?,
+        };
+        let mut taints = found.pointer("/spec/taints").and_then(Value::as_array).cloned().unwrap_or_default();
+        if taints.iter().any(|taint| taint["key"] == key) == add {
+            return Ok(());
+        }
+        taints.retain(|taint| taint["key"] != key);
+        taints.extend(add.then(|| json!({"key": key, "value": value, "effect": "NoSchedule"})));
+        let patch = json!({
+            "metadata": {"resourceVersion": found.pointer("/metadata/resourceVersion")},
+            "spec": {"taints": taints},
+        });
+        self.patch_with_mode(&address, &patch, mode).await.map(|_| ())
+    }
+
+    /// Adds the out-of-service taint to a node for a member, if the node has the planned uid and is not ready; or removes it. Labels on the node
     /// record the member.
     ///
     /// # Errors

@@ -11,7 +11,7 @@ fn criteria() -> Criteria {
 
 #[test]
 fn a_healthy_cluster_has_no_findings() {
-    let report = World::healthy().report();
+    let report = TestCluster::healthy().report();
     assert_eq!(report.findings, []);
     assert_eq!(report.leftovers, []);
     assert_eq!(report.head.verdict, "safe to stop: db-1 or db-2, one at a time");
@@ -26,8 +26,8 @@ fn a_healthy_cluster_has_no_findings() {
 
 #[test]
 fn unreadable_objects_are_one_finding_and_not_reported_as_missing() {
-    let world = World::with(|world| {
-        let snapshot = &mut world.snapshot;
+    let cluster = TestCluster::with(|cluster| {
+        let snapshot = &mut cluster.snapshot;
         (snapshot.claims, snapshot.volumes, snapshot.nodes) = (Vec::new(), Vec::new(), Vec::new());
         (snapshot.pdbs, snapshot.services, snapshot.endpoints) = (Vec::new(), Vec::new(), Vec::new());
         for resource in [
@@ -35,19 +35,19 @@ fn unreadable_objects_are_one_finding_and_not_reported_as_missing() {
             Resource::Volumes,
             Resource::Classes,
             Resource::Nodes,
-            Resource::Budgets,
+            Resource::Pdbs,
             Resource::Autoscalers,
             Resource::Services,
             Resource::Endpoints,
             Resource::Events,
             Resource::Usage,
         ] {
-            world.gap(resource, "forbidden");
+            cluster.gap(resource, "forbidden");
         }
     });
-    let codes: BTreeSet<Code> = world.report().findings.iter().map(|finding| finding.code).collect();
-    assert_eq!(codes, BTreeSet::from([Code::NotRead]), "{:#?}", world.messages());
-    let notes = world.findings(Code::NotRead);
+    let codes: BTreeSet<Code> = cluster.report().findings.iter().map(|finding| finding.code).collect();
+    assert_eq!(codes, BTreeSet::from([Code::NotRead]), "{:#?}", cluster.messages());
+    let notes = cluster.findings(Code::NotRead);
     assert_eq!(notes.len(), 1, "one reason is one note");
     for noun in ["PVCs", "PVs", "nodes", "PDBs", "Services", "EndpointSlices", "volume usage"] {
         assert!(notes[0].message.contains(noun), "{noun}: {}", notes[0].message);
@@ -56,40 +56,40 @@ fn unreadable_objects_are_one_finding_and_not_reported_as_missing() {
 
 #[test]
 fn unreadable_objects_that_a_statefulset_does_not_need_are_not_reported() {
-    let world = World::with(|world| {
-        world.without_roles();
-        world.set().template.containers[0].image = "nginx".to_owned();
-        world.set().claim_templates.clear();
-        for pod in &mut world.snapshot.pods {
+    let cluster = TestCluster::with(|cluster| {
+        cluster.without_roles();
+        cluster.set().template.containers[0].image = "nginx".to_owned();
+        cluster.set().claim_templates.clear();
+        for pod in &mut cluster.snapshot.pods {
             pod.claims.clear();
         }
-        world.gap(Resource::Volumes, "forbidden");
-        world.gap(Resource::Probes, "refused");
+        cluster.gap(Resource::Volumes, "forbidden");
+        cluster.gap(Resource::Probes, "refused");
     });
-    assert!(!world.has_finding(Code::NotRead));
+    assert!(!cluster.has_finding(Code::NotRead));
 }
 
 #[test]
 fn pvcs_are_listed_in_the_order_of_their_templates() {
-    let world = World::with(|world| {
-        let mut wal = world.set().claim_templates[0].clone();
+    let cluster = TestCluster::with(|cluster| {
+        let mut wal = cluster.set().claim_templates[0].clone();
         wal.name = "awal".to_owned();
-        world.set().claim_templates.push(wal);
+        cluster.set().claim_templates.push(wal);
     });
-    let names: Vec<_> = world.row(1).claims.iter().map(|claim| claim.name.to_string()).collect();
+    let names: Vec<_> = cluster.row(1).claims.iter().map(|claim| claim.name.to_string()).collect();
     assert_eq!(names, ["data-db-1", "awal-db-1"]);
 }
 
 #[test]
 fn a_huge_number_of_replicas_is_limited_to_10000_rows() {
-    let world = World::with(|world| world.set().replicas = u32::MAX);
-    assert_eq!(world.report().rows.len(), 10_000);
+    let cluster = TestCluster::with(|cluster| cluster.set().replicas = u32::MAX);
+    assert_eq!(cluster.report().rows.len(), 10_000);
 }
 
 #[test]
 fn a_report_does_not_depend_on_the_other_statefulsets() {
-    let world = World::healthy();
-    let mut snapshot = Snapshot { taken_at: now(), nodes: world.snapshot.nodes.clone(), ..Snapshot::default() };
+    let cluster = TestCluster::healthy();
+    let mut snapshot = Snapshot { taken_at: now(), nodes: cluster.snapshot.nodes.clone(), ..Snapshot::default() };
     for number in 0..1000 {
         let name = format!("db{number}");
         let mut set = mk_set(&name, 10);

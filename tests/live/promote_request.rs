@@ -1,8 +1,8 @@
 //! The SQL statement that promotes PostgreSQL, and its undo, on real servers.
 
 use crate::postgres::start;
-use crate::promote::{Writer, nothing_lost, until_led_by};
-use crate::support::{Namespace, Running, eventually, look_at, proves};
+use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
+use crate::support::{Namespace, Running, eventually, print_screen, proves};
 
 const PROMOTE: &str = include_str!("../../src/engine/postgres/promotion/promote.sql");
 
@@ -11,7 +11,7 @@ const TRIES: usize = 16;
 
 /// Promotes a standby repeatedly, on two servers in one pod, right after its WAL receiver has ended and before the next one has
 /// started. Prints the milliseconds of each. $0 is the statement, $1 the number of promotions.
-const AGAIN: &str = r#"
+const PROMOTE_REPEATEDLY: &str = r#"
     set -eu
     cd "$(mktemp -d)"
     export PGHOST=$PWD PGUSER=postgres PGDATABASE=postgres
@@ -38,9 +38,10 @@ fn a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediately() {
     let (statement, tries) = (PROMOTE.replace("{seconds}", "20"), TRIES.to_string());
     let user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"];
     let argv =
-        [&["exec", "db-2", "-c", "postgres", "--"], &user[..], &["bash", "-c", AGAIN, &statement, &tries]].concat();
-    let said = namespace.kubectl(&argv).ok();
-    let times: Vec<u32> = said.lines().map(|line| line.parse().expect("milliseconds")).collect();
+        [&["exec", "db-2", "-c", "postgres", "--"], &user[..], &["bash", "-c", PROMOTE_REPEATEDLY, &statement, &tries]]
+            .concat();
+    let output = namespace.kubectl(&argv).ok();
+    let times: Vec<u32> = output.lines().map(|line| line.parse().expect("milliseconds")).collect();
     let longest = times.iter().max().expect("a time");
     assert!(times.len() == TRIES && *longest < 3000, "{times:?} ms");
     proves(format!("{TRIES} promotions right after the receiver ended took at most {longest} ms"));
@@ -64,10 +65,10 @@ fn undo_discards_a_promotion_that_was_requested_but_has_not_happened() {
     });
     running.signal("-KILL");
     running.end();
-    look_at(&namespace.changes(&["undo", "db", "--take-over", "--yes"]).everything());
+    print_screen(&namespace.changes(&["undo", "db", "--take-over", "--yes"]).combined());
     on_candidate("rm -f /tmp/slow").ok();
-    until_led_by(&namespace, "db-0");
+    wait_for_primary(&namespace, "db-0");
     writer.until_more();
-    nothing_lost(&namespace, "db-0", &writer.end());
+    assert_nothing_lost(&namespace, "db-0", &writer.end());
     proves("after undo, db-0 is the only primary and has every write, and db-1 streams from it");
 }

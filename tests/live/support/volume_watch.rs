@@ -10,12 +10,12 @@ use serde_json::{Deserializer, Value, json};
 use super::{Namespace, command};
 
 /// Records every change of all PVs, and of the pods of a namespace.
-pub(crate) struct Watched<'n> {
+pub(crate) struct VolumeWatch<'n> {
     namespace: &'n Namespace,
     watchers: Vec<(Child, PathBuf)>,
 }
 
-impl<'n> Watched<'n> {
+impl<'n> VolumeWatch<'n> {
     pub(crate) fn begin(namespace: &'n Namespace) -> Self {
         let watchers = ["persistentvolumes", "pods"].map(|kind| {
             let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("{}-{kind}.json", namespace.name));
@@ -28,7 +28,7 @@ impl<'n> Watched<'n> {
 
     /// Stops, and returns the number of states. Fails if the data was at risk in one of them.
     #[track_caller]
-    pub(crate) fn held(mut self) -> usize {
+    pub(crate) fn assert_never_at_risk(mut self) -> usize {
         let mut events = Vec::new();
         for (watcher, path) in &mut self.watchers {
             let ended = watcher.try_wait().expect("kubectl");
@@ -45,7 +45,7 @@ impl<'n> Watched<'n> {
     }
 }
 
-impl Drop for Watched<'_> {
+impl Drop for VolumeWatch<'_> {
     fn drop(&mut self) {
         for (watcher, path) in &mut self.watchers {
             // It may have ended already.
@@ -195,7 +195,7 @@ fn data_at_risk_is_detected() {
     let gone = json!({"type": "DELETED", "object": volume(3, "old", "data-db-2", "Released", "Retain")["object"]});
     let mut free = volume(3, "old", "data-db-2", "Available", "Retain");
     free["object"]["spec"]["claimRef"] = Value::Null;
-    for (events, says) in [
+    for (events, expected) in [
         (vec![bound.clone(), volume(2, "old", "data-db-2", "Released", "Delete")], "is Released, and will be deleted"),
         (vec![bound, kept.clone(), free], "can be bound to any PVC"),
         (vec![kept.clone(), gone], "was deleted"),
@@ -211,6 +211,6 @@ fn data_at_risk_is_detected() {
         ),
     ] {
         let found = broken("shop", events).unwrap_or_default();
-        assert!(found.contains(says), "{says}: {found}");
+        assert!(found.contains(expected), "{expected}: {found}");
     }
 }

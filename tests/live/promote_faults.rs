@@ -4,12 +4,12 @@ use std::time::Instant;
 
 use crate::failover::{freeze, numbers, thaw};
 use crate::postgres::start;
-use crate::promote::nothing_lost;
+use crate::promote::assert_nothing_lost;
 use crate::support::{
-    Case, FAULTS, Fault, Gate, Namespace, Node, Ran, Way, cases, cut, eventually, look_at, proves, row, run,
-    two_at_once,
+    Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, cases, eventually,
+    find_split_brain, print_screen, proves, row, run, truncate,
 };
-use crate::switchovers::{until_led_by, watch};
+use crate::switchovers::{wait_for_primary, watch};
 
 /// Number of cases, unless `KUBECTL_STATEFUL_CASES` is set: each takes one or two switchovers and a new pod.
 const CASES: usize = 4;
@@ -27,10 +27,10 @@ enum Kind {
     Failover,
 }
 
-impl Way<'_> {
+impl FaultyClient<'_> {
     /// Promotes a member, and returns the stopped processes of the primary. On a busy machine a member may be not ready for a moment, or have
     /// less data than another one, so the promotion is refused: it is then repeated, unless the injected fault caused the refusal.
-    fn promote(&self, from: &str, kind: Kind, fault: Option<(u32, Fault)>) -> (Ran, Vec<String>) {
+    fn promote(&self, from: &str, kind: Kind, fault: Option<(u32, Fault)>) -> (CommandResult, Vec<String>) {
         let how: &[&str] = if kind == Kind::Failover { &["--failover", "--accept-loss", "any"] } else { &[] };
         let words = [&["promote", "db", "--to", other(from), "--yes"], how].concat();
         eventually("a promotion that begins", || {
@@ -43,7 +43,7 @@ impl Way<'_> {
                     thaw(&hung);
                     Err(refused.stderr)
                 }
-                ran => Ok((ran, hung)),
+                result => Ok((result, hung)),
             }
         })
     }
@@ -51,7 +51,7 @@ impl Way<'_> {
     /// Finds the member that accepts writes.
     fn primary(&self) -> String {
         let asked = ["db-0", "db-1", "db-2"].map(|pod| (pod, self.namespace.sql(pod, "SELECT pg_is_in_recovery()")));
-        let found: Vec<&str> = asked.iter().filter(|(_, said)| said.trim() == "f").map(|(pod, _)| *pod).collect();
+        let found: Vec<&str> = asked.iter().filter(|(_, output)| output.trim() == "f").map(|(pod, _)| *pod).collect();
         assert_eq!(found.len(), 1, "one primary: {asked:?}");
         found[0].to_owned()
     }
@@ -63,14 +63,14 @@ fn other(from: &str) -> &'static str {
 }
 
 /// Injects a fault, then resumes or undoes the run; returns whether the fault happened.
-fn case(way: &Way<'_>, from: &str, kind: Kind, (at, fault, back): Case) -> bool {
+fn case(client: &FaultyClient<'_>, from: &str, kind: Kind, (at, fault, back): Case) -> bool {
     let case = format!("{fault:?} at {at}, {}", if back { "undone" } else { "resumed" });
-    look_at(&case);
-    let (first, hung) = way.promote(from, kind, Some((at, fault)));
-    let happened = way.proxy.has_happened();
+    print_screen(&case);
+    let (first, hung) = client.promote(from, kind, Some((at, fault)));
+    let happened = client.proxy.has_happened();
     // If a member does not respond before the first step, the promotion is refused.
     if first.code != 0 && first.code != 4 {
-        way.on_or_back(&first, back, &case);
+        client.resume_or_undo(&first, back, &case);
     }
     thaw(&hung);
     happened
@@ -80,37 +80,37 @@ fn case(way: &Way<'_>, from: &str, kind: Kind, (at, fault, back): Case) -> bool 
 fn a_switchover_survives_faults_at_every_request_and_command() {
     let namespace = Namespace::new("promote-sweep");
     start(&namespace);
-    let gate = Gate::open();
-    let way = Way::new(&namespace, &gate);
-    let beside = watch(&namespace, PAUSE);
+    let upstream = KubectlProxy::open();
+    let client = FaultyClient::new(&namespace, &upstream);
+    let loops = watch(&namespace, PAUSE);
     let began = Instant::now();
-    let (clean, _) = way.promote("db-0", Kind::Switchover, None);
-    assert_eq!(clean.code, 0, "{}", cut(&clean.everything()));
-    let requests = way.proxy.seen();
+    let (clean, _) = client.promote("db-0", Kind::Switchover, None);
+    assert_eq!(clean.code, 0, "{}", truncate(&clean.combined()));
+    let requests = client.proxy.seen();
     let (all, chosen) = cases(requests, &FAULTS, CASES);
-    let (mut ran, mut happened) = (0, 0);
+    let (mut result, mut happened) = (0, 0);
     let mut from = "db-0".to_owned();
-    let mut primary = way.primary();
+    let mut primary = client.primary();
     for chosen in chosen {
         // A new pod has no restart back-off.
         if primary != from {
             namespace.kubectl(&["delete", "pod", &from, "--wait=true"]).ok();
         }
-        until_led_by(&namespace, &primary);
+        wait_for_primary(&namespace, &primary);
         from = primary;
-        happened += usize::from(case(&way, &from, Kind::Switchover, chosen));
-        ran += 1;
-        primary = way.primary();
-        beside.until_written(3);
+        happened += usize::from(case(&client, &from, Kind::Switchover, chosen));
+        result += 1;
+        primary = client.primary();
+        loops.until_written(3);
     }
-    until_led_by(&namespace, &primary);
-    beside.end();
-    let (seen, acknowledged) = (beside.seen(), beside.acknowledged());
-    assert_eq!(two_at_once(&seen), None);
-    nothing_lost(&namespace, &primary, &acknowledged);
-    assert!(happened * 2 >= ran, "only {happened} of {ran} faults happened");
+    wait_for_primary(&namespace, &primary);
+    loops.end();
+    let (seen, acknowledged) = (loops.seen(), loops.acknowledged());
+    assert_eq!(find_split_brain(&seen), None);
+    assert_nothing_lost(&namespace, &primary, &acknowledged);
+    assert!(happened * 2 >= result, "only {happened} of {result} faults happened");
     proves(format!(
-        "{ran} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands, resumed and undone in \
+        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands, resumed and undone in \
          turn; {} acknowledged writes exist, {} test writes found one primary at a time, in {:.0?}",
         FAULTS.len(),
         acknowledged.len(),
@@ -125,39 +125,39 @@ fn a_failover_survives_faults_at_every_request_and_command() {
     let report = start(&namespace);
     let nodes = ["db-0", "db-1"].map(|pod| Node::new(row(&report, pod)["node"].as_str().expect("node")));
     let _uncordoned = nodes.each_ref().map(Node::uncordoned_at_end);
-    let gate = Gate::open();
-    let way = Way::new(&namespace, &gate);
-    let beside = watch(&namespace, PAUSE);
+    let upstream = KubectlProxy::open();
+    let client = FaultyClient::new(&namespace, &upstream);
+    let loops = watch(&namespace, PAUSE);
     let began = Instant::now();
-    let (clean, hung) = way.promote("db-0", Kind::Failover, None);
+    let (clean, hung) = client.promote("db-0", Kind::Failover, None);
     thaw(&hung);
-    assert_eq!(clean.code, 0, "{}", cut(&clean.everything()));
-    let requests = way.proxy.seen();
+    assert_eq!(clean.code, 0, "{}", truncate(&clean.combined()));
+    let requests = client.proxy.seen();
     let (all, chosen) = cases(requests, &FAULTS, FAILOVERS);
-    let (ran, mut happened) = (chosen.len(), 0);
+    let (result, mut happened) = (chosen.len(), 0);
     for chosen in chosen {
         namespace.until_ready("db", 3);
-        let from = way.primary();
-        until_led_by(&namespace, &from);
-        beside.until_written(3);
-        happened += usize::from(case(&way, &from, Kind::Failover, chosen));
+        let from = client.primary();
+        wait_for_primary(&namespace, &from);
+        loops.until_written(3);
+        happened += usize::from(case(&client, &from, Kind::Failover, chosen));
     }
     namespace.until_ready("db", 3);
-    let primary = way.primary();
-    until_led_by(&namespace, &primary);
+    let primary = client.primary();
+    wait_for_primary(&namespace, &primary);
     for node in &nodes {
         let cordoned = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
         assert_eq!(cordoned, "", "{} is uncordoned", node.name);
     }
-    beside.until_written(3);
-    beside.end();
-    let (seen, acknowledged) = (beside.seen(), beside.acknowledged());
-    assert_eq!(two_at_once(&seen), None);
+    loops.until_written(3);
+    loops.end();
+    let (seen, acknowledged) = (loops.seen(), loops.acknowledged());
+    assert_eq!(find_split_brain(&seen), None);
     let lost = acknowledged.difference(&numbers(&namespace, &primary)).count();
-    assert!(lost <= 3 * (ran + 1), "standbys were streaming: {lost} writes are lost");
-    assert!(happened * 2 >= ran, "only {happened} of {ran} faults happened");
+    assert!(lost <= 3 * (result + 1), "standbys were streaming: {lost} writes are lost");
+    assert!(happened * 2 >= result, "only {happened} of {result} faults happened");
     proves(format!(
-        "{ran} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands of a failover, \
+        "{result} of {all} cases ({happened} faults happened): {} faults at each of {requests} requests and commands of a failover, \
          resumed or undone; {lost} of {} acknowledged writes are lost, {} test writes found one primary at a time, in {:.0?}",
         FAULTS.len(),
         acknowledged.len(),

@@ -1,0 +1,139 @@
+//! The ways out of an unfinished run: resume it, undo it, or abandon it.
+
+use super::{Change, run_id};
+use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint};
+use crate::execute::{LiveCluster, StopReason, first_step_blocker};
+use crate::failure::{Failure, FailureKind};
+use crate::journal::Journals;
+use crate::plan::{Consent, Goal, JournalEvent, Plan, Run};
+use crate::planner;
+use crate::view::plan;
+
+impl Change<'_> {
+    /// Continues an interrupted run.
+    pub(in crate::commands) async fn resume(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let ui = &self.context.ui;
+        if let Some(dry_run) = self.args.dry_run {
+            return self.show(&run.plan, dry_run).await;
+        }
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.check_permissions(&run.plan, journals).await?;
+        ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
+        let approved = run.plan.clone().approve(self.consent(&run.plan, "continue the run")?);
+        let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
+        self.run_steps(&approved, journal, journals).await
+    }
+
+    /// Plans and runs the undo of a run.
+    pub(in crate::commands) async fn undo(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let undo = self.plan_undo(run);
+        if self.applies_changes() {
+            self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        }
+        if let Some(refusal) = self.undo_refusal(&undo, run, journals).await? {
+            let (workload, location) = (&journals.workload, journals.location);
+            let hints =
+                run.is_unfinished().then(|| [resume_hint(workload, location), abandon_hint(workload, location)]);
+            return Err(hints.into_iter().flatten().fold(refusal, Failure::hint));
+        }
+        if let Some(dry_run) = self.args.dry_run {
+            return self.show(&undo, dry_run).await;
+        }
+        self.check_permissions(&undo, journals).await?;
+        let consent = if undo.steps.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo)? };
+        self.execute_undo(undo, run, consent, journals).await
+    }
+
+    fn plan_undo(&self, run: &Run) -> Plan {
+        let now = (self.context.now)();
+        planner::undo(run, run_id(now), now)
+    }
+
+    /// Why an undo must not start. If it stopped at its first step instead, it would block other changes.
+    async fn undo_refusal(&self, undo: &Plan, run: &Run, journals: &Journals<'_>) -> Result<Option<Failure>, Failure> {
+        let id = &run.plan.id;
+        let refuse = |why: &str| Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"));
+        if let Some(why) = run.irreversible_reason() {
+            return Ok(Some(refuse(&format!("run {id} is past its point of no return")).hint(why)));
+        }
+        if undo.steps.is_empty() && !undo.notes.is_empty() {
+            return Ok(Some(refuse(&undo.notes.join("; "))));
+        }
+        if let Some(why) = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await? {
+            return Ok(Some(refuse(&why)));
+        }
+        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        let later = found.last_promotion().filter(|promotion| promotion.plan.id > *id);
+        Ok(later.map(|later| {
+            refuse(&format!("run {id} was planned for other roles: \"{}\" came after it", later.plan.goal))
+        }))
+    }
+
+    async fn execute_undo(
+        &self,
+        undo: Plan,
+        run: &Run,
+        consent: Consent,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        if undo.steps.is_empty() {
+            close(run, JournalEvent::Undone { by: undo.id }, journals).await?;
+            self.context.ui.status(&format!("run {} made no changes to undo", run.plan.id));
+            return Ok(());
+        }
+        let journal = journals.open(undo.clone(), Some(run)).await.map_err(|error| journal_failure(&error))?;
+        Box::pin(self.run_steps(&undo.approve(consent), journal, journals)).await
+    }
+
+    /// Abandons a run: its remaining steps are never run, it no longer blocks other plans, and its changes stay.
+    pub(in crate::commands) async fn abandon(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let ui = &self.context.ui;
+        ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
+        if !self.applies_changes() {
+            return Ok(());
+        }
+        self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.consent(&run.plan, "abandon the remaining steps")?;
+        close(run, JournalEvent::Abandoned, journals).await?;
+        ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
+        run.changes().for_each(|step| ui.status(&format!("  stays: {}", step.effect)));
+        let workload = &journals.workload;
+        ui.status(&format!(
+            "`kubectl stateful status {} -n {}` shows what needs a repair",
+            workload.name, workload.namespace
+        ));
+        Ok(())
+    }
+
+    /// Undoes a run that has just stopped. The user agreed to that with the plan.
+    pub(super) async fn roll_back(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let undo = self.plan_undo(run);
+        if !matches!(self.undo_refusal(&undo, run, journals).await, Ok(None)) {
+            return Err(self.stop_failure(stop, run, journals));
+        }
+        let (kind, message) = super::report::describe_stop(stop, run);
+        self.context.ui.warn(&format!("{message}; undoing all steps"));
+        Box::pin(self.execute_undo(undo, run, Consent::Earlier, journals)).await?;
+        Err(Failure::new(kind, format!("{message}; all steps were undone")))
+    }
+}
+
+/// Ends a run without executing anything. It takes the lock, which fences a process that still executes the run.
+async fn close(run: &Run, event: JournalEvent, journals: &Journals<'_>) -> Result<(), Failure> {
+    journals.reopen(run, event).await.map_err(|error| journal_failure(&error))?.close().await;
+    Ok(())
+}
+
+/// Whether a run that has stopped is undone at once: it has taken a member down, or has prepared the primary to give up its role.
+pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
+    match stop {
+        StopReason::Failed { step, .. } if matches!(run.plan.goal, Goal::Migrate { .. }) => {
+            let is_down = run.plan.write_pause.is_some_and(|pause| (pause.first..pause.last).contains(step));
+            is_down
+                && run.irreversible_reason().is_none()
+                && run.plan.steps.get(*step).is_some_and(|step| !step.undo.is_final())
+        }
+        StopReason::Failed { .. } | StopReason::Interrupted { .. } => run.is_before_switchover(),
+        StopReason::Pending { .. } | StopReason::Journal { .. } => false,
+    }
+}

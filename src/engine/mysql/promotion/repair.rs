@@ -1,0 +1,63 @@
+//! Repairs asynchronous replication around one member.
+
+use super::check::{check, has_all_transactions};
+use super::eligibility::{check_gtids, permanent_objection, source_of};
+use super::{read_pods, server_state, steps};
+use crate::engine::{ProbeAnswers, Promotion, RepairRequest};
+use crate::plan::{Step, Verdict};
+
+/// Returns the steps that are missing; `None` if a member does not respond, and for Group Replication.
+pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
+    let (to, name) = (&request.primary, request.primary.pod.name.as_str());
+    let (primary, replicas) =
+        request.read_all(|member| server_state(answers, member).ok().filter(|server| !server.is_group_member()))?;
+    let probed_pods = read_pods(answers.pods, answers.outputs);
+    let all = || replicas.iter().map(|(member, server)| (*member, server)).chain([(to, &primary)]);
+    let mut repair = Promotion::default();
+    if !primary.is_writable || !primary.channels.is_empty() {
+        for (member, server) in all() {
+            let sources = server.channels.iter().map(|channel| source_of(&probed_pods, channel));
+            repair
+                .objections
+                .extend(sources.filter_map(|source| request.check_upstream(answers, member, Some(&source))));
+        }
+        if let Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } =
+            has_all_transactions(name, None, &primary, &probed_pods)
+        {
+            repair.objections.push(permanent_objection(
+                "behind",
+                why,
+                "the member with all transactions must be promoted",
+            ));
+        }
+        let complete =
+            check("all-transactions", &[("pod", name)], format!("{name} has the transactions of all members"));
+        let requires =
+            request.replicas.iter().map(|member| steps::fenced(&member.pod.name)).chain([complete]).collect();
+        repair.promote.push(Step {
+            requires,
+            ..steps::make_writable(to, "switch over with `kubectl stateful promote`".to_owned())
+        });
+    }
+    let with_credentials = replicas.iter().find(|(_, server)| server.channels.len() == 1);
+    for (member, server) in &replicas {
+        let replica = &member.pod.name;
+        let refuse = |measured: String| {
+            permanent_objection("source", measured, "every replica must be read-only, with one source")
+        };
+        match (server.channels.as_slice(), with_credentials) {
+            _ if server.is_writable => {
+                repair.objections.push(refuse(format!("{replica} is writable: read_only is off")));
+            }
+            ([channel], _)
+                if source_of(&probed_pods, channel) == name && channel.is_applying() && !request.has_leftovers => {}
+            ([_], _) => repair.after.push(steps::replicate_from(member, to, &primary)),
+            ([], Some((other, _))) => repair.after.push(steps::attach(member, other, to, &primary)),
+            (channels, _) => repair.objections.push(refuse(format!("{replica} has {} sources", channels.len()))),
+        }
+    }
+    if !repair.promote.is_empty() || !repair.after.is_empty() {
+        repair.objections.extend(check_gtids(all()));
+    }
+    Some(repair)
+}

@@ -1,0 +1,2 @@
+# Each command starts an Erlang VM, by default with a scheduler for each core of the node that spins while it waits.
+export ERL_AFLAGS="+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none ${ERL_AFLAGS-}"

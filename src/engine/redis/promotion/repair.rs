@@ -1,0 +1,58 @@
+//! Repairs replication around one member, without Sentinel.
+
+use super::check::{has_highest_offset, is_master};
+use super::eligibility::{check_role_set_by_image, permanent_objection};
+use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role, step};
+use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::server::Server;
+use crate::engine::redis::topology::ProbedPod;
+use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
+use crate::plan::{AppliedWhen, Step, Undo};
+
+/// Returns the steps that are missing; `None` if a member does not respond.
+pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
+    let (to, name) = (&request.primary, request.primary.pod.name.as_str());
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let probed = |member: &MemberServer| probed_pods.iter().find(|pod| pod.name() == member.pod.name);
+    let (master, replicas) = request.read_all(|member| probed(member)?.server())?;
+    let mut repair = Promotion::default();
+    let needs_promotion = master.upstream.is_some();
+    if needs_promotion {
+        for (member, server) in replicas.iter().chain([&(to, master)]) {
+            let host = server.upstream.as_ref().map(|upstream| upstream.host.as_str());
+            repair.objections.extend(request.check_upstream(answers, member, host));
+        }
+        repair.objections.extend(check_role_set_by_image(request.workload, &to.container));
+        let effect = to.command(
+            format!("promote {name} (REPLICAOF NO ONE)"),
+            script_argv(include_str!("promote.sh"), &["server"]),
+        );
+        let undo = Undo::Impossible { why: "switch over with `kubectl stateful promote`".to_owned() };
+        let promote = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, COMMAND_TIMEOUT);
+        repair.promote.push(Step { requires: vec![has_highest_offset(to)], ..promote });
+    }
+    repair.after.extend((needs_promotion || request.has_leftovers).then(|| save_role(to)));
+    for (member, server) in &replicas {
+        let upstream = server.upstream.as_ref()?;
+        if probed(to)?.is_host(&upstream.host) && !needs_promotion && !request.has_leftovers {
+            continue;
+        }
+        if !contains(master, server) {
+            let (replica, host) = (&member.pod.name, to.host.as_deref()?);
+            let measured =
+                format!("{replica} may have data that {name} does not have (replication IDs or offsets differ)");
+            let hint =
+                format!("promote {replica}, or discard its data: run `REPLICAOF {host} {}` on it", upstream.port);
+            repair
+                .objections
+                .push(permanent_objection("behind", measured, "a resync replaces all data of a replica").hint(hint));
+        }
+        repair.after.push(replicate_from(member, to, to.host.as_deref()?, &upstream.port));
+    }
+    Some(repair)
+}
+
+/// Whether a server has all data of a replica. The offset of a master grows while the members are probed.
+pub(super) fn contains(server: &Server, replica: &Server) -> bool {
+    replica.comparable_offset(server).is_some_and(|offset| server.upstream.is_none() || offset <= server.offset)
+}

@@ -1,0 +1,34 @@
+//! The results of earlier steps on which a step relies.
+//!
+//! They hold while one step follows the other. After a `resume`, a long wait or a suspend, anybody may have changed the cluster.
+
+use crate::plan::{Check, Effect, Goal, Plan};
+
+/// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
+#[must_use]
+pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
+    let earlier = plan.steps.get(..index).unwrap_or_default();
+    match &plan.goal {
+        Goal::ScaleDown { from, .. } => {
+            let scaled = earlier
+                .iter()
+                .rev()
+                .find_map(|step| if let Effect::SetReplicas { to, .. } = step.effect { Some(to) } else { None });
+            vec![Check::Replicas { are: scaled.unwrap_or(*from) }]
+        }
+        Goal::Promote { to, .. } if plan.point_of_no_return().is_some_and(|promotion| index > promotion) => {
+            vec![Check::Primary { pod: to.clone() }]
+        }
+        // A failed primary that has recovered must not be replaced: it has accepted writes since the data loss was measured.
+        Goal::Promote { to, failover: true, .. } | Goal::Promote { to, from: None, .. } => {
+            vec![Check::NoPrimaryExcept { pods: vec![to.clone()] }]
+        }
+        Goal::Promote { to, from: Some(from), .. } => {
+            let fencing = earlier.iter().skip(plan.write_pause.map_or(index, |pause| pause.first));
+            let roles = Check::NoPrimaryExcept { pods: vec![from.clone(), to.clone()] };
+            fencing.flat_map(|step| &step.ensures).cloned().chain([roles]).collect()
+        }
+        // Their steps have all conditions in `requires`.
+        Goal::Migrate { .. } | Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
+    }
+}
