@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::context::SetContext;
 use super::findings::{Findings, Kind, Remark};
-use crate::model::{Code, HELPER_LABEL, RELOCATION_TAINT, RunState, Severity, Taint, Topology, fence_taint};
+use crate::model::{Code, HELPER_LABEL, PodName, RELOCATION_TAINT, RunState, Severity, Taint, Topology, fence_taint};
 
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let name = context.workload.meta.name.as_str();
@@ -36,22 +36,31 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     }
     // Otherwise `resume` or `undo` removes them.
     if !is_blocked {
-        find_fences(context, findings);
+        find_fences(context, topology, findings);
         find_copies(context, findings);
     }
 }
 
 /// Failed primaries whose failover was abandoned before they rejoined.
-fn find_fences(context: &SetContext<'_>, findings: &mut Findings) {
-    for ordinal in &context.ordinals {
-        let key = fence_taint(&context.workload.meta.uid, &ordinal.name);
+fn find_fences(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
+    let responds = |pod: &PodName| topology.members.iter().any(|one| one.pod == *pod && one.role.value().is_some());
+    for pod in context.ordinals.iter().map(|ordinal| &ordinal.name) {
+        let key = fence_taint(&context.workload.meta.uid, pod);
         for node in context.index.nodes().filter(|node| node.taints.iter().any(|taint| taint.key == key)) {
-            let (node, pod) = (node.meta.name.as_str(), &ordinal.name);
-            findings.add_remark(
-                Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, format!("accepts no pods: a failover has fenced {pod}"))
-                    .why(format!("on its old volume, {pod} starts as a primary: if another member is the primary, delete its PVCs and pod first"))
-                    .next(format!("kubectl taint nodes {node} {key}-")),
+            let node = node.meta.name.as_str();
+            let predicate = format!("accepts no pods: an abandoned failover has fenced {pod}");
+            let remark = Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
+            let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
+            let risk = format!(
+                "without the taint, {pod} could start as a second primary; if the node is lost, delete the PVCs and the pod of {pod}"
             );
+            findings.add_remark(match topology.primaries().next() {
+                Some(primary) if !responds(pod) => remark.why(risk).next(
+                    context.command(&format!("stateful promote {} --to {}", context.workload.meta.name, primary.pod)),
+                ),
+                None if !others_respond => remark.why(risk),
+                Some(_) | None => remark.next(format!("kubectl taint nodes {node} {key}-")),
+            });
         }
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Context;
 use super::change::{Change, run_id};
+use super::journal_args::journal_failure;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanArgs, PlanInput, find_workload, step_limit};
 use super::status::Size;
@@ -11,12 +12,13 @@ use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
 use crate::engine::SwitchoverPath;
 use crate::failure::{Failure, FailureKind};
+use crate::journal::StoredRuns;
 use crate::model::{NodeName, PodName, ProbeOutput, Snapshot, Workload, parse_ordinal};
 use crate::plan::{Effect, Plan, Step, WorkloadRef};
 use crate::planner::{
-    AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, repair,
+    AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, rejoin_fenced, repair,
 };
-use crate::{journal, view};
+use crate::view;
 
 /// Arguments of `promote`.
 #[derive(Clone, Debug, clap::Args)]
@@ -113,16 +115,22 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let command = Promotion { change: &change, input: &input, criteria: &criteria, request: &request };
     let requested = args.to.as_deref().map(|word| parse_member(&workload, word)).transpose()?;
+    let journals = context.journals(&cluster, WorkloadRef::of(&workload), &args.plan.change.journal_args).await;
     if change.applies_changes() {
         // First of all: the changes of an unfinished run can be the reason why no member is a candidate.
-        let journals = context.journals(&cluster, WorkloadRef::of(&workload), &args.plan.change.journal_args).await;
         change.ensure_no_unfinished_run(&journals, None).await?;
     }
-    let snapshot = command.read_with_runs().await?;
-    if let Some(to) = command.member_to_repair(&snapshot, requested.as_ref())? {
+    // A dry run needs no permission for journals.
+    let runs = journals.runs().await.or_else(|error| {
+        if change.applies_changes() { Err(journal_failure(&error)) } else { Ok(StoredRuns::default()) }
+    })?;
+    let snapshot = input.read(context, &cluster, &criteria).await?;
+    if let Some(to) = command.member_to_repair(&snapshot, &runs, requested.as_ref())? {
         let changed =
             || Failure::new(FailureKind::Refused, "nothing was changed: the roles have changed; run the command again");
-        let build_plan = async || command.plan_repair(&command.read_with_runs().await?, &to)?.ok_or_else(changed);
+        let build_plan = async || {
+            command.plan_repair(&input.read(context, &cluster, &criteria).await?, &runs, &to)?.ok_or_else(changed)
+        };
         return change.plan_and_run(WorkloadRef::of(&workload), build_plan).await;
     }
     let Some(to) = command.choose(&snapshot, requested.as_ref())? else { return Ok(()) };
@@ -194,14 +202,13 @@ struct Promotion<'a> {
 }
 
 impl Promotion<'_> {
-    async fn read_with_runs(&self) -> Result<Snapshot, Failure> {
-        let mut snapshot = self.input.read(self.change.context, self.change.cluster, self.criteria).await?;
-        journal::read_unfinished(self.change.cluster, &mut snapshot, self.change.context.now).await;
-        Ok(snapshot)
-    }
-
     /// The member around which replication needs a repair: the requested one, or without a primary the first that loses no data.
-    fn member_to_repair(&self, snapshot: &Snapshot, requested: Option<&PodName>) -> Result<Option<PodName>, Failure> {
+    fn member_to_repair(
+        &self,
+        snapshot: &Snapshot,
+        runs: &StoredRuns,
+        requested: Option<&PodName>,
+    ) -> Result<Option<PodName>, Failure> {
         let situation = self.input.situation(snapshot, self.criteria)?;
         let members: Vec<PodName> =
             snapshot.workloads.iter().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal))).collect();
@@ -210,7 +217,7 @@ impl Promotion<'_> {
         };
         let mut refusal = None;
         for member in members.iter().filter(is_choice) {
-            match self.plan_repair(snapshot, member) {
+            match self.plan_repair(snapshot, runs, member) {
                 Ok(plan) => return Ok(plan.map(|_| member.clone())),
                 Err(failure) => refusal = refusal.or(Some(failure)),
             }
@@ -218,10 +225,12 @@ impl Promotion<'_> {
         refusal.map_or(Ok(None), Err)
     }
 
-    fn plan_repair(&self, snapshot: &Snapshot, to: &PodName) -> Result<Option<Plan>, Failure> {
+    fn plan_repair(&self, snapshot: &Snapshot, runs: &StoredRuns, to: &PodName) -> Result<Option<Plan>, Failure> {
         let now = (self.change.context.now)();
-        let plan = repair(&self.input.situation(snapshot, self.criteria)?, to, self.request, run_id(now), now);
-        plan.map_err(|refusal| self.change.refusal_failure(&refusal))
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        let plan = repair(&situation, to, self.request, runs.abandoned_promotion().is_some(), run_id(now), now);
+        let rejoin = || runs.readable().rev().find_map(|run| rejoin_fenced(&situation, to, run, run_id(now), now));
+        Ok(plan.map_err(|refusal| self.change.refusal_failure(&refusal))?.or_else(rejoin))
     }
 
     /// Shows the candidates and lets the user choose one; `None` if there is nothing to do.

@@ -78,7 +78,21 @@ impl StoredRuns {
         let counts = |run: &&Run| {
             matches!(run.plan.goal, Goal::Promote { .. }) && !matches!(run.status(), RunStatus::Undone { .. })
         };
-        self.runs.iter().flat_map(|stored| &stored.run).rfind(counts)
+        self.readable().rfind(counts)
+    }
+
+    /// The newest promotion, if it was abandoned after it had changed something. A repair that is abandoned has not removed the
+    /// leftovers of the run before it.
+    #[must_use]
+    pub fn abandoned_promotion(&self) -> Option<&Run> {
+        let has_leftovers =
+            |run: &Run| run.changes().next().is_some() || matches!(run.plan.goal, Goal::Promote { from: None, .. });
+        self.last_promotion().filter(|run| run.status() == RunStatus::Abandoned && has_leftovers(run))
+    }
+
+    /// The runs that can be read, oldest first.
+    pub fn readable(&self) -> impl DoubleEndedIterator<Item = &Run> {
+        self.runs.iter().flat_map(|stored| &stored.run)
     }
 
     fn of(configmaps: Vec<StoredRun>, files: Vec<StoredRun>, cluster_unreadable: Option<String>) -> Self {
@@ -266,10 +280,8 @@ impl Journals<'_> {
         let describe =
             |summary, changes, state| UnfinishedRun { workload: self.workload.uid.clone(), summary, changes, state };
         let Some(stored) = found.unfinished() else {
-            let abandoned = found
-                .last_promotion()
-                .filter(|run| run.status() == RunStatus::Abandoned && run.changes().next().is_some());
-            return Ok(abandoned
+            return Ok(found
+                .abandoned_promotion()
                 .map(|run| describe(format!("{} was abandoned", run.plan.goal), Vec::new(), RunState::Abandoned)));
         };
         let run = match &stored.run {

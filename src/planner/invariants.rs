@@ -20,7 +20,7 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
             vec![Check::Primary { pod: to.clone() }]
         }
         // A failed primary that has recovered must not be replaced: it has accepted writes since the data loss was measured.
-        Goal::Promote { to, failover: true, .. } | Goal::Promote { to, from: None, .. } => {
+        Goal::Promote { to, failover: true, .. } => {
             vec![Check::NoPrimaryExcept { pods: vec![to.clone()] }]
         }
         Goal::Promote { to, from: Some(from), .. } => {
@@ -29,6 +29,6 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
             fencing.flat_map(|step| &step.ensures).cloned().chain([roles]).collect()
         }
         // Their steps have all conditions in `requires`.
-        Goal::Migrate { .. } | Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
+        Goal::Promote { from: None, .. } | Goal::Migrate { .. } | Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
     }
 }

@@ -6,7 +6,7 @@ mod repair;
 use jiff::Timestamp;
 
 use self::candidate::candidate_objections;
-pub use self::repair::repair;
+pub use self::repair::{rejoin_fenced, repair};
 use super::clients::{ClientRouting, plan_failover_routing, plan_routing, sessions_note};
 use super::failover;
 use super::objections::without_overridden;

@@ -36,11 +36,6 @@ fn a_statefulset_as_yaml() {
     items:
     - findings: []
       head:
-        pdbs:
-          value:
-          - disruptionsAllowed: 1
-            name: db
-            rule: maxUnavailable 1
         classes:
         - fast-local
         cluster: null
@@ -56,6 +51,11 @@ fn a_statefulset_as_yaml() {
           value: true
         owner: null
         partition: null
+        pdbs:
+          value:
+          - disruptionsAllowed: 1
+            name: db
+            rule: maxUnavailable 1
         podManagement: OrderedReady
         primaries:
           value:

@@ -60,7 +60,6 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     let namespace = Namespace::new("failover");
     let report = start(&namespace);
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
-    let _uncordoned = node.uncordoned_at_end();
     namespace.refuses(
         "db",
         &["promote", "db", "--failover"],
@@ -114,8 +113,7 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     });
     let pods = namespace.kubectl(&["get", "pods", "-o", "name"]).ok();
     assert_eq!(pods.lines().count(), 3, "no helper pod remains: {pods}");
-    let cordoned = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
-    assert_eq!(cordoned, "", "the node is uncordoned");
+    node.assert_schedulable();
     proves("exactly these seven transactions are lost; the old primary was rewound and streams");
 }
 
@@ -124,7 +122,6 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     let namespace = Namespace::new("failover-node");
     let report = start(&namespace);
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
-    let _uncordoned = node.uncordoned_at_end();
     let writer = Writer::begin(&namespace, "db-2");
     let dead = node.kill();
     namespace.until_found("db", "volume-node-not-ready");

@@ -39,6 +39,7 @@ mod redis_failover;
 mod redis_sentinel;
 mod rollout;
 mod scale_down;
+mod sequences;
 mod storage;
 mod switchovers;
 mod zookeeper;

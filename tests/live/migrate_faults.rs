@@ -248,7 +248,6 @@ fn changes_by_other_users_while_a_member_is_down_lose_no_data() {
     let volume_watch = VolumeWatch::begin(&namespace);
     the_client_is_killed(&Move::of(&namespace));
     the_taint_is_removed(&Move::of(&namespace));
-    the_replicas_change(&Move::of(&namespace));
     another_pod_writes(&Move::of(&namespace));
     assert_data_complete(&namespace);
     proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
@@ -291,23 +290,6 @@ fn the_taint_is_removed(of: &Move<'_>) {
     );
     of.assert_on_source();
     proves("5, 27: if the member has started on its old node, its PVC is not rebound, because it may have new data");
-}
-
-/// Row 28: another user scales the StatefulSet.
-fn the_replicas_change(of: &Move<'_>) {
-    of.killed_while_down();
-    of.kubectl(&["scale", "statefulset/db", "--replicas=2"]);
-    let mut resumed = Running::begin(of.namespace, &["resume", "db", "--yes", "--take-over"]);
-    resumed.wait_for_output("replicas is 2, not 3: another user or controller changed it");
-    resumed.wait_for_output("pod db-2 not found");
-    of.kubectl(&["scale", "statefulset/db", "--replicas=3"]);
-    let ended = resumed.end();
-    assert_eq!(ended.code, 5, "{ended:?}");
-    assert!(ended.combined().contains("all steps were undone"), "{ended:?}");
-    of.assert_on_source();
-    proves(
-        "28: if the StatefulSet is scaled down, no PVC is rebound, and the member starts again after it is scaled up",
-    );
 }
 
 /// Row 22: another pod writes to the directory of the volume.

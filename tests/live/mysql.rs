@@ -248,7 +248,7 @@ fn scales_down_and_undoes(family: Family, namespace: &Namespace) {
 
     family.sql(namespace, &second, "INSERT INTO shop.kept VALUES (0, '')");
     namespace.changes(&["undo", set, "--yes"]);
-    namespace.until(set, "the member replicates again", |report| has_master(report, &second));
+    namespace.until(set, "the member replicates again", |report| has_primary(report, &second));
     assert_eq!(count(&third), count(&second));
     assert_ne!(count(&third), before);
     assert_eq!(namespace.field(&format!("pvc/data-{third}"), "{.metadata.uid}"), claim);
@@ -308,10 +308,10 @@ pub(crate) fn switches_over(family: Family, namespace: &Namespace) {
         let done = namespace.changes(&["promote", set, "--to", to, "--expected-primary", from, "--yes"]);
         assert!(done.stderr.contains("no data loss"), "{done:?}");
         loops.until_written(20);
-        namespace.until(set, "all replicas follow the new primary", |report| has_master(report, to));
+        namespace.until(set, "all replicas follow the new primary", |report| has_primary(report, to));
     }
     let read = |pod: &str| {
-        namespace.until(set, "all members up to date", |report| has_master(report, &first));
+        namespace.until(set, "all members up to date", |report| has_primary(report, &first));
         family.sql(namespace, pod, "SELECT n FROM shop.written")
     };
     let safe = loops.end_without_loss(&second, &[&first, &second, &third], &read);
@@ -320,12 +320,12 @@ pub(crate) fn switches_over(family: Family, namespace: &Namespace) {
     namespace.changes(&["promote", set, "--to", &second, "--yes"]);
     namespace.kubectl(&["delete", "pod", &first]).ok();
     namespace.until(set, "the old primary is back as a replica", |report| {
-        report["head"]["ready"] == 3 && has_master(report, &second)
+        report["head"]["ready"] == 3 && has_primary(report, &second)
     });
     proves("the old primary stays a replica after a restart");
 }
 
-pub(crate) fn has_master(report: &Value, primary: &str) -> bool {
+pub(crate) fn has_primary(report: &Value, primary: &str) -> bool {
     let others = || rows(report).iter().filter(|row| row["pod"] != primary);
     report["head"]["primaries"]["value"] == serde_json::json!([primary])
         && others().count() == 2

@@ -4,49 +4,40 @@ use serde_json::Value;
 
 use crate::failover::freeze;
 use crate::migrate::node_of;
-use crate::mysql::{Family, MARIADB, MYSQL, follows, has_master};
+use crate::mysql::{Family, MARIADB, MYSQL, follows, has_primary};
 use crate::support::{
-    BackgroundLoops, Namespace, Node, eventually, find_split_brain, finding, print_screen, proves, row, rows, run,
-    workload,
+    BackgroundLoops, Namespace, Node, eventually, find_split_brain, finding, print_screen, proves, row, rows, workload,
 };
 
 #[test]
-fn an_unresponsive_mysql_primary_rejoins_unless_it_has_unreplicated_transactions() {
-    supports_failover(MYSQL);
+fn a_failed_mysql_primary_rejoins_unless_it_has_unreplicated_transactions() {
+    run_failovers(MYSQL);
 }
 
 #[test]
-fn an_unresponsive_mariadb_primary_rejoins_unless_it_has_unreplicated_transactions() {
-    supports_failover(MARIADB);
+fn a_failed_mariadb_primary_rejoins_unless_it_has_unreplicated_transactions() {
+    run_failovers(MARIADB);
 }
 
-#[test]
-fn an_unresponsive_mysql_primary_of_two_rejoins_with_the_saved_credentials() {
-    of_two_rejoins(MYSQL);
-}
-
-#[test]
-fn an_unresponsive_mariadb_primary_of_two_rejoins_with_the_saved_credentials() {
-    of_two_rejoins(MARIADB);
-}
-
-#[test]
-fn a_mysql_primary_whose_node_fails_rejoins_as_a_replica() {
-    loses_its_node(MYSQL);
-}
-
-#[test]
-fn a_mariadb_primary_whose_node_fails_rejoins_as_a_replica() {
-    loses_its_node(MARIADB);
+fn run_failovers(family: Family) {
+    let fixture = Fixture { family, namespace: Namespace::new(&format!("{}-over", family.set)) };
+    let reset = || {
+        fixture.namespace.changes(&["promote", family.set, "--to", "0", "--yes"]);
+        fixture.sql(&family.pod(0), "DROP DATABASE shop");
+    };
+    primary_of_two_is_unresponsive(&fixture);
+    reset();
+    node_of_the_primary_fails(&fixture);
+    reset();
+    primary_of_three_is_unresponsive(&fixture);
 }
 
 /// Fails over to the only replica, which is the only member that has the replication credentials.
-fn of_two_rejoins(family: Family) {
+fn primary_of_two_is_unresponsive(fixture: &Fixture) {
+    let (family, namespace) = (fixture.family, &fixture.namespace);
     let (set, [first, second]) = (family.set, [0, 1].map(|at| family.pod(at)));
-    let given = Fixture { family, namespace: Namespace::new(&format!("{set}-two")) };
-    let namespace = &given.namespace;
     namespace.apply(&workload(family.manifest).replace("replicas: 3", "replicas: 2"));
-    let wait_for_leader = |primary: &str, replica: &str| {
+    let has_roles = |primary: &str, replica: &str| {
         let (primary, replica) = (serde_json::json!([primary]), replica.to_owned());
         move |report: &Value| {
             report["head"]["ready"] == 2
@@ -55,46 +46,38 @@ fn of_two_rejoins(family: Family) {
                 && follows(row(report, &replica))
         }
     };
-    let report = namespace.until(set, "a primary and its replica", wait_for_leader(&first, &second));
-    let node = Node::new(&node_of(&report, &first));
-    let _uncordoned = node.uncordoned_at_end();
-    given.sql(&first, "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY)");
-    given.insert(&first, 1..=3);
-    namespace.until(set, "the replica up to date", wait_for_leader(&first, &second));
+    namespace.until(set, "a primary and its replica", has_roles(&first, &second));
+    fixture.sql(&first, "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY)");
+    fixture.insert(&first, 1..=3);
+    namespace.until(set, "the replica up to date", has_roles(&first, &second));
     freeze(namespace, &first, |name, _| name == family.server);
     let done = format!("failover {first} -> {second} done");
     let output =
-        given.output(&["--to", "1", "--yes"], 0, &["without data loss", "are saved in its data directory", &done]);
+        fixture.output(&["--to", "1", "--yes"], 0, &["without data loss", "are saved in its data directory", &done]);
     print_screen(&output);
     assert!(!output.contains("not-a-secret"), "{output}");
-    given.insert(&second, 4..=4);
-    namespace.until(set, "the old primary replicates", wait_for_leader(&second, &first));
-    assert_eq!(given.sql(&first, "SELECT COUNT(*) FROM shop.written"), "4");
+    fixture.insert(&second, 4..=4);
+    namespace.until(set, "the old primary replicates", has_roles(&second, &first));
+    assert_eq!(fixture.sql(&first, "SELECT COUNT(*) FROM shop.written"), "4");
     let kept = ["exec", &second, "-c", family.container, "--", "ls", "-A", "/var/lib/mysql"];
     assert!(!namespace.kubectl(&kept).ok().contains("kubectl-stateful"), "the saved credentials still exist");
     proves(format!("{first} of two members rejoined {second}, which saved the replication credentials until then"));
-
-    namespace.changes(&["promote", set, "--to", "0", "--yes"]);
-    namespace.until(set, "the first primary again", wait_for_leader(&first, &second));
-    proves("a switchover back works");
 }
 
 /// Fails over from a primary whose node failed: only the new primary accepts writes, even when the node is back.
-fn loses_its_node(family: Family) {
+fn node_of_the_primary_fails(fixture: &Fixture) {
+    let (family, namespace) = (fixture.family, &fixture.namespace);
     let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
-    let given = Fixture { family, namespace: Namespace::new(&format!("{set}-off")) };
-    let namespace = &given.namespace;
     namespace.apply(&workload(family.manifest));
     let report = namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
     let node = Node::new(&node_of(&report, &first));
-    let _uncordoned = node.uncordoned_at_end();
-    given.sql(
+    fixture.sql(
         &first,
         "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY); \
          CREATE TABLE shop.tried (n INT AUTO_INCREMENT PRIMARY KEY); CREATE USER app@'%' IDENTIFIED BY 'app'; \
          GRANT ALL ON shop.* TO app@'%'",
     );
-    given.insert(&first, 1..=10);
+    fixture.insert(&first, 1..=10);
     namespace.until(set, "both replicas up to date", |report| family.is_healthy(report));
     let dead = node.kill();
     let loops = BackgroundLoops { namespace, pod: &third, container: family.container };
@@ -103,13 +86,14 @@ fn loses_its_node(family: Family) {
     loops.try_writes([&first, &second, &third], &write, 0.3);
     namespace.until_found(set, "volume-node-not-ready");
     let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
-    given.output(&all, 4, &[&format!("it is unknown whether {first} still runs there"), "--allow node-off"]);
+    fixture.output(&all, 4, &[&format!("it is unknown whether {first} still runs there"), "--allow node-off"]);
     let waits = format!("node/{} is NotReady", node.name);
-    let stopped = given.output(&[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, &format!("resume {set}")]);
+    let stopped =
+        fixture.output(&[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, &format!("resume {set}")]);
     print_screen(&stopped);
-    given.sql(&second, "INSERT INTO shop.written VALUES (11)");
+    fixture.sql(&second, "INSERT INTO shop.written VALUES (11)");
     eventually("the row on the other replica", || {
-        let count = given.sql(&third, "SELECT COUNT(*) FROM shop.written");
+        let count = fixture.sql(&third, "SELECT COUNT(*) FROM shop.written");
         if count == "11" { Ok(()) } else { Err(count) }
     });
     let undo = namespace.stateful(&["undo", set, "--yes"]);
@@ -123,12 +107,12 @@ fn loses_its_node(family: Family) {
     });
     let done = namespace.changes(&["resume", set, "--yes"]);
     assert!(done.combined().contains(&format!("failover {first} -> {second} done")), "{done:?}");
-    namespace.until(set, "all members replicate", |report| has_master(report, &second));
+    namespace.until(set, "all members replicate", |report| has_primary(report, &second));
     loops.end();
     let seen = loops.seen();
     assert!(seen.lines().any(|line| line == format!("{second} 0")), "{second} never accepted writes: {seen}");
     assert_eq!(find_split_brain(&seen), None);
-    assert_eq!(given.sql(&first, "SELECT COUNT(*) FROM shop.written"), "11");
+    assert_eq!(fixture.sql(&first, "SELECT COUNT(*) FROM shop.written"), "11");
     proves(format!(
         "the node is back: {first} was fenced and replicates; {} test writes found one writable member at a time",
         seen.lines().count()
@@ -141,27 +125,21 @@ struct Fixture {
     namespace: Namespace,
 }
 
-fn supports_failover(family: Family) {
+fn primary_of_three_is_unresponsive(fixture: &Fixture) {
+    let (family, namespace) = (fixture.family, &fixture.namespace);
     let set = family.set;
     let [first, second, third] = [0, 1, 2].map(|at| family.pod(at));
-    let given = Fixture { family, namespace: Namespace::new(&format!("{set}-over")) };
-    let namespace = &given.namespace;
-    namespace.apply(&workload(family.manifest));
-    let report = namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
-    let node = Node::new(&node_of(&report, &first));
-    let _uncordoned = node.uncordoned_at_end();
     let refused = [&format!("{first} is the primary, and responds")[..], "without --failover"];
     namespace.refuses(set, &["promote", set, "--failover"], &refused);
-    given.sql(&first, "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY)");
-    given.insert(&first, 1..=10);
+    fixture.sql(&first, "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY)");
+    fixture.insert(&first, 1..=10);
     namespace.until(set, "both replicas up to date", |report| family.is_healthy(report));
-    given.rejoins(&first, &second);
+    fixture.rejoins(&first, &second);
 
-    let report = namespace.until(set, "all replicas up to date", |report| has_master(report, &second));
+    let report = namespace.until(set, "all replicas up to date", |report| has_primary(report, &second));
     let node = Node::new(&node_of(&report, &second));
-    let _uncordoned = node.uncordoned_at_end();
-    given.counts_unreplicated([&second, &first, &third]);
-    given.must_be_recloned([&second, &first, &third], &node);
+    fixture.counts_unreplicated([&second, &first, &third]);
+    fixture.must_be_recloned([&second, &first, &third], &node);
 }
 
 impl Fixture {
@@ -194,7 +172,7 @@ impl Fixture {
         freeze(&self.namespace, first, |name, _| name == self.family.server);
         self.output(&["--to", "1", "--yes"], 0, &["without data loss", &format!("failover {first} -> {second} done")]);
         self.sql(second, "INSERT INTO shop.written VALUES (0)");
-        self.namespace.until(self.family.set, "the old primary replicates", |report| has_master(report, second));
+        self.namespace.until(self.family.set, "the old primary replicates", |report| has_primary(report, second));
         assert_eq!(self.sql(first, "SELECT COUNT(*) FROM shop.written; SELECT @@GLOBAL.read_only"), "11\n1");
         proves(format!("{first} had no unreplicated transactions: it rejoined as a replica of {second}"));
     }
@@ -242,8 +220,7 @@ impl Fixture {
                 .field(&format!("service/{set}-rw"), "{.spec.selector.statefulset\\.kubernetes\\.io/pod-name}"),
             second
         );
-        let cordoned = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
-        assert_eq!(cordoned, "", "the node is uncordoned");
+        node.assert_schedulable();
         // MySQL has super_read_only, which implies read_only.
         let read_only = if self.family.server == "mysqld" { "super_read_only" } else { "read_only" };
         let old = &format!("SELECT @@GLOBAL.{read_only}; SELECT COUNT(*) FROM shop.written");

@@ -1,7 +1,7 @@
 //! MySQL Group Replication: switchover, scale-down, and a failover by the group itself.
 
 use crate::failover::{freeze, thaw};
-use crate::mysql::{GROUP, has_master, switches_over};
+use crate::mysql::{GROUP, has_primary, switches_over};
 use crate::support::{Namespace, codes, eventually, proves, row, short};
 
 /// Returns the number of online members, as one of them reports it.
@@ -33,7 +33,7 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
     namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
     assert_eq!(online(namespace, "gr-0"), "2");
     namespace.changes(&["undo", "gr", "--yes"]);
-    namespace.until("gr", "three members that replicate", |report| has_master(report, "gr-1"));
+    namespace.until("gr", "three members that replicate", |report| has_primary(report, "gr-1"));
     assert_eq!(online(namespace, "gr-0"), "3");
     proves("3 -> 2: refused because of the quorum; with --allow, gr-2 leaves the group; undo adds it again");
 }

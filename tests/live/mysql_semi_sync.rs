@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::mysql::{Family, MARIADB, MYSQL, has_master};
+use crate::mysql::{Family, MARIADB, MYSQL, has_primary};
 use crate::support::{Namespace, codes, proves, short, there_and_back, workload};
 
 /// Timeout of a commit without acknowledgement, in seconds: longer than any wait in this test.
@@ -83,7 +83,7 @@ fn stays_semi_synchronous(family: Family, manifest: &str, words: &SemiSyncVariab
         assert!(began.elapsed() < CONFIRMED, "a commit took {:?}", began.elapsed());
         // A replica with waiting enabled would not apply this.
         let report = namespace
-            .until(set, "all members up to date, two acknowledge", |report| has_master(report, to) && rule(report));
+            .until(set, "all members up to date, two acknowledge", |report| has_primary(report, to) && rule(report));
         assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
         let count = (number + 1).to_string();
         for pod in [&first, &second, &third] {

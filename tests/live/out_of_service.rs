@@ -100,11 +100,14 @@ fn is_confirmed_by_name(namespace: &Namespace, source: &Node) {
     assert_eq!(out_of_service_taint(source), "");
     proves("a node with a recent heartbeat does not get the out-of-service taint");
     source.backdate_heartbeat();
-    let unsaid = eventually("a node without heartbeat for long enough", || {
+    let unconfirmed = eventually("a node without heartbeat for long enough", || {
         let result = namespace.stateful(&[&MOVE[..], &["--yes"]].concat());
         if result.combined().contains("--allow node-off") { Ok(result) } else { Err(result.combined()) }
     });
-    assert!(unsaid.code == 4 && unsaid.stderr.contains("it is unknown whether db-2 still runs there"), "{unsaid:?}");
+    assert!(
+        unconfirmed.code == 4 && unconfirmed.stderr.contains("it is unknown whether db-2 still runs there"),
+        "{unconfirmed:?}"
+    );
     let mut asked = Running::at_terminal(namespace, &MOVE);
     asked.wait_for_output("run these");
     asked.answer("y");

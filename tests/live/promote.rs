@@ -283,12 +283,11 @@ fn no_member_is_promoted_if_the_old_primary_does_not_restart_as_a_standby() {
     wait_for_primary(&namespace, "db-0");
     writer.until_more();
     proves("db-0 restarted as the primary, and no other member was promoted");
-    namespace.changes(&["undo", "db", "--yes"]);
-    wait_for_primary(&namespace, "db-0");
+    assert!(stopped.stderr.contains("all steps were undone"), "{stopped:?}");
     assert_nothing_lost(&namespace, "db-0", &writer.end());
     let slots = namespace.sql("db-1", "SELECT count(*) FROM pg_replication_slots");
     assert_eq!(slots.trim(), "0");
-    proves("undo reverts the other steps");
+    proves("the other steps are undone at once");
 }
 
 #[test]
@@ -301,13 +300,13 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
         running.signal("-KILL");
         running.end();
     };
-    begun("2/8 configure db-0");
+    begun("2/9 configure db-0");
     namespace.changes(&["undo", "db", "--take-over", "--yes"]);
     wait_for_primary(&namespace, "db-0");
     writer.until_more();
     proves("killed while db-0 is configured to restart as a standby: undo keeps db-0 as the primary");
 
-    begun("4/8 shut down PostgreSQL on db-0");
+    begun("4/9 shut down PostgreSQL on db-0");
     namespace.changes(&["resume", "db", "--take-over", "--yes"]);
     wait_for_primary(&namespace, "db-1");
     writer.until_more();

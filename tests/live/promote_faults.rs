@@ -4,12 +4,12 @@ use std::time::Instant;
 
 use crate::failover::{freeze, numbers, thaw};
 use crate::postgres::start;
-use crate::promote::assert_nothing_lost;
+use crate::promote::{assert_nothing_lost, wait_for_primary};
 use crate::support::{
     Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, cases, eventually,
-    find_split_brain, print_screen, proves, row, run, truncate,
+    find_split_brain, print_screen, proves, row, truncate,
 };
-use crate::switchovers::{wait_for_primary, watch};
+use crate::switchovers::watch;
 
 /// Number of cases, unless `KUBECTL_STATEFUL_CASES` is set: each takes one or two switchovers and a new pod.
 const CASES: usize = 4;
@@ -124,7 +124,6 @@ fn a_failover_survives_faults_at_every_request_and_command() {
     let namespace = Namespace::new("failover-sweep");
     let report = start(&namespace);
     let nodes = ["db-0", "db-1"].map(|pod| Node::new(row(&report, pod)["node"].as_str().expect("node")));
-    let _uncordoned = nodes.each_ref().map(Node::uncordoned_at_end);
     let upstream = KubectlProxy::open();
     let client = FaultyClient::new(&namespace, &upstream);
     let loops = watch(&namespace, PAUSE);
@@ -146,8 +145,7 @@ fn a_failover_survives_faults_at_every_request_and_command() {
     let primary = client.primary();
     wait_for_primary(&namespace, &primary);
     for node in &nodes {
-        let cordoned = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
-        assert_eq!(cordoned, "", "{} is uncordoned", node.name);
+        node.assert_schedulable();
     }
     loops.until_written(3);
     loops.end();

@@ -3,7 +3,7 @@
 use crate::failover::freeze;
 use crate::redis::{healthy, redis_cli};
 use crate::support::{
-    BackgroundLoops, Namespace, Node, eventually, find_split_brain, print_screen, proves, row, rows, run, workload,
+    BackgroundLoops, Namespace, Node, eventually, find_split_brain, print_screen, proves, row, rows, workload,
 };
 
 /// Repeats `promote --failover` until it ends with this exit code and these messages: a busy machine may cause other refusals at first.
@@ -12,14 +12,14 @@ fn assert_exits(namespace: &Namespace, set: &str, arguments: &[&str], code: i32,
     eventually(&expected.join(", "), || {
         let result = namespace.stateful(&[&["promote", set, "--failover"], arguments].concat());
         let output = result.combined().replace('\n', " ");
-        let is_it = result.code == code && expected.iter().all(|word| output.contains(word));
-        if is_it { Ok(result.combined()) } else { Err(result.combined()) }
+        let matches = result.code == code && expected.iter().all(|word| output.contains(word));
+        if matches { Ok(result.combined()) } else { Err(result.combined()) }
     })
 }
 
 /// Waits until redis-1 is the master of the other two.
 #[track_caller]
-fn wait_for_leader(namespace: &Namespace, what: &str) {
+fn wait_for_master(namespace: &Namespace, what: &str) {
     namespace.until("redis", what, |report| {
         report["head"]["ready"] == 3
             && report["head"]["primaries"]["value"] == serde_json::json!(["redis-1"])
@@ -33,7 +33,6 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
     namespace.apply(&workload("redis"));
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
-    let _uncordoned = node.uncordoned_at_end();
     let failover = ["promote", "redis", "--failover"];
     namespace.refuses("redis", &failover, &["redis-0 is the primary, and responds", "without --failover"]);
     redis_cli(&namespace, "redis-0", "SET kept 1");
@@ -82,13 +81,12 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
     let done = namespace.changes(&[&failover[..], &["--yes", "--accept-loss", "any"]].concat());
     assert!(done.combined().contains("failover redis-0 -> redis-1 done"), "{done:?}");
     assert!(!done.combined().contains("not-a-secret"), "{done:?}");
-    wait_for_leader(&namespace, "both replicate from redis-1");
+    wait_for_master(&namespace, "both replicate from redis-1");
     assert_eq!(
         namespace.field("service/redis-rw", "{.spec.selector.statefulset\\.kubernetes\\.io/pod-name}"),
         "redis-1"
     );
-    let cordoned = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
-    assert_eq!(cordoned, "", "the node is uncordoned");
+    node.assert_schedulable();
     redis_cli(&namespace, "redis-1", "SET after 1");
     assert_eq!(redis_cli(&namespace, "redis-1", "WAIT 2 5000"), "2");
     for pod in ["redis-0", "redis-1", "redis-2"] {
@@ -96,7 +94,7 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
         assert_eq!(redis_cli(&namespace, pod, "EXISTS lost"), "0", "{pod}");
     }
     namespace.kubectl(&["delete", "pod", "redis-0", "redis-1"]).ok();
-    wait_for_leader(&namespace, "the same roles after restarts");
+    wait_for_master(&namespace, "the same roles after restarts");
     proves("redis-1 is the master with all replicated data, redis-2 and redis-0 are its replicas, also after restarts");
 }
 
@@ -106,7 +104,6 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
     namespace.apply(&workload("redis"));
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
-    let _uncordoned = node.uncordoned_at_end();
     for pod in ["redis-0", "redis-1", "redis-2"] {
         redis_cli(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 10");
     }
@@ -114,7 +111,7 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
     assert_eq!(redis_cli(&namespace, "redis-0", "WAIT 2 5000"), "2");
     let dead = node.kill();
     let loops = BackgroundLoops { namespace: &namespace, pod: "redis-2", container: "redis" };
-    let write = "said=$(REDISCLI_AUTH=$REDIS_PASSWORD timeout 1 redis-cli -h $pod.redis SET tried 1)";
+    let write = "line=$(REDISCLI_AUTH=$REDIS_PASSWORD timeout 1 redis-cli -h $pod.redis SET tried 1)";
     let tried = format!("{{ {write}; case $line in OK) ;; READONLY*) echo read-only; false ;; *) false ;; esac; }}");
     loops.try_writes(["redis-0", "redis-1", "redis-2"], &tried, 0.3);
     namespace.until_found("redis", "volume-node-not-ready");
@@ -137,7 +134,7 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
     });
     let done = namespace.changes(&["resume", "redis", "--yes"]);
     assert!(done.combined().contains("failover redis-0 -> redis-1 done"), "{done:?}");
-    wait_for_leader(&namespace, "both replicate from redis-1");
+    wait_for_master(&namespace, "both replicate from redis-1");
     loops.end();
     let seen = loops.seen();
     assert!(seen.lines().any(|line| line == "redis-1 0"), "redis-1 never accepted writes: {seen}");
@@ -157,7 +154,6 @@ fn a_redis_master_without_a_persistent_configuration_becomes_a_replica_when_it_r
     namespace.apply(&workload("redis").replace("redis.conf", "/tmp/redis.conf"));
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
-    let _uncordoned = node.uncordoned_at_end();
     redis_cli(&namespace, "redis-0", "SET kept 1");
     assert_eq!(redis_cli(&namespace, "redis-0", "WAIT 2 5000"), "2");
     for pod in ["redis-0", "redis-1", "redis-2"] {
@@ -182,12 +178,11 @@ fn a_redis_master_without_a_persistent_configuration_becomes_a_replica_when_it_r
     let done = namespace.changes(&["promote", "redis", "--failover", "--to", "1", "--yes", "--accept-loss", "any"]);
     let step = "make redis-0 replicate from redis-1 as soon as it responds: done";
     assert!(done.combined().contains(step), "{done:?}");
-    wait_for_leader(&namespace, "both replicate from redis-1");
+    wait_for_master(&namespace, "both replicate from redis-1");
     for pod in ["redis-0", "redis-1", "redis-2"] {
         assert_eq!(redis_cli(&namespace, pod, "EXISTS kept"), "1", "{pod}");
     }
-    let cordoned = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
-    assert_eq!(cordoned, "", "the node is uncordoned");
+    node.assert_schedulable();
     proves("redis-0 comes back as a master, and is made a replica");
 }
 
@@ -240,9 +235,9 @@ fn a_failover_works_when_the_cluster_does_not_promote_a_replica() {
     namespace.until("shard", "six nodes", |report| report["head"]["ready"] == 6);
     namespace.kubectl(&["exec", "shard-0", "--", "sh", "/scripts/create.sh"]).ok();
     let follows = |row: &&serde_json::Value| row["role"]["value"] == "replica" && row["lag"]["bytes"]["value"].is_u64();
-    let whole =
+    let is_complete =
         |report: &serde_json::Value| rows(report).len() == 6 && rows(report).iter().filter(follows).count() == 3;
-    let report = namespace.until("shard", "three masters with a replica each", whole);
+    let report = namespace.until("shard", "three masters with a replica each", is_complete);
     let of = |share: &str| {
         let replica = rows(&report).iter().find(|row| row["share"] == share).expect("a replica");
         replica["pod"].as_str().expect("a name").to_owned()
@@ -273,7 +268,7 @@ fn a_failover_works_when_the_cluster_does_not_promote_a_replica() {
     let done = namespace.changes(&["promote", "shard", "--failover", "--to", &second, "--yes", "--accept-loss", "any"]);
     assert!(done.combined().contains(&format!("failover shard-0 -> {second} done")), "{done:?}");
     namespace.until("shard", "shard-0 is back as a replica", |report| {
-        whole(report) && row(report, "shard-0")["share"] == format!("replica of {second}")
+        is_complete(report) && row(report, "shard-0")["share"] == format!("replica of {second}")
     });
     assert_eq!(valkey("shard-1", &["-c", "GET", "{bar}"]), "kept");
     proves("the replica is promoted once most masters vote for it, and shard-0 rejoins as its replica");

@@ -1,8 +1,8 @@
 //! Many switchovers of PostgreSQL in a row, while clients write and test writes check which members are writable.
 
-use crate::postgres::{start, streams};
-use crate::promote::assert_nothing_lost;
-use crate::support::{BackgroundLoops, Namespace, find_split_brain, proves, row, rows, there_and_back};
+use crate::postgres::start;
+use crate::promote::{assert_nothing_lost, wait_for_primary};
+use crate::support::{BackgroundLoops, Namespace, find_split_brain, proves, there_and_back};
 
 /// Number of switchovers, unless `KUBECTL_STATEFUL_SWITCHOVERS` is set.
 const SWITCHOVERS: usize = 4;
@@ -17,16 +17,6 @@ pub(crate) fn watch(namespace: &Namespace, pause: f32) -> BackgroundLoops<'_> {
     loops.try_writes_of_postgres(["db-0", "db-1", "db-2"], psql, "db", pause);
     loops.until_written(20);
     loops
-}
-
-/// Waits until one member leads and the others stream from it.
-#[track_caller]
-pub(crate) fn wait_for_primary(namespace: &Namespace, primary: &str) {
-    namespace.until("db", &format!("{primary} is the primary, the others stream"), |report| {
-        report["head"]["ready"] == 3
-            && rows(report).iter().all(|row| row["pod"] == primary || streams(row))
-            && row(report, primary)["role"]["value"] == "primary"
-    });
 }
 
 #[test]

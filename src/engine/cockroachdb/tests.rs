@@ -84,7 +84,10 @@ fn a_removal_needs_three_remaining_nodes_and_no_other_decommission() {
     assert_eq!(refusals, ["copies: 2 nodes would remain"]);
     let (pods, outputs) = four_nodes("node-status-all-csv-during-decommission");
     let refusals = removal_refusals(&ENGINE, &pods, &outputs, "ledger-crdb-3");
-    assert_eq!(refusals, ["copies: 2 nodes would remain", "removalInProgress: 1 other node already being decommissioned"]);
+    assert_eq!(
+        refusals,
+        ["copies: 2 nodes would remain", "removalInProgress: 1 other node already being decommissioned"]
+    );
     // A decommissioned node needs no steps.
     let outputs = four_nodes("node-status-all-csv-after-decommission").1;
     let remaining = ["ledger-crdb-0", "ledger-crdb-1", "ledger-crdb-3"];

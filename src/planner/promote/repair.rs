@@ -6,14 +6,14 @@ use jiff::Timestamp;
 
 use super::{Promote, check_roles_known, common_objections, member_server, unexpected_primary};
 use crate::engine::{MemberServer, Promotion, RepairRequest};
-use crate::model::PodName;
-use crate::plan::{Check, Goal, Objection, ObjectionKind, Plan, RunId, Undo};
+use crate::model::{PodName, fence_taint};
+use crate::plan::{Check, Goal, Objection, ObjectionKind, Plan, Run, RunId, RunStatus, Step, Undo};
 use crate::planner::clients::repair_routing;
 use crate::planner::objections::without_overridden;
 use crate::planner::{Refusal, Situation};
 
 /// Plans the repair around `to`, which is promoted if no member is the primary. `None` if another member is the primary, if nothing
-/// needs a repair, or if a failover manager is responsible.
+/// needs a repair, or if a failover manager is responsible. `has_leftovers`: an abandoned run may have left temporary settings.
 ///
 /// # Errors
 /// If any check refuses it.
@@ -21,10 +21,11 @@ pub fn repair(
     situation: &Situation<'_>,
     to: &PodName,
     request: &Promote,
+    has_leftovers: bool,
     id: RunId,
     now: Timestamp,
 ) -> Result<Option<Plan>, Refusal> {
-    let Some((engine_request, promotion)) = engine_steps(situation, to) else { return Ok(None) };
+    let Some((engine_request, promotion)) = engine_steps(situation, to, has_leftovers) else { return Ok(None) };
     let clients = repair_routing(situation, &engine_request.primary);
     let mut steps = [promotion.promote, clients.steps, promotion.after].concat();
     if steps.is_empty() && promotion.objections.is_empty() {
@@ -50,8 +51,7 @@ pub fn repair(
         if step.undo.is_final() {
             step.requires.push(Check::Exist { pods: engine_request.replicas.iter().map(MemberServer::name).collect() });
         } else {
-            step.requires.push(Check::Primary { pod: to.clone() });
-            step.undo = Undo::NotNeeded { why: "the previous state was broken".to_owned() };
+            guard(step, to);
         }
     }
     let summary = if situation.is_primary(to) {
@@ -63,7 +63,37 @@ pub fn repair(
     Ok(Some(Plan { summary, steps, ..situation.plan(id, now, goal, &request.allowed) }))
 }
 
-fn engine_steps<'a>(situation: &Situation<'a>, to: &PodName) -> Option<(RepairRequest<'a>, Promotion)> {
+/// Plans the rejoin of a failed primary that an abandoned failover to `to` has left fenced: the steps that this run did not finish.
+#[must_use]
+pub fn rejoin_fenced(situation: &Situation<'_>, to: &PodName, run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
+    let Goal::Promote { from: Some(from), to: promoted, failover: true } = &run.plan.goal else { return None };
+    let key = fence_taint(&situation.workload.meta.uid, from);
+    let is_fenced = situation.snapshot.nodes.iter().flat_map(|node| &node.taints).any(|taint| taint.key == key);
+    if run.status() != RunStatus::Abandoned || !is_fenced || promoted != to || !situation.is_primary(to) {
+        return None;
+    }
+    let mut steps = run.plan.steps.get(run.steps_done().max(run.plan.point_of_no_return()? + 1)..)?.to_vec();
+    steps.iter_mut().for_each(|step| guard(step, to));
+    Some(Plan {
+        summary: format!("{to} stays the primary, and the fenced {from} rejoins as a replica"),
+        steps,
+        ..situation.plan(id, now, Goal::Promote { from: None, to: to.clone(), failover: false }, &[])
+    })
+}
+
+/// A repair runs only while its primary has that role, and is not reverted.
+fn guard(step: &mut Step, primary: &PodName) {
+    step.requires.push(Check::Primary { pod: primary.clone() });
+    if !step.undo.is_final() {
+        step.undo = Undo::NotNeeded { why: "the previous state was broken".to_owned() };
+    }
+}
+
+fn engine_steps<'a>(
+    situation: &Situation<'a>,
+    to: &PodName,
+    has_leftovers: bool,
+) -> Option<(RepairRequest<'a>, Promotion)> {
     let has_other_primary = situation.topology.primaries().any(|member| member.pod != *to);
     if has_other_primary || !situation.has_manual_roles() || !check_roles_known(situation, None).is_empty() {
         return None;
@@ -73,7 +103,7 @@ fn engine_steps<'a>(situation: &Situation<'a>, to: &PodName) -> Option<(RepairRe
         workload: situation.workload,
         primary: member_server(situation, to).ok().filter(|primary| primary.host.is_some())?,
         replicas: others.map(|row| member_server(situation, &row.pod).ok()).collect::<Option<_>>()?,
-        has_leftovers: situation.snapshot.runs.as_ref().is_some_and(|runs| !runs.is_empty()),
+        has_leftovers,
     };
     let promotion = situation.with_answers(|answers| situation.engine.repair(answers, &request))?;
     Some((request, promotion))

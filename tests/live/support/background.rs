@@ -12,7 +12,7 @@ pub(crate) struct BackgroundLoops<'a> {
 }
 
 impl BackgroundLoops<'_> {
-    fn run(&self, script: &str) -> String {
+    pub(super) fn run(&self, script: &str) -> String {
         self.namespace.kubectl(&["exec", self.pod, "-c", self.container, "--", "bash", "-c", script]).ok()
     }
 

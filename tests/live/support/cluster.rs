@@ -86,6 +86,12 @@ impl Node {
         run("kubectl", &["uncordon", &self.name]).ok();
     }
 
+    /// Proves that no taint keeps pods off the node. A cordon has a taint, too.
+    #[track_caller]
+    pub(crate) fn assert_schedulable(&self) {
+        assert_eq!(run("kubectl", &["get", "node", &self.name, "-o", "jsonpath={.spec.taints}"]).ok(), "");
+    }
+
     /// Waits until the node is `NotReady`.
     pub(crate) fn until_down(&self) {
         let path = "jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";

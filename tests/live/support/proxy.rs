@@ -215,6 +215,12 @@ fn forward_exec(mut client: TcpStream, request: &Request, upstream: &str, state:
         let _ = server.shutdown(Shutdown::Both);
     });
     if fault.is_some() {
+        // The client sends its script only after the response to the upgrade.
+        let (mut head, mut byte) = (Vec::new(), [0]);
+        while !head.ends_with(b"\r\n\r\n") && down.read_exact(&mut byte).is_ok() {
+            head.extend(byte);
+        }
+        let _ = client.write_all(&head);
         let ends = (client.try_clone(), down.try_clone());
         thread::sleep(CUT_OFF);
         if fault == Some(Fault::KilledAfter) {
@@ -227,7 +233,7 @@ fn forward_exec(mut client: TcpStream, request: &Request, upstream: &str, state:
         let _ = std::io::copy(&mut down, &mut client);
         let _ = client.shutdown(Shutdown::Both);
     }
-    upward.join().expect("a way up");
+    upward.join().expect("the forwarding thread");
 }
 
 /// Counts a changing request, and returns its fault.

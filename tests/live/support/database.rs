@@ -1,0 +1,231 @@
+//! A database with a primary, two replicas and a client that writes: the subject of sequences of commands.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use serde_json::Value;
+
+use super::{
+    BackgroundLoops, CommandResult, Namespace, codes, command, eventually, find_split_brain, proves, rows, run,
+    workload,
+};
+use crate::failover::{freeze, thaw};
+
+/// The differences between engines. Commands run in a shell.
+pub(crate) struct Engine {
+    /// The name of the manifest and of the container.
+    name: &'static str,
+    set: &'static str,
+    image: &'static str,
+    /// The name of the server process.
+    server: &'static str,
+    /// Runs on the primary once.
+    setup: &'static str,
+    /// Reads statements from its standard input; takes `-h HOST`.
+    client: &'static str,
+    /// Writes `$n`, and returns it.
+    write: &'static str,
+    /// Returns all numbers.
+    read: &'static str,
+}
+
+pub(crate) const POSTGRES: Engine = Engine {
+    name: "postgres",
+    set: "db",
+    image: "postgres:17",
+    server: "postgres",
+    setup: "psql -U postgres -c 'CREATE TABLE written (n bigint)'",
+    client: "env PGPASSWORD=not-a-secret psql -U postgres -XAtq",
+    write: "INSERT INTO written VALUES ($n) RETURNING n;",
+    read: "SELECT n FROM written;",
+};
+
+pub(crate) const REDIS: Engine = Engine {
+    name: "redis",
+    set: "redis",
+    image: "redis:7",
+    server: "redis-server",
+    setup: "true",
+    client: "env REDISCLI_AUTH=not-a-secret redis-cli",
+    write: r#"EVAL \"redis.call('SADD', KEYS[1], ARGV[1]) return ARGV[1]\" 1 written $n"#,
+    read: "SMEMBERS written",
+};
+
+pub(crate) const MARIADB: Engine = Engine {
+    name: "mariadb",
+    set: "maria",
+    image: "mariadb:10.11",
+    server: "mariadbd",
+    setup: "MYSQL_PWD=not-a-secret mysql -u root -e \"CREATE DATABASE shop; CREATE TABLE shop.written (n BIGINT PRIMARY KEY); \
+            CREATE USER app@'%' IDENTIFIED BY 'app'; GRANT ALL ON shop.* TO app@'%'\"",
+    client: "env MYSQL_PWD=app mysql -u app -BN -D shop",
+    write: "INSERT INTO written VALUES ($n); SELECT $n;",
+    read: "SELECT n FROM written;",
+};
+
+/// A running database. In command lines, `SET` stands for the name of its StatefulSet.
+pub(crate) struct Database {
+    pub(crate) namespace: Namespace,
+    engine: Engine,
+    /// Replication is asynchronous, so each failover may lose the last write.
+    failovers: Cell<usize>,
+}
+
+impl Database {
+    /// Starts the members, and a pod that writes to every member: a second primary would acknowledge writes that are lost later.
+    pub(crate) fn start(engine: Engine, test: &str) -> Self {
+        let Engine { name, set, image, setup, client, write, .. } = engine;
+        let database = Self { namespace: Namespace::new(&format!("{set}-{test}")), engine, failovers: Cell::new(0) };
+        database.kubectl(&format!("run client --image=docker.io/library/{image} --command -- sleep infinity"));
+        database.namespace.start(&workload(name), set, 3);
+        database.wait_for_primary();
+        database.namespace.kubectl(&["exec", &format!("{set}-0"), "-c", name, "--", "sh", "-c", setup]).ok();
+        database.kubectl("wait pod/client --for=condition=Ready");
+        database.client().begin(&format!(
+            "for pod in {set}-{{0,1,2}}; do n=${{EPOCHREALTIME/./}}; \
+             if [ \"$(timeout 2 {client} -h $pod.{set} <<<\"{write}\")\" = $n ]; \
+             then echo $n >>/tmp/acknowledged; echo $pod 0; else echo $pod 1; fi >>/tmp/seen; done; sleep 0.7"
+        ));
+        database.client().until_written(1);
+        database
+    }
+
+    fn client(&self) -> BackgroundLoops<'_> {
+        BackgroundLoops { namespace: &self.namespace, pod: "client", container: "client" }
+    }
+
+    fn expand(&self, line: &str) -> String {
+        println!("$ {line}");
+        line.replace("SET", self.engine.set)
+    }
+
+    /// Runs kubectl, which must succeed.
+    #[track_caller]
+    pub(crate) fn kubectl(&self, line: &str) {
+        self.namespace.kubectl(&self.expand(line).split(' ').collect::<Vec<_>>()).ok();
+    }
+
+    /// Applies the manifest again, which resets the replicas and the Service.
+    pub(crate) fn apply(&self) {
+        println!("$ apply");
+        self.namespace.apply(&workload(self.engine.name));
+    }
+
+    /// Runs a command of the plugin once.
+    pub(crate) fn try_run(&self, line: &str) -> CommandResult {
+        let result = self.namespace.stateful(&self.expand(line).split(' ').chain(["--yes"]).collect::<Vec<_>>());
+        println!(
+            "  exit code {} {}",
+            result.code,
+            result.stderr.split_once("error: ").unwrap_or_default().1.trim_end()
+        );
+        result
+    }
+
+    /// Runs a command of the plugin, which must succeed.
+    #[track_caller]
+    pub(crate) fn run(&self, line: &str) -> CommandResult {
+        self.namespace.changes(&self.expand(line).split(' ').chain(["--yes"]).collect::<Vec<_>>())
+    }
+
+    /// Sends a signal (`-KILL`) to a command at the first progress line that matches. Returns its output from there on.
+    pub(crate) fn interrupt(&self, line: &str, signal: &str, mut is_due: impl FnMut(&str) -> bool) -> String {
+        eventually("a run that starts", || {
+            let mut plugin = command("kubectl-stateful");
+            plugin.args(self.expand(line).split(' ')).args(["--yes", "-n", &self.namespace.name]);
+            let mut child = plugin.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the plugin");
+            let mut lines = BufReader::new(child.stderr.take().expect("stderr")).lines().map_while(Result::ok);
+            let mut before = Vec::new();
+            let is_progress = |line: &str| line.starts_with(|first: char| first.is_ascii_digit());
+            let mut recorded = lines.by_ref().inspect(|line| before.push(line.clone()));
+            if let Some(step) = recorded.find(|line| is_progress(line) && is_due(line)) {
+                run("kill", &[signal, &child.id().to_string()]);
+                println!("  {signal} at {step}");
+            }
+            let after = lines.collect::<Vec<_>>().join(" ");
+            if child.wait().expect("the plugin").code() == Some(4) { Err(before.join("\n")) } else { Ok(after) }
+        })
+    }
+
+    /// Kills a command when it starts the step with this text.
+    #[track_caller]
+    pub(crate) fn kill_at(&self, line: &str, step: &str) {
+        self.interrupt(line, "-KILL", |progress| progress.contains(step));
+        assert!(codes(&self.report()).contains(&"unfinished-run"), "{line} was not killed at {step}");
+    }
+
+    /// Keeps a member unresponsive until `failover` returns.
+    pub(crate) fn with_unresponsive(&self, pod: &str, failover: impl FnOnce()) {
+        let frozen = freeze(&self.namespace, pod, |name, _| name == self.engine.server);
+        self.failovers.set(self.failovers.get() + 1);
+        failover();
+        thaw(&frozen);
+    }
+
+    pub(crate) fn report(&self) -> Value {
+        self.namespace.report(self.engine.set, &[])
+    }
+
+    /// Waits until three members are ready and respond.
+    #[track_caller]
+    pub(crate) fn wait_for_members(&self) -> Value {
+        self.namespace.until(self.engine.set, "three members that respond", |report| {
+            report["head"]["ready"] == 3 && rows(report).iter().all(|row| row["role"]["value"].is_string())
+        })
+    }
+
+    /// Runs the commands that `status` suggests for these findings, and returns their number.
+    pub(crate) fn follow_suggestions(&self, wanted: &[&str]) -> usize {
+        let report = self.report();
+        let findings = report["findings"].as_array().expect("findings").iter();
+        let findings = findings.filter(|finding| wanted.iter().any(|code| finding["code"] == *code));
+        let lines: BTreeSet<&str> = findings.filter_map(|finding| finding["next"].as_str()).collect();
+        for line in &lines {
+            if let Some(arguments) = line.strip_prefix("kubectl stateful ") {
+                self.try_run(&arguments.replace(&format!(" -n {}", self.namespace.name), ""));
+            } else {
+                run("sh", &["-c", &self.expand(line)]).ok();
+            }
+        }
+        lines.len()
+    }
+
+    #[track_caller]
+    fn wait_for_primary(&self) -> String {
+        let report = self.namespace.until(self.engine.set, "a primary with two connected replicas", |report| {
+            let replicates = |row: &&Value| row["role"]["value"] == "replica" && row["lag"]["bytes"]["value"].is_u64();
+            report["head"]["ready"] == 3
+                && report["head"]["primaries"]["value"][0].is_string()
+                && rows(report).iter().filter(replicates).count() == 2
+        });
+        let leftovers = ["unfinished-run", "run-leftover"];
+        assert!(!codes(&report).iter().any(|code| leftovers.contains(code)), "{}", super::short(&report));
+        report["head"]["primaries"]["value"][0].as_str().expect("a primary").to_owned()
+    }
+
+    /// Proves that the Service leads to a writable primary, that there never was a second one, and that every member has every
+    /// acknowledged write. Returns the primary.
+    #[track_caller]
+    pub(crate) fn assert_healthy(&self, after: &str) -> String {
+        let Engine { set, client, read, .. } = self.engine;
+        let primary = self.wait_for_primary();
+        let selector = r"{.spec.selector.statefulset\.kubernetes\.io/pod-name}";
+        assert_eq!(self.namespace.field(&format!("service/{set}-rw"), selector), primary, "{after}");
+        self.client().until_written(1);
+        assert_eq!(find_split_brain(&self.client().seen()), None, "{after}");
+        let acknowledged = self.client().acknowledged();
+        for member in 0..3 {
+            eventually(&format!("{after}: all writes on member {member}"), || {
+                let numbers = self.client().run(&format!("{client} -h {set}-{member}.{set} <<<'{read}' || true"));
+                let stored: BTreeSet<u64> = numbers.lines().filter_map(|line| line.parse().ok()).collect();
+                let lost = acknowledged.difference(&stored).count();
+                let is_current = acknowledged.last().is_some_and(|last| stored.contains(last));
+                if is_current && lost <= self.failovers.get() { Ok(()) } else { Err(format!("{lost} are missing")) }
+            });
+        }
+        proves(format!("{after}: {primary} is the only primary; {} writes checked", acknowledged.len()));
+        primary
+    }
+}
