@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use super::context::SetContext;
 use super::findings::{Findings, Kind, Remark};
-use crate::model::{Code, HELPER_LABEL, PodName, RELOCATION_TAINT, RunState, Severity, Taint, Topology, fence_taint};
+use crate::model::{
+    Claim, Code, HELPER_LABEL, PodName, RELOCATION_TAINT, RETAINED_LABEL, RunState, Severity, Taint, Topology, Volume,
+    fence_taint, retained_for,
+};
 
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let name = context.workload.meta.name.as_str();
@@ -38,6 +41,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     if !is_blocked {
         find_fences(context, topology, findings);
         find_copies(context, findings);
+        find_stale_volumes(context, findings);
     }
 }
 
@@ -101,6 +105,40 @@ fn find_copies(context: &SetContext<'_>, findings: &mut Findings) {
                 )
                 .next(format!("kubectl taint nodes {node} {}-", taint.key)),
             );
+        }
+    }
+}
+
+/// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until `migrate --finish`.
+fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
+    for ordinal in &context.ordinals {
+        // Without a bound PVC, the copy may be the volume that the member is about to use.
+        let is_bound = |claim: &Claim| claim.phase == "Bound" && claim.meta.deleting.is_none();
+        for pvc in ordinal.claims.iter().filter(|pvc| pvc.claim.is_some_and(is_bound)) {
+            let names = [pvc.name.to_string(), format!("kubectl-stateful-{}", pvc.name)];
+            let is_stale = |volume: &&Volume| volume.phase != "Bound" && volume.meta.labels.contains_key(HELPER_LABEL);
+            let volumes = names.iter().flat_map(|name| context.index.volumes_of(context.namespace(), name));
+            for name in volumes.copied().filter(is_stale).map(|volume| volume.meta.name.as_str()) {
+                let retained = retained_for(&context.workload.meta.namespace, &ordinal.name);
+                let patch = serde_json::json!({
+                    "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained}},
+                    "spec": {"claimRef": {"name": pvc.name, "uid": "released"}},
+                });
+                findings.add_remark(
+                    Remark::new(
+                        Severity::Warning,
+                        Code::RunLeftover,
+                        Kind::Volume,
+                        name,
+                        "is a copy from an abandoned migration",
+                    )
+                    .why(format!(
+                        "a new pvc/{} could get this outdated data; the command releases the PV and deletes nothing",
+                        pvc.name
+                    ))
+                    .next(format!("kubectl patch pv {name} --type merge -p '{patch}'")),
+                );
+            }
         }
     }
 }

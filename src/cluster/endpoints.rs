@@ -8,7 +8,7 @@ use crate::model::{AddressList, AddressListKind, Namespace};
 use crate::plan::{EndpointTarget, Pin};
 
 impl Cluster {
-    /// Replaces the address of one pod by that of another, if it is still listed.
+    /// Replaces the first listed address of `from` by that of `to`.
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if another user or controller changed it in the meantime.
@@ -16,7 +16,7 @@ impl Cluster {
         &self,
         namespace: &Namespace,
         list: &AddressList,
-        (from, to): (&EndpointTarget, &EndpointTarget),
+        (from, to): (&[&EndpointTarget], &EndpointTarget),
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let (root, resource) = match list.kind {
@@ -25,8 +25,10 @@ impl Cluster {
         };
         let address = Address::new(root, namespace, resource, Some(&list.name));
         let found = self.read_pinned(&address, &Pin { name: list.name.clone(), uid: list.uid.clone() }).await?;
-        let changes = replace_address_patch(&found, list.kind, from, to)
-            .ok_or_else(|| ClusterError::Conflict(format!("{list} no longer lists {}", from.address)))?;
+        // Replacing `to` by itself makes a repetition harmless.
+        let changes = from.iter().chain([&to]).find_map(|from| replace_address_patch(&found, list.kind, from, to));
+        let changes =
+            changes.ok_or_else(|| ClusterError::Conflict(format!("{list} no longer lists the planned address")))?;
         self.patch_json(&address, &changes, mode).await.map(|_| ())
     }
 }

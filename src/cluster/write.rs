@@ -144,7 +144,8 @@ impl Cluster {
         }
     }
 
-    /// Changes one label in the selector of a Service, if the Service has the planned uid and the label the planned value.
+    /// Changes one label in the selector of a Service, if the Service has the planned uid and selects a member of the same
+    /// StatefulSet: `kubectl apply` resets the selector to the member in the manifest.
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if another user or controller changed it in the meantime.
@@ -157,8 +158,11 @@ impl Cluster {
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "services", Some(&service.name));
-        let entry = MapEntry { path: ["spec", "selector"], key, from: Some(from), to: Some(to) };
-        self.change_map_entry(&address, service, &entry, mode).await
+        let object = self.read_pinned(&address, service).await?;
+        let set = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
+        let member = object["spec"]["selector"][key].as_str().filter(|found| set(found) == set(from));
+        let entry = MapEntry { path: ["spec", "selector"], key, from: member.or(Some(from)), to: Some(to) };
+        self.change_map_entry(&address, &object, &entry, mode).await
     }
 
     /// Changes a label of a pod, if the pod has the planned uid and the label the planned value.
@@ -174,7 +178,8 @@ impl Cluster {
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "pods", Some(&pod.name));
-        self.change_map_entry(&address, pod, &MapEntry { path: ["metadata", "labels"], key, from, to }, mode).await
+        let object = self.read_pinned(&address, pod).await?;
+        self.change_map_entry(&address, &object, &MapEntry { path: ["metadata", "labels"], key, from, to }, mode).await
     }
 
     /// Cordons or uncordons a node, if it has the planned uid.
@@ -216,15 +221,14 @@ impl Cluster {
         self.patch_with_mode(&address, &patch, mode).await.map(|_| ())
     }
 
-    /// Changes one entry in a map of an object, if the object has the planned uid and the entry the planned value.
+    /// Changes one entry in a map of an object, if the object is unchanged and the entry has the planned value.
     async fn change_map_entry(
         &self,
         address: &Address,
-        pin: &Pin,
+        object: &Value,
         entry: &MapEntry<'_>,
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
-        let object = self.read_pinned(address, pin).await?;
         let [outer, inner] = entry.path;
         let found = object.get(outer).and_then(|outer| outer.get(inner)?.get(entry.key)?.as_str());
         if found == entry.to {
@@ -237,7 +241,7 @@ impl Cluster {
                 "{} of {}/{} is {}, not {}: another user or controller changed it",
                 entry.key,
                 address.resource,
-                pin.name,
+                object["metadata"]["name"].as_str().unwrap_or_default(),
                 quote(found),
                 quote(entry.from)
             )));

@@ -228,9 +228,11 @@ impl Promotion<'_> {
     fn plan_repair(&self, snapshot: &Snapshot, runs: &StoredRuns, to: &PodName) -> Result<Option<Plan>, Failure> {
         let now = (self.change.context.now)();
         let situation = self.input.situation(snapshot, self.criteria)?;
-        let plan = repair(&situation, to, self.request, runs.abandoned_promotion().is_some(), run_id(now), now);
-        let rejoin = || runs.readable().rev().find_map(|run| rejoin_fenced(&situation, to, run, run_id(now), now));
-        Ok(plan.map_err(|refusal| self.change.refusal_failure(&refusal))?.or_else(rejoin))
+        if let Some(plan) = runs.readable().rev().find_map(|run| rejoin_fenced(&situation, to, run, run_id(now), now)) {
+            return Ok(Some(plan));
+        }
+        let plan = repair(&situation, to, self.request, runs.abandoned_promotion(), run_id(now), now);
+        plan.map_err(|refusal| self.change.refusal_failure(&refusal))
     }
 
     /// Shows the candidates and lets the user choose one; `None` if there is nothing to do.

@@ -32,6 +32,9 @@ pub struct UndoArgs {
     /// Abandon an unfinished run, also an undo: its remaining steps never run, and what it has changed stays
     #[arg(long)]
     abandon: bool,
+    /// Override a safety check
+    #[arg(long, value_name = "WORD", conflicts_with = "abandon", value_parser = super::allowed_parser(&["old-volume"]))]
+    allow: Vec<String>,
     #[command(flatten)]
     args: Args,
 }
@@ -66,7 +69,7 @@ pub async fn resume(args: Args, context: &Context) -> Result<(), Failure> {
 /// # Errors
 /// If there is none, or it cannot be undone.
 pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
-    let UndoArgs { abandon, args } = args;
+    let UndoArgs { abandon, allow, args } = args;
     let cluster = Cluster::connect(&context.connect).await?;
     let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
@@ -84,7 +87,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
             format!("run {} was abandoned, and cannot be undone", run.plan.id),
         ));
     }
-    change.undo(&run, &journals).await
+    change.undo(&run, allow, &journals).await
 }
 
 /// Lists runs, or shows one.

@@ -22,6 +22,15 @@ receive() {
   IFS= read -r received || failed "nothing was received on the standard input"
   exec </dev/null
 }
+# Waits in a helper pod for its input file $1, for ten minutes: a pod that never ends would keep the PVCs in use.
+wait_for_input() {
+  polls=6000
+  until [ -e "$1" ]; do
+    polls=$((polls - 1))
+    if [ "$polls" = 0 ]; then failed "no input was received"; fi
+    sleep 0.1
+  done
+}
 # Ends the script after a program failed with the exit code $1 and the output $2. A missing program or permission is not retried.
 exit_on_error() {
   printf '%s\n' "$2" >&2

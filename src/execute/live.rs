@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use kubectl_stateful_mover::program::find_mover;
 
-use super::{ExecutionTarget, SendError, send_sequentially};
+use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{
     Cluster, ClusterError, CopyError, HelperState, RelocationContext, RequestMode, Scope, StageProgress, VolumeCopy,
 };
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::model::{ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
 use crate::plan::{
-    Effect, Goal, HELPER_INPUT, HelperPod, Limit, Measure, Pin, Plan, Process, Relocation, RequiredReads, RunId, Stage,
+    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Limit, Measure, Pin, Plan, Process, Relocation,
+    RequiredReads, RunId, Stage,
 };
 use crate::planner;
 
@@ -72,7 +73,9 @@ impl<'a> LiveCluster<'a> {
                 Ok(cluster.set_selector(namespace, service, key, (from, to), mode).await?)
             }
             Effect::ReplaceEndpoint { service: _, list, from, to } => {
-                Ok(cluster.replace_endpoint(namespace, list, (from, to), mode).await?)
+                let (current_from, to) = (self.current_endpoint(from).await.ok(), self.current_endpoint(to).await?);
+                let from: Vec<&EndpointTarget> = std::iter::once(from).chain(&current_from).collect();
+                Ok(cluster.replace_endpoint(namespace, list, (&from, &to), mode).await?)
             }
             Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), mode).await,
             Effect::Annotate { key, value } => Ok(cluster.annotate(workload, key, value, mode).await?),
@@ -142,8 +145,15 @@ impl<'a> LiveCluster<'a> {
         self.cluster.set_label(namespace, &pin, key, (from, to), mode).await.map_err(SendError::from)
     }
 
+    /// A recreated pod has another address.
+    async fn current_endpoint(&self, planned: &EndpointTarget) -> Result<EndpointTarget, SendError> {
+        let Some(pod) = self.recreated_pod(&planned.pod).await? else { return Ok(planned.clone()) };
+        EndpointTarget::of(&pod).ok_or_else(|| SendError::RetryLater(format!("{} has no address yet", pod.meta.name)))
+    }
+
     async fn evict(&self, pod: &Pin, mode: RequestMode) -> Result<(), SendError> {
-        match self.cluster.evict(&self.plan.workload.namespace, pod, mode).await {
+        let pod = self.recreated_pod(pod).await?.map_or_else(|| pod.clone(), |new| Pin::of(&new.meta));
+        match self.cluster.evict(&self.plan.workload.namespace, &pod, mode).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(SendError::RetryLater("a PDB does not allow the eviction now".to_owned())),
             Err(error) => Err(error.into()),

@@ -15,10 +15,13 @@
 mod blocker;
 mod interrupt;
 mod live;
+mod target;
 mod wait;
 
+use std::future::poll_fn;
 use std::ops::RangeInclusive;
 use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 use std::{mem, slice};
 
@@ -27,13 +30,12 @@ use tokio::time::Instant;
 pub use blocker::first_step_blocker;
 pub use interrupt::Interrupt;
 pub use live::{LiveCluster, PROBE_TIMEOUT};
+pub use target::{ExecutionTarget, SendError};
 
-use crate::cluster::{ClusterError, Stopwatch};
+use crate::cluster::Stopwatch;
 use crate::journal::{Journal, JournalError};
-use crate::model::Snapshot;
 use crate::plan::{
-    AppliedWhen, Approved, Check, Effect, Event, JournalEvent, Measure, Plan, Progress, RequiredReads, Run, Step,
-    Verdict, When,
+    Approved, Check, Effect, Event, JournalEvent, Plan, Progress, RequiredReads, Run, Step, Verdict, When,
 };
 use crate::planner;
 use wait::{Wait, with_ticks};
@@ -52,59 +54,6 @@ const MAX_CHECK_AGE: Duration = Duration::from_secs(10);
 
 /// Maximum number of attempts to send an effect if the server is busy or its response is lost.
 const MAX_ATTEMPTS: u32 = 5;
-
-/// The target of a plan: a cluster, or a simulation in tests.
-#[expect(async_fn_in_trait, reason = "everything runs on one thread, so that no future has to be Send")]
-pub trait ExecutionTarget {
-    /// Reads what the checks need. The StatefulSet itself is always read.
-    ///
-    /// # Errors
-    /// If it cannot be read now.
-    async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError>;
-
-    /// Sends an effect once.
-    ///
-    /// # Errors
-    /// If it was refused, or if it is unknown whether it was applied.
-    async fn send(&self, effect: &Effect) -> Result<(), SendError>;
-
-    /// Sends effects in order, once each, up to the first that fails.
-    ///
-    /// # Errors
-    /// With the index of the effect that failed.
-    async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
-        send_sequentially(self, effects).await
-    }
-
-    /// The current long-running operation and its progress, for the progress line.
-    fn current_activity(&self) -> Option<(String, Option<Measure>)> {
-        None
-    }
-
-    /// Names the server that has not responded yet, for the progress line.
-    fn unresponsive_server(&self) -> Option<String>;
-}
-
-async fn send_sequentially<T: ExecutionTarget + ?Sized>(
-    target: &T,
-    effects: &[&Effect],
-) -> Result<(), (usize, SendError)> {
-    for (index, effect) in effects.iter().enumerate() {
-        target.send(effect).await.map_err(|error| (index, error))?;
-    }
-    Ok(())
-}
-
-/// Why an effect may not have been applied.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SendError {
-    /// The request was refused; retrying will not help.
-    Refused(String),
-    /// The effect may have been applied: check, and retry if necessary.
-    OutcomeUnknown(String),
-    /// It cannot be applied yet: retry until the timeout of the step.
-    RetryLater(String),
-}
 
 /// Why an execution stopped before its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -212,16 +161,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let started = Instant::now();
         self.wait_reason.clear();
         (self.options.report)(Event::Started { step: index });
-        let applied = match (progress, step.when) {
-            (Progress::Waiting, When::Always) => Applied::No,
-            (Progress::Waiting, When::UnlessApplied) | (Progress::Began | Progress::Done, _) => {
-                self.is_applied(index, step).await?
-            }
-        };
-        if applied == Applied::No {
-            self.apply(index, step).await?;
+        let may_be_applied = *progress != Progress::Waiting || step.when == When::UnlessApplied;
+        if !may_be_applied || self.is_applied(index, step).await? == Applied::No {
+            self.apply(index, step, may_be_applied).await?;
         }
-        self.wait_until(index, &step.ensures).await?;
+        self.wait_until(index, &step.ensures, None).await?;
         self.write(index, vec![JournalEvent::Done { step: index }]).await?;
         (self.options.report)(Event::Done { step: index, took: started.elapsed() });
         Ok(())
@@ -237,7 +181,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         (self.options.report)(Event::Started { step: first });
         let all = |checks: fn(&Step) -> &[Check]| steps.iter().flat_map(checks).cloned().collect::<Vec<_>>();
         let began = batch.clone().map(|step| JournalEvent::Began { step }).collect();
-        self.prepare_attempt(first, last, &all(|step| &step.requires), began).await?;
+        self.prepare_attempt((first, last), &all(|step| &step.requires), None, began).await?;
         (self.options.report)(Event::Started { step: last });
         let effects: Vec<&Effect> = steps.iter().map(|step| &step.effect).collect();
         let wait = Wait::start(self.plan, last, "sending the requests");
@@ -252,7 +196,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 return Ok(());
             }
         }
-        self.wait_until(last, &all(|step| &step.ensures)).await?;
+        self.wait_until(last, &all(|step| &step.ensures), None).await?;
         self.write(last, batch.clone().map(|step| JournalEvent::Done { step }).collect()).await?;
         batch.for_each(|step| (self.options.report)(Event::Done { step, took: started.elapsed() }));
         Ok(())
@@ -299,18 +243,23 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// other process has taken over. `began` has the journal events of a first attempt.
     async fn prepare_attempt(
         &mut self,
-        first: usize,
-        last: usize,
+        (first, last): (usize, usize),
         requires: &[Check],
+        applied_when: Option<&Check>,
         mut began: Vec<JournalEvent>,
-    ) -> Result<(), StopReason> {
+    ) -> Result<Applied, StopReason> {
         let wait = Wait::start(self.plan, last, "the API server responds too slowly");
         let invariants = planner::invariants(self.plan, first);
+        let reads = RequiredReads::of(requires);
+        let are_read_anyway = reads.everything || reads.members;
         loop {
-            let was_stale = self.is_stale();
-            self.wait_until(last, &[requires, if was_stale { &invariants } else { &[] }].concat()).await?;
+            let checks_all = self.is_stale() || are_read_anyway || invariants.is_empty();
+            let checks = [requires, if checks_all { &invariants } else { &[] }].concat();
+            if self.wait_until(last, &checks, applied_when).await? == Applied::Yes {
+                return Ok(Applied::Yes);
+            }
             self.stop_if_interrupted(first)?;
-            if self.is_stale() && !was_stale && !invariants.is_empty() {
+            if self.is_stale() && !checks_all {
                 continue;
             }
             self.last_attempt = Some(Stopwatch::start());
@@ -320,7 +269,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 self.write(first, mem::take(&mut began)).await?;
             }
             if !self.is_stale() {
-                return Ok(());
+                return Ok(Applied::No);
             }
             self.stop_if_timed_out(&wait)?;
         }
@@ -332,20 +281,27 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     /// Sends the effect until it is applied or refused.
-    async fn apply(&mut self, index: usize, step: &Step) -> Result<(), StopReason> {
+    async fn apply(&mut self, index: usize, step: &Step, mut may_be_applied: bool) -> Result<(), StopReason> {
         let mut wait = Wait::start(self.plan, index, "sending the request");
         let mut pause = FIRST_PAUSE;
         let mut unknown_outcomes = 0;
         let mut began = vec![JournalEvent::Began { step: index }];
         let started = Instant::now();
         loop {
-            self.prepare_attempt(index, index, &step.requires, mem::take(&mut began)).await?;
+            let applied_when = step.applied_when.check().filter(|_| may_be_applied && !step.requires.is_empty());
+            if self.prepare_attempt((index, index), &step.requires, applied_when, mem::take(&mut began)).await?
+                == Applied::Yes
+            {
+                return Ok(());
+            }
+            may_be_applied = true;
             let attempt = Instant::now();
             let why = match self.send(&wait, &[&step.effect]).await?.map_err(|(_, error)| error) {
                 Ok(()) => return Ok(()),
                 Err(SendError::Refused(why)) => return Err(StopReason::Failed { step: index, why }),
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
+                    unknown_outcomes = 0;
                     // A drain can take hours, and each attempt may start a JVM.
                     let backoff = (started.elapsed() / 5).max(attempt.elapsed()).clamp(2 * FIRST_PAUSE, MAX_BACKOFF);
                     self.wait(&wait, if self.is_in_write_pause(index) { FIRST_PAUSE } else { backoff }).await?;
@@ -374,17 +330,33 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let (target, options) = (self.target, self.options);
         let is_interruptible = effects.iter().all(|effect| effect.is_interruptible());
         let mut sending = pin!(with_ticks(target.send_all(effects), || wait.tick(target, options)));
+        let journal_error = |why| StopReason::Journal { step: wait.step, why };
+        let mut awake = self.last_attempt.unwrap_or_else(Stopwatch::start);
         loop {
+            // An effect can have several requests. After a suspend, it must not send the next one before the lock is confirmed.
+            let unless_suspended = poll_fn(|context| {
+                if awake.elapsed() > MAX_PAUSE { Poll::Ready(None) } else { sending.as_mut().poll(context).map(Some) }
+            });
             tokio::select! {
-                // After a suspend, the lock is checked before an effect sends its next request.
                 biased;
-                () = tokio::time::sleep(MAX_PAUSE) => {
+                sent = unless_suspended => {
+                    if let Some(sent) = sent {
+                        return Ok(sent);
+                    }
+                    self.journal.confirm_lock().await.map_err(journal_error)?;
+                    if awake.elapsed() > 2 * MAX_CHECK_AGE {
+                        let why = "this process was suspended, or lost its connection".to_owned();
+                        return Ok(Err((0, SendError::OutcomeUnknown(why))));
+                    }
+                    awake = Stopwatch::start();
+                }
+                () = tokio::time::sleep(MAX_PAUSE / 2) => {
                     if is_interruptible {
                         self.stop_if_timed_out(wait)?;
                     }
-                    self.journal.renew_lock().await.map_err(|why| StopReason::Journal { step: wait.step, why })?;
+                    awake = Stopwatch::start();
+                    self.journal.renew_lock().await.map_err(journal_error)?;
                 }
-                sent = &mut sending => return Ok(sent),
                 () = options.interrupt.requested(), if is_interruptible => return Err(self.interrupted(wait.step)),
             }
         }
@@ -392,7 +364,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// Finds out whether an effect that may have been sent was applied, and waits while that is unknown.
     async fn is_applied(&mut self, index: usize, step: &Step) -> Result<Applied, StopReason> {
-        let AppliedWhen::Observed(check) = &step.applied_when else { return Ok(Applied::No) };
+        let Some(check) = step.applied_when.check() else { return Ok(Applied::No) };
         let mut wait = Wait::start(self.plan, index, "checking whether the step was applied");
         loop {
             let (target, options) = (self.target, self.options);
@@ -409,29 +381,39 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
-    /// Waits until all checks hold. Without checks, nothing is read.
-    async fn wait_until(&mut self, index: usize, checks: &[Check]) -> Result<(), StopReason> {
+    /// Waits until all checks hold. Without checks, nothing is read. The wait also ends if `applied_when` holds: an earlier attempt may
+    /// take effect late, and make its own preconditions false.
+    async fn wait_until(
+        &mut self,
+        index: usize,
+        checks: &[Check],
+        applied_when: Option<&Check>,
+    ) -> Result<Applied, StopReason> {
         if checks.is_empty() {
-            return Ok(());
+            return Ok(Applied::No);
         }
+        let reads = RequiredReads::of(checks).and(applied_when.map(Check::required_reads).unwrap_or_default());
         let mut wait = Wait::start(self.plan, index, "reading the state of the StatefulSet");
         let mut pause = FIRST_PAUSE;
         loop {
             let started = Instant::now();
             let (target, options) = (self.target, self.options);
             let observed = tokio::select! {
-                observed = with_ticks(target.observe(RequiredReads::of(checks)), || wait.tick(target, options)) => observed,
+                observed = with_ticks(target.observe(reads), || wait.tick(target, options)) => observed,
                 () = options.interrupt.requested() => return Err(self.interrupted(index)),
             };
             // A server that responds slowly is busy: do not add to its load.
             let delay =
                 if self.is_in_write_pause(index) { pause } else { pause.max(started.elapsed().min(MAX_BACKOFF)) };
-            let verdict = match observed {
-                Ok(snapshot) => planner::judge(checks, self.plan, &snapshot),
+            let holds = |check, snapshot| planner::judge(slice::from_ref(check), self.plan, snapshot) == Verdict::Holds;
+            let verdict = match &observed {
+                Ok(snapshot) if applied_when.is_some_and(|check| holds(check, snapshot)) => return Ok(Applied::Yes),
+                Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),
             };
+            wait.can_be_pending = self.plan.can_wait_from == Some(index) && matches!(verdict, Verdict::NotYet { .. });
             match verdict {
-                Verdict::Holds => return Ok(()),
+                Verdict::Holds => return Ok(Applied::No),
                 Verdict::Broken { why } => return Err(StopReason::Failed { step: index, why }),
                 Verdict::NotYet { why, measure } => wait.set_reason(why, measure),
                 Verdict::Unknown { why } => wait.set_reason(why, None),
@@ -456,7 +438,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             return Ok(());
         };
         // Not a failure: the plan has achieved its goal, and the node may be down for days.
-        if self.plan.can_wait_from == Some(step) {
+        if wait.can_be_pending {
             return Err(StopReason::Pending { step, why: why.clone() });
         }
         Err(StopReason::Failed { step, why: format!("{why} ({expired})") })

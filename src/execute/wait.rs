@@ -13,6 +13,8 @@ const TICK: Duration = Duration::from_secs(2);
 
 /// One wait of a step.
 pub(super) struct Wait {
+    /// Whether it waits for a node that is down, after the plan has achieved its goal.
+    pub(super) can_be_pending: bool,
     /// The step.
     pub(super) step: usize,
     /// The reason, as shown in the progress line.
@@ -29,7 +31,7 @@ impl Wait {
         // Writing the `Finished` event counts as part of the last step.
         let step = step.min(plan.steps.len().saturating_sub(1));
         let timeout = plan.steps.get(step).map(|step| step.limit.duration()).unwrap_or_default();
-        Self { step, why: why.to_owned(), timeout, started: Instant::now(), progress: None }
+        Self { can_be_pending: false, step, why: why.to_owned(), timeout, started: Instant::now(), progress: None }
     }
 
     /// Changes the reason. If only the remaining amount is known, its maximum so far counts as the total.
@@ -86,7 +88,14 @@ mod tests {
     use super::*;
 
     fn wait() -> Wait {
-        Wait { step: 0, why: String::new(), timeout: Duration::from_secs(9), started: Instant::now(), progress: None }
+        Wait {
+            can_be_pending: false,
+            step: 0,
+            why: String::new(),
+            timeout: Duration::from_secs(9),
+            started: Instant::now(),
+            progress: None,
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -54,6 +54,8 @@ pub struct StoredRun {
     pub location: JournalLocation,
     /// The `ConfigMap`'s uid.
     uid: Option<String>,
+    /// When it was created, in seconds of Unix time: by the clock of the API server, since those of laptops differ.
+    created: Option<i64>,
 }
 
 /// All stored runs.
@@ -91,13 +93,14 @@ impl StoredRuns {
     }
 
     /// The runs that can be read, oldest first.
+    #[must_use]
     pub fn readable(&self) -> impl DoubleEndedIterator<Item = &Run> {
         self.runs.iter().flat_map(|stored| &stored.run)
     }
 
     fn of(configmaps: Vec<StoredRun>, files: Vec<StoredRun>, cluster_unreadable: Option<String>) -> Self {
         let mut runs: Vec<StoredRun> = configmaps.into_iter().chain(files).collect();
-        runs.sort_by(|one, other| one.id.cmp(&other.id));
+        runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
         let is_undo = |run: &&Run| matches!(run.plan.goal, Goal::Undo { .. });
         let undos: Vec<Run> = runs.iter().flat_map(|stored| &stored.run).filter(is_undo).cloned().collect();
         for run in runs.iter_mut().flat_map(|stored| &mut stored.run) {
@@ -333,11 +336,13 @@ fn parse_configmap(configmap: &Value, workload: &WorkloadName) -> Option<StoredR
         run,
         location: JournalLocation::Cluster,
         uid: Some(text(configmap, "/metadata/uid").to_owned()),
+        created: text(configmap, "/metadata/creationTimestamp").parse().ok().map(Timestamp::as_second),
     })
 }
 
 fn local_run((id, run): (String, Result<Run, Unreadable>)) -> StoredRun {
-    StoredRun { id, run, location: JournalLocation::Local, uid: None }
+    let created = run.as_ref().ok().and_then(Run::opened).map(|entry| entry.at.as_second());
+    StoredRun { id, run, location: JournalLocation::Local, uid: None, created }
 }
 
 /// Lists the cluster and local runs of a namespace, sorted by StatefulSet name. Makes one API request. A

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::Pin;
+use super::{Pin, Relocation};
 use crate::model::{AddressList, NodeName, PodName};
 
 /// A condition that a step requires or waits for.
@@ -27,11 +27,24 @@ pub enum Check {
         /// The member.
         pod: PodName,
     },
-    /// No other member reports that it is the primary. Always holds if a failover manager assigns the roles.
+    /// No other member reports that it is the primary. Always holds if there are shards.
     NoPrimaryExcept {
         /// The members that may be the primary.
         pods: Vec<PodName>,
+        /// Whether it also holds if a failover manager assigns the roles.
+        unless_managed: bool,
     },
+    /// A member is terminating or no longer on a node, whichever pod it has by now.
+    Evicted {
+        /// The member.
+        pod: PodName,
+        /// The node.
+        node: NodeName,
+        /// Whether its termination must have ended.
+        stopped: bool,
+    },
+    /// A migrated member cannot have started on its new volumes, since not all of its PVCs are bound to them.
+    NewVolumesUnused(Box<Relocation>),
     /// A check that waits for members. It no longer applies once the StatefulSet was scaled down.
     UnlessScaledDown {
         /// The number of replicas for which the check was planned.
@@ -103,8 +116,8 @@ pub enum Check {
         service: String,
         /// The object that lists its addresses.
         list: AddressList,
-        /// The address that must be listed.
-        to: String,
+        /// The member whose current address must be listed.
+        to: PodName,
         /// The address that must not be listed.
         not: String,
     },
@@ -253,6 +266,9 @@ impl std::fmt::Display for Check {
             Self::MinReplicas { are } => write!(f, "spec.replicas is at least {are}"),
             Self::Primary { pod } => write!(f, "{pod} is the primary"),
             Self::NoPrimaryExcept { .. } => write!(f, "no other member is the primary"),
+            Self::Evicted { pod, node, stopped: true } => write!(f, "{pod} has stopped on {node}"),
+            Self::Evicted { pod, node, stopped: false } => write!(f, "{pod} is evicted from {node}"),
+            Self::NewVolumesUnused(relocation) => write!(f, "{} has not used its new volumes", relocation.member),
             Self::Ready { ordinals: 1 } => write!(f, "the remaining pod is ready"),
             Self::Ready { ordinals } => write!(f, "{ordinals} pods are ready"),
             Self::Exist { pods } => {
@@ -338,11 +354,11 @@ impl Check {
             Self::Ready { .. } | Self::Exist { .. } | Self::NotScheduled { .. } => {
                 RequiredReads { pods: true, ..nothing }
             }
-            Self::PodGone { .. } => RequiredReads { pods: true, nodes: true, ..nothing },
+            Self::PodGone { .. } | Self::Evicted { .. } => RequiredReads { pods: true, nodes: true, ..nothing },
             Self::Selects { .. } => RequiredReads { services: true, ..nothing },
-            Self::Addressed { .. } => RequiredReads { endpoints: true, ..nothing },
+            Self::Addressed { .. } => RequiredReads { pods: true, endpoints: true, ..nothing },
             Self::VolumeGone { .. } | Self::VolumeKept { .. } => RequiredReads { volumes: true, ..nothing },
-            Self::ClaimGone { .. } => RequiredReads { claims: true, ..nothing },
+            Self::ClaimGone { .. } | Self::NewVolumesUnused(_) => RequiredReads { claims: true, ..nothing },
             Self::Cordoned { .. } | Self::NodeReady { .. } | Self::OutOfService { .. } => {
                 RequiredReads { every_node: true, ..nothing }
             }

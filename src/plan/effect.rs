@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Check, Pin, Relocation, Stage};
-use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, PodName};
+use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
 /// One change to the cluster. Objects are identified by uid, so that a new object of the same name is never changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -223,6 +223,14 @@ pub struct EndpointTarget {
     pub node: NodeName,
 }
 
+impl EndpointTarget {
+    /// The address of a pod; `None` if it has none yet.
+    #[must_use]
+    pub fn of(pod: &Pod) -> Option<Self> {
+        Some(Self { pod: Pin::of(&pod.meta), address: pod.ip.clone()?, node: pod.node.clone()? })
+    }
+}
+
 /// A command in a container of a pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -284,6 +292,14 @@ pub enum AppliedWhen {
     Observed(Check),
     /// Sending it again does no harm.
     Idempotent,
+}
+
+impl AppliedWhen {
+    /// The check that shows the effect; `None` if it is sent again instead.
+    #[must_use]
+    pub fn check(&self) -> Option<&Check> {
+        if let Self::Observed(check) = self { Some(check) } else { None }
+    }
 }
 
 /// A permission in the StatefulSet's namespace.

@@ -230,12 +230,23 @@ impl Run {
         started.map(|(_, step)| step).filter(|step| matches!(step.undo, Undo::Reverse(_)))
     }
 
+    /// The step that promotes the candidate, if it is a switchover.
+    #[must_use]
+    pub fn switchover_step(&self) -> Option<usize> {
+        let promotion = self.plan.point_of_no_return().or(self.plan.write_pause.map(|pause| pause.last));
+        promotion.filter(|_| matches!(self.plan.goal, Goal::Promote { from: Some(_), failover: false, .. }))
+    }
+
     /// Whether it is a switchover whose candidate was not asked to take over yet.
     #[must_use]
     pub fn is_before_switchover(&self) -> bool {
-        let promotion = self.plan.point_of_no_return().or(self.plan.write_pause.map(|pause| pause.last));
-        matches!(self.plan.goal, Goal::Promote { from: Some(_), failover: false, .. })
-            && promotion.is_some_and(|step| self.progress(step) == Progress::Waiting)
+        self.switchover_step().is_some_and(|step| self.progress(step) == Progress::Waiting)
+    }
+
+    /// Whether the effect of its point of no return may have been sent.
+    #[must_use]
+    pub fn has_started_point_of_no_return(&self) -> bool {
+        self.plan.point_of_no_return().is_some_and(|step| self.progress(step) != Progress::Waiting)
     }
 
     /// Applies the result of another run, if that is its undo. Only the journal of the undo records the result: no crash can come
@@ -243,8 +254,7 @@ impl Run {
     pub fn apply_undo(&mut self, undo: &Self) {
         let is_own_undo = matches!(&undo.plan.goal, Goal::Undo { of } if *of == self.plan.id);
         // An undo that could not cancel the point of no return has reverted nothing.
-        let was_too_late = undo.steps_done() == 0
-            && self.plan.point_of_no_return().is_some_and(|step| self.progress(step) != Progress::Waiting);
+        let was_too_late = undo.steps_done() == 0 && self.has_started_point_of_no_return();
         let event = match undo.status() {
             RunStatus::Finished => JournalEvent::Undone { by: undo.plan.id.clone() },
             RunStatus::Abandoned if !was_too_late => JournalEvent::Abandoned,

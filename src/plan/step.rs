@@ -123,3 +123,14 @@ impl Undo {
         matches!(self, Self::Impossible { .. } | Self::PointOfNoReturn { .. })
     }
 }
+
+impl Step {
+    /// The step that reverts this one, without preconditions; `None` if there is none.
+    #[must_use]
+    pub fn reversed(&self) -> Option<Self> {
+        let (Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. }) = &self.undo else { return None };
+        let Reversal { effect, applied_when, ensures } = *reversal.clone();
+        let undo = Undo::by(self.effect.clone(), self.applied_when.clone(), self.ensures.clone());
+        Some(Self { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, limit: self.limit })
+    }
+}

@@ -6,7 +6,9 @@ use super::{Situation, gitops};
 use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, routes_writes_to, selects_labels};
 use crate::engine::MemberServer;
 use crate::model::{AddressList, Endpoint, Pod, PodName, Resource, Service, Snapshot};
-use crate::plan::{AppliedWhen, Check, Effect, EndpointTarget, Limit, Objection, ObjectionKind, Pin, Step, Undo, When};
+use crate::plan::{
+    AppliedWhen, Check, Effect, EndpointTarget, Goal, Limit, Objection, ObjectionKind, Pin, Plan, Step, Undo, When,
+};
 
 /// Timeout for a change of a label or selector, which is one request.
 const REQUEST_TIMEOUT: Limit = Limit::seconds(30);
@@ -82,7 +84,9 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
         situation.snapshot.services.iter().filter(|service| service.meta.namespace == *namespace).collect();
     let candidate = situation.pod(&to.name());
     let mut routes = Vec::new();
-    let has_no_selector = |service: &&&Service| service.selector.is_empty() && service.kind != "ExternalName";
+    let has_no_selector = |service: &&&Service| {
+        service.selector.is_empty() && service.kind != "ExternalName" && service.meta.name != "kubernetes"
+    };
     let selectorless: Vec<&Service> = services.iter().filter(has_no_selector).copied().collect();
     let mut redirected = Vec::new();
     if let (Some(from), Some(candidate)) = (from, candidate) {
@@ -135,9 +139,13 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
 }
 
 /// Finds the Services and labels that send writes to another member than the primary.
-pub(super) fn repair_routing(situation: &Situation<'_>, primary: &MemberServer) -> ClientRouting {
+pub(super) fn repair_routing(
+    situation: &Situation<'_>,
+    primary: &MemberServer,
+    abandoned: Option<&Plan>,
+) -> ClientRouting {
     let mut clients = ClientRouting::default();
-    let Some(to) = situation.pod(&primary.name()) else { return clients };
+    let Some(to) = situation.pod(&primary.name()).filter(|_| !situation.is_sharded()) else { return clients };
     if situation.snapshot.gap(Resource::Services).is_some() {
         return plan_routing(situation, None, primary);
     }
@@ -156,7 +164,25 @@ pub(super) fn repair_routing(situation: &Situation<'_>, primary: &MemberServer) 
             .steps
             .extend(role_labels(situation, from, to).into_iter().flat_map(|key| swap_label_steps(key, from, to)));
     }
+    for step in abandoned.map(|plan| routing_of(plan, &primary.name())).unwrap_or_default() {
+        if clients.steps.iter().all(|planned| planned.effect.to_string() != step.effect.to_string()) {
+            clients.steps.push(Step { when: When::UnlessApplied, requires: Vec::new(), ..step });
+        }
+    }
     clients
+}
+
+/// The steps that direct the clients of a promotion to its old or its new primary. Only its plan shows that a Service with any name is
+/// meant for writes.
+fn routing_of(plan: &Plan, primary: &PodName) -> Vec<Step> {
+    let Goal::Promote { from, to, .. } = &plan.goal else { return Vec::new() };
+    let routing = plan.steps.iter().filter(|step| {
+        matches!(step.effect, Effect::SetServiceSelector { .. } | Effect::ReplaceEndpoint { .. } | Effect::Label { .. })
+    });
+    if to == primary {
+        return routing.cloned().collect();
+    }
+    routing.rev().filter(|_| from.as_ref() == Some(primary)).filter_map(Step::reversed).collect()
 }
 
 /// Notes on Services whose name suggests a connection pooler.
@@ -217,11 +243,7 @@ fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) ->
 /// The step that replaces the old primary's address by the candidate's, for a Service without selector. `None` if the Service also
 /// points to the candidate: then it is not for the primary only.
 fn replace_endpoint_step(snapshot: &Snapshot, service: &Service, from: &Pod, to: &Pod) -> Option<(AddressList, Step)> {
-    let target = |pod: &Pod| {
-        let (address, node) = (pod.ip.clone()?, pod.node.clone()?);
-        Some(EndpointTarget { pod: Pin::of(&pod.meta), address, node })
-    };
-    let (from, to) = (target(from)?, target(to)?);
+    let (from, to) = (EndpointTarget::of(from)?, EndpointTarget::of(to)?);
     let belongs_to_service =
         |one: &&Endpoint| one.namespace == service.meta.namespace && one.service == service.meta.name;
     let points_to = |one: &&Endpoint, target: &EndpointTarget| one.addresses.contains(&target.address);
@@ -234,7 +256,7 @@ fn replace_endpoint_step(snapshot: &Snapshot, service: &Service, from: &Pod, to:
     let routed_to = |to: &EndpointTarget, not: &EndpointTarget| Check::Addressed {
         service: name.clone(),
         list: list.clone(),
-        to: to.address.clone(),
+        to: PodName(to.pod.name.clone()),
         not: not.address.clone(),
     };
     let effect = |from: &EndpointTarget, to: &EndpointTarget| Effect::ReplaceEndpoint {

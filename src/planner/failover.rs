@@ -33,7 +33,7 @@ pub(super) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPri
     }
     if let Some(primary) = situation.topology.primaries().next() {
         return Err(Objection::new(
-            "answers",
+            "primaryResponds",
             ObjectionKind::Permanent,
             format!("{} is the primary, and responds", primary.pod),
             "failover can lose data: it is only for a primary that does not respond",
@@ -101,6 +101,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
         nodes.retain(Option::is_some);
     }
     nodes.dedup();
+    let manually = format!("make sure that {name} cannot start, and promote another member manually");
     let [Some(node)] = nodes.as_slice() else {
         return Err(Objection::new(
             "notFenceable",
@@ -108,7 +109,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
             format!("the volumes of {name} are not pinned to one node"),
             "a pod that can start on another node cannot be fenced: it could return as a second primary",
         )
-        .hint(format!("make sure that {name} cannot start, and promote another member manually")));
+        .hint(manually));
     };
     let Some(node) = snapshot.nodes.iter().find(|one| one.meta.name == *node) else {
         return Err(Objection::new(
@@ -118,6 +119,11 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
             "the node must be tainted to fence the old primary in case it comes back",
         ));
     };
+    if set.template.scheduling.tolerates_everything() && !has_failover_manager(situation) {
+        let measured = format!("{name} tolerates all taints");
+        let limit = "a taint must keep the failed primary from returning as a second primary";
+        return Err(Objection::new("notFenceable", ObjectionKind::Permanent, measured, limit).hint(manually));
+    }
     let server = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| member_server(situation, name).ok());
     let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
     let container = match &running {
@@ -267,17 +273,24 @@ fn set_fence(failed: &FailedPrimary, fenced: bool) -> Step {
     }
 }
 
-/// Waits for the node to return, and for its kubelet to confirm that the old pod has stopped.
+/// Waits for the node to return, and for its kubelet to confirm that the old pod has stopped. A node that
+/// registers again has lost its taint.
 fn node_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Check> {
     let gone = situation.pod(&failed.pod).map(|pod| Check::PodGone { pod: Pin::of(&pod.meta) });
-    std::iter::once(Check::NodeReady { node: failed.node.clone() }).chain(gone).collect()
+    std::iter::once(Check::NodeReady { node: failed.node.clone() })
+        .chain(gone)
+        .chain([fenced_check(situation, failed)])
+        .collect()
 }
 
 /// Lets the old primary start unchanged, and makes it a replica as soon as it responds.
 pub(super) fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: Step) -> Vec<Step> {
     let mut steps = vec![set_fence(failed, false), demote];
     if let Some(step) = steps.first_mut().filter(|_| !failed.node_ready) {
-        step.requires.extend(node_checks(situation, failed));
+        // A member that is no longer fenced must be demoted all the more.
+        step.requires.extend(
+            node_checks(situation, failed).into_iter().filter(|check| !matches!(check, Check::NotScheduled { .. })),
+        );
         step.limit = NODE_RETURN_TIMEOUT;
     }
     steps
@@ -341,6 +354,21 @@ mod tests {
     use crate::analyze::tests::build::TestCluster;
     use crate::plan::{FORMAT, Goal, Plan, RunId, Verdict, WorkloadRef};
     use crate::planner::judge;
+
+    #[test]
+    fn a_pod_that_tolerates_all_taints_cannot_be_fenced() {
+        let refusal = |cluster: &TestCluster| {
+            let criteria = Criteria { max_lag_bytes: 0, engine: Some("postgres".to_owned()) };
+            let uid = &cluster.snapshot.workloads[0].meta.uid;
+            let situation = Situation::new(&cluster.snapshot, uid, None, &criteria).expect("the set");
+            locate_failed_primary(&situation, &"db-0".into()).err().map(|objection| objection.measured)
+        };
+        let mut cluster = TestCluster::healthy();
+        assert_eq!(refusal(&cluster), None);
+        let all = crate::model::Toleration { operator: "Exists".to_owned(), ..Default::default() };
+        cluster.set().template.scheduling.tolerations.push(all);
+        assert_eq!(refusal(&cluster).as_deref(), Some("db-0 tolerates all taints"));
+    }
 
     #[test]
     fn failover_waits_while_a_planned_replica_has_no_pod() {

@@ -21,14 +21,19 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
         }
         // A failed primary that has recovered must not be replaced: it has accepted writes since the data loss was measured.
         Goal::Promote { to, failover: true, .. } => {
-            vec![Check::NoPrimaryExcept { pods: vec![to.clone()] }]
+            vec![Check::NoPrimaryExcept { pods: vec![to.clone()], unless_managed: false }]
         }
         Goal::Promote { to, from: Some(from), .. } => {
             let fencing = earlier.iter().skip(plan.write_pause.map_or(index, |pause| pause.first));
-            let roles = Check::NoPrimaryExcept { pods: vec![from.clone(), to.clone()] };
+            let roles = Check::NoPrimaryExcept { pods: vec![from.clone(), to.clone()], unless_managed: false };
             fencing.flat_map(|step| &step.ensures).cloned().chain([roles]).collect()
         }
+        // A copy of hours is useless if a later step would stop the run.
+        Goal::Migrate { .. } => {
+            let later = plan.steps.iter().skip(index).flat_map(|step| &step.requires);
+            later.filter(|check| matches!(check, Check::Replicas { .. })).take(1).cloned().collect()
+        }
         // Their steps have all conditions in `requires`.
-        Goal::Promote { from: None, .. } | Goal::Migrate { .. } | Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
+        Goal::Promote { from: None, .. } | Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
     }
 }

@@ -6,7 +6,7 @@ use crate::analyze::Criteria;
 use crate::model::{
     AddressList, Claim, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Resource, Snapshot,
 };
-use crate::plan::{Check, Measure, Objection, ObjectionKind, Pin, Plan, RunId, Verdict};
+use crate::plan::{Check, Measure, Objection, ObjectionKind, Pin, Plan, RelocatedClaim, Relocation, RunId, Verdict};
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
 #[must_use]
@@ -36,17 +36,20 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::MinReplicas { are } => has_replicas(situation, situation.workload.replicas.max(*are)),
         Check::UnlessScaledDown { from, .. } if situation.workload.replicas < *from => Verdict::Holds,
         Check::Primary { pod } => is_primary(situation, pod),
-        Check::NoPrimaryExcept { pods } => has_no_primary_except(situation, pods),
+        Check::NoPrimaryExcept { unless_managed: true, .. } if !situation.has_manual_roles() => Verdict::Holds,
+        Check::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
         Check::PodGone { pod } => is_pod_deleted(situation, pod),
+        Check::Evicted { pod, node, stopped } => is_evicted(situation, pod, node, *stopped),
+        Check::NewVolumesUnused(relocation) => are_new_volumes_unused(situation.snapshot, plan, relocation),
         Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
         Check::VolumeGone { volume } => is_volume_deleted(situation.snapshot, volume),
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, &plan.overrides),
         Check::Selects { service, key, value } => service_selects(situation, service, key, value),
-        Check::Addressed { service, list, to, not } => service_points_to(situation.snapshot, service, list, (to, not)),
+        Check::Addressed { service, list, to, not } => service_points_to(situation, service, list, (to, not)),
         Check::Labelled { pod, key, value } => has_label(situation.member(plan, pod), pod, key, value.as_deref()),
         Check::Annotated { key, value } => match situation.workload.meta.annotations.get(key) {
             Some(found) if found == value => Verdict::Holds,
@@ -78,11 +81,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::OutOfService { node, tainted } => {
             let mismatch =
                 if *tainted { "does not have the out-of-service taint" } else { "has the out-of-service taint" };
-            judge_node(
-                situation,
-                node,
-                |found| if found.is_out_of_service() == *tainted { None } else { Some(mismatch) },
-            )
+            judge_node(situation, node, |found| (found.is_out_of_service() != *tainted).then_some(mismatch))
         }
         Check::NotScheduled { member, terminating, allowed_node } => {
             is_not_scheduled(situation, member, terminating.as_ref(), allowed_node.as_ref())
@@ -92,7 +91,9 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
             Verdict::not_yet(format!("helper pod {helper} still exists"))
         }),
         Check::StillEmpty(check) => is_still_empty(judge_check(check, plan, situation)),
-        Check::WhileOnNode { pod, node, .. } if has_left(situation, pod, node) => Verdict::Holds,
+        Check::WhileOnNode { pod, node, .. } if is_evicted(situation, pod, node, false) == Verdict::Holds => {
+            Verdict::Holds
+        }
         Check::WhileOnNode { check, .. } | Check::UnlessScaledDown { check, .. } => judge_check(check, plan, situation),
         Check::Engine(check) => match situation.snapshot.gap(Resource::Pods) {
             // An engine compares all members.
@@ -112,10 +113,13 @@ fn is_still_empty(is_empty: Verdict) -> Verdict {
     is_empty
 }
 
-/// Whether a member is known to be terminating, or not on this node.
-fn has_left(situation: &Situation<'_>, pod: &PodName, node: &NodeName) -> bool {
-    situation.snapshot.gap(Resource::Pods).is_none()
-        && situation.pod(pod).is_none_or(|pod| pod.meta.deleting.is_some() || pod.node.as_ref() != Some(node))
+fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName, stopped: bool) -> Verdict {
+    let on_node = situation.pod(name).filter(|pod| pod.node.as_ref() == Some(node));
+    judge_deleted(situation.snapshot.found(Resource::Pods, on_node), |pod| match pod.meta.deleting {
+        None => Verdict::broken(format!("{name} was scheduled on {node}: it may have written data there")),
+        Some(_) if stopped => Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod))),
+        Some(_) => Verdict::Holds,
+    })
 }
 
 /// Judges whether an object is deleted; `exists` is the verdict if it is not.
@@ -207,13 +211,20 @@ fn service_selects(situation: &Situation<'_>, pin: &Pin, key: &str, value: &str)
     }
 }
 
-fn service_points_to(snapshot: &Snapshot, service: &str, list: &AddressList, (to, not): (&str, &str)) -> Verdict {
-    if let Some(gap) = snapshot.gap(Resource::Endpoints) {
+fn service_points_to(
+    situation: &Situation<'_>,
+    service: &str,
+    list: &AddressList,
+    (to, not): (&PodName, &str),
+) -> Verdict {
+    let snapshot = situation.snapshot;
+    if let Some(gap) = snapshot.gap(Resource::Endpoints).or(snapshot.gap(Resource::Pods)) {
         return Verdict::unknown(gap.to_string());
     }
     let endpoints = snapshot.endpoints.iter().filter(|one| one.written.as_ref().is_some_and(|it| it.uid == list.uid));
     let found: Vec<&str> = endpoints.flat_map(|one| &one.addresses).map(String::as_str).collect();
-    match (found.contains(&to), found.contains(&not)) {
+    let address = situation.pod(to).and_then(|pod| pod.ip.as_deref());
+    match (address.is_some_and(|to| found.contains(&to)), found.contains(&not)) {
         (true, false) => Verdict::Holds,
         _ if found.is_empty() => Verdict::not_yet(format!("{list} has no addresses")),
         _ => Verdict::not_yet(format!("service/{service} points to {}", found.join(", "))),
@@ -267,6 +278,25 @@ fn is_not_scheduled(
         }
         Some(_) | None => Verdict::Holds,
     })
+}
+
+/// A missing pod proves nothing: the member may have run, and been deleted or scaled away since.
+fn are_new_volumes_unused(snapshot: &Snapshot, plan: &Plan, relocation: &Relocation) -> Verdict {
+    if let Some(gap) = snapshot.gap(Resource::Claims) {
+        return Verdict::unknown(gap.to_string());
+    }
+    let is_rebound = |old: &RelocatedClaim| {
+        let is_new = |claim: &Claim| claim.volume.as_ref().is_some_and(|volume| volume.as_str() != old.volume.name);
+        let mut claims = snapshot.claims.iter().filter(|claim| claim.meta.name == old.claim.name);
+        claims.any(|claim| is_new(claim) && claim.phase == "Bound" && claim.meta.deleting.is_none())
+    };
+    if !relocation.claims.iter().all(is_rebound) || plan.overrides.iter().any(|word| word == "old-volume") {
+        return Verdict::Holds;
+    }
+    Verdict::broken(format!(
+        "{} may have written data on {} that its old volumes lack (override with `undo --allow old-volume`)",
+        relocation.member, relocation.target.node.name
+    ))
 }
 
 /// Whether a member is scheduled on a node with new volumes.
@@ -338,8 +368,7 @@ fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
     if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
         return Verdict::unknown(gap.to_string());
     }
-    let other =
-        situation.topology.primaries().find(|member| !pods.contains(&member.pod) && situation.has_manual_roles());
+    let other = situation.topology.primaries().find(|member| !pods.contains(&member.pod) && !situation.is_sharded());
     other.map_or(Verdict::Holds, |member| Verdict::broken(format!("{} is the primary now", member.pod)))
 }
 

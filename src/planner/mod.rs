@@ -54,6 +54,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("no-replica", "the primary has no replica left"),
     ("node-off", "the node is powered off, and does not start again by itself"),
     ("not-ready", "the member is not ready, and may not become ready on the new node"),
+    ("old-volume", "the member returns to its old volume, without the data that it has written to the new one"),
     ("on-delete", "a pod that is created again gets the newest revision"),
     ("operator", "an operator may react while the member is down"),
     ("other-node", "the scheduler may choose a node other than that of --to"),

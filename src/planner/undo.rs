@@ -3,9 +3,7 @@
 use jiff::Timestamp;
 
 use crate::model::NodeName;
-use crate::plan::{
-    AppliedWhen, Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Reversal, Run, RunId, Step, Undo, When,
-};
+use crate::plan::{Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Run, RunId, Step, Undo, When};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
 const MIN_STEP_TIMEOUT: Limit = Limit::seconds(10 * 60);
@@ -28,24 +26,17 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
                 relocation.member, relocation.target.node.name
             ));
         }
-        match &step.undo {
-            Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } => steps.push(Step {
-                // `kubectl apply` may have restored the replicas already.
-                when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
-                requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(&run.plan)).collect(),
-                effect: reversal.effect.clone(),
-                applied_when: reversal.applied_when.clone(),
-                ensures: unless_scaled_down(&run.plan, &reversal.ensures),
-                undo: Undo::Reverse(Box::new(Reversal {
-                    effect: step.effect.clone(),
-                    applied_when: step.applied_when.clone(),
-                    ensures: step.ensures.clone(),
-                })),
-                limit: step.limit.max(MIN_STEP_TIMEOUT),
-            }),
-            Undo::NotNeeded { .. } => {}
-            Undo::Impossible { why } => notes.push(format!("{} cannot be undone: {why}", step.effect)),
+        if let Undo::Impossible { why } = &step.undo {
+            notes.push(format!("{} cannot be undone: {why}", step.effect));
         }
+        steps.extend(step.reversed().map(|reversed| Step {
+            // `kubectl apply` may have restored the replicas already.
+            when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
+            requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(&run.plan)).collect(),
+            ensures: unless_scaled_down(&run.plan, &reversed.ensures),
+            limit: step.limit.max(MIN_STEP_TIMEOUT),
+            ..reversed
+        }));
     }
     Plan {
         format: FORMAT,
@@ -65,7 +56,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
 /// The undo of a promotion makes the old primary writable: no other member may have become the primary.
 fn roles_unchanged(plan: &Plan) -> Option<Check> {
     let Goal::Promote { from: Some(from), .. } = &plan.goal else { return None };
-    plan.point_of_no_return().map(|_| Check::NoPrimaryExcept { pods: vec![from.clone()] })
+    plan.point_of_no_return().map(|_| Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: true })
 }
 
 /// The undo of a migration must remove its copy and its taint even if the member was scaled away and never becomes ready.
@@ -81,8 +72,7 @@ fn unless_scaled_down(plan: &Plan, checks: &[Check]) -> Vec<Check> {
 /// also that its old volume exists, that another member is the primary, and that it still replicates: it has no data of its own then.
 fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     let replicas = |check: &&Check| matches!(check, Check::Replicas { .. });
-    let replicas_unchanged =
-        if let AppliedWhen::Observed(check) = &step.applied_when { Some(check).filter(replicas) } else { None };
+    let replicas_unchanged = step.applied_when.check().filter(replicas);
     let is_relocation = matches!(step.effect, Effect::Relocate { .. });
     let still_fenced = step.requires.iter().filter(|_| is_relocation).filter_map(|check| {
         let Check::NotScheduled { member, terminating, allowed_node: _ } = check else { return None };
@@ -91,7 +81,20 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     let also_guards_undo = |check: &&Check| matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. });
     let kept = step.requires.iter().filter(also_guards_undo).cloned();
     let still_replicating = if when == When::Always { still_replicating(step) } else { Vec::new() };
-    replicas_unchanged.cloned().into_iter().chain(still_fenced).chain(kept).chain(still_replicating).collect()
+    let unused = if let (Undo::PointOfNoReturn { .. }, Effect::Relocate { relocation, .. }) = (&step.undo, &step.effect)
+    {
+        Some(Check::NewVolumesUnused(relocation.clone()))
+    } else {
+        None
+    };
+    replicas_unchanged
+        .cloned()
+        .into_iter()
+        .chain(still_fenced)
+        .chain(unused)
+        .chain(kept)
+        .chain(still_replicating)
+        .collect()
 }
 
 /// The checks that a rebuilt member replicates. They are repeated before every attempt, so they must end when the undo has evicted it.

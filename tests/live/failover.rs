@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::postgres::{processes_of, start};
+use crate::postgres::{Session, processes_of, start};
 use crate::promote::{Writer, service_target, wait_for_primary};
 use crate::support::{Namespace, Node, eventually, print_screen, proves, row, run};
 
@@ -34,6 +34,19 @@ fn cut_off(namespace: &Namespace, pod: &str) {
         let receivers = namespace.sql(pod, "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'");
         if receivers.trim() == "0" { Ok(()) } else { Err(receivers) }
     });
+}
+
+/// Leaves db-1 with only the beginning of a WAL record, like a crash during a bulk load: without a commit, only full pages are sent.
+fn send_incomplete_record(namespace: &Namespace) -> Session {
+    freeze(namespace, "db-0", |_, line| line.contains("background writer"));
+    let load = "BEGIN; SELECT pg_logical_emit_message(true, 'load', repeat('x', 100000));";
+    let session = Session::open(namespace, "db-0", load);
+    eventually("an incomplete record", || {
+        let is_incomplete =
+            namespace.sql("db-1", "SELECT pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn() > 50000");
+        if is_incomplete.trim() == "t" { Ok(()) } else { Err(is_incomplete) }
+    });
+    session
 }
 
 /// Proves that a failover with `--yes` is refused with these words. A busy machine may cause other refusals at first.
@@ -74,9 +87,9 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     namespace.sql("db-0", "INSERT INTO written SELECT generate_series(1, 100)");
     wait_for_primary(&namespace, "db-0");
     // The last one also has the WAL that the server writes itself in the meantime, so it has the most.
-    for pod in ["db-2", "db-1"] {
-        cut_off(&namespace, pod);
-    }
+    cut_off(&namespace, "db-2");
+    let _load = send_incomplete_record(&namespace);
+    cut_off(&namespace, "db-1");
     for number in 101..=107 {
         namespace.sql("db-0", &format!("INSERT INTO written VALUES ({number})"));
     }

@@ -21,15 +21,15 @@ const LISTING: &str = "cd /var/lib/postgresql/data/odd && find . -printf '%P %y 
 
 /// Checks that the mover is beside the plugin.
 pub(crate) fn require_mover() {
-    let loops = Path::new(env!("CARGO_BIN_EXE_kubectl-stateful")).parent().expect("a folder");
-    let found = std::fs::read_dir(loops).expect("a folder").flatten();
+    let directory = Path::new(env!("CARGO_BIN_EXE_kubectl-stateful")).parent().expect("a folder");
+    let found = std::fs::read_dir(directory).expect("a folder").flatten();
     let there = found
         .map(|one| one.file_name().to_string_lossy().into_owned())
         .any(|name| name.starts_with("kubectl-stateful-mover-linux-"));
     assert!(
         there,
         "no mover beside the plugin in {}: scripts/mover builds it, `make test` puts it there",
-        loops.display()
+        directory.display()
     );
 }
 

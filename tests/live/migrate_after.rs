@@ -84,11 +84,11 @@ fn faults_at_the_end_of_a_migration_lose_no_data() {
 /// Row 35: one of two PVCs cannot be rebound.
 fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     let before = of.volumes();
-    let assert_never_at_risk = |by: &str| {
+    let set_finalizers = |by: &str| {
         let patch = format!(r#"{{"metadata": {{"finalizers": ["kubernetes.io/pvc-protection"{by}]}}}}"#);
         of.namespace.patch("pvc/logs-web-0", &patch);
     };
-    assert_never_at_risk(r#", "example.com/held""#);
+    set_finalizers(r#", "example.com/held""#);
     let begun = of.begin("the old pvc/logs-web-0 is terminating", &[]);
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);

@@ -169,6 +169,7 @@ impl Cluster {
     /// Creates an object.
     pub(crate) fn create(&mut self, kind: &Kind, mut object: Value) -> Result<Value, ApiError> {
         let change = self.changes + 1;
+        let entries = object["data"]["entries"].clone();
         let metadata = &mut object["metadata"];
         if let Some(prefix) = metadata["generateName"].as_str() {
             metadata["name"] = json!(format!("{prefix}{change}"));
@@ -181,7 +182,9 @@ impl Cluster {
         metadata["generation"] = json!(1);
         metadata["resourceVersion"] = json!(change.to_string());
         if metadata["creationTimestamp"].is_null() {
-            metadata["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
+            // Journals are sorted by it, together with local ones. Other objects are old.
+            let opened = entries.as_str().and_then(|lines| serde_json::from_str::<Value>(lines.lines().next()?).ok());
+            metadata["creationTimestamp"] = opened.map_or(json!("2026-01-01T00:00:00Z"), |entry| entry["at"].clone());
         }
         if kind.is_namespaced {
             metadata["namespace"] = json!(self.namespace);

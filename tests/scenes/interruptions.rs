@@ -8,6 +8,7 @@ use crate::scene::Scene;
 const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--by", "1", "--allow", "no-drain", "--yes"];
 const RESUME: [&str; 3] = ["resume", "q", "--yes"];
 const UNDO: [&str; 3] = ["undo", "q", "--yes"];
+const ABANDON: [&str; 4] = ["undo", "q", "--yes", "--abandon"];
 
 /// The progress message while a finalizer blocks the deletion of a pod.
 pub(crate) const FINALIZER_MESSAGE: &str = "finalizer example.com/backup is still set";
@@ -155,13 +156,30 @@ fn locked_statefulset_is_not_changed() {
         let with_journal = |args: &[&'static str]| [args, &["--journal", journal]].concat();
         let running = scene.start(&with_journal(&SCALE_DOWN));
         running.wait_for_text(FINALIZER_MESSAGE);
-        for args in [&SCALE_DOWN[..], &RESUME, &UNDO] {
+        for args in [&SCALE_DOWN[..], &RESUME, &UNDO, &ABANDON] {
             let second = scene.run(&with_journal(args)).expect_exit(6);
             assert!(texts.iter().all(|text| second.contains(text)), "{args:?}: {second:?}");
         }
         remove_finalizer(&scene, "q-1");
         running.wait().expect_exit(0);
         assert_eq!(scene.names("pods"), ["q-0"]);
+    }
+}
+
+#[test]
+fn suspended_process_sends_nothing_after_its_run_was_undone_or_abandoned() {
+    for (command, remaining) in [(&UNDO[..], 3), (&ABANDON, 2)] {
+        let scene = scene_with_finalizer(3);
+        let sleeper = scene.start(&["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"]);
+        sleeper.wait_for_text(FINALIZER_MESSAGE);
+        sleeper.signal("STOP");
+        remove_finalizer(&scene, "q-2");
+        scene.run(&[command, &["--take-over"]].concat()).expect_exit(0);
+        let changes = scene.changes();
+        sleeper.signal("CONT");
+        sleeper.wait().expect_exit(5);
+        assert_eq!((scene.changes(), replicas(&scene)), (changes, json!(remaining)));
+        scene.run(&RESUME).expect_exit(2);
     }
 }
 

@@ -192,7 +192,10 @@ impl VolumeCopy<'_> {
     async fn install_movers(&self) -> Result<(), CopyError> {
         for (side, program) in [Side::Reader, Side::Writer].into_iter().zip(&self.programs) {
             let (pod, file) = (PodName(side.pod(self.context.relocation)), mover_path(program));
-            let test_script = format!("test -x {file}");
+            // The mover of a client that was killed may still run, and keeps the volume locked.
+            let test_script = format!(
+                "for p in /proc/[0-9]*; do if [ $p/exe -ef {file} ]; then kill -KILL ${{p#/proc/}}; fi; done; test -x {file}"
+            );
             let namespace = &self.context.workload.namespace;
             if let Answer::Ended { exit_code: 0, .. } =
                 self.cluster.exec(namespace, &pod, &self.shell(&test_script), INSTALL_TIMEOUT).await
@@ -200,7 +203,11 @@ impl VolumeCopy<'_> {
                 continue;
             }
             (self.on_progress)(format!("installing the mover in {pod}"), None);
-            let install_script = format!("cat >{file}.new && chmod 755 {file}.new && mv {file}.new {file}");
+            // A lost connection looks like the end of the input.
+            let size = program.len();
+            let install_script = format!(
+                "new={file}.$$; cat >$new && [ $(wc -c <$new) -eq {size} ] && chmod 755 $new && mv $new {file}"
+            );
             match self
                 .cluster
                 .exec_with_input(namespace, &pod, &self.shell(&install_script), program, INSTALL_TIMEOUT)
@@ -210,7 +217,7 @@ impl VolumeCopy<'_> {
                 Answer::Ended { exit_code, stderr, .. } => {
                     let why = stderr.lines().next().unwrap_or("no error output").to_owned();
                     return Err(CopyError::Refused(format!(
-                        "cannot install the mover in {pod} ({exit_code}: {why}): its image needs `sh`, `cat`, `chmod` \
+                        "cannot install the mover in {pod} ({exit_code}: {why}): its image needs `sh`, `cat`, `wc`, `chmod` \
                          and `mv`; pass another one with --helper-image"
                     )));
                 }

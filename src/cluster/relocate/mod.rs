@@ -199,8 +199,12 @@ impl Cluster {
             Address::new("/api/v1", &context.workload.namespace, "pods", Some(context.relocation.member.as_str()));
         let pod = self.read_optional(&pod).await?;
         let is_terminating = |pod: &Value| pod.pointer("/metadata/deletionTimestamp").is_some();
-        let scheduled =
-            pod.filter(|pod| !is_terminating(pod)).is_some_and(|pod| pod.pointer("/spec/nodeName").is_some());
+        let spec = &self.read_statefulset(context.workload).await?["spec"];
+        let end = spec["ordinals"]["start"].as_u64().unwrap_or(0) + spec["replicas"].as_u64().unwrap_or(1);
+        let ordinal = context.relocation.member.as_str().rsplit('-').next().and_then(|number| number.parse().ok());
+        // A member that was scaled away is never scheduled.
+        let scheduled = ordinal >= Some(end)
+            || pod.filter(|pod| !is_terminating(pod)).is_some_and(|pod| pod.pointer("/spec/nodeName").is_some());
         let node = &context.relocation.source.node;
         let address = Address::cluster_scoped("nodes", Some(&node.name));
         let found = self.read_pinned(&address, node).await?;

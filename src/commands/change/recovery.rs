@@ -1,6 +1,6 @@
 //! The ways out of an unfinished run: resume it, undo it, or abandon it.
 
-use super::{Change, run_id};
+use super::{Change, ChangeArgs, run_id};
 use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint};
 use crate::execute::{LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
@@ -25,8 +25,14 @@ impl Change<'_> {
     }
 
     /// Plans and runs the undo of a run.
-    pub(in crate::commands) async fn undo(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let undo = self.plan_undo(run);
+    pub(in crate::commands) async fn undo(
+        &self,
+        run: &Run,
+        allowed: Vec<String>,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        let mut undo = self.plan_undo(run);
+        undo.overrides.extend(allowed);
         if self.applies_changes() {
             self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         }
@@ -63,7 +69,9 @@ impl Change<'_> {
             return Ok(Some(refuse(&why)));
         }
         let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-        let later = found.last_promotion().filter(|promotion| promotion.plan.id > *id);
+        let position = |id| found.readable().position(|run| run.plan.id == id);
+        let later =
+            found.last_promotion().filter(|promotion| position(promotion.plan.id.clone()) > position(id.clone()));
         Ok(later.map(|later| {
             refuse(&format!("run {id} was planned for other roles: \"{}\" came after it", later.plan.goal))
         }))
@@ -82,7 +90,25 @@ impl Change<'_> {
             return Ok(());
         }
         let journal = journals.open(undo.clone(), Some(run)).await.map_err(|error| journal_failure(&error))?;
-        Box::pin(self.run_steps(&undo.approve(consent), journal, journals)).await
+        let result = Box::pin(self.run_steps(&undo.clone().approve(consent), journal, journals)).await;
+        if result.is_err() && run.has_started_point_of_no_return() {
+            self.close_if_too_late(&undo, journals).await;
+        }
+        result
+    }
+
+    /// Closes an undo that the point of no return has overtaken, so that `resume` continues the original run. If that fails,
+    /// `undo --abandon` does the same.
+    async fn close_if_too_late(&self, undo: &Plan, journals: &Journals<'_>) {
+        let blocker = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await;
+        if let (Ok(Some(_)), Ok(found)) = (blocker, journals.runs().await)
+            && let Some(run) = found.readable().find(|run| run.plan.id == undo.id && run.steps_done() == 0)
+            && close(run, JournalEvent::Abandoned, journals).await.is_ok()
+        {
+            self.context
+                .ui
+                .warn("the run has passed its point of no return in the meantime: only `resume` is possible");
+        }
     }
 
     /// Abandons a run: its remaining steps are never run, it no longer blocks other plans, and its changes stay.
@@ -113,7 +139,9 @@ impl Change<'_> {
         }
         let (kind, message) = super::report::describe_stop(stop, run);
         self.context.ui.warn(&format!("{message}; undoing all steps"));
-        Box::pin(self.execute_undo(undo, run, Consent::Earlier, journals)).await?;
+        // The timeout that stopped the run must not stop its undo.
+        let change = Change { args: &ChangeArgs { timeout: None, ..self.args.clone() }, ..*self };
+        Box::pin(change.execute_undo(undo, run, Consent::Earlier, journals)).await?;
         Err(Failure::new(kind, format!("{message}; all steps were undone")))
     }
 }
@@ -133,7 +161,8 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
                 && run.irreversible_reason().is_none()
                 && run.plan.steps.get(*step).is_some_and(|step| !step.undo.is_final())
         }
-        StopReason::Failed { .. } | StopReason::Interrupted { .. } => run.is_before_switchover(),
+        StopReason::Failed { step, .. } => run.switchover_step().is_some_and(|promotion| *step <= promotion),
+        StopReason::Interrupted { .. } => run.is_before_switchover(),
         StopReason::Pending { .. } | StopReason::Journal { .. } => false,
     }
 }

@@ -80,6 +80,6 @@ request() { # SUBJECT [TEXT]
         -ERR) failed "NATS returned an error: $rest" ;;
       esac
     done
-    again "no response to the request of the system account"
+    unknown "no response to the request of the system account"
   }
 }

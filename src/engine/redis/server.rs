@@ -19,6 +19,8 @@ pub(super) struct Server {
     pub(super) upstream: Option<Upstream>,
     /// Its replication ID: offsets can be compared only with the same one.
     pub(super) replication_id: String,
+    /// Its replication ID before the last promotion, and the first offset that no longer belongs to it.
+    pub(super) previous_history: Option<(String, u64)>,
     /// Its replication offset, in bytes.
     pub(super) offset: u64,
     /// `master_failover_state`; `None` if the server does not report it.
@@ -129,6 +131,10 @@ impl Server {
             version: Version::of(&server).ok_or("no version")?,
             in_cluster,
             replication_id: replication.text("master_replid").ok_or("no master_replid")?.to_owned(),
+            previous_history: replication
+                .text("master_replid2")
+                .map(str::to_owned)
+                .zip(replication.number("second_repl_offset")),
             offset: offset.or_else(|| replication.number("master_repl_offset")).ok_or("no master_repl_offset")?,
             failover: replication.text("master_failover_state").map(str::to_owned),
             priority: replication.number("slave_priority"),

@@ -145,24 +145,13 @@ fn steps(
     ));
     steps.push(stage_step(Stage::Reserve, relocation, no_undo(undone_by_discard()), API_STAGE_TIMEOUT));
     steps.push(swap_step(relocation));
-    let swapped = steps.len() - 1;
     // If the swap is resumed, the member may already run on its new volumes.
     let target = NodeName(relocation.target.node.name.clone());
-    let allowed_node = |step: &Step| {
-        let swaps = matches!(step.effect, Effect::Relocate { stage: Stage::Swap, .. });
-        swaps.then(|| target.clone())
-    };
-    for step in &mut steps[first + 1..=swapped] {
-        let pod = member.pod.clone();
-        step.requires = vec![
-            Check::PodGone { pod: pod.clone() },
-            Check::NotScheduled {
-                member: relocation.member.clone(),
-                terminating: Some(pod),
-                allowed_node: allowed_node(step),
-            },
-            Check::Replicas { are: situation.workload.replicas },
-        ];
+    let is_down =
+        |allowed_node| Check::NotScheduled { member: relocation.member.clone(), terminating: None, allowed_node };
+    let has_stopped = Check::Evicted { pod: relocation.member.clone(), node: member.node.name(), stopped: true };
+    for (step, check) in steps[first + 1..].iter_mut().zip([has_stopped, is_down(None), is_down(Some(target))]) {
+        step.requires = vec![check, Check::Replicas { are: situation.workload.replicas }];
     }
     steps.push(stage_step(
         Stage::UnblockNode,

@@ -178,7 +178,11 @@ fn evict(
         when: When::UnlessApplied,
         requires: vec![Check::SafeToMove { pod: member.row.pod.clone(), to }],
         effect: Effect::Evict { pod: member.pod.clone() },
-        applied_when: AppliedWhen::Observed(Check::PodGone { pod: member.pod.clone() }),
+        applied_when: AppliedWhen::Observed(Check::Evicted {
+            pod: member.row.pod.clone(),
+            node: member.node.name(),
+            stopped: false,
+        }),
         // The next step waits for the deletion, with a timeout of its own.
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: undo_note.to_owned() },

@@ -7,13 +7,15 @@ use jiff::Timestamp;
 use super::{Promote, check_roles_known, common_objections, member_server, unexpected_primary};
 use crate::engine::{MemberServer, Promotion, RepairRequest};
 use crate::model::{PodName, fence_taint};
-use crate::plan::{Check, Goal, Objection, ObjectionKind, Plan, Run, RunId, RunStatus, Step, Undo};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, Limit, Objection, ObjectionKind, Plan, Run, RunId, RunStatus, Step, Undo, When,
+};
 use crate::planner::clients::repair_routing;
 use crate::planner::objections::without_overridden;
 use crate::planner::{Refusal, Situation};
 
-/// Plans the repair around `to`, which is promoted if no member is the primary. `None` if another member is the primary, if nothing
-/// needs a repair, or if a failover manager is responsible. `has_leftovers`: an abandoned run may have left temporary settings.
+/// Plans the repair around `to`, which is promoted if no member is the primary. `abandoned` is a promotion that may have left temporary
+/// settings. `None` if only another member is the primary, or if nothing needs a repair.
 ///
 /// # Errors
 /// If any check refuses it.
@@ -21,12 +23,14 @@ pub fn repair(
     situation: &Situation<'_>,
     to: &PodName,
     request: &Promote,
-    has_leftovers: bool,
+    abandoned: Option<&Run>,
     id: RunId,
     now: Timestamp,
 ) -> Result<Option<Plan>, Refusal> {
-    let Some((engine_request, promotion)) = engine_steps(situation, to, has_leftovers) else { return Ok(None) };
-    let clients = repair_routing(situation, &engine_request.primary);
+    let Ok(primary) = member_server(situation, to) else { return Ok(None) };
+    let promotion = engine_steps(situation, &primary, abandoned.is_some());
+    let Some(promotion) = promotion.or_else(|| common_steps(situation, to, abandoned)) else { return Ok(None) };
+    let clients = repair_routing(situation, &primary, abandoned.map(|run| &run.plan));
     let mut steps = [promotion.promote, clients.steps, promotion.after].concat();
     if steps.is_empty() && promotion.objections.is_empty() {
         return Ok(None);
@@ -49,7 +53,7 @@ pub fn repair(
     for step in &mut steps {
         step.limit = request.step_timeout.unwrap_or(step.limit);
         if step.undo.is_final() {
-            step.requires.push(Check::Exist { pods: engine_request.replicas.iter().map(MemberServer::name).collect() });
+            step.requires.push(Check::Exist { pods: other_members(situation, to).cloned().collect() });
         } else {
             guard(step, to);
         }
@@ -69,11 +73,14 @@ pub fn rejoin_fenced(situation: &Situation<'_>, to: &PodName, run: &Run, id: Run
     let Goal::Promote { from: Some(from), to: promoted, failover: true } = &run.plan.goal else { return None };
     let key = fence_taint(&situation.workload.meta.uid, from);
     let is_fenced = situation.snapshot.nodes.iter().flat_map(|node| &node.taints).any(|taint| taint.key == key);
-    if run.status() != RunStatus::Abandoned || !is_fenced || promoted != to || !situation.is_primary(to) {
+    let is_down = situation.pod(from).is_some_and(|pod| pod.node.is_none() || pod.meta.deleting.is_some());
+    if run.status() != RunStatus::Abandoned || !is_fenced || !is_down || promoted != to || !situation.is_primary(to) {
         return None;
     }
     let mut steps = run.plan.steps.get(run.steps_done().max(run.plan.point_of_no_return()? + 1)..)?.to_vec();
-    steps.iter_mut().for_each(|step| guard(step, to));
+    for step in &mut steps {
+        guard(step, to);
+    }
     Some(Plan {
         summary: format!("{to} stays the primary, and the fenced {from} rejoins as a replica"),
         steps,
@@ -89,22 +96,55 @@ fn guard(step: &mut Step, primary: &PodName) {
     }
 }
 
-fn engine_steps<'a>(
-    situation: &Situation<'a>,
-    to: &PodName,
-    has_leftovers: bool,
-) -> Option<(RepairRequest<'a>, Promotion)> {
-    let has_other_primary = situation.topology.primaries().any(|member| member.pod != *to);
+fn other_members<'s>(situation: &'s Situation<'_>, primary: &PodName) -> impl Iterator<Item = &'s PodName> {
+    situation.report.rows.iter().filter(move |row| row.wanted && row.pod != *primary).map(|row| &row.pod)
+}
+
+fn engine_steps(situation: &Situation<'_>, primary: &MemberServer, has_leftovers: bool) -> Option<Promotion> {
+    let to = primary.name();
+    let has_other_primary = situation.topology.primaries().any(|member| member.pod != to);
     if has_other_primary || !situation.has_manual_roles() || !check_roles_known(situation, None).is_empty() {
         return None;
     }
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != *to);
     let request = RepairRequest {
         workload: situation.workload,
-        primary: member_server(situation, to).ok().filter(|primary| primary.host.is_some())?,
-        replicas: others.map(|row| member_server(situation, &row.pod).ok()).collect::<Option<_>>()?,
+        primary: primary.host.as_ref().map(|_| primary.clone())?,
+        replicas: other_members(situation, &to).map(|pod| member_server(situation, pod).ok()).collect::<Option<_>>()?,
         has_leftovers,
     };
-    let promotion = situation.with_answers(|answers| situation.engine.repair(answers, &request))?;
-    Some((request, promotion))
+    situation.with_answers(|answers| situation.engine.repair(answers, &request))
+}
+
+/// The repair around a primary without steps of the engine. Either the roles do not allow one, or a failover manager attaches the
+/// replicas itself: then only the preparations of the abandoned run are reverted, such as a priority.
+fn common_steps(situation: &Situation<'_>, to: &PodName, abandoned: Option<&Run>) -> Option<Promotion> {
+    if !situation.is_primary(to) {
+        return None;
+    }
+    let mut objections = check_roles_known(situation, None);
+    let others = situation.topology.primaries().filter(|member| member.pod != *to && !situation.is_sharded());
+    objections.extend(others.map(|other| {
+        let measured = format!("{to} and {} both accept writes", other.pod);
+        Objection::new("twoPrimaries", ObjectionKind::Permanent, measured, "each may have data that the other lacks")
+            .hint("stop the writes to one of them, save its data, and re-clone it")
+    }));
+    let Some(run) = abandoned else {
+        return (!objections.is_empty()).then(|| Promotion { objections, ..Promotion::default() });
+    };
+    let end = run.plan.write_pause.map(|pause| pause.first).or(run.plan.point_of_no_return()).unwrap_or_default();
+    let is_preparation = |step: &&Step| {
+        matches!(step.effect, Effect::Command { .. }) && run.plan.steps.iter().take(end).any(|early| early == *step)
+    };
+    // With this step there is always a run, whose journal records that the leftovers are gone.
+    let confirm = Step {
+        when: When::Always,
+        requires: Vec::new(),
+        effect: Effect::Wait { description: "wait for all members to be ready".to_owned() },
+        applied_when: AppliedWhen::Idempotent,
+        ensures: vec![Check::Ready { ordinals: situation.workload.replicas }],
+        undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
+        limit: Limit::seconds(60),
+    };
+    let after = run.changes().filter(is_preparation).filter_map(Step::reversed).chain([confirm]).collect();
+    Some(Promotion { objections, after, ..Promotion::default() })
 }

@@ -79,7 +79,10 @@ impl Database {
         let Engine { name, set, image, setup, client, write, .. } = engine;
         let database = Self { namespace: Namespace::new(&format!("{set}-{test}")), engine, failovers: Cell::new(0) };
         database.kubectl(&format!("run client --image=docker.io/library/{image} --command -- sleep infinity"));
-        database.namespace.start(&workload(name), set, 3);
+        // Redis notices an unresponsive master only after this time.
+        let manifest = workload(name)
+            .replace("'appendonly yes'", "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'");
+        database.namespace.start(&manifest, set, 3);
         database.wait_for_primary();
         database.namespace.kubectl(&["exec", &format!("{set}-0"), "-c", name, "--", "sh", "-c", setup]).ok();
         database.kubectl("wait pod/client --for=condition=Ready");

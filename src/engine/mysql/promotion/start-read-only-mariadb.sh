@@ -1,6 +1,6 @@
 # Configures a failed MariaDB primary to start read-only, from a helper pod: through an option file in the server's home
 # directory, which is its data directory. $1 file with the output of `describe.sh` from the new primary.
-until [ -e "$1" ]; do sleep 0.1; done
+wait_for_input "$1"
 read -r _ _ dir <"$1" || [ -n "$dir" ]
 dir=${dir%/}
 file=$dir/.my.cnf

@@ -1,6 +1,6 @@
 # Configures a failed primary to start read-only, from a helper pod: through the persisted variables in its data directory.
 # $1 file with the output of `describe.sh` from the new primary.
-until [ -e "$1" ]; do sleep 0.1; done
+wait_for_input "$1"
 read -r version loads_persisted dir <"$1" || [ -n "$dir" ]
 dir=${dir%/}
 if [ "$loads_persisted" != 1 ]; then failed "persisted_globals_load is off: the server would start writable"; fi

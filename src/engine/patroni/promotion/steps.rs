@@ -98,12 +98,10 @@ pub(super) fn request_failover(failover: &PatroniFailover<'_>) -> Step {
     let (from, to) = (failover.failed_primary.pod.as_str(), &failover.request.candidate);
     let body = serde_json::json!({ "candidate": failover.candidate }).to_string();
     let argv = change_argv(script!("post.sh", "leader.sh", "failover.sh"), &[&failover.candidate, &body]);
-    let wait_for_expiry = Effect::Poll {
-        pod: to.pod.clone(),
-        container: to.container.clone(),
-        description: format!("check that {} remains a replica and no failover is pending", name(to)),
-        argv: change_argv(script!("leader.sh", "wait-for-failover-expiry.sh"), &[&failover.candidate]),
-    };
+    let wait_for_expiry = to.poll(
+        format!("check that {} remains a replica and no failover is pending", name(to)),
+        change_argv(script!("leader.sh", "wait-for-failover-expiry.sh"), &[&failover.candidate]),
+    );
     let reversal = Reversal { effect: wait_for_expiry, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() };
     let why = format!("data that exists only on {from} is discarded, and {from} is no longer the leader");
     Step {

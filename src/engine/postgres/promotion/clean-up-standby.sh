@@ -7,6 +7,7 @@ reload
 for slot in "$@"; do
   sql -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '$slot' AND NOT active"
   # A standby that has just changed its upstream may still be connected.
-  if [ -n "$(sql -c "SELECT 1 FROM pg_replication_slots WHERE slot_name = '$slot'")" ]; then again "slot $slot is still active"; fi
+  remaining=$(sql -c "SELECT 1 FROM pg_replication_slots WHERE slot_name = '$slot'")
+  if [ -n "$remaining" ]; then again "slot $slot is still active"; fi
 done
 ok

@@ -4,7 +4,7 @@
 # $5 the file that will have the primary_conninfo.
 export LC_ALL=C
 unset PGOPTIONS
-until [ -e "$5" ]; do sleep 0.1; done
+wait_for_input "$5"
 conninfo=$(cat "$5")
 dir=$1 server="host='$2' port='$3' user='${user:-postgres}' dbname=postgres"
 owner=$(stat -c %u "$dir")

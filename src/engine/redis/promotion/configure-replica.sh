@@ -1,6 +1,6 @@
 # Configures a failed master to start as a replica, from a helper pod. $1 file with the output of `role.sh` from the new master,
 # $2 the configuration file, $3 and $4 host and port of the new master.
-until [ -e "$1" ]; do sleep 0.1; done
+wait_for_input "$1"
 role=$(cat "$1")
 if [ "$role" != master ]; then failed "$3 is not a master: $role"; fi
 if [ ! -s "$2" ]; then failed "no configuration found in $2"; fi

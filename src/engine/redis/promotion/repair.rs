@@ -54,5 +54,7 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
 
 /// Whether a server has all data of a replica. The offset of a master grows while the members are probed.
 pub(super) fn contains(server: &Server, replica: &Server) -> bool {
-    replica.comparable_offset(server).is_some_and(|offset| server.upstream.is_none() || offset <= server.offset)
+    let is_ancestor = |(id, end): &(String, u64)| *id == replica.replication_id && replica.offset < *end;
+    server.previous_history.as_ref().is_some_and(is_ancestor)
+        || replica.comparable_offset(server).is_some_and(|offset| server.upstream.is_none() || offset <= server.offset)
 }

@@ -1,0 +1,58 @@
+//! The interface between the executor and a cluster.
+
+use crate::cluster::ClusterError;
+use crate::model::Snapshot;
+use crate::plan::{Effect, Measure, RequiredReads};
+
+/// The target of a plan: a cluster, or a simulation in tests.
+#[expect(async_fn_in_trait, reason = "everything runs on one thread, so that no future has to be Send")]
+pub trait ExecutionTarget {
+    /// Reads what the checks need. The StatefulSet itself is always read.
+    ///
+    /// # Errors
+    /// If it cannot be read now.
+    async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError>;
+
+    /// Sends an effect once.
+    ///
+    /// # Errors
+    /// If it was refused, or if it is unknown whether it was applied.
+    async fn send(&self, effect: &Effect) -> Result<(), SendError>;
+
+    /// Sends effects in order, once each, up to the first that fails.
+    ///
+    /// # Errors
+    /// With the index of the effect that failed.
+    async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
+        send_sequentially(self, effects).await
+    }
+
+    /// The current long-running operation and its progress, for the progress line.
+    fn current_activity(&self) -> Option<(String, Option<Measure>)> {
+        None
+    }
+
+    /// Names the server that has not responded yet, for the progress line.
+    fn unresponsive_server(&self) -> Option<String>;
+}
+
+pub(super) async fn send_sequentially<T: ExecutionTarget + ?Sized>(
+    target: &T,
+    effects: &[&Effect],
+) -> Result<(), (usize, SendError)> {
+    for (index, effect) in effects.iter().enumerate() {
+        target.send(effect).await.map_err(|error| (index, error))?;
+    }
+    Ok(())
+}
+
+/// Why an effect may not have been applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SendError {
+    /// The request was refused; retrying will not help.
+    Refused(String),
+    /// The effect may have been applied: check, and retry if necessary.
+    OutcomeUnknown(String),
+    /// It cannot be applied yet: retry until the timeout of the step.
+    RetryLater(String),
+}
