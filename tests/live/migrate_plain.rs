@@ -101,8 +101,8 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
     stays_down(&namespace, &second.name);
     assert_eq!(kept(&namespace), before);
 
-    let migrate_member = std::env::var("KUBECTL_STATEFUL_MOVES").map_or(MOVES, |text| text.parse().expect("a number"));
-    for turn in 0..migrate_member {
+    let migrations = std::env::var("KUBECTL_STATEFUL_MOVES").map_or(MOVES, |text| text.parse().expect("a number"));
+    for turn in 0..migrations {
         let (from, to) = if turn % 2 == 0 { (&second, &first) } else { (&first, &second) };
         for node in [&first, &second] {
             node.uncordon();
@@ -116,7 +116,7 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
         assert!(lines(&namespace) >= written, "turn {turn}: {} of {written} lines", lines(&namespace));
     }
     proves(format!(
-        "{migrate_member} migrations with two volumes, in a restricted namespace: all files exist, and the data was safe in all {} states of volumes \
+        "{migrations} migrations with two volumes, in a restricted namespace: all files exist, and the data was safe in all {} states of volumes \
          and pods",
         volume_watch.assert_never_at_risk()
     ));

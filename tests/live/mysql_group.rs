@@ -52,8 +52,8 @@ fn the_group_replaces_its_primary(namespace: &Namespace) {
         }
     });
     namespace.until("gr", "another primary", |report| {
-        let wait_for_leader = report["head"]["primaries"]["value"].as_array().cloned().unwrap_or_default();
-        wait_for_leader.len() == 1 && wait_for_leader[0] != "gr-1" && !codes(report).contains(&"two-primaries")
+        let primaries = report["head"]["primaries"]["value"].as_array().cloned().unwrap_or_default();
+        primaries.len() == 1 && primaries[0] != "gr-1" && !codes(report).contains(&"two-primaries")
     });
     proves("the group itself replaces an unresponsive primary, and `promote --failover` is refused");
     thaw(&frozen);

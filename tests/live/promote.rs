@@ -196,11 +196,11 @@ fn a_switchover_there_and_back_loses_no_acknowledged_write() {
 
     let slots = |pod| namespace.sql(pod, "SELECT slot_name FROM pg_replication_slots ORDER BY 1").replace('\n', " ");
     assert_eq!((slots("db-0").trim(), slots("db-1").trim()), ("db_1 db_2", ""));
-    let assert_never_at_risk = namespace.sql("db-1", "SHOW default_transaction_read_only");
+    let read_only = namespace.sql("db-1", "SHOW default_transaction_read_only");
     let left = namespace
         .kubectl(&["exec", "db-1", "-c", "postgres", "--", "sh", "-c", "ls $PGDATA | grep -c kubectl || true"])
         .ok();
-    assert_eq!((assert_never_at_risk.trim(), left.trim()), ("off", "0"));
+    assert_eq!((read_only.trim(), left.trim()), ("off", "0"));
     proves("no slot, setting or file of the switchover remains on the old primary");
     for pod in ["db-1", "db-2"] {
         let conninfo = namespace.sql(pod, "SHOW primary_conninfo");
