@@ -7,7 +7,7 @@ use kubectl_stateful::plan::{
 };
 
 use crate::crashes::{End, FROM, annotate_step, plan, run_process, stored_run};
-use crate::support::double::{FakeCluster, Fault};
+use crate::support::simulation::{FakeCluster, Fault};
 
 /// The operation that sends the first effect: the one before writes the journal.
 const FIRST_EFFECT: usize = 1;

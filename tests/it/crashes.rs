@@ -12,7 +12,7 @@ use kubectl_stateful::plan::{
 };
 use kubectl_stateful::planner::{ScaleDown, Situation, scale_down, undo};
 
-use crate::support::double::{FakeCluster, FakeJournal, Fault};
+use crate::support::simulation::{FakeCluster, FakeJournal, Fault};
 
 pub(crate) const FROM: u32 = 4;
 const TO: u32 = 2;

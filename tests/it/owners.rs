@@ -11,7 +11,7 @@ use kubectl_stateful::model::{Autoscaler, Snapshot, Workload};
 use kubectl_stateful::plan::{Plan, RunId};
 use kubectl_stateful::planner::{Refusal, ScaleDown, Situation, scale_down};
 
-use crate::support::double::FakeCluster;
+use crate::support::simulation::FakeCluster;
 
 /// All StatefulSets of the file.
 fn sets() -> Vec<Workload> {

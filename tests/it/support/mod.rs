@@ -1,6 +1,6 @@
 //! Fakes and sample data that several tests share.
 
-pub(crate) mod double;
 pub(crate) mod program;
 pub(crate) mod reports;
 pub(crate) mod server;
+pub(crate) mod simulation;
