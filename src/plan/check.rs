@@ -32,6 +32,11 @@ pub enum Check {
         /// The members that may be the primary.
         pods: Vec<PodName>,
     },
+    /// A primary that was stopped can start again: no other member has become the primary. Also holds once it responds.
+    NotReplaced {
+        /// The stopped primary.
+        pod: PodName,
+    },
     /// A check that waits for members. It no longer applies once the StatefulSet was scaled down.
     UnlessScaledDown {
         /// The number of replicas for which the check was planned.
@@ -253,6 +258,7 @@ impl std::fmt::Display for Check {
             Self::MinReplicas { are } => write!(f, "spec.replicas is at least {are}"),
             Self::Primary { pod } => write!(f, "{pod} is the primary"),
             Self::NoPrimaryExcept { .. } => write!(f, "no other member is the primary"),
+            Self::NotReplaced { pod } => write!(f, "no other member was promoted while {pod} was down"),
             Self::Ready { ordinals: 1 } => write!(f, "the remaining pod is ready"),
             Self::Ready { ordinals } => write!(f, "{ordinals} pods are ready"),
             Self::Exist { pods } => {
@@ -349,9 +355,11 @@ impl Check {
             Self::HelperPodSucceeded { .. } | Self::HelperPodGone { .. } => {
                 RequiredReads { helper_pods: true, ..nothing }
             }
-            Self::Engine(_) | Self::OtherPrimary { .. } | Self::Primary { .. } | Self::NoPrimaryExcept { .. } => {
-                RequiredReads { pods: true, members: true, ..nothing }
-            }
+            Self::Engine(_)
+            | Self::OtherPrimary { .. }
+            | Self::Primary { .. }
+            | Self::NoPrimaryExcept { .. }
+            | Self::NotReplaced { .. } => RequiredReads { pods: true, members: true, ..nothing },
             Self::StillEmpty(check) | Self::UnlessScaledDown { check, .. } => check.required_reads(),
             Self::WhileOnNode { check, .. } => RequiredReads { pods: true, ..check.required_reads() },
             Self::Labelled { .. } | Self::ScheduledOn { .. } | Self::RunsOn { .. } => {

@@ -2,7 +2,7 @@
 //!
 //! They hold while one step follows the other. After a `resume`, a long wait or a suspend, anybody may have changed the cluster.
 
-use crate::plan::{Check, Effect, Goal, Plan};
+use crate::plan::{Check, Effect, Goal, Plan, Step};
 
 /// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
 #[must_use]
@@ -28,7 +28,17 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
             let roles = Check::NoPrimaryExcept { pods: vec![from.clone(), to.clone()] };
             fencing.flat_map(|step| &step.ensures).cloned().chain([roles]).collect()
         }
+        Goal::Migrate { .. } if plan.point_of_no_return().is_some_and(|swap| index <= swap) => {
+            earlier.iter().filter_map(evicted_primary_not_replaced).collect()
+        }
         // Their steps have all conditions in `requires`.
         Goal::Migrate { .. } | Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
     }
+}
+
+/// If this step evicts a primary, the condition for letting it start again.
+pub(super) fn evicted_primary_not_replaced(step: &Step) -> Option<Check> {
+    let Effect::Evict { pod } = &step.effect else { return None };
+    let is_primary = step.requires.iter().any(|check| matches!(check, Check::NoPrimaryExcept { .. }));
+    is_primary.then(|| Check::NotReplaced { pod: pod.name.as_str().into() })
 }

@@ -37,6 +37,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::UnlessScaledDown { from, .. } if situation.workload.replicas < *from => Verdict::Holds,
         Check::Primary { pod } => is_primary(situation, pod),
         Check::NoPrimaryExcept { pods } => has_no_primary_except(situation, pods),
+        Check::NotReplaced { pod } => is_not_replaced(situation, pod),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
         Check::PodGone { pod } => is_pod_deleted(situation, pod),
@@ -341,6 +342,15 @@ fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
     let other =
         situation.topology.primaries().find(|member| !pods.contains(&member.pod) && situation.has_manual_roles());
     other.map_or(Verdict::Holds, |member| Verdict::broken(format!("{} is the primary now", member.pod)))
+}
+
+fn is_not_replaced(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+    if situation.topology.member(pod).is_some_and(|member| member.role.value().is_some()) {
+        return Verdict::Holds;
+    }
+    let verdict = has_no_primary_except(situation, std::slice::from_ref(pod));
+    let Verdict::Broken { why } = verdict else { return verdict };
+    Verdict::broken(format!("{why}: {pod} would start as a second primary"))
 }
 
 fn is_volume_deleted(snapshot: &Snapshot, pin: &Pin) -> Verdict {

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use super::invariants::evicted_primary_not_replaced;
 use crate::model::NodeName;
 use crate::plan::{
     AppliedWhen, Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Reversal, Run, RunId, Step, Undo, When,
@@ -32,7 +33,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. } => steps.push(Step {
                 // `kubectl apply` may have restored the replicas already.
                 when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
-                requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(&run.plan)).collect(),
+                requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(run)).collect(),
                 effect: reversal.effect.clone(),
                 applied_when: reversal.applied_when.clone(),
                 ensures: unless_scaled_down(&run.plan, &reversal.ensures),
@@ -62,9 +63,13 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     }
 }
 
-/// The undo of a promotion makes the old primary writable: no other member may have become the primary.
-fn roles_unchanged(plan: &Plan) -> Option<Check> {
-    let Goal::Promote { from: Some(from), .. } = &plan.goal else { return None };
+/// The undo of a promotion, or of the eviction of a primary, makes the old primary writable: no other member may have become the primary.
+fn roles_unchanged(run: &Run) -> Option<Check> {
+    let plan = &run.plan;
+    let Goal::Promote { from: Some(from), .. } = &plan.goal else {
+        let mut started = plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Waiting);
+        return started.find_map(|(_, step)| evicted_primary_not_replaced(step));
+    };
     plan.point_of_no_return().map(|_| Check::NoPrimaryExcept { pods: vec![from.clone()] })
 }
 

@@ -22,7 +22,7 @@ use jiff::Timestamp;
 
 use super::objections::{node_off_unconfirmed, without_overridden};
 use super::{Refusal, Situation};
-use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, PodName};
+use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, PodName, Role};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, Goal, Limit, Pin, Plan, RunId, Step, Undo, When, WritePause,
 };
@@ -176,7 +176,9 @@ fn evict(
 ) -> Step {
     Step {
         when: When::UnlessApplied,
-        requires: vec![Check::SafeToMove { pod: member.row.pod.clone(), to }],
+        requires: std::iter::once(Check::SafeToMove { pod: member.row.pod.clone(), to })
+            .chain(no_other_primary(situation, member))
+            .collect(),
         effect: Effect::Evict { pod: member.pod.clone() },
         applied_when: AppliedWhen::Observed(Check::PodGone { pod: member.pod.clone() }),
         // The next step waits for the deletion, with a timeout of its own.
@@ -225,4 +227,14 @@ fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<
         }
     };
     member.reattached().map(note).collect()
+}
+
+/// For a member that is or may be the primary: it starts as one on its new node, so nobody may have promoted another member.
+fn no_other_primary(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Check> {
+    let pod = &member.row.pod;
+    let mut others = situation.topology.members.iter().filter(|one| one.pod != *pod);
+    let may_be_primary = situation.topology.primaries().all(|one| one.pod == *pod)
+        && member.row.role.value() != Some(&Role::Replica)
+        && others.any(|one| one.role.value() == Some(&Role::Replica));
+    (may_be_primary && situation.has_manual_roles()).then(|| Check::NoPrimaryExcept { pods: vec![pod.clone()] })
 }

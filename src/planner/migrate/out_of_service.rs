@@ -75,7 +75,10 @@ pub(super) fn add_taint_step(situation: &Situation<'_>, member: &MemberVolumes<'
         .map(|since| Check::NodeUnreachable { node: node.clone(), since });
     Step {
         when: When::Always,
-        requires: std::iter::once(safe_to_move).chain(still_unreachable).collect(),
+        requires: std::iter::once(safe_to_move)
+            .chain(still_unreachable)
+            .chain(super::no_other_primary(situation, member))
+            .collect(),
         effect: effect(true),
         applied_when: AppliedWhen::Observed(is(true)),
         ensures: vec![is(true)],
