@@ -49,6 +49,7 @@ pub(crate) async fn run_process(
     let options = ExecutionOptions { deadline: None, interrupt, report: on_event };
     let approved = plan.clone().approve(Consent::Flag);
     let mut journal = FakeJournal(cluster);
+    cluster.start_process(plan);
     tokio::select! {
         biased;
         () = cluster.died() => End::Died,
@@ -56,7 +57,7 @@ pub(crate) async fn run_process(
     }
 }
 
-async fn run_plan(cluster: &FakeCluster, plan: &Plan) -> End {
+pub(crate) async fn run_plan(cluster: &FakeCluster, plan: &Plan) -> End {
     run_process(cluster, plan, &Interrupt::default(), &|_| ()).await
 }
 

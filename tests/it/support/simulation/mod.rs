@@ -1,22 +1,32 @@
 //! An in-memory cluster for tests of the executor.
 //!
-//! It simulates only this behaviour of controllers: one read after the replicas were changed, the pods match them.
-//! Everything else is tested on real clusters.
+//! The [`World`] advances by one tick with every request. This module adds the journal, and faults of the process.
+
+mod acts;
+mod effects;
+mod postgres;
+mod snapshot;
+mod world;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::HashSet;
+use std::mem::{Discriminant, discriminant};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_stateful::cluster::ClusterError;
 use kubectl_stateful::execute::{ExecutionTarget, SendError};
 use kubectl_stateful::journal::{Journal, JournalError};
-use kubectl_stateful::model::{
-    Condition, Gap, Meta, OwnerReference, Pod, PodTemplate, REVISION_LABEL, Resource, Selector, Snapshot, Workload,
-    WorkloadStatus,
-};
-use kubectl_stateful::plan::{Effect, JournalEntry, JournalEvent, RequiredReads};
+use kubectl_stateful::model::{Gap, Resource, Snapshot};
+use kubectl_stateful::plan::{Effect, JournalEntry, JournalEvent, Plan, RequiredReads, Stage};
 use tokio::sync::Notify;
+
+pub(crate) use acts::Act;
+use effects::{Process, Sent};
+pub(crate) use world::{Routing, World};
+
+/// After this many requests without any change, a wait can only time out: the clock skips ahead.
+const MAX_IDLE_REQUESTS: u32 = 3;
 
 /// A fault in one operation, which is a change or a write to the journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,13 +49,14 @@ impl Fault {
 }
 
 /// An in-memory cluster with the journal of one run.
+#[derive(Default)]
 pub(crate) struct FakeCluster {
-    replicas: Cell<u32>,
-    /// The UIDs of the existing pods by ordinal.
-    pods: RefCell<BTreeMap<u32, u32>>,
-    last_uid: Cell<u32>,
-    annotations: RefCell<BTreeMap<String, String>>,
-    /// The number of applied changes to replicas and annotations.
+    pub(crate) world: RefCell<World>,
+    process: RefCell<Option<Process>>,
+    idle_requests: Cell<u32>,
+    pub(crate) applied_effects: RefCell<HashSet<Discriminant<Effect>>>,
+    pub(crate) applied_stages: RefCell<HashSet<Discriminant<Stage>>>,
+    /// The number of applied effects.
     pub(crate) changes: Cell<u32>,
     /// The entries in the journal.
     pub(crate) entries: RefCell<Vec<JournalEntry>>,
@@ -64,21 +75,12 @@ pub(crate) struct FakeCluster {
 impl FakeCluster {
     /// Creates a cluster with a StatefulSet and this many ready pods.
     pub(crate) fn new(replicas: u32) -> Self {
-        Self {
-            replicas: Cell::new(replicas),
-            pods: RefCell::new((0..replicas).map(|ordinal| (ordinal, ordinal)).collect()),
-            last_uid: Cell::new(replicas),
-            annotations: RefCell::default(),
-            changes: Cell::default(),
-            entries: RefCell::default(),
-            operations: Cell::default(),
-            fault: Cell::default(),
-            hides_pods: Cell::default(),
-            is_taken_over: Cell::default(),
-            read_latency: Cell::default(),
-            dead: Cell::default(),
-            death: Notify::new(),
-        }
+        Self { world: World::generic(replicas).into(), ..Self::default() }
+    }
+
+    pub(crate) fn start_process(&self, plan: &Plan) {
+        self.process.replace(Some(Process { plan: plan.clone(), final_copy_done: false }));
+        self.idle_requests.set(0);
     }
 
     /// Injects a fault into one operation, counted from 0.
@@ -94,16 +96,16 @@ impl FakeCluster {
 
     /// Changes the replicas as another user.
     pub(crate) fn scale_as_another_user(&self, replicas: u32) {
-        self.replicas.set(replicas);
+        self.world.borrow_mut().replicas = replicas;
     }
 
     pub(crate) fn replicas(&self) -> u32 {
-        self.replicas.get()
+        self.world.borrow().replicas
     }
 
     /// Lists the annotations of the StatefulSet.
     pub(crate) fn annotation_keys(&self) -> Vec<String> {
-        self.annotations.borrow().keys().cloned().collect()
+        self.world.borrow().annotations.keys().cloned().collect()
     }
 
     pub(crate) fn operations(&self) -> usize {
@@ -144,112 +146,76 @@ impl FakeCluster {
         std::future::pending::<()>().await;
     }
 
-    /// Applies the changes of controllers and kubelets since the last read.
-    fn reconcile(&self) {
-        let replicas = self.replicas.get();
-        let mut pods = self.pods.borrow_mut();
-        pods.retain(|ordinal, _| *ordinal < replicas);
-        for ordinal in 0..replicas {
-            pods.entry(ordinal).or_insert_with(|| {
-                self.last_uid.set(self.last_uid.get() + 1);
-                self.last_uid.get()
-            });
+    async fn tick(&self) {
+        let has_changed = self.world.borrow_mut().tick();
+        self.idle_requests.set(if has_changed || self.hides_pods.get() { 0 } else { self.idle_requests.get() + 1 });
+        assert!(self.idle_requests.get() < 100, "the run does not end");
+        if self.idle_requests.get() > MAX_IDLE_REQUESTS {
+            tokio::time::advance(Duration::from_secs(24 * 60 * 60)).await;
         }
     }
 
     /// Returns the current objects.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        let pods = self.pods.borrow();
-        let snapshot = Snapshot {
-            taken_at: Timestamp::UNIX_EPOCH,
-            workloads: vec![set(self.replicas.get(), self.annotations.borrow().clone())],
-            pods: pods.iter().map(|(ordinal, uid)| pod(*ordinal, *uid)).collect(),
-            ..Snapshot::default()
-        };
-        drop(pods);
-        snapshot
+        self.world.borrow().snapshot(RequiredReads { everything: true, ..RequiredReads::default() })
     }
-}
 
-fn meta(name: &str, uid: String) -> Meta {
-    Meta {
-        namespace: "shop".into(),
-        name: name.to_owned(),
-        uid: uid.into(),
-        labels: BTreeMap::from([("app".to_owned(), "web".to_owned())]),
-        ..Meta::default()
+    /// Changes the world in one operation.
+    async fn change(&self, apply: impl FnOnce(&mut World, &mut Process) -> Sent) -> Sent {
+        let mut sent = Ok(());
+        let apply = || sent = apply(&mut self.world.borrow_mut(), self.process.borrow_mut().as_mut().unwrap());
+        match self.operate(apply).await {
+            Ok(()) => sent,
+            Err(Fault::Refused) => Err(SendError::Refused("forbidden".to_owned())),
+            Err(fault) => Err(SendError::OutcomeUnknown(format!("{fault:?}"))),
+        }
     }
-}
-
-fn set(replicas: u32, annotations: BTreeMap<String, String>) -> Workload {
-    let labels = BTreeMap::from([("app".to_owned(), "web".to_owned())]);
-    Workload {
-        meta: Meta { annotations, ..meta("web", "set".to_owned()) },
-        replicas,
-        selector: Selector { labels: labels.clone(), expressions: Vec::new() },
-        template: PodTemplate { labels, ..PodTemplate::default() },
-        status: WorkloadStatus {
-            observed_generation: Some(1),
-            replicas,
-            ready: replicas,
-            current: replicas,
-            updated: replicas,
-            current_revision: "one".to_owned(),
-            update_revision: "one".to_owned(),
-        },
-        generation: 1,
-        ..Workload::default()
-    }
-}
-
-fn pod(ordinal: u32, uid: u32) -> Pod {
-    let mut meta = meta(&format!("web-{ordinal}"), format!("pod-{uid}"));
-    meta.labels.insert(REVISION_LABEL.to_owned(), "one".to_owned());
-    meta.owners = vec![OwnerReference {
-        api_version: "apps/v1".to_owned(),
-        kind: "StatefulSet".to_owned(),
-        name: "web".to_owned(),
-        uid: "set".to_owned().into(),
-        controller: true,
-    }];
-    let ready = Condition { kind: "Ready".to_owned(), status: "True".to_owned(), ..Condition::default() };
-    Pod { meta, phase: "Running".to_owned(), conditions: vec![ready], ..Pod::default() }
 }
 
 impl ExecutionTarget for FakeCluster {
-    async fn observe(&self, _reads: RequiredReads) -> Result<Snapshot, ClusterError> {
+    async fn observe(&self, reads: RequiredReads) -> Result<Snapshot, ClusterError> {
         tokio::time::sleep(self.read_latency.get()).await;
-        let mut snapshot = self.snapshot();
+        let mut snapshot = self.world.borrow().snapshot(reads);
         if self.hides_pods.get() {
             snapshot.pods.clear();
             snapshot.record_gap(Gap { resource: Resource::Pods, why: "no response".to_owned(), attempted: true });
         }
-        self.reconcile();
+        self.tick().await;
         Ok(snapshot)
     }
 
-    async fn send(&self, effect: &Effect) -> Result<(), SendError> {
-        let apply = || {
-            if let Effect::SetReplicas { to, .. } = effect {
-                self.replicas.set(*to);
-            } else if let Effect::Annotate { key, value } = effect {
-                self.annotations.borrow_mut().insert(key.clone(), value.clone());
-            } else {
-                panic!("the fake cluster does not support {effect}");
-            }
+    async fn send(&self, effect: &Effect) -> Sent {
+        let apply = |world: &mut World, process: &mut Process| {
+            world.apply(effect, process)?;
             self.changes.set(self.changes.get() + 1);
-        };
-        if let Effect::SetReplicas { from, .. } = effect
-            && self.replicas.get() != *from
-        {
-            return Err(SendError::Refused(format!("replicas is {}, not {from}", self.replicas.get())));
-        }
-        self.operate(apply).await.map_err(|fault| match fault {
-            Fault::Refused => SendError::Refused("forbidden".to_owned()),
-            Fault::DiesBefore | Fault::DiesAfter | Fault::ResponseLost | Fault::Busy => {
-                SendError::OutcomeUnknown(format!("{fault:?}"))
+            self.applied_effects.borrow_mut().insert(discriminant(effect));
+            if let Effect::Relocate { stage, .. } = effect {
+                self.applied_stages.borrow_mut().insert(discriminant(stage));
             }
-        })
+            self.idle_requests.set(0);
+            Ok(())
+        };
+        let sent = self.change(apply).await;
+        self.tick().await;
+        sent
+    }
+
+    async fn send_all(&self, effects: &[&Effect]) -> Result<(), (usize, SendError)> {
+        if let Some(Effect::Coordinate { waiter, trigger, .. }) = effects.last() {
+            let (world, process) = (self.world.borrow(), self.process.borrow());
+            for pod in [&waiter.pod, &trigger.pod] {
+                let is_same = world.ensure_same_member(&process.as_ref().unwrap().plan, pod);
+                is_same.and(world.connect(world::number(&pod.name))).map_err(|error| (effects.len() - 1, error))?;
+            }
+        }
+        for (index, effect) in effects.iter().enumerate() {
+            if let Effect::Coordinate { trigger, .. } = effect {
+                // An operation of its own: the waiter can die with the process. Only the waiter's result counts.
+                let _ = self.change(|world, _| world.run_script(world::number(&trigger.pod.name), &trigger.argv)).await;
+            }
+            self.send(effect).await.map_err(|error| (index, error))?;
+        }
+        Ok(())
     }
 
     fn unresponsive_server(&self) -> Option<String> {
@@ -264,6 +230,7 @@ impl Journal for FakeJournal<'_> {
     async fn append(&mut self, events: Vec<JournalEvent>) -> Result<(), JournalError> {
         let entry = |event| JournalEntry { at: Timestamp::UNIX_EPOCH, author: "test".to_owned(), event };
         let apply = || self.0.entries.borrow_mut().extend(events.into_iter().map(entry));
+        self.0.idle_requests.set(0);
         match self.0.operate(apply).await {
             // After a lost response, reading again finds the entry: for the executor it is written.
             Ok(()) | Err(Fault::ResponseLost) => Ok(()),

@@ -1,0 +1,279 @@
+//! Effects, with the same conditions as in `execute/live.rs` and `cluster`.
+
+use kubectl_stateful::execute::SendError;
+use kubectl_stateful::model::{OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, fence_taint};
+use kubectl_stateful::plan::{Effect, HelperPod, Pin, Plan, Relocation, RequiredReads, Stage};
+use kubectl_stateful::planner::current_pod;
+
+use super::world::{COPY_CLAIM, Claim, Node, Volume, World, number};
+
+pub(super) type Sent = Result<(), SendError>;
+
+pub(super) fn refuse(why: &str) -> Sent {
+    Err(SendError::Refused(why.to_owned()))
+}
+
+pub(super) fn retry(why: &str) -> Sent {
+    Err(SendError::RetryLater(why.to_owned()))
+}
+
+fn require(condition: bool, otherwise: &str) -> Sent {
+    if condition { Ok(()) } else { refuse(otherwise) }
+}
+
+fn uid(pin: &Pin) -> u32 {
+    number(pin.uid.as_str())
+}
+
+fn change_entry(entry: &mut Option<String>, from: Option<&String>, to: Option<&String>) -> Sent {
+    require([from, to].contains(&entry.as_ref()), "another user or controller changed it")?;
+    *entry = to.cloned();
+    Ok(())
+}
+
+/// The memory of a process, which is lost in a crash.
+pub(super) struct Process {
+    pub(super) plan: Plan,
+    pub(super) final_copy_done: bool,
+}
+
+impl World {
+    pub(super) fn apply(&mut self, effect: &Effect, process: &mut Process) -> Sent {
+        let plan = &process.plan;
+        match effect {
+            Effect::SetReplicas { from, to } => {
+                require(self.replicas == *from, "another user or controller changed the replicas")?;
+                self.replicas = *to;
+            }
+            Effect::Annotate { key, value } => drop(self.annotations.insert(key.clone(), value.clone())),
+            Effect::Command { pod, argv, .. } | Effect::Poll { pod, argv, .. } => self.run(plan, pod, argv)?,
+            Effect::Pipe { from, into, .. } => {
+                self.run(plan, &from.pod, &from.argv)?;
+                self.run(plan, &into.pod, &into.argv)?;
+            }
+            Effect::PipeToNewPod { from, member, argv, .. } => {
+                self.run(plan, &from.pod, &from.argv)?;
+                self.run_script(number(member.as_str()), argv)?;
+            }
+            // `send_all` has run the trigger.
+            Effect::Coordinate { waiter, .. } => self.run(plan, &waiter.pod, &waiter.argv)?,
+            Effect::SetServiceSelector { from, to, .. } => {
+                change_entry(&mut self.service_target, Some(from), Some(to))?;
+            }
+            Effect::ReplaceEndpoint { from, to, .. } => {
+                require(self.service_target.as_ref() == Some(&from.address), "the address is no longer listed")?;
+                self.service_target = Some(to.address.clone());
+            }
+            Effect::Label { pod: pin, from, to, .. } => {
+                self.ensure_same_member(plan, pin)?;
+                let pod = self.pod(number(&pin.name));
+                let from = if pod.uid == uid(pin) { from.clone() } else { pod.role_label.clone() };
+                change_entry(&mut pod.role_label, from.as_ref(), to.as_ref())?;
+            }
+            Effect::DeleteClaim { claim } => {
+                let Some(found) = self.claims.get_mut(&number(&claim.name)) else { return Ok(()) };
+                require(found.uid == uid(claim), "the PVC was recreated")?;
+                found.is_terminating = true;
+            }
+            Effect::DeleteVolume { volume, .. } => {
+                let Some(found) = self.volumes.get(&uid(volume)) else { return Ok(()) };
+                require(self.is_released(found), "the PV is no longer Released")?;
+                self.volume(uid(volume))?.has_retain_policy = false;
+            }
+            Effect::DeletePod { pod, .. } | Effect::Evict { pod } => {
+                let Some(found) = self.pods.get_mut(&number(&pod.name)) else { return Ok(()) };
+                require(found.uid == uid(pod), "the pod was recreated")?;
+                found.is_terminating = true;
+            }
+            Effect::Cordon { node, cordoned } => {
+                require(!(*cordoned && self.node(node).is_cordoned), "the node is already cordoned")?;
+                self.node(node).is_cordoned = *cordoned;
+            }
+            Effect::Fence { node, member, fenced } => {
+                self.taint(node, &fence_taint(&plan.workload.uid, member), *fenced);
+            }
+            Effect::OutOfService { node, tainted, member } => {
+                let Node { is_down, taints, .. } = self.node(node);
+                require(!tainted || *is_down && !taints.contains(OUT_OF_SERVICE_TAINT), "it is Ready or tainted")?;
+                self.taint(node, OUT_OF_SERVICE_TAINT, *tainted);
+                self.out_of_service_for = member.to_string();
+            }
+            Effect::RunHelperPod(helper) => self.run_helper_pod(plan, helper)?,
+            Effect::DeleteHelperPod { .. } => (self.helper, self.mounted_claim) = (None, None),
+            Effect::Relocate { stage, relocation } => self.relocate(*stage, relocation, process)?,
+            Effect::Wait { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn node(&mut self, pin: &Pin) -> &mut Node {
+        &mut self.nodes[number(&pin.name) as usize]
+    }
+
+    fn taint(&mut self, node: &Pin, key: &str, add: bool) {
+        self.node(node).taints.remove(key);
+        self.node(node).taints.extend(add.then(|| key.to_owned()));
+    }
+
+    fn volume(&mut self, id: u32) -> Result<&mut Volume, SendError> {
+        self.volumes.get_mut(&id).ok_or_else(|| SendError::Refused("the PV was deleted".to_owned()))
+    }
+
+    fn has_claim(&self, pin: &Pin) -> bool {
+        self.claims.values().any(|claim| claim.uid == uid(pin))
+    }
+
+    pub(super) fn ensure_same_member(&self, plan: &Plan, pin: &Pin) -> Sent {
+        match self.pods.get(&number(&pin.name)) {
+            Some(pod) if pod.uid == uid(pin) => Ok(()),
+            _ if number(&pin.name) >= self.replicas => refuse("it is no longer a member"),
+            None => retry("the pod is not recreated yet"),
+            Some(_) => {
+                let snapshot = self.snapshot(RequiredReads { pods: true, claims: true, ..RequiredReads::default() });
+                require(current_pod(plan, &snapshot, pin).value().unwrap().is_some(), "the pod has other volumes")
+            }
+        }
+    }
+
+    fn run(&mut self, plan: &Plan, pod: &Pin, argv: &[String]) -> Sent {
+        self.ensure_same_member(plan, pod)?;
+        self.run_script(number(&pod.name), argv)
+    }
+
+    /// Runs `rejoin.sh`, which overwrites the data even if a server uses it.
+    fn run_helper_pod(&mut self, plan: &Plan, helper: &HelperPod) -> Sent {
+        let (member, in_phase) =
+            (number(helper.member.as_str()), |phase| Some((helper.name.clone(), plan.id.0.clone(), phase)));
+        if self.helper.is_none() || self.node(&helper.node).is_down {
+            require(self.has_claim(&helper.claims[0]), "the PVC was recreated")?;
+            (self.helper, self.mounted_claim) = (in_phase("Running"), Some(member));
+            return retry("the helper pod is starting");
+        }
+        if self.helper == in_phase("Running") {
+            self.run(plan, &helper.input.pod, &helper.input.argv)?;
+            if self.server(member).is_some() {
+                self.writer.violation = Some("the data of a running server was overwritten");
+            }
+            self.clone_from_primary(member, number(&helper.argv[5]));
+            self.helper = in_phase("Succeeded");
+        }
+        Ok(())
+    }
+
+    fn relocate(&mut self, stage: Stage, relocation: &Relocation, process: &mut Process) -> Sent {
+        let (member, source) = (number(relocation.member.as_str()), &relocation.source.node);
+        let (old, new) = (uid(&relocation.claims[0].volume), self.new_volume.unwrap_or_default());
+        let has_old_claim = self.has_claim(&relocation.claims[0].claim);
+        let (node, target) = (self.pods.get(&member).and_then(|pod| pod.node), number(&relocation.target.node.name));
+        match stage {
+            Stage::Protect => self.volume(old)?.has_retain_policy = true,
+            Stage::Unprotect if self.uses(member, old) => self.volume(old)?.has_retain_policy = false,
+            Stage::Unprotect => self.retain(old, member)?,
+            Stage::Prepare => {
+                require(has_old_claim, "the PVC was recreated").and_then(|()| self.prepare(member, target))?;
+            }
+            Stage::Copy | Stage::Finish => {
+                if stage == Stage::Copy {
+                    self.relocate(Stage::Prepare, relocation, process)?;
+                }
+                require(self.mounted_claim.is_some(), "the copy pods do not exist")?;
+                let data = self.volume(old)?.data.clone();
+                self.volume(new)?.data = data;
+                process.final_copy_done = stage == Stage::Finish;
+            }
+            Stage::BlockNode | Stage::UnblockNode => {
+                self.taint(source, &format!("{RELOCATION_TAINT}one"), stage == Stage::BlockNode);
+            }
+            Stage::AllowReturn => {
+                self.relocate(Stage::UnblockNode, relocation, process)?;
+                let is_scheduled = node.is_some() && !self.pod(member).is_terminating;
+                self.node(source).is_cordoned = is_scheduled;
+                return if is_scheduled { Ok(()) } else { retry("the member is not scheduled yet") };
+            }
+            Stage::Reserve | Stage::Swap if has_old_claim && !process.final_copy_done => {
+                refuse("the copy may be stale: run `undo`")?;
+            }
+            Stage::Reserve | Stage::Discard if self.mounted_claim.take().is_some() => retry("pods are terminating")?,
+            Stage::Reserve => {
+                self.delete_claim(COPY_CLAIM)?;
+                self.volume(new)?.claim = (member, None);
+            }
+            Stage::Swap if node == Some(target) => {}
+            Stage::Swap | Stage::SwapBack if node.is_some() => refuse("the member is scheduled")?,
+            Stage::Swap => {
+                self.rebind(member, new, |_| has_old_claim)?;
+                self.pods.remove(&member);
+            }
+            Stage::SwapBack if has_old_claim && self.uses(member, old) => {}
+            Stage::SwapBack => self.rebind(member, old, |claim| claim.volume == Some(new))?,
+            Stage::Discard => self.discard(member, old, new)?,
+            Stage::Finalize => {
+                self.volume(old)?.retained_for = Some(member);
+                if self.volumes.contains_key(&new) {
+                    require(self.uses(member, new), "the PVC is no longer bound to its new volume")?;
+                    (self.volume(new)?.has_retain_policy, self.new_volume) = (false, None);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn uses(&self, key: u32, volume: u32) -> bool {
+        let both = self.claims.get(&key).zip(self.volumes.get(&volume));
+        both.is_some_and(|(claim, volume)| !claim.is_terminating && volume.claim.1 == Some(claim.uid))
+    }
+
+    fn retain(&mut self, id: u32, member: u32) -> Sent {
+        self.new_volume.take_if(|new| *new == id);
+        self.volume(id).map(|volume| (volume.has_retain_policy, volume.retained_for) = (true, Some(member)))
+    }
+
+    fn delete_claim(&mut self, key: u32) -> Sent {
+        let Some(claim) = self.claims.get_mut(&key) else { return Ok(()) };
+        claim.is_terminating = true;
+        retry("the PVC is terminating")
+    }
+
+    fn prepare(&mut self, member: u32, target: u32) -> Sent {
+        if self.mounted_claim.replace(member).is_none() {
+            self.create_claim(COPY_CLAIM, None);
+            self.provision(COPY_CLAIM, target);
+            return retry("the copy pods are starting");
+        }
+        self.new_volume = self.claims[&COPY_CLAIM].volume;
+        self.volume(self.new_volume.unwrap_or_default()).map(|volume| volume.has_retain_policy = true)
+    }
+
+    fn rebind(&mut self, key: u32, volume: u32, may_delete: impl Fn(&Claim) -> bool) -> Sent {
+        match self.claims.get(&key).cloned() {
+            _ if self.uses(key, volume) => return Ok(()),
+            None => {
+                self.volume(volume)?.claim = (key, None);
+                self.create_claim(key, Some(volume));
+            }
+            Some(claim) if claim.is_terminating || claim.volume == Some(volume) => {}
+            Some(claim @ Claim { volume: None, .. }) => {
+                self.claims.insert(key, Claim { volume: Some(volume), ..claim });
+            }
+            Some(claim @ Claim { volume: Some(bound), .. }) => {
+                require(may_delete(&claim), "the PVC is not the planned one")?;
+                self.volume(bound)?.has_retain_policy = true;
+                self.volume(volume)?.claim = (key, None);
+                self.delete_claim(key)?;
+            }
+        }
+        retry("the PVC is not bound yet")
+    }
+
+    fn discard(&mut self, member: u32, old: u32, new: u32) -> Sent {
+        let Some(volume) = self.volumes.get(&new) else { return self.delete_claim(COPY_CLAIM) };
+        if volume.claim.0 == member && volume.claim.1.is_some() || !self.uses(member, old) {
+            self.retain(new, member)?;
+        } else if volume.has_retain_policy {
+            self.rebind(COPY_CLAIM, new, |_| false)?;
+            self.volume(new)?.has_retain_policy = false;
+            self.delete_claim(COPY_CLAIM)?;
+        }
+        retry("the PV is retained or terminating")
+    }
+}
