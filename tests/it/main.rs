@@ -17,6 +17,7 @@ mod lists;
 mod offline;
 mod owners;
 mod peers;
+mod recovery;
 mod screens;
 mod support;
 mod vocabulary;

@@ -1,0 +1,288 @@
+//! The planner's plans in the simulated cluster: the process dies after each of its operations, other people act, and the run is
+//! resumed or undone. The simulation checks after every request that at most one member is writable, and that no write is lost.
+#![expect(clippy::print_stdout, reason = "a sweep says how many cases it had")]
+
+use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
+use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
+use kubectl_stateful::execute::{StopReason, first_step_blocker};
+use kubectl_stateful::plan::{AppliedWhen, Effect, JournalEntry, JournalEvent, Plan, Run, RunId, Step};
+use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation, Strategy};
+
+use crate::crashes::{End, annotate_step, run_plan, stored_run};
+use crate::support::simulation::Routing::{self, Endpoint, Label, Selector};
+use crate::support::simulation::{Act, FakeCluster, Fault, World};
+
+/// The acts between a crash and the continuation. Without any, the run continues before controllers have reacted.
+const MEANWHILE: &[&[Act]] = &[
+    &[],
+    &[Act::Wait],
+    &[Act::Recover],
+    &[Act::Uncordon],
+    &[Act::Unfence],
+    &[Act::UnfenceBriefly],
+    &[Act::DeletePod(0)],
+    &[Act::DeletePod(1)],
+    &[Act::DeleteClaim(1)],
+    &[Act::DeleteClaim(2)],
+    &[Act::Promote(0)],
+    &[Act::Promote(2)],
+    &[Act::Scale(2)],
+    &[Act::Scale(4)],
+    &[Act::Apply],
+    &[Act::Scale(3), Act::Promote(2)],
+];
+
+const HEALTHY: &str = "primary with clients, replica, replica";
+const PROMOTED: &str = "replica, primary with clients, replica";
+const MOVED: &str = "primary with clients on node-3, replica, replica";
+
+#[derive(Clone, Copy, Debug)]
+enum Command {
+    ScaleDown,
+    Switchover(SwitchoverPath, Routing),
+    Failover(Routing),
+    Copy(&'static str),
+    Reattach,
+    /// `migrate --finish` after this migration.
+    Finish(&'static Self),
+    /// Only plans for MySQL have this effect.
+    PipeToNewPod,
+}
+
+/// A command, the act before it is planned, and the parts of the summary after its run.
+const SCENARIOS: &[(Command, Act, &[&str])] = &[
+    (Command::ScaleDown, Act::Wait, &["primary with clients, replica"]),
+    (Command::Switchover(Fast, Selector), Act::Wait, &[PROMOTED]),
+    (Command::Switchover(Fast, Label), Act::Wait, &[PROMOTED]),
+    (Command::Switchover(Fast, Endpoint), Act::Wait, &[PROMOTED]),
+    (Command::Switchover(Safe, Selector), Act::Wait, &[PROMOTED]),
+    (Command::Switchover(Safe, Label), Act::Wait, &[PROMOTED]),
+    (Command::Switchover(Safe, Endpoint), Act::Wait, &[PROMOTED]),
+    (Command::Failover(Selector), Act::Freeze, &[PROMOTED]),
+    (Command::Failover(Selector), Act::PowerOff, &[PROMOTED]),
+    (Command::Failover(Label), Act::Freeze, &[PROMOTED]),
+    (Command::Copy("db-0"), Act::Wait, &[MOVED, "cordon, retained PV"]),
+    (Command::Copy("db-2"), Act::Cordon(2), &["primary with clients, replica, replica on node-3, cordon, retained PV"]),
+    (Command::Reattach, Act::Wait, &[MOVED, "cordon"]),
+    (Command::Reattach, Act::PowerOff, &[MOVED, "taint"]),
+    (Command::Finish(&Command::Copy("db-0")), Act::Wait, &[MOVED, "cordon"]),
+    (Command::Finish(&Command::Reattach), Act::PowerOff, &[MOVED]),
+    (Command::PipeToNewPod, Act::Wait, &[HEALTHY]),
+];
+
+fn plan(cluster: &FakeCluster, command: Command) -> Plan {
+    let snapshot = cluster.snapshot();
+    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
+    let situation = Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, None, &criteria).unwrap();
+    let (id, now) = (RunId("one".to_owned()), snapshot.taken_at);
+    let promote = |path, failover| {
+        let request = Promote { path, failover, verify_write: true, ..Promote::default() };
+        planner::promote(&situation, &"db-1".into(), &request, id.clone(), now)
+    };
+    let migration = Migrate {
+        to: None,
+        strategy: Strategy::Auto,
+        allowed: vec!["downtime".to_owned()],
+        interactive: true,
+        max_downtime_seconds: 60,
+        evict_timeout: None,
+        image: None,
+        bytes_per_second: None,
+        verify_all: false,
+    };
+    let removal = ScaleDown { to: 2, to_zero: false, delete_pvcs: true, allowed: Vec::new(), step_timeout: None };
+    let planned = match command {
+        Command::ScaleDown => planner::scale_down(&situation, &removal, id, now),
+        Command::Switchover(path, _) => promote(path, None),
+        Command::Failover(_) => promote(SwitchoverPath::Auto, Some(AcceptedLoss::Confirm)),
+        Command::Copy(member) => planner::migrate(&situation, &member.into(), &migration, id, now),
+        Command::Reattach => planner::migrate(&situation, &"db-0".into(), &migration, id, now),
+        Command::Finish(_) => planner::finish(&situation, &"db-0".into(), id, now),
+        Command::PipeToNewPod => promote(Safe, None).map(|plan| {
+            let Effect::Pipe { from, description, .. } = plan.steps[1].effect.clone() else { panic!("{plan:?}") };
+            let (container, argv) = (from.container.clone(), from.argv.clone());
+            let effect = Effect::PipeToNewPod { from, member: "db-2".into(), container, description, argv };
+            let step = Step { effect, applied_when: AppliedWhen::Idempotent, ..annotate_step("") };
+            Plan { steps: vec![step], write_pause: None, ..plan }
+        }),
+    };
+    planned.unwrap_or_else(|refusal| panic!("{command:?}: {refusal:?}"))
+}
+
+/// Creates the world in which a command is planned.
+async fn prepare(cluster: &FakeCluster, command: Command, before: Act) -> World {
+    let routing =
+        if let Command::Switchover(_, routing) | Command::Failover(routing) = command { routing } else { Selector };
+    cluster
+        .world
+        .replace(World::postgres(routing, matches!(command, Command::Reattach | Command::Finish(Command::Reattach))));
+    cluster.world.borrow_mut().act(before);
+    if let Command::Finish(migration) = command {
+        assert_eq!(start(cluster, &plan(cluster, *migration)).await, End::Done);
+        cluster.world.borrow_mut().act(Act::Recover);
+    }
+    cluster.world.borrow().clone()
+}
+
+fn entry(event: JournalEvent) -> JournalEntry {
+    JournalEntry { at: jiff::Timestamp::UNIX_EPOCH, author: "test".to_owned(), event }
+}
+
+async fn start(cluster: &FakeCluster, plan: &Plan) -> End {
+    cluster.entries.replace(vec![entry(JournalEvent::Opened)]);
+    let end = run_plan(cluster, plan).await;
+    continue_if_pending(cluster, plan, end).await
+}
+
+/// A run that waits for a node is resumed when the node is back.
+async fn continue_if_pending(cluster: &FakeCluster, plan: &Plan, end: End) -> End {
+    let End::Stopped(StopReason::Pending { .. }) = end else { return end };
+    cluster.world.borrow_mut().act(Act::Recover);
+    run_plan(cluster, plan).await
+}
+
+/// Every run must be done, or stop with a reason.
+fn outcome(end: End, plan: &Plan) -> Result<(), String> {
+    match end {
+        End::Done => Ok(()),
+        End::Stopped(StopReason::Failed { step, why } | StopReason::Pending { step, why }) if !why.is_empty() => {
+            Err(format!("{}: {why}", plan.steps[step].effect))
+        }
+        End::Stopped(_) | End::Died => panic!("{end:?}"),
+    }
+}
+
+async fn resume(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
+    run.entries.push(entry(JournalEvent::Resumed));
+    cluster.entries.replace(run.entries.clone());
+    let end = continue_if_pending(cluster, &run.plan, run_plan(cluster, &run.plan).await).await;
+    run.entries = cluster.entries.take();
+    outcome(end, &run.plan)
+}
+
+/// Refuses or runs an undo like `commands/change/recovery.rs`. An undo that stops is abandoned.
+async fn undo(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
+    run.irreversible_reason().map_or(Ok(()), Err)?;
+    let plan = planner::undo(run, RunId("two".to_owned()), run.plan.made_at);
+    if plan.steps.is_empty() && !plan.notes.is_empty() {
+        return Err(plan.notes.join("; "));
+    }
+    first_step_blocker(&plan, cluster).await.unwrap().map_or(Ok(()), Err)?;
+    let result = outcome(start(cluster, &plan).await, &plan);
+    cluster.entries.borrow_mut().extend(result.is_err().then(|| entry(JournalEvent::Abandoned)));
+    run.apply_undo(&Run { plan, entries: cluster.entries.take() });
+    result
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Way {
+    Resume,
+    Undo,
+}
+
+/// Tries the second way only if the first one fails. Returns the results in order.
+async fn recover(cluster: &FakeCluster, mut run: Run, ways: [Way; 2]) -> Vec<(Way, Result<(), String>)> {
+    let mut results = Vec::new();
+    for way in ways {
+        match way {
+            _ if !results.is_empty() && !run.is_unfinished() => {}
+            Way::Resume => results.push((way, resume(cluster, &mut run).await)),
+            Way::Undo => results.push((way, undo(cluster, &mut run).await)),
+        }
+    }
+    results
+}
+
+/// The summary once the failure before the run has ended.
+fn final_summary(world: &mut World) -> String {
+    world.act(Act::Recover);
+    world.summary()
+}
+
+/// The summary after an undo that cannot restore everything.
+fn incomplete_undo(command: Command) -> Option<&'static str> {
+    match command {
+        // The plans announce it: a reattached member stays on its new node, and a node that is back is not tainted again.
+        Command::Reattach | Command::Finish(Command::Reattach) => Some(MOVED),
+        // A known defect: the role label was deleted with the pod, so the Service for writes selects nothing.
+        Command::Failover(Label) => Some("primary, replica, replica"),
+        Command::ScaleDown
+        | Command::Switchover(..)
+        | Command::Failover(_)
+        | Command::Copy(_)
+        | Command::Finish(_)
+        | Command::PipeToNewPod => None,
+    }
+}
+
+/// Returns the number of cases, and adds a line to `failures` for each that fails.
+async fn sweep(cluster: &FakeCluster, command: Command, before: Act, goal: &str, failures: &mut Vec<String>) -> usize {
+    let initial = prepare(cluster, command, before).await;
+    let (plan, initial_summary) = (plan(cluster, command), final_summary(&mut initial.clone()));
+    let mut cases = 0;
+    for point in 0.. {
+        cluster.world.replace(initial.clone());
+        cluster.inject_fault(cluster.operations() + point, Fault::DiesAfter);
+        let end = start(cluster, &plan).await;
+        cluster.clear_fault();
+        let (mut crashed, run) = (cluster.world.take(), stored_run(cluster, &plan));
+        if end != End::Died {
+            assert_eq!((end, final_summary(&mut crashed).as_str()), (End::Done, goal), "{command:?}");
+            println!("{command:?} after {before:?}: {point} crash points, {cases} cases");
+            break;
+        }
+        // After the point of no return, both orders are the same case.
+        let orders = [[Way::Undo, Way::Resume], [Way::Resume, Way::Undo]];
+        let orders = &orders[..if run.irreversible_reason().is_some() { 1 } else { 2 }];
+        for acts in MEANWHILE {
+            let mut changed = crashed.clone();
+            if !acts.iter().all(|act| changed.act(*act)) {
+                continue;
+            }
+            for ways in orders {
+                cluster.world.replace(changed.clone());
+                let results = recover(cluster, run.clone(), *ways).await;
+                let mut world = cluster.world.take();
+                let is_undisturbed = matches!(acts, [] | [Act::Wait]);
+                world.settle();
+                let summary = if is_undisturbed { final_summary(&mut world) } else { world.summary() };
+                let is_expected = match results.last().unwrap() {
+                    (Way::Resume, Ok(())) => summary == goal,
+                    (Way::Undo, Ok(())) => summary == initial_summary || incomplete_undo(command) == Some(&summary),
+                    (_, Err(_)) => !run.is_unfinished() && summary == goal,
+                };
+                // Once controllers have reacted, `resume` may only stop where it advises an undo.
+                let stopped =
+                    matches!((acts, &results[0]), ([Act::Wait], (Way::Resume, Err(why))) if !why.contains("`undo`"));
+                let unexpected = (is_undisturbed && !is_expected || stopped).then_some("unexpected end");
+                if let Some(problem) = world.writer.violation.or(unexpected) {
+                    let last = &run.entries.last().unwrap().event;
+                    failures.push(format!(
+                        "{problem}: {command:?} after {before:?}, crash {point} at {last:?}, {acts:?}, {results:?}: {summary}"
+                    ));
+                }
+                cases += 1;
+            }
+        }
+    }
+    cases
+}
+
+/// Counts the variants of an enum in its source, so that a new one needs a scenario.
+fn count_variants(source: &str, name: &str) -> usize {
+    let body = source.split_once(&format!("pub enum {name} {{")).unwrap().1.lines().take_while(|line| *line != "}");
+    body.filter(|line| line.strip_prefix("    ").is_some_and(|rest| rest.starts_with(char::is_uppercase))).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_plan_is_safe_after_crashes_and_changes_by_others() {
+    let (cluster, mut failures, mut cases) = (FakeCluster::default(), Vec::new(), 0);
+    for (command, before, goal) in SCENARIOS {
+        cases += Box::pin(sweep(&cluster, *command, *before, &goal.join(", "), &mut failures)).await;
+    }
+    println!("{cases} cases");
+    assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
+    let effects = count_variants(include_str!("../../src/plan/effect.rs"), "Effect");
+    let stages = count_variants(include_str!("../../src/plan/relocation.rs"), "Stage");
+    assert_eq!((cluster.applied_effects.take().len(), cluster.applied_stages.take().len()), (effects, stages));
+}
