@@ -218,7 +218,7 @@ impl World {
         Ok(())
     }
 
-    fn uses(&self, key: u32, volume: u32) -> bool {
+    pub(super) fn uses(&self, key: u32, volume: u32) -> bool {
         let both = self.claims.get(&key).zip(self.volumes.get(&volume));
         both.is_some_and(|(claim, volume)| !claim.is_terminating && volume.claim.1 == Some(claim.uid))
     }

@@ -127,7 +127,7 @@ impl World {
         self.pod(member).server = None;
     }
 
-    pub(super) fn replicate(&mut self) {
+    fn replicate(&mut self) {
         self.members(|server| server.is_standby).into_iter().for_each(|standby| self.receive_wal(standby));
     }
 
@@ -145,16 +145,21 @@ impl World {
         }
     }
 
-    /// Checks the safety properties, and writes once. Standbys receive the write with the next tick.
-    pub(super) fn write(&mut self) {
+    /// Checks the safety properties, replicates, and writes once. Standbys receive the write with the next tick.
+    pub(super) fn replicate_and_write(&mut self) {
         let writable = if self.writer.has_manual_split_brain { Vec::new() } else { self.writable() };
         let is_complete = |data: &Data| data.wal.starts_with(&self.writer.acknowledged);
-        let is_stored = self.volumes.values().filter_map(|volume| volume.data.as_ref()).any(is_complete);
+        // The volume of a terminating PVC is deleted as soon as its pod stops.
+        let kept =
+            self.volumes.iter().filter(|(id, volume)| volume.has_retain_policy || self.uses(volume.claim.0, **id));
+        let is_stored = kept.filter_map(|(_, volume)| volume.data.as_ref()).any(is_complete);
+        let has_stale_primary = writable.iter().any(|primary| !is_complete(self.data(*primary)));
+        self.replicate();
         let violation = match writable[..] {
             _ if !is_stored && !self.writer.acknowledged.is_empty() => "no volume has the newest data",
             [] => return,
             [_, _, ..] => TWO_PRIMARIES,
-            [primary] if !is_complete(self.data(primary)) => "the primary lacks an acknowledged write",
+            [_] if has_stale_primary => "the primary lacks an acknowledged write",
             [primary] => {
                 let id = self.next_id();
                 self.data_mut(primary).wal.push(id);

@@ -141,8 +141,7 @@ impl World {
         self.reconcile_volumes();
         let end = self.pods.keys().last().map_or(0, |last| last + 1).max(self.replicas);
         (0..end).for_each(|member| self.reconcile_pod(member));
-        self.replicate();
-        self.write();
+        self.replicate_and_write();
         before != objects(self)
     }
 
