@@ -189,7 +189,10 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Leftov
         member.role.value() == Some(&Role::Replica)
             && member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&true))
     });
-    made_by_set && one_primary && copies && context.desired_ordinals().all(OrdinalContext::is_ready)
+    // An undo may need it.
+    let has_run =
+        context.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == context.workload.meta.uid));
+    !has_run && made_by_set && one_primary && copies && context.desired_ordinals().all(OrdinalContext::is_ready)
 }
 
 fn describe_deletion(orphaned: &[&Leftover]) -> String {

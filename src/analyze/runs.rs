@@ -20,7 +20,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
         let stopped = |verb: &str| {
             remark(Severity::Warning, Code::UnfinishedRun, unfinished.clone())
-                .why(format!("no other change can start; changes still in effect: {changes}"))
+                .why(format!("no other change can start before `resume` or `undo`; changes still in effect: {changes}"))
                 .next(context.command(&format!("stateful {verb} {name}")))
         };
         findings.add_remark(match run.state {

@@ -1,5 +1,6 @@
 //! Reads a snapshot from a cluster: all kinds of objects at once, then queries to the databases. Unreadable resources become gaps.
 
+mod data_loss;
 mod members;
 
 use std::collections::{BTreeSet, HashSet};
@@ -8,6 +9,7 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use serde_json::Value;
 
+pub use data_loss::measure_data_loss;
 use members::probe_databases;
 pub use members::probe_members;
 

@@ -80,7 +80,7 @@ pub struct Change<'a> {
     pub args: &'a ChangeArgs,
     /// `--unverified`: whether operations are allowed that were never tested on a real cluster of the engine.
     pub unverified: bool,
-    /// The timeout of queries between steps, if it is longer than the default.
+    /// The timeout of queries between steps, if it is not the default.
     pub probe_timeout: Option<Limit>,
 }
 

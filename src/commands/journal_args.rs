@@ -99,6 +99,9 @@ pub(super) fn with_recovery_hints(
     workload: &WorkloadRef,
     location: JournalLocation,
 ) -> Failure {
+    if run.is_some_and(Run::is_before_fencing) {
+        return failure.hint(undo_hint(workload, location));
+    }
     // Neither an undo nor a run past its point of no return can be undone.
     let can_be_undone = run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
     let alternative = if can_be_undone { undo_hint } else { abandon_hint };
@@ -111,7 +114,7 @@ pub(super) fn resume_hint(workload: &WorkloadRef, location: JournalLocation) -> 
 }
 
 /// The hint for undoing a run.
-fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
+pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
     format!("revert with `kubectl stateful undo {}`", target_args(workload, location))
 }
 

@@ -13,12 +13,12 @@ use crate::cluster::{Cluster, parse_duration};
 use crate::engine::SwitchoverPath;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::StoredRuns;
-use crate::model::{NodeName, PodName, ProbeOutput, Snapshot, Workload, parse_ordinal};
-use crate::plan::{Effect, Plan, Step, WorkloadRef};
+use crate::model::{NodeName, PodName, Snapshot, Workload, parse_ordinal};
+use crate::plan::{Effect, Limit, Plan, Step, WorkloadRef};
 use crate::planner::{
     AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, rejoin_fenced, repair,
 };
-use crate::view;
+use crate::{collect, view};
 
 /// Arguments of `promote`.
 #[derive(Clone, Debug, clap::Args)]
@@ -62,9 +62,6 @@ pub struct Args {
     plan: PlanArgs,
 }
 
-/// Timeout for reading the log of a server that does not respond.
-const MEASURE_TIMEOUT: Duration = Duration::from_secs(60);
-
 /// The kinds of switchover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum PathArg {
@@ -93,8 +90,12 @@ fn parse_accepted_loss(text: &str) -> Result<AcceptedLoss, String> {
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let name = &parse_single_name(&args.names)?;
     let cluster = Cluster::connect(&context.connect).await?;
-    let change = args.plan.change(context, &cluster);
+    let mut change = args.plan.change(context, &cluster);
     let input = args.plan.engine.plan_input(name);
+    if args.failover {
+        // Every check waits this long for the failed primary, while clients cannot write.
+        change.probe_timeout = Some(Limit::seconds(input.probe_timeout.as_secs().max(1)));
+    }
     let criteria = args.plan.engine.criteria(args.max_lag.0);
     let workload = find_workload(name, context, &cluster).await?;
     let request = Promote {
@@ -273,14 +274,8 @@ impl Promotion<'_> {
     async fn plan(&self, mut snapshot: Snapshot, to: &PodName) -> Result<Plan, Failure> {
         let loss_probe = measure_data_loss(&self.input.situation(&snapshot, self.criteria)?, to, self.request);
         if let Some((pod, probe)) = loss_probe {
-            let namespace =
-                snapshot.workloads.first().map(|workload| workload.meta.namespace.clone()).unwrap_or_default();
-            let progress = self.change.context.ui.progress(&format!("measuring unreplicated data on {}", pod.name));
-            let name = PodName(pod.name);
-            let answer = self.change.cluster.exec(&namespace, &name, &probe, MEASURE_TIMEOUT).await;
-            drop(progress);
-            let id = probe.id.to_owned();
-            snapshot.probes.push(ProbeOutput { namespace, pod: name, pod_uid: pod.uid, id, answer });
+            let _progress = self.change.context.ui.progress(&format!("measuring unreplicated data on {}", pod.name));
+            collect::measure_data_loss(self.change.cluster, &mut snapshot, pod, &probe).await;
         }
         let now = (self.change.context.now)();
         let situation = self.input.situation(&snapshot, self.criteria)?;
@@ -317,6 +312,11 @@ impl Promotion<'_> {
 
 /// The refusal if no member can be promoted.
 fn no_candidate_refusal(situation: &Situation<'_>, found: &[Candidate]) -> Refusal {
-    let objections = found.iter().flat_map(|candidate| candidate.objections.clone()).collect();
+    let mut objections = Vec::new();
+    for objection in found.iter().flat_map(|candidate| &candidate.objections) {
+        if !objections.contains(objection) {
+            objections.push(objection.clone());
+        }
+    }
     Refusal { operation: format!("{}: no member can be promoted", situation.display()), objections }
 }

@@ -347,6 +347,11 @@ impl ExecutionTarget for LiveCluster<'_> {
         }
         let mut collected = collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ()).await?;
         collect::probe_members(self.cluster, &request, &mut collected.snapshot, &|_| ()).await;
+        if reads.data_loss
+            && let Some((pod, probe)) = planner::data_loss_probe(self.plan, &collected.snapshot)
+        {
+            collect::measure_data_loss(self.cluster, &mut collected.snapshot, pod, &probe).await;
+        }
         Ok(collected.snapshot)
     }
 

@@ -299,7 +299,7 @@ impl Journals<'_> {
         };
         let state = if run.status() == RunStatus::Open && self.lock_conflict(stored.location).await.is_some() {
             RunState::Running
-        } else if run.is_before_switchover() {
+        } else if run.is_before_switchover() || run.is_before_fencing() {
             RunState::NeedsUndo
         } else {
             RunState::NeedsResume

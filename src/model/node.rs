@@ -9,11 +9,14 @@ pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 /// once, and several members may be migrated from it at the same time.
 pub const RELOCATION_TAINT: &str = "kubectl-stateful.io/migrating-";
 
+/// The prefix of [`fence_taint`]. The value of the taint is the name of the member.
+pub const FENCE_TAINT: &str = "kubectl-stateful.io/fenced-";
+
 /// The key of the taint that keeps a failed primary from starting. Unlike a cordon, `kubectl uncordon` does not remove it.
 #[must_use]
 pub fn fence_taint(workload: &super::Uid, member: &super::PodName) -> String {
     let ordinal = member.as_str().rsplit('-').next().unwrap_or_default();
-    format!("kubectl-stateful.io/fenced-{workload}-{ordinal}")
+    format!("{FENCE_TAINT}{workload}-{ordinal}")
 }
 
 /// The taint of a node that was shut down. Kubernetes then force-deletes its pods and detaches their volumes.

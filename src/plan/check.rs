@@ -45,6 +45,16 @@ pub enum Check {
     },
     /// A migrated member cannot have started on its new volumes, since not all of its PVCs are bound to them.
     NewVolumesUnused(Box<Relocation>),
+    /// A primary that was stopped can start again: no other member has become the primary. Also holds once it responds.
+    NotReplaced {
+        /// The stopped primary.
+        pod: PodName,
+    },
+    /// The failed primary has no more unreplicated transactions than the plan announced.
+    DataLossAtMost {
+        /// The announced number.
+        transactions: u64,
+    },
     /// A check that waits for members. It no longer applies once the StatefulSet was scaled down.
     UnlessScaledDown {
         /// The number of replicas for which the check was planned.
@@ -269,6 +279,8 @@ impl std::fmt::Display for Check {
             Self::Evicted { pod, node, stopped: true } => write!(f, "{pod} has stopped on {node}"),
             Self::Evicted { pod, node, stopped: false } => write!(f, "{pod} is evicted from {node}"),
             Self::NewVolumesUnused(relocation) => write!(f, "{} has not used its new volumes", relocation.member),
+            Self::NotReplaced { pod } => write!(f, "no other member was promoted while {pod} was down"),
+            Self::DataLossAtMost { .. } => write!(f, "the data loss has not grown"),
             Self::Ready { ordinals: 1 } => write!(f, "the remaining pod is ready"),
             Self::Ready { ordinals } => write!(f, "{ordinals} pods are ready"),
             Self::Exist { pods } => {
@@ -340,6 +352,8 @@ pub struct RequiredReads {
     pub every_node: bool,
     /// The helper pods of the namespace.
     pub helper_pods: bool,
+    /// The unreplicated data of a failed primary, together with `everything`.
+    pub data_loss: bool,
     /// Everything that `status` reads.
     pub everything: bool,
 }
@@ -365,9 +379,11 @@ impl Check {
             Self::HelperPodSucceeded { .. } | Self::HelperPodGone { .. } => {
                 RequiredReads { helper_pods: true, ..nothing }
             }
-            Self::Engine(_) | Self::OtherPrimary { .. } | Self::Primary { .. } | Self::NoPrimaryExcept { .. } => {
-                RequiredReads { pods: true, members: true, ..nothing }
-            }
+            Self::Engine(_)
+            | Self::OtherPrimary { .. }
+            | Self::Primary { .. }
+            | Self::NoPrimaryExcept { .. }
+            | Self::NotReplaced { .. } => RequiredReads { pods: true, members: true, ..nothing },
             Self::StillEmpty(check) | Self::UnlessScaledDown { check, .. } => check.required_reads(),
             Self::WhileOnNode { check, .. } => RequiredReads { pods: true, ..check.required_reads() },
             Self::Labelled { .. } | Self::ScheduledOn { .. } | Self::RunsOn { .. } => {
@@ -377,6 +393,7 @@ impl Check {
                 RequiredReads { pods: true, nodes: true, attachments: !volumes.is_empty(), ..nothing }
             }
             Self::SafeToRemove { .. } | Self::SafeToPromote { .. } => RequiredReads { everything: true, ..nothing },
+            Self::DataLossAtMost { .. } => RequiredReads { everything: true, data_loss: true, ..nothing },
             // The decision to start a member elsewhere depends on the state of its node and its attachments.
             Self::SafeToMove { .. } | Self::NodeUnreachable { .. } => {
                 RequiredReads { everything: true, attachments: true, ..nothing }
@@ -400,6 +417,7 @@ impl RequiredReads {
             nodes: self.nodes || other.nodes,
             every_node: self.every_node || other.every_node,
             helper_pods: self.helper_pods || other.helper_pods,
+            data_loss: self.data_loss || other.data_loss,
             everything: self.everything || other.everything,
         }
     }
@@ -408,71 +426,5 @@ impl RequiredReads {
     #[must_use]
     pub fn of(checks: &[Check]) -> Self {
         checks.iter().fold(Self::default(), |sum, check| sum.and(check.required_reads()))
-    }
-}
-
-/// The result of a check.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// The condition is met.
-    Holds,
-    /// Not met yet: worth waiting for.
-    NotYet {
-        /// The unmet condition, for the progress line.
-        why: String,
-        /// The remaining amount, if it can be measured.
-        measure: Option<Measure>,
-    },
-    /// The condition could not be evaluated; polling continues.
-    Unknown {
-        /// The missing information, for the progress line.
-        why: String,
-    },
-    /// Waiting will not help.
-    Broken {
-        /// The error with which the step fails.
-        why: String,
-    },
-}
-
-/// The progress of a wait, in any unit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Measure {
-    /// The remaining amount.
-    pub remaining: u64,
-    /// The total; `None` if only the remaining amount is known.
-    pub total: Option<u64>,
-}
-
-impl Verdict {
-    /// Creates a verdict that is worth waiting for.
-    pub fn not_yet(why: impl Into<String>) -> Self {
-        Self::NotYet { why: why.into(), measure: None }
-    }
-
-    /// Creates a verdict that is worth waiting for, with the remaining amount.
-    pub fn measured(why: impl Into<String>, measure: Option<Measure>) -> Self {
-        Self::NotYet { why: why.into(), measure }
-    }
-
-    /// Creates a verdict for a condition that could not be evaluated.
-    pub fn unknown(why: impl Into<String>) -> Self {
-        Self::Unknown { why: why.into() }
-    }
-
-    /// Creates a verdict that ends the wait.
-    pub fn broken(why: impl Into<String>) -> Self {
-        Self::Broken { why: why.into() }
-    }
-
-    /// Combines two verdicts: `Broken` takes precedence, then `NotYet`, then `Unknown`.
-    #[must_use]
-    pub fn and(self, other: Self) -> Self {
-        match (self, other) {
-            (Self::Broken { why }, _) | (_, Self::Broken { why }) => Self::Broken { why },
-            (Self::NotYet { why, measure }, _) | (_, Self::NotYet { why, measure }) => Self::NotYet { why, measure },
-            (Self::Unknown { why }, _) | (_, Self::Unknown { why }) => Self::Unknown { why },
-            (Self::Holds, Self::Holds) => Self::Holds,
-        }
     }
 }

@@ -17,11 +17,12 @@ mod objection;
 mod relocation;
 mod run;
 mod step;
+mod verdict;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use check::{Check, EngineCheck, Measure, RequiredReads, Verdict};
+pub use check::{Check, EngineCheck, RequiredReads};
 pub use difference::{ChangeKind, Difference, differences};
 pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, Permission, Process};
 pub use event::{Amount, Event};
@@ -29,6 +30,7 @@ pub use objection::{Objection, ObjectionKind};
 pub use relocation::{RelocatedClaim, Relocation, RelocationNode, Stage};
 pub use run::{JournalEntry, JournalEvent, Progress, Run, RunStatus, Unreadable};
 pub use step::{Limit, Reversal, Step, Undo, When};
+pub use verdict::{Measure, Verdict};
 
 use crate::model::{Meta, Namespace, NodeName, PodName, Uid, Workload, WorkloadName};
 

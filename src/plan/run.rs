@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{FORMAT, Goal, Plan, RunId, Step, Undo};
+use super::{Effect, FORMAT, Goal, Plan, RunId, Step, Undo};
 use crate::phrase::count;
 
 /// One line of a journal.
@@ -241,6 +241,18 @@ impl Run {
     #[must_use]
     pub fn is_before_switchover(&self) -> bool {
         self.switchover_step().is_some_and(|step| self.progress(step) == Progress::Waiting)
+    }
+
+    /// Whether it is a failover that has not stopped the failed primary yet. It must not be resumed: the data loss may have grown.
+    #[must_use]
+    pub fn is_before_fencing(&self) -> bool {
+        let preparations = self.plan.steps.get(..self.plan.point_of_no_return().unwrap_or(0)).unwrap_or_default();
+        let fencing = preparations
+            .iter()
+            .rposition(|step| matches!(step.effect, Effect::Fence { .. } | Effect::DeletePod { .. }));
+        matches!(self.plan.goal, Goal::Promote { failover: true, .. })
+            && !self.has_started_point_of_no_return()
+            && fencing.is_none_or(|step| self.progress(step) != Progress::Done)
     }
 
     /// Whether the effect of its point of no return may have been sent.

@@ -20,6 +20,8 @@ const POOLERS: &[&str] =
 /// How clients reach the primary.
 #[derive(Default)]
 pub(super) struct ClientRouting {
+    /// The steps that remove role labels from a failed primary. Their undo labels its new pod.
+    pub(super) before_fencing: Vec<Step>,
     /// The steps that redirect clients.
     pub(super) steps: Vec<Step>,
     /// Notes for the plan.
@@ -194,8 +196,7 @@ fn pooler_notes(services: &[&Service]) -> impl Iterator<Item = String> {
         .map(|name| format!("service/{name} looks like a connection pooler: it may keep sessions to the old primary"))
 }
 
-/// Finds how clients reached a failed primary. Its pod may be gone: Services are matched by the name and labels that it had, and its own
-/// labels are not changed.
+/// Finds how clients reached a failed primary. Its pod may be gone: Services are matched by the name and labels that it had.
 pub(super) fn plan_failover_routing(
     situation: &Situation<'_>,
     old_primary: &PodName,
@@ -210,7 +211,7 @@ pub(super) fn plan_failover_routing(
     let mut clients = plan_routing(situation, Some(&pod), to);
     let labels_old_primary =
         |step: &Step| matches!(&step.effect, Effect::Label { pod, .. } if pod.name == old_primary.0);
-    clients.steps.retain(|step| !labels_old_primary(step));
+    (clients.before_fencing, clients.steps) = clients.steps.into_iter().partition(labels_old_primary);
     clients
 }
 

@@ -2,13 +2,14 @@
 
 use super::Situation;
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
-use super::promote::{AcceptedLoss, PlanParts, Promote, member_server};
+use super::promote::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts, request_of};
 use crate::analyze::bound_node;
 use crate::engine::{FailedPrimary, FailoverEffects, OldPrimary, Rejoin};
 use crate::model::{Claim, ContainerName, Known, PodName, Resource};
 use crate::phrase::{bytes, list};
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, HelperPod, Limit, Objection, ObjectionKind, Pin, Step, Undo, When,
+    AppliedWhen, Check, Confirmation, Effect, HelperPod, Limit, Objection, ObjectionKind, Pin, Plan, Step, Undo,
+    Verdict, When,
 };
 
 /// Timeout of one request.
@@ -216,6 +217,28 @@ pub(super) fn check_data_loss(parts: &PlanParts, request: &Promote) -> Vec<Objec
     found
 }
 
+impl PlanParts {
+    pub(super) fn lost_transactions(&self) -> Known<u64> {
+        let unknown =
+            || Known::Unknown(self.promotion.objections.first().map(|one| one.measured.clone()).unwrap_or_default());
+        self.promotion.failover.as_ref().map_or_else(unknown, |failover| failover.loss.transactions.clone())
+    }
+}
+
+/// Compares a new measurement of the data loss with the announced one.
+pub(super) fn is_loss_at_most(situation: &Situation<'_>, plan: &Plan, announced: u64) -> Verdict {
+    let Some((to, request)) = request_of(plan) else { return Verdict::broken("the plan is not a failover") };
+    match plan_parts(situation, to, &request)
+        .map_or_else(|objection| Known::Unknown(objection.measured), |parts| parts.lost_transactions())
+    {
+        Known::Value(lost) if lost <= announced => Verdict::Holds,
+        Known::Value(lost) => {
+            Verdict::broken(format!("the data loss has grown from {announced} to {lost} transactions"))
+        }
+        Known::Unknown(why) => Verdict::unknown(format!("the data loss cannot be measured ({why})")),
+    }
+}
+
 fn format_lost_transactions(failover: &FailoverEffects) -> String {
     failover.loss.transactions.value().map_or_else(|| "an unknown number of".to_owned(), ToString::to_string)
 }
@@ -340,11 +363,16 @@ pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: 
     steps
 }
 
-/// A note if the node was cordoned before this run.
-pub(super) fn already_cordoned_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
+/// A note on the pods that cannot be scheduled on the node of the failed primary.
+pub(super) fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
     let (node, pod) = (&failed.node.name, &failed.pod);
-    is_cordoned(situation, failed)
-        .then(|| format!("node/{node} was cordoned before: {pod} starts again only after `kubectl uncordon {node}`"))
+    if is_cordoned(situation, failed) {
+        return Some(format!(
+            "node/{node} was cordoned before: {pod} starts again only after `kubectl uncordon {node}`"
+        ));
+    }
+    (!has_failover_manager(situation))
+        .then(|| format!("while {pod} is fenced, no other pod can be scheduled on node/{node} either"))
 }
 
 #[cfg(test)]
@@ -352,7 +380,7 @@ mod tests {
     use super::*;
     use crate::analyze::Criteria;
     use crate::analyze::tests::build::TestCluster;
-    use crate::plan::{FORMAT, Goal, Plan, RunId, Verdict, WorkloadRef};
+    use crate::plan::{FORMAT, Goal, RunId, WorkloadRef};
     use crate::planner::judge;
 
     #[test]

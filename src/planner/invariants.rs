@@ -2,7 +2,7 @@
 //!
 //! They hold while one step follows the other. After a `resume`, a long wait or a suspend, anybody may have changed the cluster.
 
-use crate::plan::{Check, Effect, Goal, Plan};
+use crate::plan::{Check, Effect, Goal, Plan, Step};
 
 /// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
 #[must_use]
@@ -28,12 +28,21 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
             let roles = Check::NoPrimaryExcept { pods: vec![from.clone(), to.clone()], unless_managed: false };
             fencing.flat_map(|step| &step.ensures).cloned().chain([roles]).collect()
         }
-        // A copy of hours is useless if a later step would stop the run.
         Goal::Migrate { .. } => {
-            let later = plan.steps.iter().skip(index).flat_map(|step| &step.requires);
-            later.filter(|check| matches!(check, Check::Replicas { .. })).take(1).cloned().collect()
+            // A copy of hours is useless if a later step would stop the run.
+            let mut later = plan.steps.iter().skip(index).flat_map(|step| &step.requires);
+            let replicas = later.find(|check| matches!(check, Check::Replicas { .. })).cloned();
+            let is_before_swap = plan.point_of_no_return().is_some_and(|swap| index <= swap);
+            earlier.iter().filter(|_| is_before_swap).filter_map(evicted_primary_not_replaced).chain(replicas).collect()
         }
         // Their steps have all conditions in `requires`.
         Goal::Promote { from: None, .. } | Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
     }
+}
+
+/// If this step evicts a primary, the condition for letting it start again.
+pub(super) fn evicted_primary_not_replaced(step: &Step) -> Option<Check> {
+    let Effect::Evict { pod } = &step.effect else { return None };
+    let is_primary = step.requires.iter().any(|check| matches!(check, Check::NoPrimaryExcept { .. }));
+    is_primary.then(|| Check::NotReplaced { pod: pod.name.as_str().into() })
 }

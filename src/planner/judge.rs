@@ -1,10 +1,10 @@
 //! Evaluates the checks of a plan.
 
 use super::objections::{scale_down_objections, without_overridden};
-use super::{Situation, migrate, promote, scale_down};
+use super::{Situation, failover, migrate, promote, scale_down};
 use crate::analyze::Criteria;
 use crate::model::{
-    AddressList, Claim, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Resource, Snapshot,
+    AddressList, Claim, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource, Snapshot,
 };
 use crate::plan::{Check, Measure, Objection, ObjectionKind, Pin, Plan, RelocatedClaim, Relocation, RunId, Verdict};
 
@@ -13,6 +13,14 @@ use crate::plan::{Check, Measure, Objection, ObjectionKind, Pin, Plan, Relocated
 pub fn current_pod<'s>(plan: &Plan, snapshot: &'s Snapshot, planned: &Pin) -> Known<Option<&'s Pod>> {
     let situation = Situation::new(snapshot, &plan.workload.uid, None, &criteria(plan));
     situation.map_or(Known::Value(None), |situation| situation.member(plan, planned))
+}
+
+/// Returns the probe that measures the data loss of a failover again, and the pod to run it in.
+#[must_use]
+pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(Pin, Probe)> {
+    let situation = Situation::new(snapshot, &plan.workload.uid, plan.container.as_deref(), &criteria(plan))?;
+    let (to, request) = promote::request_of(plan)?;
+    promote::measure_data_loss(&situation, to, &request)
 }
 
 fn criteria(plan: &Plan) -> Criteria {
@@ -38,6 +46,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Primary { pod } => is_primary(situation, pod),
         Check::NoPrimaryExcept { unless_managed: true, .. } if !situation.has_manual_roles() => Verdict::Holds,
         Check::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
+        Check::NotReplaced { pod } => is_not_replaced(situation, pod),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
         Check::PodGone { pod } => is_pod_deleted(situation, pod),
@@ -55,11 +64,9 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
             Some(found) if found == value => Verdict::Holds,
             Some(_) | None => Verdict::not_yet(format!("the StatefulSet does not have annotation {key} yet")),
         },
-        Check::SafeToPromote { pod } => is_safe_to_promote(situation, pod, plan),
-        Check::SafeToMove { pod, to } => {
-            let objections = migrate::recheck(situation, pod, to.as_ref(), plan);
-            objections.iter().fold(Verdict::Holds, |sum, objection| sum.and(to_verdict(objection)))
-        }
+        Check::DataLossAtMost { transactions } => failover::is_loss_at_most(situation, plan, *transactions),
+        Check::SafeToPromote { pod } => judge_objections(&promote::recheck(situation, pod, plan)),
+        Check::SafeToMove { pod, to } => judge_objections(&migrate::recheck(situation, pod, to.as_ref(), plan)),
         Check::Reattached { pod, from, to, volumes } => {
             migrate::is_reattached(situation, pod, from, to.as_ref(), volumes)
         }
@@ -244,12 +251,6 @@ fn has_label(pod: Known<Option<&Pod>>, pin: &Pin, key: &str, value: Option<&str>
     }
 }
 
-/// Runs the safety checks of a promotion again.
-fn is_safe_to_promote(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> Verdict {
-    let objections = promote::recheck(situation, pod, plan);
-    objections.iter().fold(Verdict::Holds, |verdict, objection| verdict.and(to_verdict(objection)))
-}
-
 /// Evaluates a condition of a node; `problem` returns what is wrong.
 fn judge_node(situation: &Situation<'_>, pin: &Pin, problem: impl Fn(&Node) -> Option<&'static str>) -> Verdict {
     let name = &pin.name;
@@ -372,6 +373,15 @@ fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
     other.map_or(Verdict::Holds, |member| Verdict::broken(format!("{} is the primary now", member.pod)))
 }
 
+fn is_not_replaced(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+    if situation.topology.member(pod).is_some_and(|member| member.role.value().is_some()) {
+        return Verdict::Holds;
+    }
+    let verdict = has_no_primary_except(situation, std::slice::from_ref(pod));
+    let Verdict::Broken { why } = verdict else { return verdict };
+    Verdict::broken(format!("{why}: {pod} would start as a second primary"))
+}
+
 fn is_volume_deleted(snapshot: &Snapshot, pin: &Pin) -> Verdict {
     judge_deleted(snapshot.volume(&pin.uid), |volume| match volume.phase.as_str() {
         "Failed" => Verdict::broken(format!("pv/{} cannot be deleted: {}", pin.name, volume.message)),
@@ -416,7 +426,11 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, allowed: &[String
     let replicas = set.replicas.saturating_sub(1);
     let mut objections = scale_down_objections(situation, replicas, allowed);
     objections.extend(without_overridden(scale_down::removal(situation, pod, replicas).objections, allowed));
-    objections.iter().fold(Verdict::Holds, |verdict, objection| verdict.and(to_verdict(objection)))
+    judge_objections(&objections)
+}
+
+fn judge_objections(objections: &[Objection]) -> Verdict {
+    objections.iter().map(to_verdict).fold(Verdict::Holds, Verdict::and)
 }
 
 fn to_verdict(objection: &Objection) -> Verdict {

@@ -28,7 +28,7 @@ mod undo;
 mod verified;
 
 pub use invariants::invariants;
-pub use judge::{current_pod, judge};
+pub use judge::{current_pod, data_loss_probe, judge};
 pub use migrate::{Migrate, Strategy, finish, migrate};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, rejoin_fenced, repair};
 pub use scale_down::{ScaleDown, scale_down};

@@ -16,7 +16,7 @@ use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
 use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState};
 use crate::phrase::list;
-use crate::plan::{Check, Goal, Limit, Objection, ObjectionKind, Pin, Plan, RunId, WritePause};
+use crate::plan::{Check, Effect, Goal, Limit, Objection, ObjectionKind, Pin, Plan, RunId, WritePause};
 
 /// A request for a promotion.
 #[derive(Clone, Debug, Default)]
@@ -129,7 +129,13 @@ pub fn promote(
     if !objections.is_empty() {
         return Err(refuse(objections));
     }
-    Ok(assemble_plan(situation, to, request, parts, id, now))
+    let announced = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
+    let mut plan = assemble_plan(situation, to, request, parts, id, now);
+    // Until it is stopped, the failed primary may accept writes for a moment.
+    if let Some(stop) = plan.steps.iter_mut().find(|step| matches!(step.effect, Effect::DeletePod { .. })) {
+        stop.requires.extend(announced.map(|transactions| Check::DataLossAtMost { transactions }));
+    }
+    Ok(plan)
 }
 
 /// Returns the probe that measures the unreplicated data of a failed primary, and the pod to run it in.
@@ -170,6 +176,7 @@ fn assemble_plan(
     let mut steps = promotion.before;
     let first = steps.len();
     if let Some(failed_primary) = failed_primary.filter(|_| promotion.rejoins_when.is_none()) {
+        steps.extend(clients.before_fencing.drain(..).filter(|_| !promotion.moves_clients));
         steps.extend(failover::fence(situation, failed_primary));
     }
     steps.extend(promotion.fence);
@@ -182,7 +189,7 @@ fn assemble_plan(
     steps.extend(promotion.promote);
     if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
         step.requires.extend(failover::promotion_preconditions(situation, failed_primary, to));
-        notes.extend(failover::already_cordoned_note(situation, failed_primary));
+        notes.extend(failover::node_note(situation, failed_primary));
     }
     if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
         steps.extend(failover::delete_after_failover(situation, failed_primary, rejoined_when));
@@ -225,13 +232,16 @@ fn assemble_plan(
     }
 }
 
+/// The candidate and the request of a planned promotion.
+pub(super) fn request_of(plan: &Plan) -> Option<(&PodName, Promote)> {
+    let Goal::Promote { from, to, failover } = &plan.goal else { return None };
+    let failover = failover.then_some(AcceptedLoss::Any);
+    Some((to, Promote { expected: from.clone(), failover, allowed: plan.overrides.clone(), ..Promote::default() }))
+}
+
 /// Runs all checks again, immediately before the promotion starts.
 pub(super) fn recheck(situation: &Situation<'_>, to: &PodName, plan: &Plan) -> Vec<Objection> {
-    let (expected, failover) = match &plan.goal {
-        Goal::Promote { from, failover, .. } => (from.clone(), failover.then_some(AcceptedLoss::Any)),
-        Goal::ScaleDown { .. } | Goal::Migrate { .. } | Goal::Finish { .. } | Goal::Undo { .. } => (None, None),
-    };
-    let request = Promote { expected, failover, allowed: plan.overrides.clone(), ..Promote::default() };
+    let request = request_of(plan).map(|(_, request)| request).unwrap_or_default();
     match candidates(situation, &request) {
         Err(refusal) => refusal.objections,
         Ok(ranked) => match ranked.into_iter().find(|candidate| candidate.row.pod == *to) {
@@ -242,7 +252,7 @@ pub(super) fn recheck(situation: &Situation<'_>, to: &PodName, plan: &Plan) -> V
 }
 
 /// Gets the steps of the engine, and those that redirect clients.
-fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Result<PlanParts, Objection> {
+pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Result<PlanParts, Objection> {
     let mut engine_request = promotion_request(situation, to, request)?;
     let clients = match &engine_request.old_primary {
         OldPrimary::Healthy(server) => {

@@ -81,7 +81,8 @@ impl<'a> Situation<'a> {
 
     /// Whether there is one primary that only a person replaces: no shards, peers or failover manager.
     pub(super) fn has_manual_roles(&self) -> bool {
-        !self.is_sharded()
+        self.engine.supports_failover()
+            && !self.is_sharded()
             && !self.topology.is_peer_cluster()
             && !self.with_answers(|answers| self.engine.has_failover_manager(answers))
     }

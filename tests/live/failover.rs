@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::postgres::{Session, processes_of, start};
 use crate::promote::{Writer, service_target, wait_for_primary};
-use crate::support::{Namespace, Node, eventually, print_screen, proves, row, run};
+use crate::support::{Namespace, Node, Running, eventually, print_screen, proves, row, run};
 
 /// Stops processes of a pod with SIGSTOP: their connections stay open, but they do not respond. `is_one` gets the name and the
 /// command line of each.
@@ -49,9 +49,26 @@ fn send_incomplete_record(namespace: &Namespace) -> Session {
     session
 }
 
+/// The primary responds for a moment and commits a seventh transaction, while the client is suspended.
+fn a_grown_data_loss_stops_the_failover(namespace: &Namespace) {
+    let hang = || freeze(namespace, "db-0", |name, _| name == "postgres");
+    let frozen = hang();
+    let failover = ["promote", "db", "--failover", "--to", "1", "--yes", "--accept-loss", "1MiB"];
+    let running = Running::begin_until(namespace, &failover, "1/10 create replication slots");
+    running.signal("-STOP");
+    thaw(&frozen);
+    namespace.sql("db-0", "INSERT INTO written VALUES (107)");
+    hang();
+    running.signal("-CONT");
+    let output = running.end().combined();
+    assert!(output.contains("has grown from 6 to 7 transactions; all steps were undone"), "{output}");
+    proves("a failover does not lose more than it announced");
+}
+
 /// Proves that a failover with `--yes` is refused with these words. A busy machine may cause other refusals at first.
 #[track_caller]
 fn refused(namespace: &Namespace, arguments: &[&str], expected: &[&str]) {
+    let runs = namespace.journaled_plans().len();
     eventually(&expected.join(", "), || {
         let result = namespace.stateful(&[&["promote", "db", "--failover", "--yes"], arguments].concat());
         let output = result.stderr.replace('\n', " ");
@@ -61,7 +78,7 @@ fn refused(namespace: &Namespace, arguments: &[&str], expected: &[&str]) {
             Err(result.combined())
         }
     });
-    assert_eq!(namespace.journaled_plans().len(), 0, "no run was started");
+    assert_eq!(namespace.journaled_plans().len(), runs, "no run was started");
 }
 
 pub(crate) fn numbers(namespace: &Namespace, pod: &str) -> BTreeSet<u64> {
@@ -90,10 +107,10 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     cut_off(&namespace, "db-2");
     let _load = send_incomplete_record(&namespace);
     cut_off(&namespace, "db-1");
-    for number in 101..=107 {
+    for number in 101..=106 {
         namespace.sql("db-0", &format!("INSERT INTO written VALUES ({number})"));
     }
-    freeze(&namespace, "db-0", |name, _| name == "postgres");
+    a_grown_data_loss_stops_the_failover(&namespace);
     namespace.refuses(
         "db",
         &["promote", "db", "--to", "1"],
@@ -102,7 +119,7 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     let dry = namespace.changes(&["promote", "db", "--failover", "--dry-run"]);
     assert!(dry.stdout.contains("7 committed transactions"), "{dry:?}");
     refused(&namespace, &[], &["unreplicated data (7 transactions)"]);
-    let mut asked = crate::support::Running::at_terminal(&namespace, &["promote", "db", "--failover", "--to", "1"]);
+    let mut asked = Running::at_terminal(&namespace, &["promote", "db", "--failover", "--to", "1"]);
     asked.wait_for_output("run these");
     asked.answer("y");
     asked.wait_for_output("type db-0 to confirm");

@@ -211,7 +211,7 @@ fn a_switchover_there_and_back_loses_no_acknowledged_write() {
 
     let undo = namespace.stateful(&["undo", "db", "--yes"]);
     assert!(undo.code == 4 && undo.stderr.contains("past its point of no return"), "{undo:?}");
-    assert!(undo.stderr.contains("promote --to db-1"), "{undo:?}");
+    assert!(undo.stderr.contains("promote db --to db-1"), "{undo:?}");
     let history = namespace.stateful(&["history", "db"]).ok();
     print_screen(&history);
     assert!(history.contains("promote db-0 -> db-1") && history.contains("promote db-1 -> db-0"), "{history}");

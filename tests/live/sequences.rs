@@ -37,7 +37,12 @@ fn interrupted_switchovers_of_postgresql_have_a_way_out() {
 #[test]
 fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     let db = Database::start(POSTGRES, "fail");
-    db.with_unresponsive("db-0", || db.kill_at(FAILOVER, "replicate from"));
+    db.with_unresponsive("db-0", || {
+        db.kill_at(FAILOVER, "create replication slots");
+        assert!(db.try_run("resume db").stderr.contains("since the data loss was measured"));
+        db.run("undo db");
+        db.kill_at(FAILOVER, "replicate from");
+    });
     db.kubectl(UNCORDON);
     db.run("resume db");
     let primary = db.assert_healthy("failover killed after the promotion, uncordon, resume");

@@ -23,19 +23,22 @@ impl StatefulSet {
         let probes = |ordinal: usize| {
             let model = &self.models[ordinal];
             let probes = self.engine.probes(&self.workload, model, &model.containers[0].name);
-            probes.into_iter().map(move |probe| self.output(ordinal, &probe))
+            probes.into_iter().map(move |probe| self.start_probe(ordinal, &probe))
         };
-        (0..self.models.len()).flat_map(probes).collect()
+        let started: Vec<_> = (0..self.models.len()).flat_map(probes).collect();
+        started.into_iter().map(|finish| finish()).collect()
     }
 
-    fn output(&self, ordinal: usize, probe: &Probe) -> ProbeOutput {
-        let meta = &self.models[ordinal].meta;
-        ProbeOutput {
+    /// Starts a probe, and returns the function that waits for its output.
+    fn start_probe(&self, ordinal: usize, probe: &Probe) -> impl FnOnce() -> ProbeOutput + use<'_> {
+        let (meta, id) = (&self.models[ordinal].meta, probe.id.to_owned());
+        let running = self.pods[ordinal].spawn(&probe.argv, PROBE_TIMEOUT_SECONDS);
+        move || ProbeOutput {
             namespace: meta.namespace.clone(),
             pod: meta.name.as_str().into(),
             pod_uid: meta.uid.clone(),
-            id: probe.id.to_owned(),
-            answer: self.pods[ordinal].spawn(&probe.argv, PROBE_TIMEOUT_SECONDS).finish(""),
+            id,
+            answer: running.finish(""),
         }
     }
 
@@ -121,7 +124,7 @@ impl StatefulSet {
         eventually("a promotion without objections", || {
             let mut outputs = self.run_probes();
             if let Some(probe) = self.read(&outputs, |answers| self.engine.measure_data_loss(answers, &request)) {
-                outputs.push(self.output(from, &probe));
+                outputs.push(self.start_probe(from, &probe)());
             }
             let promotion = self.read(&outputs, |answers| self.engine.promotion(answers, &request));
             if promotion.objections.is_empty() { Ok(promotion) } else { Err(format!("{:?}", promotion.objections)) }

@@ -1,11 +1,11 @@
 //! The ways out of an unfinished run: resume it, undo it, or abandon it.
 
 use super::{Change, ChangeArgs, run_id};
-use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint};
+use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, undo_hint};
 use crate::execute::{LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::plan::{Consent, Goal, JournalEvent, Plan, Run};
+use crate::plan::{Consent, Goal, JournalEvent, Plan, Run, WorkloadRef};
 use crate::planner;
 use crate::view::plan;
 
@@ -17,6 +17,13 @@ impl Change<'_> {
             return self.show(&run.plan, dry_run).await;
         }
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        if run.is_before_fencing() {
+            let message = "nothing was changed: the failed primary was not stopped, and may have accepted writes since the \
+                           data loss was measured; a new failover measures it again";
+            return Err(
+                Failure::new(FailureKind::Refused, message).hint(undo_hint(&journals.workload, journals.location))
+            );
+        }
         self.check_permissions(&run.plan, journals).await?;
         ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
         let approved = run.plan.clone().approve(self.consent(&run.plan, "continue the run")?);
@@ -60,7 +67,13 @@ impl Change<'_> {
         let id = &run.plan.id;
         let refuse = |why: &str| Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"));
         if let Some(why) = run.irreversible_reason() {
-            return Ok(Some(refuse(&format!("run {id} is past its point of no return")).hint(why)));
+            let WorkloadRef { name, namespace, .. } = &journals.workload;
+            let hint = if let Goal::Promote { from: Some(from), failover: false, .. } = &run.plan.goal {
+                format!("switch back with `kubectl stateful promote {name} --to {from} -n {namespace}`")
+            } else {
+                why.to_owned()
+            };
+            return Ok(Some(refuse(&format!("run {id} is past its point of no return")).hint(hint)));
         }
         if undo.steps.is_empty() && !undo.notes.is_empty() {
             return Ok(Some(refuse(&undo.notes.join("; "))));
@@ -152,7 +165,8 @@ async fn close(run: &Run, event: JournalEvent, journals: &Journals<'_>) -> Resul
     Ok(())
 }
 
-/// Whether a run that has stopped is undone at once: it has taken a member down, or has prepared the primary to give up its role.
+/// Whether a run that has stopped is undone at once: it has taken a member down, has prepared the demotion of the primary, or
+/// cannot be resumed.
 pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
     match stop {
         StopReason::Failed { step, .. } if matches!(run.plan.goal, Goal::Migrate { .. }) => {
@@ -161,6 +175,7 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
                 && run.irreversible_reason().is_none()
                 && run.plan.steps.get(*step).is_some_and(|step| !step.undo.is_final())
         }
+        StopReason::Failed { .. } | StopReason::Interrupted { .. } if run.is_before_fencing() => true,
         StopReason::Failed { step, .. } => run.switchover_step().is_some_and(|promotion| *step <= promotion),
         StopReason::Interrupted { .. } => run.is_before_switchover(),
         StopReason::Pending { .. } | StopReason::Journal { .. } => false,

@@ -7,9 +7,9 @@ use super::Change;
 use crate::commands::journal_args::{resume_hint, with_recovery_hints};
 use crate::execute::StopReason;
 use crate::failure::{Failure, FailureKind};
-use crate::journal::Journals;
+use crate::journal::{JournalError, Journals};
 use crate::phrase;
-use crate::plan::{Event, Goal, JournalEvent, Plan, Run};
+use crate::plan::{Event, Goal, JournalEvent, Plan, Run, WorkloadRef};
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
 use crate::view::{Screen, event, json, plan, refusal};
@@ -119,6 +119,11 @@ impl Change<'_> {
 
     pub(super) fn stop_failure(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Failure {
         let (kind, message) = describe_stop(stop, run);
+        if let StopReason::Journal { why: JournalError::TakenOver | JournalError::Locked { .. }, .. } = stop {
+            let WorkloadRef { name, namespace, .. } = &journals.workload;
+            let hint = format!("`kubectl stateful history {name} -n {namespace}` shows the state of the run");
+            return Failure::new(kind, message).hint(hint);
+        }
         self.context.ui.print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
         with_recovery_hints(Failure::new(kind, message), Some(run), &journals.workload, journals.location)
     }

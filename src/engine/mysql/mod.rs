@@ -109,6 +109,10 @@ impl Engine for Family {
         promotion::repair(answers, request)
     }
 
+    fn has_failover_manager(&self, answers: &ProbeAnswers<'_>) -> bool {
+        promotion::is_group(answers)
+    }
+
     fn supports_failover(&self) -> bool {
         true
     }

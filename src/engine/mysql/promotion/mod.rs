@@ -31,6 +31,11 @@ pub(super) use check::judge;
 pub(super) use failover::measure_data_loss;
 pub(super) use repair::repair;
 
+/// Whether Group Replication elects the primary.
+pub(super) fn is_group(answers: &ProbeAnswers<'_>) -> bool {
+    read_pods(answers.pods, answers.outputs).iter().flat_map(|probed| &probed.server).any(Server::is_group_member)
+}
+
 /// The members of a switchover, with their servers.
 struct Switchover<'a> {
     request: &'a PromotionRequest<'a>,

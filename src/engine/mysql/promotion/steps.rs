@@ -161,7 +161,7 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![replicates_from(to, from)],
     };
-    let why = format!("switch back with `kubectl stateful promote --to {}`", name(from));
+    let why = format!("promote {} to switch back", name(from));
     let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
     let step = step(effect, AppliedWhen::Observed(is_primary(to)), vec![is_primary(to)], undo, COMMAND_TIMEOUT);
     Step { requires: vec![fenced(name(from))], ..step }

@@ -65,7 +65,7 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
     };
     let reversal =
         Reversal { effect: wait_for_expiry, applied_when: AppliedWhen::Idempotent, ensures: vec![is_leader(from)] };
-    let why = format!("switch back with `kubectl stateful promote --to {}`", name(from));
+    let why = format!("promote {} to switch back", name(from));
     Step {
         when: When::Always,
         requires: Vec::new(),

@@ -90,7 +90,7 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
     let Effect::Command { argv, .. } = &promotion.promote[0].effect else { panic!("no command") };
     assert_eq!(argv[4..], ["pg-0", "pg-1", r#"{"candidate":"pg-1","leader":"pg-0"}"#]);
     let Undo::PointOfNoReturn { by, why } = &promotion.promote[0].undo else { panic!("expected a point of no return") };
-    assert!(why.contains("promote --to pg-0"), "{why}");
+    assert!(why.contains("promote pg-0 to switch back"), "{why}");
     assert_eq!(by.effect.to_string(), "check that pg-0 remains the leader and no switchover is pending");
 }
 

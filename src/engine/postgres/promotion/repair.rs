@@ -35,7 +35,7 @@ pub(in crate::engine::postgres) fn repair(
         }
         let most_wal =
             check("most-wal", &[("pod", name)], format!("all members are standbys, and none has more WAL than {name}"));
-        repair.promote.push(steps::promote_step(to, "POD", steps::promote(to), vec![most_wal]));
+        repair.promote.push(steps::promote_step(to, "another member", steps::promote(to), vec![most_wal]));
     }
     let slot = |server: &Server| server.settings.primary_slot_name.clone().unwrap_or_default();
     let has_slot = |server: &Server, name: &str| server.slots.iter().any(|slot| slot.slot_name == name);

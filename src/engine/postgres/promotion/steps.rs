@@ -205,7 +205,7 @@ pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requir
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_standby],
     };
-    let why = format!("switch back with `kubectl stateful promote --to {from}`");
+    let why = format!("promote {from} to switch back");
     Step {
         when: When::Always,
         requires,

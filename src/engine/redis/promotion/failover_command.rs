@@ -101,7 +101,7 @@ fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String,
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_master(from)],
     };
-    let why = format!("switch back with `kubectl stateful promote --to {}`", name(from));
+    let why = format!("promote {} to switch back", name(from));
     let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
     step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, COMMAND_TIMEOUT)
 }

@@ -192,7 +192,7 @@ fn switch_master(switchover: &Switchover<'_>, candidate: &[String; 2], sentinel:
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_master(from), sentinels_report_master(from)],
     };
-    let why = format!("switch back with `kubectl stateful promote --to {}`", from.pod.name);
+    let why = format!("promote {} to switch back", from.pod.name);
     Step {
         when: When::Always,
         requires: Vec::new(),
