@@ -12,9 +12,9 @@ use crate::model::{
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let name = context.workload.meta.name.as_str();
     let Some(runs) = context.index.runs() else { return };
-    let mut is_blocked = false;
+    let mut state = None;
     for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
-        is_blocked |= run.state != RunState::Abandoned;
+        state = Some(run.state);
         let unfinished = format!("has an unfinished run: {}", run.summary);
         let remark = |severity, code, predicate| Remark::new(severity, code, Kind::Set, name, predicate);
         let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
@@ -29,7 +29,8 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             }
             RunState::NeedsResume => stopped("resume"),
             RunState::NeedsUndo => stopped("undo"),
-            RunState::Abandoned => {
+            RunState::PrimaryEvicted => continue,
+            RunState::Abandoned { .. } => {
                 let to = topology.primaries().next().map(|member| format!(" --to {}", member.pod)).unwrap_or_default();
                 remark(Severity::Warning, Code::RunLeftover, format!("may have temporary settings: {}", run.summary))
                     .why("a member that restarts may get another role")
@@ -38,39 +39,48 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         });
     }
     // Otherwise `resume` or `undo` removes them.
-    if !is_blocked {
-        find_fences(context, topology, findings);
-        find_copies(context, findings);
+    if matches!(state, None | Some(RunState::Abandoned { .. } | RunState::PrimaryEvicted)) {
+        find_fences(context, topology, state, findings);
+        let is_replaced = state == Some(RunState::PrimaryEvicted)
+            && topology.primaries().next().is_some()
+            && context.ordinals.iter().any(|ordinal| !ordinal.is_running());
+        find_copies(context, is_replaced, findings);
         find_stale_volumes(context, findings);
     }
 }
 
 /// Failed primaries whose failover was abandoned before they rejoined.
-fn find_fences(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
+fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunState>, findings: &mut Findings) {
     let responds = |pod: &PodName| topology.members.iter().any(|one| one.pod == *pod && one.role.value().is_some());
-    for pod in context.ordinals.iter().map(|ordinal| &ordinal.name) {
-        let key = fence_taint(&context.workload.meta.uid, pod);
-        for node in context.index.nodes().filter(|node| node.taints.iter().any(|taint| taint.key == key)) {
+    for node in context.index.nodes() {
+        for Taint { key, value, .. } in &node.taints {
+            let pod = &PodName(value.clone());
+            if *key != fence_taint(&context.workload.meta.uid, pod) {
+                continue;
+            }
             let node = node.meta.name.as_str();
             let predicate = format!("accepts no pods: an abandoned failover has fenced {pod}");
             let remark = Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
             let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
             let risk = format!(
-                "without the taint, {pod} could start as a second primary; if the node is lost, delete the PVCs and the pod of {pod}"
+                "without the taint, {pod} could start as a second primary; if it cannot rejoin, re-clone it on another node: delete its PVCs and its pod"
             );
             findings.add_remark(match topology.primaries().next() {
+                _ if context.ordinal_of(pod).is_none() => remark.why(format!(
+                    "{pod} would start as a primary after a scale-up: delete its PVCs, then run `kubectl taint nodes {node} {key}-`"
+                )),
                 Some(primary) if !responds(pod) => remark.why(risk).next(
                     context.command(&format!("stateful promote {} --to {}", context.workload.meta.name, primary.pod)),
                 ),
-                None if !others_respond => remark.why(risk),
+                None if !(others_respond && state == Some(RunState::Abandoned { promoted: false })) => remark.why(risk),
                 Some(_) | None => remark.next(format!("kubectl taint nodes {node} {key}-")),
             });
         }
     }
 }
 
-/// Copy pods, PVCs and taints of abandoned migrations.
-fn find_copies(context: &SetContext<'_>, findings: &mut Findings) {
+/// Copy pods, PVCs and taints of abandoned migrations. `is_replaced`: the member was the primary, and another one is now.
+fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findings) {
     let mut runs = BTreeSet::new();
     for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims) {
         let Some(copy) = context.index.claim(context.namespace(), &format!("kubectl-stateful-{}", pvc.name)) else {
@@ -95,16 +105,13 @@ fn find_copies(context: &SetContext<'_>, findings: &mut Findings) {
         };
         for taint in node.taints.iter().filter(is_own) {
             let node = node.meta.name.as_str();
-            findings.add_remark(
-                Remark::new(
-                    Severity::Warning,
-                    Code::RunLeftover,
-                    Kind::Node,
-                    node,
-                    "accepts no pods: an abandoned migration has tainted it",
-                )
-                .next(format!("kubectl taint nodes {node} {}-", taint.key)),
-            );
+            let predicate = "accepts no pods: an abandoned migration has tainted it";
+            let remark = Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
+            findings.add_remark(if is_replaced {
+                remark.why("without the taint, the evicted primary would start as a second one: re-clone it first")
+            } else {
+                remark.next(format!("kubectl taint nodes {node} {}-", taint.key))
+            });
         }
     }
 }

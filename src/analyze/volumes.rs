@@ -103,7 +103,7 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
         let label = volume.meta.labels.get(RETAINED_LABEL);
         let mut members = context.ordinals.iter().map(|ordinal| &ordinal.name);
         if let Some(pod) = members.find(|pod| label == Some(&retained_for(&context.workload.meta.namespace, pod))) {
-            let predicate = format!("is retained{size}: {pod} used it before its migration, or before that was undone");
+            let predicate = format!("is retained{size}: {pod} no longer uses it after a migration");
             findings.add_remark(
                 volume_remark(Severity::Note, Code::VolumeRetained, pvc, volume, predicate)
                     .why("it occupies storage and is no longer used")

@@ -34,7 +34,7 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["off_node", "to", "strategy", "evict_timeout", "helper_image", "bwlimit", "allow"])]
     finish: bool,
     /// Target node [default: a schedulable node with the fewest members of the StatefulSet]; if no volume is copied, the scheduler
-    /// chooses the node, and --to is refused unless no other node is possible
+    /// chooses the node, and --to must be the only eligible node
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
     /// How to move the volumes
@@ -56,7 +56,7 @@ pub struct Args {
     #[arg(long, value_enum, value_name = "rest|full", default_value = "rest")]
     verify: Verify,
     /// Override a safety check
-    #[arg(long, value_name = "WORD", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
     allow: Vec<String>,
     #[command(flatten)]
     plan: PlanArgs,

@@ -118,7 +118,7 @@ pub(super) async fn existing_workload_uids(context: &Context, cluster: &Cluster)
     Ok(read_workloads(Vec::new(), context, cluster).await?.into_iter().map(|workload| workload.meta.uid).collect())
 }
 
-/// Reads StatefulSets without related objects; all of the namespace if `names` is empty.
+/// Reads StatefulSets without related objects; all in the namespace if `names` is empty.
 async fn read_workloads(
     names: Vec<WorkloadName>,
     context: &Context,

@@ -40,7 +40,7 @@ pub struct Args {
     /// Fail over from a primary that does not respond; the data loss is measured and shown before you confirm
     #[arg(long, conflicts_with = "path")]
     failover: bool,
-    /// Maximum data loss with --failover, as size of the lost log (WAL, binary log), or any [default: ask; 0 with --yes]
+    /// Maximum data loss with --failover, in bytes of WAL or binary log, or `any` [default: ask; 0 with --yes]
     #[arg(long, value_name = "SIZE|any", requires = "failover", value_parser = parse_accepted_loss)]
     accept_loss: Option<AcceptedLoss>,
     /// When the new primary accepts writes [default: fast if the old primary is known to restart as a standby]
@@ -50,7 +50,7 @@ pub struct Args {
     #[arg(long)]
     verify_write: bool,
     /// Override a safety check
-    #[arg(long, value_name = "WORD", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
     allow: Vec<String>,
     /// Maximum lag of a member to be promoted (16MiB, 500M)
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]

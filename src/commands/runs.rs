@@ -19,7 +19,7 @@ pub struct Args {
     /// The StatefulSet: NAME, sts/NAME or statefulset/NAME [default: the one with an unfinished run]
     #[arg(value_name = "NAME", num_args = 0..=2)]
     names: Vec<String>,
-    /// ID of the run [default: the newest one that qualifies]
+    /// ID of the run [default: the latest run that can be resumed or undone]
     #[arg(long, value_name = "ID")]
     run: Option<String>,
     #[command(flatten)]
@@ -29,11 +29,11 @@ pub struct Args {
 /// Arguments of `undo`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct UndoArgs {
-    /// Abandon an unfinished run, also an undo: its remaining steps never run, and what it has changed stays
+    /// Abandon an unfinished run or undo: its remaining steps never run, and what it has changed stays
     #[arg(long)]
     abandon: bool,
     /// Override a safety check
-    #[arg(long, value_name = "WORD", conflicts_with = "abandon", value_parser = super::allowed_parser(&["old-volume"]))]
+    #[arg(long, value_name = "CHECK", conflicts_with = "abandon", value_parser = super::allowed_parser(&["old-volume", "unknown-role"]))]
     allow: Vec<String>,
     #[command(flatten)]
     args: Args,
@@ -42,7 +42,7 @@ pub struct UndoArgs {
 /// Arguments of `history`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct HistoryArgs {
-    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME [default: all of the namespace]
+    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME [default: all in the namespace]
     #[arg(value_name = "NAME", num_args = 0..=2)]
     names: Vec<String>,
     /// Show the steps of one run

@@ -40,7 +40,7 @@ pub struct Args {
     #[arg(long)]
     delete_pvcs: bool,
     /// Override a safety check
-    #[arg(long, value_name = "WORD", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
     allow: Vec<String>,
     /// Maximum lag at which a remaining replica counts as up to date (16MiB, 500M)
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]

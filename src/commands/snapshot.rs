@@ -23,7 +23,7 @@ use crate::ui::Written;
 
 A snapshot has no Secrets, values of environment variables, commands or last-applied annotations.")]
 pub struct Args {
-    /// StatefulSets to save: NAME, sts/NAME or statefulset/NAME [default: all of the namespace]
+    /// StatefulSets to save: NAME, sts/NAME or statefulset/NAME [default: all in the namespace]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// Write to this file instead of standard output

@@ -50,7 +50,7 @@ pub struct Args {
     /// Update the output every 2 seconds until interrupted
     #[arg(long, short, conflicts_with = "from")]
     watch: bool,
-    /// Query databases and kubelets (volume usage) also for a list of StatefulSets
+    /// When listing StatefulSets, also query their databases and volume usage
     #[arg(long, conflicts_with = "no_probe")]
     probe: bool,
     #[command(flatten)]

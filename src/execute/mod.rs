@@ -35,7 +35,7 @@ pub use target::{ExecutionTarget, SendError};
 use crate::cluster::Stopwatch;
 use crate::journal::{Journal, JournalError};
 use crate::plan::{
-    Approved, Check, Effect, Event, JournalEvent, Plan, Progress, RequiredReads, Run, Step, Verdict, When,
+    Approved, Check, Effect, Event, JournalEvent, Limit, Plan, Progress, RequiredReads, Run, Step, Verdict, When,
 };
 use crate::planner;
 use wait::{Wait, with_ticks};
@@ -51,6 +51,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 /// How long a check counts as current.
 const MAX_CHECK_AGE: Duration = Duration::from_secs(10);
+
+/// How long a read may take in addition to its probes. After a longer one, as across a suspend, its first answers are outdated.
+const MAX_READ_AGE: Duration = Duration::from_secs(60);
 
 /// Maximum number of attempts to send an effect if the server is busy or its response is lost.
 const MAX_ATTEMPTS: u32 = 5;
@@ -396,7 +399,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let mut wait = Wait::start(self.plan, index, "reading the state of the StatefulSet");
         let mut pause = FIRST_PAUSE;
         loop {
-            let started = Instant::now();
+            let started = Stopwatch::start();
             let (target, options) = (self.target, self.options);
             let observed = tokio::select! {
                 observed = with_ticks(target.observe(reads), || wait.tick(target, options)) => observed,
@@ -406,7 +409,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let delay =
                 if self.is_in_write_pause(index) { pause } else { pause.max(started.elapsed().min(MAX_BACKOFF)) };
             let holds = |check, snapshot| planner::judge(slice::from_ref(check), self.plan, snapshot) == Verdict::Holds;
+            let max_age = MAX_READ_AGE + 2 * self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Limit::duration);
             let verdict = match &observed {
+                Ok(_) if started.elapsed() > max_age => Verdict::unknown("reading the state took too long"),
                 Ok(snapshot) if applied_when.is_some_and(|check| holds(check, snapshot)) => return Ok(Applied::Yes),
                 Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),

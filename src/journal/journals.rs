@@ -9,6 +9,7 @@ use super::{Journal, JournalError, RunJournal, STATEFULSET_UID_LABEL, disk, to_j
 use crate::cluster::{Address, Cluster, ClusterError};
 use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun, WorkloadName};
 use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, Unreadable, WorkloadRef};
+use crate::planner;
 
 /// The label that marks journals, and its value.
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
@@ -277,15 +278,25 @@ impl Journals<'_> {
         }
     }
 
-    /// The run that blocks other changes, or else an abandoned promotion.
+    /// The run that blocks other changes, or else an abandoned one that has changed a role.
     async fn unfinished_run(&self) -> Result<Option<UnfinishedRun>, JournalError> {
         let found = self.runs().await?;
         let describe =
             |summary, changes, state| UnfinishedRun { workload: self.workload.uid.clone(), summary, changes, state };
         let Some(stored) = found.unfinished() else {
-            return Ok(found
-                .abandoned_promotion()
-                .map(|run| describe(format!("{} was abandoned", run.plan.goal), Vec::new(), RunState::Abandoned)));
+            let promotion = found.abandoned_promotion().map(|run| {
+                let promoted = run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
+                (run, RunState::Abandoned { promoted })
+            });
+            let latest = found.readable().rfind(|run| !matches!(run.plan.goal, Goal::Undo { .. }));
+            let migration =
+                latest.filter(|run| run.status() == RunStatus::Abandoned && planner::restored_primary(run).is_some());
+            let abandoned = promotion.or(migration
+                .filter(|run| matches!(run.plan.goal, Goal::Migrate { .. }))
+                .map(|run| (run, RunState::PrimaryEvicted)));
+            return Ok(
+                abandoned.map(|(run, state)| describe(format!("{} was abandoned", run.plan.goal), Vec::new(), state))
+            );
         };
         let run = match &stored.run {
             Ok(run) => run,

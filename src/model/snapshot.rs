@@ -213,7 +213,12 @@ pub enum RunState {
     /// It has stopped before a promotion, and should be reverted.
     NeedsUndo,
     /// It is a promotion that was abandoned, and no later one has removed its temporary settings.
-    Abandoned,
+    Abandoned {
+        /// Whether its candidate may have been promoted.
+        promoted: bool,
+    },
+    /// It is the latest change: a migration that was abandoned after it had evicted the primary.
+    PrimaryEvicted,
 }
 
 /// The resources in a snapshot.

@@ -143,12 +143,12 @@ impl Stage {
             Self::Prepare => {
                 format!("create {} on {target}, and two pods that copy the data", pluralize("a volume", "volumes"))
             }
-            Self::Discard => format!("delete the copy pods, and the copy unless {member} has used it"),
+            Self::Discard => format!("delete the copy pods, and the new PV unless {member} has used it"),
             Self::Copy => format!("copy {names} to {target} while {member} runs"),
             Self::BlockNode => format!("taint node/{source} so that {member} is not scheduled there"),
             Self::UnblockNode => format!("remove the taint from node/{source}"),
             Self::AllowReturn => format!("uncordon node/{source} until {member} is scheduled there"),
-            Self::Finish => "copy the remaining changes, and compare both sides".to_owned(),
+            Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),
             Self::Reserve if relocation.empty => {
                 format!("delete the placeholder pod, and reserve the empty {volume} for {names}")
             }

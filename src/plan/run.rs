@@ -243,7 +243,7 @@ impl Run {
         self.switchover_step().is_some_and(|step| self.progress(step) == Progress::Waiting)
     }
 
-    /// Whether it is a failover that has not stopped the failed primary yet. It must not be resumed: the data loss may have grown.
+    /// Whether it is a failover that has not begun to stop the failed primary. It must not be resumed: the data loss may have grown.
     #[must_use]
     pub fn is_before_fencing(&self) -> bool {
         let preparations = self.plan.steps.get(..self.plan.point_of_no_return().unwrap_or(0)).unwrap_or_default();
@@ -252,7 +252,7 @@ impl Run {
             .rposition(|step| matches!(step.effect, Effect::Fence { .. } | Effect::DeletePod { .. }));
         matches!(self.plan.goal, Goal::Promote { failover: true, .. })
             && !self.has_started_point_of_no_return()
-            && fencing.is_none_or(|step| self.progress(step) != Progress::Done)
+            && fencing.is_none_or(|step| self.progress(step) == Progress::Waiting)
     }
 
     /// Whether the effect of its point of no return may have been sent.

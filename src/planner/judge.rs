@@ -4,7 +4,8 @@ use super::objections::{scale_down_objections, without_overridden};
 use super::{Situation, failover, migrate, promote, scale_down};
 use crate::analyze::Criteria;
 use crate::model::{
-    AddressList, Claim, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource, Snapshot,
+    AddressList, Claim, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource,
+    Snapshot,
 };
 use crate::plan::{Check, Measure, Objection, ObjectionKind, Pin, Plan, RelocatedClaim, Relocation, RunId, Verdict};
 
@@ -21,6 +22,20 @@ pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(Pin, Probe)>
     let situation = Situation::new(snapshot, &plan.workload.uid, plan.container.as_deref(), &criteria(plan))?;
     let (to, request) = promote::request_of(plan)?;
     promote::measure_data_loss(&situation, to, &request)
+}
+
+/// Names a member that somebody may have promoted while `primary` was stopped or demoted.
+#[must_use]
+pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
+    let situation = Situation::new(snapshot, &plan.workload.uid, plan.container.as_deref(), &criteria(plan))?;
+    if situation.is_primary(primary) || !situation.has_manual_roles() {
+        return None;
+    }
+    let mut others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != *primary);
+    let unknown =
+        others.find(|row| row.role.value().is_none()).map(|row| format!("the role of {} is unknown", row.pod));
+    let mut findings = situation.report.findings.iter().filter(|one| one.subject != format!("pod/{primary}"));
+    unknown.or_else(|| findings.find(|one| one.code == Code::ReplicaWritable).map(|one| one.message.clone()))
 }
 
 fn criteria(plan: &Plan) -> Criteria {

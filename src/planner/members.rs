@@ -125,7 +125,7 @@ impl Members<'_, '_> {
 
     /// How to make a remaining member the primary.
     fn switchover_hint(&self) -> String {
-        let hint = format!("first make a member below {} the primary", self.lowest_removed_pod());
+        let hint = format!("first make a member with a lower ordinal than {} the primary", self.lowest_removed_pod());
         if !self.situation.engine.supports_switchover() {
             return self.situation.engine.leader_transfer_hint().map_or(hint.clone(), |how| format!("{hint}: {how}"));
         }
@@ -156,8 +156,8 @@ impl Members<'_, '_> {
                 Objection::new(
                     "lastReplica",
                     ObjectionKind::Permanent,
-                    "no replica would remain",
-                    "at least one replica must remain",
+                    "only the primary would remain",
+                    "the primary must keep at least one replica",
                 )
                 .allow("no-replica"),
             );

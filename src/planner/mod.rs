@@ -28,12 +28,12 @@ mod undo;
 mod verified;
 
 pub use invariants::invariants;
-pub use judge::{current_pod, data_loss_probe, judge};
+pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary};
 pub use migrate::{Migrate, Strategy, finish, migrate};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, rejoin_fenced, repair};
 pub use scale_down::{ScaleDown, scale_down};
 pub use situation::Situation;
-pub use undo::undo;
+pub use undo::{restored_primary, undo};
 pub use verified::require_verified_engine;
 
 use crate::plan::Objection;
@@ -46,8 +46,8 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("downtime", "clients wait while the primary or the only member is down"),
     ("few-masters", "the Redis Cluster has too few masters left for automatic failover"),
     ("free-space", "the remaining members may have too little disk space for the removed one's data"),
-    ("gitops", "GitOps or Helm may revert the change: its source has the old value"),
-    ("host-path", "data in a directory of the node is not moved"),
+    ("gitops", "GitOps or Helm may revert the change: Git or the chart still has the old value"),
+    ("host-path", "data in hostPath volumes is not moved"),
     ("lag", "the remaining replicas may be behind"),
     ("logical-slots", "subscribers of logical replication lose their position"),
     ("no-drain", "it is unknown how to remove a member of this engine safely"),
@@ -55,7 +55,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("node-off", "the node is powered off, and does not start again by itself"),
     ("not-ready", "the member is not ready, and may not become ready on the new node"),
     ("old-volume", "the member returns to its old volume, without the data that it has written to the new one"),
-    ("on-delete", "a pod that is created again gets the newest revision"),
+    ("on-delete", "with OnDelete, the recreated pod gets the newest revision"),
     ("operator", "an operator may react while the member is down"),
     ("other-node", "the scheduler may choose a node other than that of --to"),
     ("pdb", "a PDB can no longer be satisfied"),

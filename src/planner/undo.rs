@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
-use crate::model::NodeName;
+use crate::model::{NodeName, PodName};
 use crate::plan::{Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Run, RunId, Step, Undo, When};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -25,6 +25,15 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             notes.push(format!(
                 "if {0} has run on {1}, its latest data is only there: the volume is retained until `kubectl stateful migrate {0} --finish`",
                 relocation.member, relocation.target.node.name
+            ));
+        }
+        if let Effect::DeletePod { pod, .. } = &step.effect
+            && run.changes().next().is_some()
+        {
+            notes.push(format!(
+                "{} restarts as the primary without the data that it had only in memory, and replicas may resync from it: \
+                 `resume` keeps their data",
+                pod.name
             ));
         }
         if let Undo::Impossible { why } = &step.undo {
@@ -62,6 +71,17 @@ fn roles_unchanged(run: &Run) -> Option<Check> {
         return started.find_map(|(_, step)| evicted_primary_not_replaced(step));
     };
     plan.point_of_no_return().map(|_| Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: true })
+}
+
+/// The primary that a run has stopped or demoted, and that its undo makes writable again.
+#[must_use]
+pub fn restored_primary(run: &Run) -> Option<PodName> {
+    let check = roles_unchanged(run)?;
+    if let Check::NotReplaced { pod } = check {
+        return Some(pod);
+    }
+    let Goal::Promote { from, .. } = &run.plan.goal else { return None };
+    from.clone()
 }
 
 /// The undo of a migration must remove its copy and its taint even if the member was scaled away and never becomes ready.

@@ -349,7 +349,7 @@ fn a_statefulset_during_a_scale_down_and_a_rollout() {
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       commits   wait for 1 standby, 2 confirm (ANY 1 (db_1, db_2))
       storage   fast-local, pinned to nodes; PVCs are DELETED on scale-down, kept
-                when the StatefulSet is deleted; USED is that of the node's disk
+                when the StatefulSet is deleted; USED shows the node's disk usage
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  17 open, 3 active, 1 idle in transaction
       rollout   revision 6d5f8b7c9 1 of 3 updated, stops at partition 2,

@@ -56,6 +56,8 @@ fn a_grown_data_loss_stops_the_failover(namespace: &Namespace) {
     let failover = ["promote", "db", "--failover", "--to", "1", "--yes", "--accept-loss", "1MiB"];
     let running = Running::begin_until(namespace, &failover, "1/10 create replication slots");
     running.signal("-STOP");
+    // A probe that is under way must time out first.
+    std::thread::sleep(std::time::Duration::from_secs(12));
     thaw(&frozen);
     namespace.sql("db-0", "INSERT INTO written VALUES (107)");
     hang();

@@ -240,7 +240,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     for pod in ["redis-0", "redis-1"] {
         redis_cli(namespace, pod, "REPLICAOF redis-2.redis 6379");
     }
-    let first = "first make a member below redis-2 the primary";
+    let first = "first make a member with a lower ordinal than redis-2 the primary";
     namespace.refuses("redis", &DOWN, &["redis-2 is the primary", first]);
     proves("a master is not removed");
 

@@ -92,8 +92,9 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     set.run_steps(&promotion.before);
     set.pods[1].sh("kill -STOP $(cat /server)");
     let Effect::Command { argv, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
-    // The last argument is the timeout in milliseconds.
-    let argv: Vec<String> = argv[..argv.len() - 1].iter().cloned().chain(["1000".to_owned()]).collect();
+    // The last argument but one is the timeout in milliseconds.
+    let mut argv = argv.clone();
+    "1000".clone_into(argv.iter_mut().nth_back(1).unwrap());
     let outcome = result(&argv, set.pods[0].run(&argv, ""));
     assert!(
         matches!(&outcome, Err(Outcome::Failed(why)) if why.contains("this server is still the master")),

@@ -2,10 +2,10 @@
 
 use super::{Change, ChangeArgs, run_id};
 use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, undo_hint};
-use crate::execute::{LiveCluster, StopReason, first_step_blocker};
+use crate::execute::{ExecutionTarget, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::plan::{Consent, Goal, JournalEvent, Plan, Run, WorkloadRef};
+use crate::plan::{Consent, Goal, JournalEvent, Plan, RequiredReads, Run, WorkloadRef};
 use crate::planner;
 use crate::view::plan;
 
@@ -49,12 +49,27 @@ impl Change<'_> {
                 run.is_unfinished().then(|| [resume_hint(workload, location), abandon_hint(workload, location)]);
             return Err(hints.into_iter().flatten().fold(refusal, Failure::hint));
         }
+        self.ensure_roles_known(&undo, run).await?;
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&undo, dry_run).await;
         }
         self.check_permissions(&undo, journals).await?;
         let consent = if undo.steps.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo)? };
         self.execute_undo(undo, run, consent, journals).await
+    }
+
+    /// Refuses to restore a primary while another member may accept writes. Checked only once: the undo itself restarts members.
+    async fn ensure_roles_known(&self, undo: &Plan, run: &Run) -> Result<(), Failure> {
+        let is_exempt = undo.steps.is_empty() || undo.overrides.iter().any(|word| word == "unknown-role");
+        let Some(primary) = planner::restored_primary(run).filter(|_| !is_exempt) else { return Ok(()) };
+        let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
+        let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
+        let Some(why) = planner::possible_other_primary(undo, &snapshot, &primary) else { return Ok(()) };
+        Err(Failure::new(
+            FailureKind::Refused,
+            format!("nothing was changed: {primary} could become a second primary: {why}"),
+        )
+        .hint("if nobody has promoted that member, override with --allow unknown-role"))
     }
 
     fn plan_undo(&self, run: &Run) -> Plan {

@@ -1,7 +1,7 @@
 //! Reasons not to migrate a PVC and its PV.
 
 use super::{MemberVolume, MemberVolumes};
-use crate::model::HELPER_LABEL;
+use crate::model::{ClaimReference, HELPER_LABEL, Volume};
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
@@ -50,6 +50,17 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     let claim = volume.claim;
     let name = &claim.meta.name;
     let mut found = Vec::new();
+    let is_reserved = |other: &&Volume| {
+        let is_for_claim = |reference: &ClaimReference| {
+            reference.name == claim.name() && reference.namespace == claim.meta.namespace && reference.uid.is_empty()
+        };
+        other.meta.name != volume.volume.meta.name && other.claim.as_ref().is_some_and(is_for_claim)
+    };
+    for other in situation.snapshot.volumes.iter().filter(is_reserved) {
+        let measured = format!("pv/{} is reserved for pvc/{name}", other.meta.name);
+        let objection = permanent_objection("volume", measured, "the new PVC could get its outdated data");
+        found.push(objection.hint("if it is left from an abandoned migration, `status` shows how to release it"));
+    }
     if claim.volume_mode == "Block" {
         found.push(permanent_objection(
             "block",

@@ -117,6 +117,11 @@ fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocatio
         Check::NotScheduled { member: relocation.member.clone(), terminating: Some(pod), allowed_node: None },
         Check::Replicas { are: situation.workload.replicas },
     ];
+    if member.node.is_ready() {
+        // The eviction stops the current pod, which may be newer than the plan.
+        let stopped = Check::Evicted { pod: relocation.member.clone(), node: member.node.name(), stopped: true };
+        step.requires.splice(..2, [stopped]);
+    }
     step
 }
 

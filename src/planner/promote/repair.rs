@@ -78,11 +78,18 @@ pub fn rejoin_fenced(situation: &Situation<'_>, to: &PodName, run: &Run, id: Run
         return None;
     }
     let mut steps = run.plan.steps.get(run.steps_done().max(run.plan.point_of_no_return()? + 1)..)?.to_vec();
+    // A replica that was scaled away or re-cloned since must not keep the fence in place.
+    steps.retain(|step| {
+        let (Effect::Command { pod, .. } | Effect::Poll { pod, .. }) = &step.effect else { return true };
+        !matches!(situation.member(&run.plan, pod).value(), Some(None))
+    });
+    let waits_for_node = |step: &Step| step.requires.iter().any(|check| matches!(check, Check::NodeReady { .. }));
     for step in &mut steps {
         guard(step, to);
     }
     Some(Plan {
         summary: format!("{to} stays the primary, and the fenced {from} rejoins as a replica"),
+        can_wait_from: steps.iter().position(waits_for_node),
         steps,
         ..situation.plan(id, now, Goal::Promote { from: None, to: to.clone(), failover: false }, &[])
     })

@@ -112,7 +112,7 @@ fn storage(report: &Report) -> String {
         // A file system is slightly smaller than its PVC. A larger one is the node's disk.
         sizes.is_some_and(|(file_system, size)| file_system > size.saturating_add(size / 10))
     });
-    let measured = shared.then(|| "USED is that of the node's disk".to_owned());
+    let measured = shared.then(|| "USED shows the node's disk usage".to_owned());
     [Some(location), Some(retention), measured]
         .into_iter()
         .flatten()
