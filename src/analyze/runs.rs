@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::context::SetContext;
+use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, Remark};
 use crate::model::{
-    Claim, Code, HELPER_LABEL, PodName, RELOCATION_TAINT, RETAINED_LABEL, RunState, Severity, Taint, Topology, Volume,
-    fence_taint, retained_for,
+    Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
+    Taint, Topology, Volume, fence_taint, retained_for,
 };
 
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let name = context.workload.meta.name.as_str();
+    find_pods_behind_fence(context, findings);
     let Some(runs) = context.index.runs() else { return };
     let mut state = None;
     for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
@@ -46,6 +47,38 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             && context.ordinals.iter().any(|ordinal| !ordinal.is_running());
         find_copies(context, is_replaced, findings);
         find_stale_volumes(context, findings);
+    }
+}
+
+/// With `OrderedReady`, no pod is recreated while a lower ordinal is fenced, and the fence stays until the new primary responds. The
+/// command creates the pod as the controller would, from the manifest of the fenced one.
+fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
+    if context.workload.pod_management != PodManagement::OrderedReady || !context.index.has_read(Resource::Pods) {
+        return;
+    }
+    let is_fenced = |ordinal: &&OrdinalContext<'_>| {
+        let key = fence_taint(&context.workload.meta.uid, &ordinal.name);
+        context.index.nodes().flat_map(|node| &node.taints).any(|taint| taint.key == key)
+    };
+    for missing in context.desired_ordinals().filter(|one| one.pod.is_none() && one.foreign.is_none()) {
+        let mut blocking =
+            context.ordinals.iter().filter(|one| one.ordinal < missing.ordinal && one.pod.is_some() && !one.is_ready());
+        let Some(OrdinalContext { name: fenced, .. }) = blocking.find(is_fenced) else { return };
+        let (pod, index) = (&missing.name, missing.ordinal);
+        let rename =
+            format!(r#"/^  nodeName:/d; s/(ame: [a-z0-9.-]*){fenced}$/\1{pod}/; s/(pod-index:).*/\1 "{index}"/"#);
+        let predicate = format!("is not recreated while {fenced} is fenced (OrderedReady)");
+        findings.add_remark(
+            Remark::new(Severity::Critical, Code::RunLeftover, Kind::Pod, pod.as_str(), predicate)
+                .why(format!(
+                    "create the pod with this command; without the taint, {fenced} could start as a second primary"
+                ))
+                .next(format!(
+                    "{} | sed -E '{rename}' | {}",
+                    context.command(&format!("get pod {fenced} -o yaml")),
+                    context.command("create -f -")
+                )),
+        );
     }
 }
 

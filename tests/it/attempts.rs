@@ -79,3 +79,12 @@ async fn a_run_that_waits_for_a_node_after_its_purpose_is_reached_is_pending() {
     assert!(matches!(run.status(), RunStatus::Pending { step: 1, .. }) && run.is_unfinished());
     assert_eq!(cluster.annotation_keys(), ["a"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_spans_a_suspend_permits_no_change() {
+    let cluster = FakeCluster::new(FROM);
+    cluster.read_latency.set(std::time::Duration::from_secs(3600));
+    let end = run_process(&cluster, &plan(&cluster), &Interrupt::default(), &|_| ()).await;
+    assert!(matches!(&end, End::Stopped(StopReason::Failed { why, .. }) if why.contains("took too long")), "{end:?}");
+    assert_eq!(cluster.replicas(), FROM);
+}

@@ -1,5 +1,7 @@
 //! A command is interrupted, somebody does something ordinary, and a command of the plugin leads back to a healthy database.
 
+use crate::failover::{freeze, thaw};
+use crate::promote::service_target;
 use crate::support::{Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, short};
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any";
@@ -15,6 +17,10 @@ fn interrupted_switchovers_of_postgresql_have_a_way_out() {
 
     db.kill_at("promote db --to 1", "point service");
     db.kubectl("delete pod db-0");
+    let frozen = freeze(&db.namespace, "db-2", |name, _| name == "postgres");
+    assert!(db.try_run("undo db").stderr.contains("could become a second primary: the role of db-2 is unknown"));
+    thaw(&frozen);
+    db.wait_for_members();
     assert_eq!(db.follow_suggestions(&["unfinished-run"]), 1);
     assert_eq!(db.assert_healthy("killed, the primary's pod is deleted, undo"), "db-0");
 
@@ -44,8 +50,12 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
         db.kill_at(FAILOVER, "replicate from");
     });
     db.kubectl(UNCORDON);
+    let new_primary = service_target(&db.namespace);
+    db.kubectl(&format!("delete pod {new_primary}"));
+    assert_eq!(db.follow_suggestions(&["run-leftover"]), 1, "OrderedReady does not recreate it");
     db.run("resume db");
-    let primary = db.assert_healthy("failover killed after the promotion, uncordon, resume");
+    let primary =
+        db.assert_healthy("failover killed after the promotion, uncordon, the new primary is deleted, resume");
 
     db.with_unresponsive(&primary, || db.kill_at(FAILOVER, "replicate from"));
     db.run("undo db --abandon");

@@ -10,5 +10,6 @@ mod related_objects;
 mod replication;
 mod report;
 mod rollout;
+mod runs;
 mod safety;
 mod volumes;

@@ -139,7 +139,7 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
 
 #[test]
 fn each_reason_to_refuse_has_its_code() {
-    let cases: [(&str, Change); 20] = [
+    let cases: [(&str, Change); 21] = [
         ("block", |cluster| cluster.claim(2).volume_mode = "Block".to_owned()),
         ("accessMode", |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]),
         ("resize", |cluster| {
@@ -151,6 +151,11 @@ fn each_reason_to_refuse_has_its_code() {
         ("class", |cluster| cluster.snapshot.classes.clear()),
         ("claim", |cluster| cluster.volume(2).claim = None),
         ("volume", |cluster| cluster.volume(2).phase = "Failed".to_owned()),
+        ("volume", |cluster| {
+            let mut stale = mk_volume("pv-stale", "data-db-2", "node-1");
+            stale.claim.as_mut().unwrap().uid = "".into();
+            cluster.snapshot.volumes.push(stale);
+        }),
         ("tolerations", |cluster| {
             let every = Toleration { operator: "Exists".to_owned(), ..Toleration::default() };
             cluster.set().template.scheduling.tolerations = vec![every];

@@ -146,13 +146,10 @@ impl FakeCluster {
         std::future::pending::<()>().await;
     }
 
-    async fn tick(&self) {
+    fn tick(&self) {
         let has_changed = self.world.borrow_mut().tick();
         self.idle_requests.set(if has_changed || self.hides_pods.get() { 0 } else { self.idle_requests.get() + 1 });
         assert!(self.idle_requests.get() < 100, "the run does not end");
-        if self.idle_requests.get() > MAX_IDLE_REQUESTS {
-            tokio::time::advance(Duration::from_secs(24 * 60 * 60)).await;
-        }
     }
 
     /// Returns the current objects.
@@ -180,7 +177,7 @@ impl ExecutionTarget for FakeCluster {
             snapshot.pods.clear();
             snapshot.record_gap(Gap { resource: Resource::Pods, why: "no response".to_owned(), attempted: true });
         }
-        self.tick().await;
+        self.tick();
         Ok(snapshot)
     }
 
@@ -196,7 +193,7 @@ impl ExecutionTarget for FakeCluster {
             Ok(())
         };
         let sent = self.change(apply).await;
-        self.tick().await;
+        self.tick();
         sent
     }
 
@@ -239,6 +236,10 @@ impl Journal for FakeJournal<'_> {
     }
 
     async fn renew_lock(&mut self) -> Result<(), JournalError> {
+        // Every pause begins here: one that nothing will end skips to its timeout.
+        if self.0.idle_requests.get() > MAX_IDLE_REQUESTS {
+            tokio::time::advance(Duration::from_secs(24 * 60 * 60)).await;
+        }
         Ok(())
     }
 

@@ -1,0 +1,40 @@
+//! The command that is suggested for a leftover never starts a second primary.
+
+use super::build::TestCluster;
+use crate::model::{Code, Known, RELOCATION_TAINT, Role, RunState, Taint, UnfinishedRun, fence_taint};
+
+/// The suggestions for a taint that keeps db-0 from starting, after an abandoned run.
+fn suggestions(state: RunState, role_of_db_1: Role) -> Vec<Option<String>> {
+    let mut cluster = TestCluster::healthy();
+    let workload = cluster.set().meta.uid.clone();
+    let (key, value) = if state == RunState::PrimaryEvicted {
+        (format!("{RELOCATION_TAINT}one"), workload.to_string())
+    } else {
+        (fence_taint(&workload, &"db-0".into()), "db-0".to_owned())
+    };
+    cluster.node(0).taints.push(Taint { key, value, effect: "NoSchedule".to_owned() });
+    "Pending".clone_into(&mut cluster.pod(0).phase);
+    cluster.member(0).role = Known::Unknown("not running".to_owned());
+    cluster.member(1).role = Known::Value(role_of_db_1);
+    cluster.snapshot.runs = Some(vec![UnfinishedRun { workload, summary: String::new(), changes: Vec::new(), state }]);
+    let of_nodes = cluster.findings(Code::RunLeftover).into_iter().filter(|one| one.subject.starts_with("node/"));
+    of_nodes.map(|one| one.next.and_then(|command| command.split(' ').nth(1).map(str::to_owned))).collect()
+}
+
+#[test]
+fn a_taint_is_only_removed_if_no_other_member_was_promoted() {
+    for (state, role, command) in [
+        (RunState::Abandoned { promoted: false }, Role::Replica, Some("taint")),
+        (RunState::Abandoned { promoted: true }, Role::Replica, None),
+        (RunState::Abandoned { promoted: true }, Role::Primary, Some("stateful")),
+        (RunState::PrimaryEvicted, Role::Replica, Some("taint")),
+        (RunState::PrimaryEvicted, Role::Primary, None),
+    ] {
+        assert_eq!(suggestions(state, role), [command.map(str::to_owned)], "{state:?}");
+    }
+}
+
+#[test]
+fn the_taint_of_an_unfinished_run_is_no_leftover() {
+    assert_eq!(suggestions(RunState::NeedsResume, Role::Primary), []);
+}
