@@ -50,8 +50,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     }
 }
 
-/// With `OrderedReady`, no pod is recreated while a lower ordinal is fenced, and the fence stays until the new primary responds. The
-/// command creates the pod as the controller would, from the manifest of the fenced one.
+/// With `OrderedReady`, no pod is recreated while a lower ordinal is fenced, and the fence stays until the new primary responds.
 fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
     if context.workload.pod_management != PodManagement::OrderedReady || !context.index.has_read(Resource::Pods) {
         return;
@@ -64,20 +63,12 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
         let mut blocking =
             context.ordinals.iter().filter(|one| one.ordinal < missing.ordinal && one.pod.is_some() && !one.is_ready());
         let Some(OrdinalContext { name: fenced, .. }) = blocking.find(is_fenced) else { return };
-        let (pod, index) = (&missing.name, missing.ordinal);
-        let rename =
-            format!(r#"/^  nodeName:/d; s/(ame: [a-z0-9.-]*){fenced}$/\1{pod}/; s/(pod-index:).*/\1 "{index}"/"#);
         let predicate = format!("is not recreated while {fenced} is fenced (OrderedReady)");
+        let why = format!(
+            "without the taint, {fenced} could start as a second primary: create the pod manually (docs/findings.md, run-leftover)"
+        );
         findings.add_remark(
-            Remark::new(Severity::Critical, Code::RunLeftover, Kind::Pod, pod.as_str(), predicate)
-                .why(format!(
-                    "create the pod with this command; without the taint, {fenced} could start as a second primary"
-                ))
-                .next(format!(
-                    "{} | sed -E '{rename}' | {}",
-                    context.command(&format!("get pod {fenced} -o yaml")),
-                    context.command("create -f -")
-                )),
+            Remark::new(Severity::Critical, Code::RunLeftover, Kind::Pod, missing.name.as_str(), predicate).why(why),
         );
     }
 }

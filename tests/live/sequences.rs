@@ -1,8 +1,7 @@
 //! A command is interrupted, somebody does something ordinary, and a command of the plugin leads back to a healthy database.
 
 use crate::failover::{freeze, thaw};
-use crate::promote::service_target;
-use crate::support::{Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, short};
+use crate::support::{Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, run, short};
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";
@@ -50,9 +49,10 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
         db.kill_at(FAILOVER, "replicate from");
     });
     db.kubectl(UNCORDON);
-    let new_primary = service_target(&db.namespace);
-    db.kubectl(&format!("delete pod {new_primary}"));
-    assert_eq!(db.follow_suggestions(&["run-leftover"]), 1, "OrderedReady does not recreate it");
+    db.kubectl("delete pod db-1");
+    assert!(short(&db.report()).contains("db-1 is not recreated while db-0 is fenced"));
+    let documented = include_str!("../../docs/findings.md").lines().find(|line| line.contains("kubectl get pod db-0"));
+    run("sh", &["-c", &documented.expect("a command").replace("shop", &db.namespace.name)]).ok();
     db.run("resume db");
     let primary =
         db.assert_healthy("failover killed after the promotion, uncordon, the new primary is deleted, resume");
