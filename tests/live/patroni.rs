@@ -164,7 +164,7 @@ fn switches_over(namespace: &Namespace) {
     let safe = loops.end_without_loss(&second, &[&second], &|pod| sql(namespace, pod, "SELECT n FROM written"));
     proves(format!("{} switchovers between {first} and {second}: {safe}", turns.len()));
     let undo = namespace.stateful(&["undo", "pat", "--yes"]);
-    assert!(undo.code == 4 && undo.stderr.contains(&format!("promote --to {first}")), "{undo:?}");
+    assert!(undo.code == 4 && undo.stderr.contains(&format!("promote pat --to {first}")), "{undo:?}");
     proves("a completed switchover cannot be undone, only reverted by another one");
 }
 

@@ -58,7 +58,7 @@ spec:
         - {name: RABBITMQ_USE_LONGNAME, value: "true"}
         - {name: RABBITMQ_ERLANG_COOKIE, valueFrom: {secretKeyRef: {name: mq, key: cookie}}}
         # Disables busy waiting: an idle node uses no CPU.
-        - {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: +S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none}
+        - {name: RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS, value: +S 2:2 +sbwt none +sbwtdcpu none +sbwtdio none}
         ports: [{name: amqp, containerPort: 5672}, {name: epmd, containerPort: 4369}, {name: cluster, containerPort: 25672}]
         readinessProbe:
           tcpSocket: {port: amqp}

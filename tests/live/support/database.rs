@@ -187,7 +187,9 @@ impl Database {
         let lines: BTreeSet<&str> = findings.filter_map(|finding| finding["next"].as_str()).collect();
         for line in &lines {
             if let Some(arguments) = line.strip_prefix("kubectl stateful ") {
-                self.try_run(&arguments.replace(&format!(" -n {}", self.namespace.name), ""));
+                // On a busy machine, a probe that times out causes a refusal.
+                let arguments = arguments.replace(&format!(" -n {}", self.namespace.name), "");
+                _ = (0..3).find(|_| self.try_run(&arguments).code != 4);
             } else {
                 run("sh", &["-c", &self.expand(line)]).ok();
             }
