@@ -6,7 +6,7 @@ use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, Remark};
 use crate::model::{
     Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
-    Taint, Topology, Volume, fence_taint, retained_for,
+    Taint, Topology, Volume, copy_claim_name, fence_taint, retained_for,
 };
 
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
@@ -75,7 +75,7 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
 
 /// Failed primaries whose failover was abandoned before they rejoined.
 fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunState>, findings: &mut Findings) {
-    let responds = |pod: &PodName| topology.members.iter().any(|one| one.pod == *pod && one.role.value().is_some());
+    let responds = |pod: &PodName| topology.member(pod).is_some_and(|one| one.role.value().is_some());
     for node in context.index.nodes() {
         for Taint { key, value, .. } in &node.taints {
             let pod = &PodName(value.clone());
@@ -107,7 +107,7 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunS
 fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findings) {
     let mut runs = BTreeSet::new();
     for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims) {
-        let Some(copy) = context.index.claim(context.namespace(), &format!("kubectl-stateful-{}", pvc.name)) else {
+        let Some(copy) = context.index.claim(context.namespace(), &copy_claim_name(pvc.name.as_str())) else {
             continue;
         };
         let Some(run) = copy.meta.labels.get(HELPER_LABEL).filter(|run| runs.insert(*run)) else { continue };
@@ -146,7 +146,7 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
         // Without a bound PVC, the copy may be the volume that the member is about to use.
         let is_bound = |claim: &Claim| claim.phase == "Bound" && claim.meta.deleting.is_none();
         for pvc in ordinal.claims.iter().filter(|pvc| pvc.claim.is_some_and(is_bound)) {
-            let names = [pvc.name.to_string(), format!("kubectl-stateful-{}", pvc.name)];
+            let names = [pvc.name.to_string(), copy_claim_name(pvc.name.as_str())];
             let is_stale = |volume: &&Volume| volume.phase != "Bound" && volume.meta.labels.contains_key(HELPER_LABEL);
             let volumes = names.iter().flat_map(|name| context.index.volumes_of(context.namespace(), name));
             for name in volumes.copied().filter(is_stale).map(|volume| volume.meta.name.as_str()) {

@@ -29,7 +29,9 @@ pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Ev
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
-pub use storage::{Claim, ClaimReference, NodeTerm, RETAINED_LABEL, StorageClass, Volume, VolumeUsage, retained_for};
+pub use storage::{
+    Claim, ClaimReference, NodeTerm, RETAINED_LABEL, StorageClass, Volume, VolumeUsage, copy_claim_name, retained_for,
+};
 pub use topology::{Lag, Member, MemberBlocker, Recognised, Role, Sessions, Slot, SyncRule, SyncState, Topology};
 pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{

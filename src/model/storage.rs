@@ -24,6 +24,12 @@ pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
     format!("{:016x}", full_name.bytes().fold(0xcbf2_9ce4_8422_2325, hash))
 }
 
+/// The name of the temporary PVC with which a migration provisions the new volume of a PVC.
+#[must_use]
+pub fn copy_claim_name(claim: &str) -> String {
+    format!("kubectl-stateful-{claim}")
+}
+
 /// A PersistentVolumeClaim.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Claim {

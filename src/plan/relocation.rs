@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Permission, Pin};
-use crate::model::{ContainerName, PodName};
+use crate::model::{ContainerName, PodName, copy_claim_name};
 
 /// The migration of a member and its volumes to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +64,7 @@ impl RelocatedClaim {
     /// The name of the temporary PVC that provisions the new volume.
     #[must_use]
     pub fn copy_claim_name(&self) -> String {
-        format!("kubectl-stateful-{}", self.claim.name)
+        copy_claim_name(&self.claim.name)
     }
 }
 

@@ -296,24 +296,17 @@ fn set_fence(failed: &FailedPrimary, fenced: bool) -> Step {
     }
 }
 
-/// Waits for the node to return, and for its kubelet to confirm that the old pod has stopped. A node that
-/// registers again has lost its taint.
+/// Waits for the node to return, and for its kubelet to confirm that the old pod has stopped.
 fn node_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Check> {
     let gone = situation.pod(&failed.pod).map(|pod| Check::PodGone { pod: Pin::of(&pod.meta) });
-    std::iter::once(Check::NodeReady { node: failed.node.clone() })
-        .chain(gone)
-        .chain([fenced_check(situation, failed)])
-        .collect()
+    std::iter::once(Check::NodeReady { node: failed.node.clone() }).chain(gone).collect()
 }
 
 /// Lets the old primary start unchanged, and makes it a replica as soon as it responds.
 pub(super) fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: Step) -> Vec<Step> {
     let mut steps = vec![set_fence(failed, false), demote];
     if let Some(step) = steps.first_mut().filter(|_| !failed.node_ready) {
-        // A member that is no longer fenced must be demoted all the more.
-        step.requires.extend(
-            node_checks(situation, failed).into_iter().filter(|check| !matches!(check, Check::NotScheduled { .. })),
-        );
+        step.requires.extend(node_checks(situation, failed));
         step.limit = NODE_RETURN_TIMEOUT;
     }
     steps
@@ -355,7 +348,10 @@ pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: 
     let mut steps = Vec::new();
     // With a ready node, the fencing already waited until the pod had stopped.
     if !failed.node_ready {
-        steps.push(delete_step(node_checks(situation, failed), NODE_RETURN_TIMEOUT));
+        let mut requires = node_checks(situation, failed);
+        // A node that registers again has lost its taint.
+        requires.push(fenced_check(situation, failed));
+        steps.push(delete_step(requires, NODE_RETURN_TIMEOUT));
     }
     steps.extend([run_helper, delete_step(Vec::new(), POD_STOP_TIMEOUT)]);
     steps.push(Step { ensures: rejoined_when, limit: POD_STOP_TIMEOUT, ..set_fence(failed, false) });

@@ -19,7 +19,7 @@ pub fn current_pod<'s>(plan: &Plan, snapshot: &'s Snapshot, planned: &Pin) -> Kn
 /// Returns the probe that measures the data loss of a failover again, and the pod to run it in.
 #[must_use]
 pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(Pin, Probe)> {
-    let situation = Situation::new(snapshot, &plan.workload.uid, plan.container.as_deref(), &criteria(plan))?;
+    let situation = situation_of(plan, snapshot)?;
     let (to, request) = promote::request_of(plan)?;
     promote::measure_data_loss(&situation, to, &request)
 }
@@ -27,7 +27,7 @@ pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(Pin, Probe)>
 /// Names a member that somebody may have promoted while `primary` was stopped or demoted.
 #[must_use]
 pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
-    let situation = Situation::new(snapshot, &plan.workload.uid, plan.container.as_deref(), &criteria(plan))?;
+    let situation = situation_of(plan, snapshot)?;
     if situation.is_primary(primary) || !situation.has_manual_roles() {
         return None;
     }
@@ -38,6 +38,11 @@ pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodNam
     unknown.or_else(|| findings.find(|one| one.code == Code::ReplicaWritable).map(|one| one.message.clone()))
 }
 
+/// Analyzes the StatefulSet of a plan with the settings that it was made with.
+fn situation_of<'a>(plan: &'a Plan, snapshot: &'a Snapshot) -> Option<Situation<'a>> {
+    Situation::new(snapshot, &plan.workload.uid, plan.container.as_deref(), &criteria(plan))
+}
+
 fn criteria(plan: &Plan) -> Criteria {
     Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) }
 }
@@ -45,9 +50,7 @@ fn criteria(plan: &Plan) -> Criteria {
 /// Evaluates checks against a snapshot.
 #[must_use]
 pub fn judge(checks: &[Check], plan: &Plan, snapshot: &Snapshot) -> Verdict {
-    let criteria = criteria(plan);
-    let container = plan.container.as_deref();
-    let Some(situation) = Situation::new(snapshot, &plan.workload.uid, container, &criteria) else {
+    let Some(situation) = situation_of(plan, snapshot) else {
         return Verdict::broken(format!("statefulset/{} was deleted or recreated", plan.workload.name));
     };
     checks.iter().map(|check| judge_check(check, plan, &situation)).fold(Verdict::Holds, Verdict::and)
@@ -374,7 +377,7 @@ fn is_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     if situation.is_primary(pod) || !situation.has_manual_roles() {
         return Verdict::Holds;
     }
-    match situation.topology.members.iter().find(|member| member.pod == *pod).and_then(|member| member.role.value()) {
+    match situation.topology.member(pod).and_then(|member| member.role.value()) {
         Some(role) => Verdict::broken(format!("{pod} is no longer the primary: it is a {}", role.word())),
         None => Verdict::unknown(format!("the role of {pod} is unknown")),
     }

@@ -111,17 +111,17 @@ fn evict_step(
 fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Step {
     let limit = Limit::seconds(pod_stop_seconds(situation) + POD_GC_SECONDS);
     let mut step = stage_step(Stage::Reserve, relocation, no_undo("it is undone by deleting the new volumes"), limit);
-    let pod = member.pod.clone();
-    step.requires = vec![
-        Check::PodGone { pod: pod.clone() },
-        Check::NotScheduled { member: relocation.member.clone(), terminating: Some(pod), allowed_node: None },
-        Check::Replicas { are: situation.workload.replicas },
-    ];
-    if member.node.is_ready() {
+    let (pod, name) = (member.pod.clone(), relocation.member.clone());
+    step.requires = if member.node.is_ready() {
         // The eviction stops the current pod, which may be newer than the plan.
-        let stopped = Check::Evicted { pod: relocation.member.clone(), node: member.node.name(), stopped: true };
-        step.requires.splice(..2, [stopped]);
-    }
+        vec![Check::Evicted { pod: name, node: member.node.name(), stopped: true }]
+    } else {
+        vec![
+            Check::PodGone { pod: pod.clone() },
+            Check::NotScheduled { member: name, terminating: Some(pod), allowed_node: None },
+        ]
+    };
+    step.requires.push(Check::Replicas { are: situation.workload.replicas });
     step
 }
 

@@ -1,6 +1,6 @@
 //! The plan that repairs replication: one member is the primary, the others replicate from it, and clients reach it.
 //!
-//! It needs no journal, so it also leads out of the states that an abandoned run or a manual change has left.
+//! It is planned from the current state, so it also repairs manual changes. The journal of an abandoned run adds its leftovers.
 
 use jiff::Timestamp;
 

@@ -253,16 +253,16 @@ fn undo_removes_the_taint_and_does_not_move_the_member() {
     let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
     let run = Run { plan, entries: (0..2).map(done).collect() };
     assert_eq!(run.irreversible_reason(), None);
-    let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
-    let description: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
+    let undo_plan = undo(&run, RunId("20261121-093016-001".to_owned()), now);
+    let description: Vec<String> = undo_plan.steps.iter().map(|step| step.effect.to_string()).collect();
     assert_eq!(description, ["remove the out-of-service taint from node/node-3"]);
-    let is_off = |snapshot: &TestCluster| judge(&back.steps[0].requires, &back, &snapshot.snapshot);
+    let is_off = |snapshot: &TestCluster| judge(&undo_plan.steps[0].requires, &undo_plan, &snapshot.snapshot);
     assert_eq!(is_off(&cluster), Verdict::Holds, "whatever the state of the node");
 }
 
 #[test]
 fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
-    let back = |seconds: i64, change: fn(&mut TestCluster)| {
+    let finish_after = |seconds: i64, change: fn(&mut TestCluster)| {
         let cluster = network(|cluster| {
             add_taint_for_member(cluster);
             let mut ready = condition("Ready", "True", "KubeletReady", "");
@@ -273,14 +273,14 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
         let id = RunId("20261121-093015-001".to_owned());
         finish(&situation(&cluster), &"db-2".into(), id, cluster.snapshot.taken_at)
     };
-    let plan = back(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
+    let plan = finish_after(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
     assert_eq!(stages(&plan), ["remove"]);
     assert!(
         matches!(&plan.steps[0].effect, Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3")
     );
     assert!(matches!(plan.steps[0].requires[0], Check::NodeReady { .. }));
     assert!(matches!(plan.steps[0].undo, Undo::NotNeeded { .. }));
-    let messages = |seconds, change| objection_messages(&back(seconds, change).unwrap_err());
+    let messages = |seconds, change| objection_messages(&finish_after(seconds, change).unwrap_err());
     assert_eq!(messages(12, |_| ()), ["nodeOff: node/node-3 has been ready for 12 s"]);
     assert_eq!(messages(60, |cluster| cluster.node_down(2)), ["nodeOff: node/node-3 is NotReady"]);
     assert_eq!(
