@@ -59,7 +59,7 @@ pub enum Command {
     /// Move a member and its volumes to another node, with seconds of downtime
     Migrate(migrate::Args),
     /// Continue an interrupted run
-    Resume(runs::Args),
+    Resume(runs::ResumeArgs),
     /// Undo the changes of a run
     Undo(runs::UndoArgs),
     /// List the runs of a StatefulSet: user, time, operation and result

@@ -26,6 +26,16 @@ pub struct Args {
     change: ChangeArgs,
 }
 
+/// Arguments of `resume`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ResumeArgs {
+    /// Override a safety check of an interrupted undo
+    #[arg(long, value_name = "CHECK", value_parser = super::allowed_parser(&["unknown-role"]))]
+    allow: Vec<String>,
+    #[command(flatten)]
+    args: Args,
+}
+
 /// Arguments of `undo`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct UndoArgs {
@@ -56,12 +66,13 @@ pub struct HistoryArgs {
 ///
 /// # Errors
 /// If there is none, or it stops again.
-pub async fn resume(args: Args, context: &Context) -> Result<(), Failure> {
+pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> {
+    let ResumeArgs { allow, args } = args;
     let cluster = Cluster::connect(&context.connect).await?;
     let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
-    change.resume(&run, &journals).await
+    change.resume(&run, &allow, &journals).await
 }
 
 /// Undoes a run.

@@ -1,10 +1,13 @@
 //! A plan and its progress: the content of the journal.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Effect, FORMAT, Goal, Plan, RunId, Step, Undo};
 use crate::phrase::count;
+
+/// How long the roles count as known after a run has paused writes. Nobody is expected to promote a member manually that soon.
+const ROLES_KNOWN_FOR: SignedDuration = SignedDuration::from_mins(5);
 
 /// One line of a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -241,6 +244,16 @@ impl Run {
     #[must_use]
     pub fn is_before_switchover(&self) -> bool {
         self.switchover_step().is_some_and(|step| self.progress(step) == Progress::Waiting)
+    }
+
+    /// Whether it has paused writes a moment ago, and was neither resumed nor suspended since.
+    #[must_use]
+    pub fn has_just_paused_writes(&self, now: Timestamp) -> bool {
+        let Some(pause) = self.plan.write_pause else { return false };
+        let first = JournalEvent::Began { step: pause.first };
+        let mut since = self.entries.iter().skip_while(|entry| entry.event != first);
+        since.next().is_some_and(|began| now.duration_since(began.at) < ROLES_KNOWN_FOR)
+            && since.all(|entry| entry.event != JournalEvent::Resumed)
     }
 
     /// Whether it is a failover that has not begun to stop the failed primary. It must not be resumed: the data loss may have grown.

@@ -288,3 +288,25 @@ async fn every_plan_is_safe_after_crashes_and_changes_by_others() {
     let stages = count_variants(include_str!("../../src/plan/relocation.rs"), "Stage");
     assert_eq!((cluster.applied_effects.take().len(), cluster.applied_stages.take().len()), (effects, stages));
 }
+
+#[tokio::test(start_paused = true)]
+async fn roles_count_as_known_only_right_after_the_run_has_paused_writes() {
+    let (cluster, command) = (FakeCluster::default(), Command::Switchover(Safe, Selector));
+    prepare(&cluster, command, Act::Wait).await;
+    let plan = plan(&cluster, command);
+    let (paused, resumed) = (JournalEvent::Began { step: plan.write_pause.unwrap().first }, JournalEvent::Resumed);
+    for (events, seconds, is_known) in [
+        (vec![&resumed, &paused], 60, true),
+        (vec![&paused], 3600, false),
+        (vec![&paused, &resumed, &paused], 60, false),
+        (vec![], 60, false),
+    ] {
+        let run = Run { plan: plan.clone(), entries: events.into_iter().cloned().map(entry).collect() };
+        assert_eq!(
+            run.has_just_paused_writes(jiff::Timestamp::from_second(seconds).unwrap()),
+            is_known,
+            "{:?}",
+            run.entries
+        );
+    }
+}

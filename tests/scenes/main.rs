@@ -58,6 +58,7 @@ mod nats;
 mod offline;
 mod permissions;
 mod pods;
+mod promotions;
 mod rabbitmq;
 mod refusals;
 mod related_objects;

@@ -8,8 +8,8 @@ use crate::exec::prints;
 use crate::recorded;
 use crate::scene::Scene;
 
-/// Three healthy members.
-pub(crate) fn postgres() -> Scene {
+/// The objects of a manifest on three nodes with local volumes.
+pub(crate) fn on_three_nodes(manifest: &str) -> Scene {
     let scene = Scene::in_namespace("shop");
     scene.cluster(|cluster| ["node-2", "node-3"].into_iter().for_each(|node| cluster.make_node(node)));
     scene.add(
@@ -19,7 +19,6 @@ pub(crate) fn postgres() -> Scene {
             "volumeBindingMode": "WaitForFirstConsumer", "reclaimPolicy": "Delete",
         }),
     );
-    let manifest = include_str!("../cluster/workloads/postgres.yaml");
     for mut object in serde_saphyr::from_multiple::<Value>(manifest).unwrap() {
         // There are no Secrets: the program never requests them.
         let Some(kind) = Kind::find(|kind| object["kind"] == kind.name) else { continue };
@@ -28,6 +27,12 @@ pub(crate) fn postgres() -> Scene {
         }
         scene.add(kind.resource, object);
     }
+    scene
+}
+
+/// Three healthy members.
+pub(crate) fn postgres() -> Scene {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/postgres.yaml"));
     scene.exec(|_, call| match call.args()[..] {
         [_] => prints(recorded(&format!("postgres/17/promote-{}.json", call.pod))),
         _ => None,

@@ -9,9 +9,29 @@ use crate::plan::{Consent, Goal, JournalEvent, Plan, RequiredReads, Run, Workloa
 use crate::planner;
 use crate::view::plan;
 
+/// The override for restoring a primary while the role of another member is unknown.
+const UNKNOWN_ROLE: &str = "unknown-role";
+
+/// Why an undo must not start or continue.
+struct UndoRefusal {
+    why: String,
+    hint: Option<String>,
+}
+
+impl From<UndoRefusal> for Failure {
+    fn from(UndoRefusal { why, hint }: UndoRefusal) -> Self {
+        hint.into_iter().fold(Self::new(FailureKind::Refused, format!("nothing was changed: {why}")), Self::hint)
+    }
+}
+
 impl Change<'_> {
     /// Continues an interrupted run.
-    pub(in crate::commands) async fn resume(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+    pub(in crate::commands) async fn resume(
+        &self,
+        run: &Run,
+        allowed: &[String],
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
         let ui = &self.context.ui;
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&run.plan, dry_run).await;
@@ -23,6 +43,16 @@ impl Change<'_> {
             return Err(
                 Failure::new(FailureKind::Refused, message).hint(undo_hint(&journals.workload, journals.location))
             );
+        }
+        if let Goal::Undo { of } = &run.plan.goal
+            && !allowed.iter().any(|word| word == UNKNOWN_ROLE)
+        {
+            let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+            if let Some(original) = found.readable().find(|original| original.plan.id == *of)
+                && let Some(refusal) = self.role_refusal(&run.plan, original).await?
+            {
+                return Err(refusal.into());
+            }
         }
         self.check_permissions(&run.plan, journals).await?;
         ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
@@ -47,9 +77,8 @@ impl Change<'_> {
             let (workload, location) = (&journals.workload, journals.location);
             let hints =
                 run.is_unfinished().then(|| [resume_hint(workload, location), abandon_hint(workload, location)]);
-            return Err(hints.into_iter().flatten().fold(refusal, Failure::hint));
+            return Err(hints.into_iter().flatten().fold(refusal.into(), Failure::hint));
         }
-        self.ensure_roles_known(&undo, run).await?;
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&undo, dry_run).await;
         }
@@ -58,18 +87,15 @@ impl Change<'_> {
         self.execute_undo(undo, run, consent, journals).await
     }
 
-    /// Refuses to restore a primary while another member may accept writes. Checked only once: the undo itself restarts members.
-    async fn ensure_roles_known(&self, undo: &Plan, run: &Run) -> Result<(), Failure> {
-        let is_exempt = undo.steps.is_empty() || undo.overrides.iter().any(|word| word == "unknown-role");
-        let Some(primary) = planner::restored_primary(run).filter(|_| !is_exempt) else { return Ok(()) };
+    /// Refuses to restore a primary while another member may accept writes. It is no check of a step: the undo itself restarts members.
+    async fn role_refusal(&self, undo: &Plan, run: &Run) -> Result<Option<UndoRefusal>, Failure> {
+        let Some(primary) = planner::restored_primary(run) else { return Ok(None) };
         let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
         let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
-        let Some(why) = planner::possible_other_primary(undo, &snapshot, &primary) else { return Ok(()) };
-        Err(Failure::new(
-            FailureKind::Refused,
-            format!("nothing was changed: {primary} could become a second primary: {why}"),
-        )
-        .hint("if nobody has promoted that member, override with --allow unknown-role"))
+        Ok(planner::possible_other_primary(undo, &snapshot, &primary).map(|why| UndoRefusal {
+            why: format!("{primary} could become a second primary: {why}"),
+            hint: Some(format!("if nobody has promoted that member, override with --allow {UNKNOWN_ROLE}")),
+        }))
     }
 
     fn plan_undo(&self, run: &Run) -> Plan {
@@ -78,9 +104,15 @@ impl Change<'_> {
     }
 
     /// Why an undo must not start. If it stopped at its first step instead, it would block other changes.
-    async fn undo_refusal(&self, undo: &Plan, run: &Run, journals: &Journals<'_>) -> Result<Option<Failure>, Failure> {
+    async fn undo_refusal(
+        &self,
+        undo: &Plan,
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<Option<UndoRefusal>, Failure> {
         let id = &run.plan.id;
-        let refuse = |why: &str| Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"));
+        let refuse = |why: String, hint: Option<String>| Ok(Some(UndoRefusal { why, hint }));
+        let allows = |check: &str| undo.overrides.iter().any(|word| word == check);
         if let Some(why) = run.irreversible_reason() {
             let WorkloadRef { name, namespace, .. } = &journals.workload;
             let hint = if let Goal::Promote { from: Some(from), failover: false, .. } = &run.plan.goal {
@@ -88,21 +120,25 @@ impl Change<'_> {
             } else {
                 why.to_owned()
             };
-            return Ok(Some(refuse(&format!("run {id} is past its point of no return")).hint(hint)));
+            return refuse(format!("run {id} is past its point of no return"), Some(hint));
         }
         if undo.steps.is_empty() && !undo.notes.is_empty() {
-            return Ok(Some(refuse(&undo.notes.join("; "))));
+            return refuse(undo.notes.join("; "), None);
         }
         if let Some(why) = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await? {
-            return Ok(Some(refuse(&why)));
+            return refuse(why, None);
         }
         let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
         let position = |id| found.readable().position(|run| run.plan.id == id);
         let later =
             found.last_promotion().filter(|promotion| position(promotion.plan.id.clone()) > position(id.clone()));
-        Ok(later.map(|later| {
-            refuse(&format!("run {id} was planned for other roles: \"{}\" came after it", later.plan.goal))
-        }))
+        if let Some(later) = later {
+            return refuse(
+                format!("run {id} was planned for other roles: \"{}\" came after it", later.plan.goal),
+                None,
+            );
+        }
+        if undo.steps.is_empty() || allows(UNKNOWN_ROLE) { Ok(None) } else { self.role_refusal(undo, run).await }
     }
 
     async fn execute_undo(
@@ -161,9 +197,16 @@ impl Change<'_> {
 
     /// Undoes a run that has just stopped. The user agreed to that with the plan.
     pub(super) async fn roll_back(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let undo = self.plan_undo(run);
-        if !matches!(self.undo_refusal(&undo, run, journals).await, Ok(None)) {
-            return Err(self.stop_failure(stop, run, journals));
+        let mut undo = self.plan_undo(run);
+        // A member that has just failed is often why the run stopped. It must not keep the primary down.
+        undo.overrides.extend(run.has_just_paused_writes((self.context.now)()).then(|| UNKNOWN_ROLE.to_owned()));
+        match self.undo_refusal(&undo, run, journals).await {
+            Ok(None) => {}
+            Ok(Some(UndoRefusal { why, .. })) => {
+                self.context.ui.warn(&format!("the run is not undone automatically: {why}"));
+                return Err(self.stop_failure(stop, run, journals));
+            }
+            Err(_) => return Err(self.stop_failure(stop, run, journals)),
         }
         let (kind, message) = super::report::describe_stop(stop, run);
         self.context.ui.warn(&format!("{message}; undoing all steps"));

@@ -1,0 +1,49 @@
+//! Switchovers and failovers that stop halfway.
+
+use serde_json::{Value, json};
+
+use crate::exec::{Answer, Call, fails, prints};
+use crate::postgres::postgres;
+use crate::recorded;
+use crate::scene::Scene;
+
+/// The result of a command in PostgreSQL. Changes succeed without an effect, and the slots that a switchover needs exist.
+fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Answer> {
+    if !call.argv[2].contains("'in_recovery'") && !call.args().iter().any(|arg| arg.contains("'in_recovery'")) {
+        return prints("done");
+    }
+    if unresponsive.contains(&call.ordinal()) {
+        return fails("the server does not respond");
+    }
+    let mut state: Value = serde_json::from_str(&recorded(&format!("postgres/17/promote-{}.json", call.pod))).unwrap();
+    if call.ordinal() == 1 {
+        state["slots"] =
+            json!(["db_0", "db_2"].map(|name| json!({"slot_name": name, "slot_type": "physical", "active": false})));
+    }
+    prints(state.to_string())
+}
+
+/// Kills a command when it reports a text.
+fn kill_at(scene: &Scene, args: &[&str], text: &str) {
+    let running = scene.start(args);
+    running.wait_for_text(text);
+    running.signal("KILL");
+    running.wait();
+}
+
+#[test]
+fn no_undo_restores_a_primary_while_another_role_is_unknown() {
+    const RISK: &str = "db-0 could become a second primary: the role of db-2 is unknown";
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[]));
+    kill_at(&scene, &["promote", "db", "--to", "1", "--path", "safe", "--yes"], "db-0 is stopping");
+    scene.exec(|_, call| postgres_answer(call, &[0, 2]));
+    let run = |args: &[&str]| scene.run(&[args, &["db", "--yes", "--timeout", "100ms"]].concat());
+
+    let resumed = run(&["resume"]).expect_exit(5);
+    assert!(resumed.contains(&format!("not undone automatically: {RISK}")), "{resumed:?}");
+    assert!(run(&["undo"]).expect_exit(4).contains(RISK));
+    run(&["undo", "--allow", "unknown-role"]).expect_exit(5);
+    assert!(run(&["resume"]).expect_exit(4).contains(RISK), "the undo is resumed");
+    run(&["resume", "--allow", "unknown-role"]).expect_exit(5);
+}
