@@ -16,7 +16,7 @@ use crate::journal::StoredRuns;
 use crate::model::{NodeName, PodName, Snapshot, Workload, parse_ordinal};
 use crate::plan::{Effect, Limit, Plan, Step, WorkloadRef};
 use crate::planner::{
-    AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, rejoin_fenced, repair,
+    AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, repair,
 };
 use crate::{collect, view};
 
@@ -229,9 +229,6 @@ impl Promotion<'_> {
     fn plan_repair(&self, snapshot: &Snapshot, runs: &StoredRuns, to: &PodName) -> Result<Option<Plan>, Failure> {
         let now = (self.change.context.now)();
         let situation = self.input.situation(snapshot, self.criteria)?;
-        if let Some(plan) = runs.readable().rev().find_map(|run| rejoin_fenced(&situation, to, run, run_id(now), now)) {
-            return Ok(Some(plan));
-        }
         let plan = repair(&situation, to, self.request, runs.abandoned_promotion(), run_id(now), now);
         plan.map_err(|refusal| self.change.refusal_failure(&refusal))
     }

@@ -40,8 +40,8 @@ mod yugabytedb;
 mod zookeeper;
 
 pub use promotion::{
-    DataLoss, FailedPrimary, FailoverEffects, MemberServer, OldPrimary, Promotion, PromotionRequest, Rejoin,
-    RepairRequest, SwitchoverPath,
+    DataLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Rejoin, RepairRequest,
+    SwitchoverPath,
 };
 pub use removal::{Maintenance, ProbeAnswers, Removal, RemovalRequest};
 

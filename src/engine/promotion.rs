@@ -108,15 +108,6 @@ pub struct DataLoss {
     pub estimate: Option<String>,
 }
 
-/// The data loss of a failover, and how the failed primary rejoins.
-#[derive(Clone, Debug)]
-pub struct FailoverEffects {
-    /// The data loss.
-    pub loss: DataLoss,
-    /// How the failed primary rejoins; `None` if a failover manager takes care of it.
-    pub rejoin: Option<Rejoin>,
-}
-
 /// How the volumes of the failed primary are prepared before it may start again as a replica.
 #[derive(Clone, Debug)]
 pub struct Rejoin {
@@ -160,14 +151,16 @@ pub struct PromotionRequest<'a> {
     pub restart_backoff: Known<u64>,
 }
 
-/// A repair of replication. All members respond, and no other member than `primary` accepts writes.
+/// A repair of replication. All members that run respond, and no other member than `primary` accepts writes.
 pub struct RepairRequest<'a> {
     /// The StatefulSet.
     pub workload: &'a Workload,
     /// The member that is or becomes the primary.
     pub primary: MemberServer,
-    /// All other members.
+    /// All other members that run.
     pub replicas: Vec<MemberServer>,
+    /// A failed primary that is still fenced, and must rejoin. Only set if `primary` has that role already.
+    pub fenced: Option<&'a FailedPrimary>,
     /// Whether an abandoned run may have left settings that probes do not show.
     pub has_leftovers: bool,
 }
@@ -289,9 +282,11 @@ pub struct Promotion {
     pub in_one_batch: bool,
     /// The step that tests a write, if requested.
     pub verify_write: Option<Step>,
-    /// In a failover: the data loss, and how the failed primary rejoins.
-    pub failover: Option<FailoverEffects>,
-    /// In a failover: the step that makes the failed primary a replica once it is running again, if its volumes cannot be prepared before.
+    /// In a failover: the data loss.
+    pub loss: Option<DataLoss>,
+    /// How the volumes of a fenced primary are prepared for its rejoin.
+    pub rejoin: Option<Rejoin>,
+    /// The step that makes a fenced primary a replica once it is running again, if its volumes cannot be prepared before.
     pub demote_on_return: Option<Step>,
     /// In a failover where a manager makes the failed primary a replica: the check for its rejoin. The failed primary's pod is deleted only
     /// once there is a new primary, because it would still be the primary if it restarted before.

@@ -4,8 +4,8 @@ use super::Situation;
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
 use super::promote::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts, request_of};
 use crate::analyze::bound_node;
-use crate::engine::{FailedPrimary, FailoverEffects, OldPrimary, Rejoin};
-use crate::model::{Claim, ContainerName, Known, PodName, Resource};
+use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
+use crate::model::{Claim, ContainerName, Known, PodName, Resource, fence_taint};
 use crate::phrase::{bytes, list};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, HelperPod, Limit, Objection, ObjectionKind, Pin, Plan, Step, Undo,
@@ -141,6 +141,26 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
     })
 }
 
+/// Finds a failed primary that an abandoned failover has left fenced. Its pod has stopped, or waits for a node that is down to confirm it.
+pub(super) fn find_fenced(situation: &Situation<'_>) -> Option<FailedPrimary> {
+    let members = situation.report.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
+    members.filter_map(|row| locate_failed_primary(situation, &row.pod).ok()).find(|failed| {
+        let pod = situation.pod(&failed.pod).filter(|pod| pod.node.is_some());
+        is_fenced(situation, failed) && pod.is_none_or(|pod| pod.meta.deleting.is_some() && !failed.node_ready)
+    })
+}
+
+fn is_fenced(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
+    let key = fence_taint(&situation.workload.meta.uid, &failed.pod);
+    let node = situation.snapshot.nodes.iter().filter(|node| node.meta.uid == failed.node.uid);
+    node.flat_map(|node| &node.taints).any(|taint| taint.key == key)
+}
+
+/// The pod of the failed primary, if it may be running.
+fn scheduled_pod(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Pin> {
+    situation.pod(&failed.pod).filter(|pod| pod.node.is_some()).map(|pod| Pin::of(&pod.meta))
+}
+
 fn database_container(situation: &Situation<'_>, pod: &PodName) -> Option<ContainerName> {
     situation.container(situation.pod(pod)?)
 }
@@ -163,28 +183,28 @@ pub(super) fn promotion_preconditions(situation: &Situation<'_>, failed: &Failed
 fn fenced_check(situation: &Situation<'_>, failed: &FailedPrimary) -> Check {
     Check::NotScheduled {
         member: failed.pod.clone(),
-        terminating: situation.pod(&failed.pod).map(|pod| Pin::of(&pod.meta)),
+        terminating: scheduled_pod(situation, failed),
         allowed_node: None,
     }
 }
 
 /// The words to type at the prompt if no flag replaces them.
 pub(super) fn confirmations(failed: &FailedPrimary) -> Vec<Confirmation> {
-    let failed_primary = Confirmation {
-        statement: format!("unreplicated data on {} is lost", failed.pod),
-        word: failed.pod.to_string(),
-    };
     let off = (!failed.node_ready).then(|| node_off_confirmation(&failed.node.name));
-    std::iter::once(failed_primary).chain(off).collect()
+    std::iter::once(data_loss_confirmation(failed)).chain(off).collect()
+}
+
+pub(super) fn data_loss_confirmation(failed: &FailedPrimary) -> Confirmation {
+    Confirmation { statement: format!("unreplicated data on {} is lost", failed.pod), word: failed.pod.to_string() }
 }
 
 /// Refusals because more data would be lost than was accepted.
 pub(super) fn check_data_loss(parts: &PlanParts, request: &Promote) -> Vec<Objection> {
-    let (Some(accepted), Some(failover)) = (request.failover, &parts.promotion.failover) else { return Vec::new() };
+    let (Some(accepted), Some(measured)) = (request.failover, &parts.promotion.loss) else { return Vec::new() };
     let OldPrimary::Failed(failed) = &parts.old_primary else { return Vec::new() };
     let mut found = Vec::new();
     let from = &failed.pod;
-    match (accepted, &failover.loss.bytes) {
+    match (accepted, &measured.bytes) {
         (AcceptedLoss::Confirm | AcceptedLoss::Any, _) => {}
         (AcceptedLoss::Bytes(limit), Known::Value(lost)) if *lost <= limit => {}
         (AcceptedLoss::Bytes(limit), Known::Value(lost)) => found.push(
@@ -194,7 +214,7 @@ pub(super) fn check_data_loss(parts: &PlanParts, request: &Promote) -> Vec<Objec
                 format!(
                     "{from} has {} of unreplicated data ({} transactions)",
                     bytes(*lost),
-                    format_lost_transactions(failover)
+                    format_lost_transactions(measured)
                 ),
                 format!("at most {} may be lost (--accept-loss)", bytes(limit)),
             )
@@ -221,7 +241,7 @@ impl PlanParts {
     pub(super) fn lost_transactions(&self) -> Known<u64> {
         let unknown =
             || Known::Unknown(self.promotion.objections.first().map(|one| one.measured.clone()).unwrap_or_default());
-        self.promotion.failover.as_ref().map_or_else(unknown, |failover| failover.loss.transactions.clone())
+        self.promotion.loss.as_ref().map_or_else(unknown, |loss| loss.transactions.clone())
     }
 }
 
@@ -239,8 +259,8 @@ pub(super) fn is_loss_at_most(situation: &Situation<'_>, plan: &Plan, announced:
     }
 }
 
-fn format_lost_transactions(failover: &FailoverEffects) -> String {
-    failover.loss.transactions.value().map_or_else(|| "an unknown number of".to_owned(), ToString::to_string)
+fn format_lost_transactions(loss: &DataLoss) -> String {
+    loss.transactions.value().map_or_else(|| "an unknown number of".to_owned(), ToString::to_string)
 }
 
 /// Whether a failover manager decides who accepts writes, so that the old primary may start again at any time.
@@ -264,7 +284,8 @@ pub(super) fn delete_after_failover(
 /// Fences the failed primary: taints the node to which its volumes are pinned, and deletes its pod. With a failover manager the node
 /// is not tainted.
 pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Step> {
-    let taint = (!has_failover_manager(situation)).then(|| set_fence(failed, true));
+    // The undo of this run must not remove the fence of an earlier one.
+    let taint = (!has_failover_manager(situation) && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
     let delete_step = situation.pod(&failed.pod).map(|pod| {
         let pin = Pin::of(&pod.meta);
         let gone = Check::PodGone { pod: pin.clone() };
@@ -298,12 +319,23 @@ fn set_fence(failed: &FailedPrimary, fenced: bool) -> Step {
 
 /// Waits for the node to return, and for its kubelet to confirm that the old pod has stopped.
 fn node_checks(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Check> {
-    let gone = situation.pod(&failed.pod).map(|pod| Check::PodGone { pod: Pin::of(&pod.meta) });
+    let gone = scheduled_pod(situation, failed).map(|pod| Check::PodGone { pod });
     std::iter::once(Check::NodeReady { node: failed.node.clone() }).chain(gone).collect()
 }
 
+/// The steps with which a fenced primary rejoins, by the method that the engine has returned.
+pub(super) fn rejoin(
+    situation: &Situation<'_>,
+    failed: &FailedPrimary,
+    prepare: Option<Rejoin>,
+    demote: Option<Step>,
+) -> Vec<Step> {
+    let prepare = prepare.map(|rejoin| prepare_and_unfence(situation, failed, rejoin));
+    prepare.or_else(|| demote.map(|step| demote_on_return(situation, failed, step))).unwrap_or_default()
+}
+
 /// Lets the old primary start unchanged, and makes it a replica as soon as it responds.
-pub(super) fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: Step) -> Vec<Step> {
+fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: Step) -> Vec<Step> {
     let mut steps = vec![set_fence(failed, false), demote];
     if let Some(step) = steps.first_mut().filter(|_| !failed.node_ready) {
         step.requires.extend(node_checks(situation, failed));
@@ -313,7 +345,7 @@ pub(super) fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary
 }
 
 /// Rejoins the old primary as a replica, once its node is back.
-pub(super) fn rejoin(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: Rejoin) -> Vec<Step> {
+fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: Rejoin) -> Vec<Step> {
     let helper = failed.helper_pod_name();
     let gone = Check::HelperPodGone { helper: helper.clone() };
     let delete_step = |requires: Vec<Check>, limit| Step {

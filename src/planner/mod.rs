@@ -30,7 +30,7 @@ mod verified;
 pub use invariants::invariants;
 pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary};
 pub use migrate::{Migrate, Strategy, finish, migrate};
-pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, rejoin_fenced, repair};
+pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, repair};
 pub use scale_down::{ScaleDown, scale_down};
 pub use situation::Situation;
 pub use undo::{restored_primary, undo};

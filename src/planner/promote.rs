@@ -6,7 +6,7 @@ mod repair;
 use jiff::Timestamp;
 
 use self::candidate::candidate_objections;
-pub use self::repair::{rejoin_fenced, repair};
+pub use self::repair::repair;
 use super::clients::{ClientRouting, plan_failover_routing, plan_routing, sessions_note};
 use super::failover;
 use super::objections::without_overridden;
@@ -204,13 +204,8 @@ fn assemble_plan(
     }
     steps.extend(promotion.verify_write);
     let goal_reached_index = steps.len();
-    if let (Some(failed_primary), Some(rejoin)) =
-        (failed_primary, promotion.failover.and_then(|failover| failover.rejoin))
-    {
-        steps.extend(failover::rejoin(situation, failed_primary, rejoin));
-    }
-    if let (Some(failed_primary), Some(demote)) = (failed_primary, promotion.demote_on_return) {
-        steps.extend(failover::demote_on_return(situation, failed_primary, demote));
+    if let Some(failed_primary) = failed_primary {
+        steps.extend(failover::rejoin(situation, failed_primary, promotion.rejoin, promotion.demote_on_return));
     }
     steps.append(&mut rerouting);
     steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, now)));
@@ -408,7 +403,7 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
     if situation.is_sharded() {
         let failed_primary =
             request.failover.and_then(|_| failover::find_failed_primary(situation).ok()).map(|failed| failed.pod);
-        found.extend(check_roles_known(situation, failed_primary.as_ref()));
+        found.extend(check_roles_known(situation, failed_primary.as_slice()));
         return found;
     }
     if situation.topology.is_peer_cluster() {
@@ -430,14 +425,14 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
     }
     // The failed primary does not respond, so its role is unknown.
     let failed_primary = from.ok().filter(|_| request.failover.is_some());
-    found.extend(check_roles_known(situation, failed_primary.as_ref()));
+    found.extend(check_roles_known(situation, failed_primary.as_slice()));
     found
 }
 
 /// A member with an unknown role may accept writes.
-fn check_roles_known(situation: &Situation<'_>, except: Option<&PodName>) -> Vec<Objection> {
+fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objection> {
     let unknown = situation.report.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
-    let unknown = unknown.filter(|row| Some(&row.pod) != except);
+    let unknown = unknown.filter(|row| !except.contains(&row.pod));
     unknown
         .map(|row| {
             Objection::new(

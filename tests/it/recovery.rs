@@ -5,6 +5,7 @@
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
 use kubectl_stateful::execute::{StopReason, first_step_blocker};
+use kubectl_stateful::model::Snapshot;
 use kubectl_stateful::plan::{AppliedWhen, Effect, JournalEntry, JournalEvent, Plan, Run, RunId, Step};
 use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation, Strategy};
 
@@ -70,10 +71,14 @@ const SCENARIOS: &[(Command, Act, &[&str])] = &[
     (Command::PipeToNewPod, Act::Wait, &[HEALTHY]),
 ];
 
+fn situation(snapshot: &Snapshot) -> Situation<'_> {
+    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
+    Situation::new(snapshot, &snapshot.workloads[0].meta.uid, None, &criteria).unwrap()
+}
+
 fn plan(cluster: &FakeCluster, command: Command) -> Plan {
     let snapshot = cluster.snapshot();
-    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
-    let situation = Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, None, &criteria).unwrap();
+    let situation = situation(&snapshot);
     let (id, now) = (RunId("one".to_owned()), snapshot.taken_at);
     let promote = |path, failover| {
         let request = Promote { path, failover, verify_write: true, ..Promote::default() };
@@ -308,5 +313,39 @@ async fn roles_count_as_known_only_right_after_the_run_has_paused_writes() {
             "{:?}",
             run.entries
         );
+    }
+}
+
+/// The repair gets no journal: a failover that has stopped after any of its steps leaves nothing else behind.
+#[tokio::test(start_paused = true)]
+async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
+    let (cluster, command) = (FakeCluster::default(), Command::Failover(Selector));
+    for before in [Act::Freeze, Act::PowerOff] {
+        let initial = prepare(&cluster, command, before).await;
+        let failover = plan(&cluster, command);
+        let promotion = failover.point_of_no_return().unwrap();
+        for (steps, to, goal) in [
+            (promotion, 2, "replica, replica, primary with clients"),
+            (promotion + 1, 1, PROMOTED),
+            (promotion + 1, 2, "replica, replica, primary with clients"),
+            (promotion + 2, 2, "replica, replica, primary with clients"),
+        ] {
+            cluster.world.replace(initial.clone());
+            assert_eq!(
+                start(&cluster, &Plan { steps: failover.steps[..steps].to_vec(), ..failover.clone() }).await,
+                End::Done
+            );
+            cluster.world.borrow_mut().act(Act::Promote(to));
+            let snapshot = cluster.snapshot();
+            let (to, id) = (format!("db-{to}").into(), RunId("two".to_owned()));
+            let repair = planner::repair(&situation(&snapshot), &to, &Promote::default(), None, id, snapshot.taken_at);
+            assert_eq!(start(&cluster, &repair.unwrap().unwrap()).await, End::Done, "{before:?}, {steps} steps, {to}");
+            let mut world = cluster.world.take();
+            assert_eq!(
+                (final_summary(&mut world).as_str(), world.writer.violation),
+                (goal, None),
+                "{before:?}, {steps} steps"
+            );
+        }
     }
 }

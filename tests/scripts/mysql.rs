@@ -206,7 +206,7 @@ fn failover(fixture: &'static Fixture) {
     let mut set = start_with_data(fixture);
     fail_primary(&set, 0);
     let promotion = set.plan_failover(0, 1);
-    assert_eq!(promotion.failover.as_ref().unwrap().loss.transactions, Known::Value(0));
+    assert_eq!(promotion.loss.as_ref().unwrap().transactions, Known::Value(0));
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
     set.wait_for_checks(&rejoin.rejoined_when);
@@ -264,7 +264,7 @@ fn failover_with_data_loss(fixture: &'static Fixture) {
     let mut set = start_with_data(fixture);
     fail_primary(&set, 2);
     let promotion = set.plan_failover(0, 1);
-    assert_eq!(promotion.failover.as_ref().unwrap().loss.transactions, Known::Value(2));
+    assert_eq!(promotion.loss.as_ref().unwrap().transactions, Known::Value(2));
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
     set.wait_for_checks(&rejoin.rejoined_when);

@@ -253,7 +253,7 @@ fn fail_primary(set: &StatefulSet, ordinal: usize) {
 }
 
 fn data_loss(promotion: &Promotion) -> DataLoss {
-    promotion.failover.as_ref().unwrap().loss.clone()
+    promotion.loss.clone().unwrap()
 }
 
 #[test]

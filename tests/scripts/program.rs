@@ -147,7 +147,7 @@ impl StatefulSet {
             self.pods[from].kill();
         }
         self.run_steps(promotion.promote.iter().chain(&promotion.after));
-        promotion.failover.as_ref().and_then(|failover| failover.rejoin.clone())
+        promotion.rejoin.clone()
     }
 
     /// Runs steps. Waits for the required checks before each step, and for the ensured checks after it.

@@ -15,6 +15,8 @@ pub(super) struct Server {
     pub(super) version: Version,
     /// Whether it is a node of a Redis Cluster.
     pub(super) in_cluster: bool,
+    /// The port that it listens on.
+    pub(super) port: Option<String>,
     /// Its master; `None` for a master.
     pub(super) upstream: Option<Upstream>,
     /// Its replication ID: offsets can be compared only with the same one.
@@ -130,6 +132,7 @@ impl Server {
         Ok(Self {
             version: Version::of(&server).ok_or("no version")?,
             in_cluster,
+            port: server.text("tcp_port").map(str::to_owned),
             replication_id: replication.text("master_replid").ok_or("no master_replid")?.to_owned(),
             previous_history: replication
                 .text("master_replid2")

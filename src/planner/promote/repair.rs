@@ -5,14 +5,14 @@
 use jiff::Timestamp;
 
 use super::{Promote, check_roles_known, common_objections, member_server, unexpected_primary};
-use crate::engine::{MemberServer, Promotion, RepairRequest};
-use crate::model::{PodName, fence_taint};
+use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
+use crate::model::PodName;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Limit, Objection, ObjectionKind, Plan, Run, RunId, RunStatus, Step, Undo, When,
+    AppliedWhen, Check, Effect, Goal, Limit, Objection, ObjectionKind, Plan, Run, RunId, Step, Undo, When,
 };
 use crate::planner::clients::repair_routing;
 use crate::planner::objections::without_overridden;
-use crate::planner::{Refusal, Situation};
+use crate::planner::{Refusal, Situation, failover};
 
 /// Plans the repair around `to`, which is promoted if no member is the primary. `abandoned` is a promotion that may have left temporary
 /// settings. `None` if only another member is the primary, or if nothing needs a repair.
@@ -28,10 +28,18 @@ pub fn repair(
     now: Timestamp,
 ) -> Result<Option<Plan>, Refusal> {
     let Ok(primary) = member_server(situation, to) else { return Ok(None) };
-    let promotion = engine_steps(situation, &primary, abandoned.is_some());
-    let Some(promotion) = promotion.or_else(|| common_steps(situation, to, abandoned)) else { return Ok(None) };
+    let fenced = failover::find_fenced(situation).filter(|_| situation.is_primary(to));
+    let promotion = engine_steps(situation, &primary, fenced.as_ref(), abandoned.is_some());
+    let Some(promotion) = promotion.or_else(|| common_steps(situation, to, fenced.as_ref(), abandoned)) else {
+        return Ok(None);
+    };
     let clients = repair_routing(situation, &primary, abandoned.map(|run| &run.plan));
+    let promotions = promotion.promote.len();
     let mut steps = [promotion.promote, clients.steps, promotion.after].concat();
+    let can_wait_from = fenced.as_ref().filter(|fenced| !fenced.node_ready).map(|_| steps.len());
+    if let Some(fenced) = &fenced {
+        steps.extend(failover::rejoin(situation, fenced, promotion.rejoin, promotion.demote_on_return));
+    }
     if steps.is_empty() && promotion.objections.is_empty() {
         return Ok(None);
     }
@@ -50,49 +58,24 @@ pub fn repair(
             objections,
         });
     }
-    for step in &mut steps {
+    for (index, step) in steps.iter_mut().enumerate() {
         step.limit = request.step_timeout.unwrap_or(step.limit);
-        if step.undo.is_final() {
+        if index < promotions {
             step.requires.push(Check::Exist { pods: other_members(situation, to).cloned().collect() });
         } else {
             guard(step, to);
         }
     }
-    let summary = if situation.is_primary(to) {
+    let summary = if let Some(FailedPrimary { pod, .. }) = &fenced {
+        format!("{to} stays the primary, and the fenced {pod} rejoins as a replica: its unreplicated data is lost")
+    } else if situation.is_primary(to) {
         format!("{to} stays the primary; writes do not pause")
     } else {
         format!("no data loss: no member is the primary, and {to} has the data of all members")
     };
     let goal = Goal::Promote { from: None, to: to.clone(), failover: false };
-    Ok(Some(Plan { summary, steps, ..situation.plan(id, now, goal, &request.allowed) }))
-}
-
-/// Plans the rejoin of a failed primary that an abandoned failover to `to` has left fenced: the steps that this run did not finish.
-#[must_use]
-pub fn rejoin_fenced(situation: &Situation<'_>, to: &PodName, run: &Run, id: RunId, now: Timestamp) -> Option<Plan> {
-    let Goal::Promote { from: Some(from), to: promoted, failover: true } = &run.plan.goal else { return None };
-    let key = fence_taint(&situation.workload.meta.uid, from);
-    let is_fenced = situation.snapshot.nodes.iter().flat_map(|node| &node.taints).any(|taint| taint.key == key);
-    let is_down = situation.pod(from).is_some_and(|pod| pod.node.is_none() || pod.meta.deleting.is_some());
-    if run.status() != RunStatus::Abandoned || !is_fenced || !is_down || promoted != to || !situation.is_primary(to) {
-        return None;
-    }
-    let mut steps = run.plan.steps.get(run.steps_done().max(run.plan.point_of_no_return()? + 1)..)?.to_vec();
-    // A replica that was scaled away or re-cloned since must not keep the fence in place.
-    steps.retain(|step| {
-        let (Effect::Command { pod, .. } | Effect::Poll { pod, .. }) = &step.effect else { return true };
-        !matches!(situation.member(&run.plan, pod).value(), Some(None))
-    });
-    let waits_for_node = |step: &Step| step.requires.iter().any(|check| matches!(check, Check::NodeReady { .. }));
-    for step in &mut steps {
-        guard(step, to);
-    }
-    Some(Plan {
-        summary: format!("{to} stays the primary, and the fenced {from} rejoins as a replica"),
-        can_wait_from: steps.iter().position(waits_for_node),
-        steps,
-        ..situation.plan(id, now, Goal::Promote { from: None, to: to.clone(), failover: false }, &[])
-    })
+    let confirmations = fenced.iter().map(failover::data_loss_confirmation).collect();
+    Ok(Some(Plan { summary, confirmations, can_wait_from, steps, ..situation.plan(id, now, goal, &request.allowed) }))
 }
 
 /// A repair runs only while its primary has that role, and is not reverted.
@@ -107,16 +90,31 @@ fn other_members<'s>(situation: &'s Situation<'_>, primary: &PodName) -> impl It
     situation.report.rows.iter().filter(move |row| row.wanted && row.pod != *primary).map(|row| &row.pod)
 }
 
-fn engine_steps(situation: &Situation<'_>, primary: &MemberServer, has_leftovers: bool) -> Option<Promotion> {
-    let to = primary.name();
+/// The members that cannot respond before `fenced` has rejoined: itself, and those whose pods are not created (`OrderedReady`) or not
+/// scheduled (its taint).
+fn blocked_members(situation: &Situation<'_>, fenced: Option<&FailedPrimary>) -> Vec<PodName> {
+    let Some(fenced) = fenced else { return Vec::new() };
+    let members = situation.report.rows.iter().map(|row| &row.pod);
+    members.filter(|pod| **pod == fenced.pod || situation.node_of(pod).is_none()).cloned().collect()
+}
+
+fn engine_steps(
+    situation: &Situation<'_>,
+    primary: &MemberServer,
+    fenced: Option<&FailedPrimary>,
+    has_leftovers: bool,
+) -> Option<Promotion> {
+    let (to, blocked) = (primary.name(), blocked_members(situation, fenced));
     let has_other_primary = situation.topology.primaries().any(|member| member.pod != to);
-    if has_other_primary || !situation.has_manual_roles() || !check_roles_known(situation, None).is_empty() {
+    if has_other_primary || !situation.has_manual_roles() || !check_roles_known(situation, &blocked).is_empty() {
         return None;
     }
+    let replicas = other_members(situation, &to).filter(|pod| !blocked.contains(pod));
     let request = RepairRequest {
         workload: situation.workload,
         primary: primary.host.as_ref().map(|_| primary.clone())?,
-        replicas: other_members(situation, &to).map(|pod| member_server(situation, pod).ok()).collect::<Option<_>>()?,
+        fenced,
+        replicas: replicas.map(|pod| member_server(situation, pod).ok()).collect::<Option<_>>()?,
         has_leftovers,
     };
     situation.with_answers(|answers| situation.engine.repair(answers, &request))
@@ -124,11 +122,16 @@ fn engine_steps(situation: &Situation<'_>, primary: &MemberServer, has_leftovers
 
 /// The repair around a primary without steps of the engine. Either the roles do not allow one, or a failover manager attaches the
 /// replicas itself: then only the preparations of the abandoned run are reverted, such as a priority.
-fn common_steps(situation: &Situation<'_>, to: &PodName, abandoned: Option<&Run>) -> Option<Promotion> {
+fn common_steps(
+    situation: &Situation<'_>,
+    to: &PodName,
+    fenced: Option<&FailedPrimary>,
+    abandoned: Option<&Run>,
+) -> Option<Promotion> {
     if !situation.is_primary(to) {
         return None;
     }
-    let mut objections = check_roles_known(situation, None);
+    let mut objections = check_roles_known(situation, &blocked_members(situation, fenced));
     let others = situation.topology.primaries().filter(|member| member.pod != *to && !situation.is_sharded());
     objections.extend(others.map(|other| {
         let measured = format!("{to} and {} both accept writes", other.pod);

@@ -15,12 +15,11 @@ use super::{read_pods, semi_sync_settings, server_state, steps};
 use crate::engine::mysql::server::Server;
 use crate::engine::script::probe_argv;
 use crate::engine::{
-    DataLoss, FailedPrimary, FailoverEffects, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
-    Rejoin, answer,
+    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer,
 };
 use crate::model::{Known, Probe};
 use crate::phrase::count;
-use crate::plan::{Limit, Objection, ObjectionKind};
+use crate::plan::{Limit, Objection, ObjectionKind, Step};
 
 /// Identifies the answer about unreplicated transactions.
 const DATA_LOSS_PROBE: &str = "mysql-remains";
@@ -255,9 +254,9 @@ impl<'a> Failover<'a> {
             .siblings
             .first()
             .map_or_else(|| steps::saved_credentials(to), |(member, _)| steps::credentials(member));
-        let rejoin =
+        let replicate =
             unreplicated.is_none().then(|| steps::rejoin(self.failed_primary, read_credentials, to, &self.candidate));
-        let saves_credentials = rejoin.is_some() && self.siblings.is_empty();
+        let saves_credentials = replicate.is_some() && self.siblings.is_empty();
         let name = &to.pod.name;
         let rejoin_note = match unreplicated {
             Some(number) => format!(
@@ -282,22 +281,13 @@ impl<'a> Failover<'a> {
             before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
             promote: vec![steps::promote_without_primary(to, from)],
             after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, &self.candidate)).collect(),
-            failover: Some(FailoverEffects {
-                loss,
-                rejoin: Some(Rejoin {
-                    description: format!("configure {from} to start read-only, in a helper pod"),
-                    argv: steps::start_read_only(&self.candidate),
-                    input: steps::describe(to),
-                    port: None,
-                    limit: HELPER_POD_TIMEOUT,
-                    why: format!("{from} must not be writable while {name} is the primary"),
-                    rejoined_when: vec![steps::fenced(from)],
-                    after: rejoin
-                        .into_iter()
-                        .chain(saves_credentials.then(|| steps::delete_saved_credentials(to)))
-                        .collect(),
-                }),
-            }),
+            loss: Some(loss),
+            rejoin: Some(rejoin(
+                from,
+                to,
+                &self.candidate,
+                replicate.into_iter().chain(saves_credentials.then(|| steps::delete_saved_credentials(to))).collect(),
+            )),
             ..Promotion::default()
         }
     }
@@ -339,6 +329,20 @@ impl<'a> Failover<'a> {
         }
         // The candidate may have received more since the probe.
         candidate_gtids.count_missing(lost).ok_or_else(unexpected_output)
+    }
+}
+
+/// How the failed primary `from` starts read-only beside `to`. The steps `after` make it replicate.
+pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<Step>) -> Rejoin {
+    Rejoin {
+        description: format!("configure {from} to start read-only, in a helper pod"),
+        argv: steps::start_read_only(server),
+        input: steps::describe(to),
+        port: None,
+        limit: HELPER_POD_TIMEOUT,
+        why: format!("{from} must not be writable while {} is the primary", to.pod.name),
+        rejoined_when: vec![steps::fenced(from)],
+        after,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::check::{check, has_all_transactions};
 use super::eligibility::{check_gtids, permanent_objection, source_of};
-use super::{read_pods, server_state, steps};
+use super::{failover, read_pods, server_state, steps};
 use crate::engine::{ProbeAnswers, Promotion, RepairRequest};
 use crate::plan::{Step, Verdict};
 
@@ -56,7 +56,16 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             (channels, _) => repair.objections.push(refuse(format!("{replica} has {} sources", channels.len()))),
         }
     }
-    if !repair.promote.is_empty() || !repair.after.is_empty() {
+    repair.rejoin = request.fenced.map(|fenced| {
+        // Without another replica, the failover has saved the credentials on the new primary.
+        let credentials =
+            with_credentials.map_or_else(|| steps::saved_credentials(to), |(other, _)| steps::credentials(other));
+        let replicate = steps::rejoin(fenced, credentials, to, &primary);
+        let after =
+            [replicate].into_iter().chain(with_credentials.is_none().then(|| steps::delete_saved_credentials(to)));
+        failover::rejoin(fenced.pod.as_str(), to, &primary, after.collect())
+    });
+    if !repair.promote.is_empty() || !repair.after.is_empty() || repair.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
     }
     Some(repair)

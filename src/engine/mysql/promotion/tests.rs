@@ -3,10 +3,11 @@ use super::super::probe;
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
 use crate::engine::tests::{probe_stdout, recorded};
 use crate::engine::{
-    Engine, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
+    Engine, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest,
+    SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{EngineCheck, Pin, Step, Undo, Verdict, When};
+use crate::plan::{Effect, EngineCheck, Pin, Step, Undo, Verdict, When};
 
 fn member_server(name: &str) -> MemberServer {
     let pod = Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
@@ -229,9 +230,8 @@ fn a_failed_primary_is_configured_to_start_read_only() {
     );
     assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
     assert_eq!(promotion.after[0].effect.to_string(), "make db-2 replicate from db-1");
-    let failover = promotion.failover.expect("a failover");
-    assert_eq!(failover.loss.bytes, Known::unknown("no container is running in db-0"));
-    let rejoin = failover.rejoin.expect("a helper");
+    assert_eq!(promotion.loss.expect("a failover").bytes, Known::unknown("no container is running in db-0"));
+    let rejoin = promotion.rejoin.expect("a helper");
     assert_eq!(rejoin.rejoined_when.iter().map(ToString::to_string).collect::<Vec<_>>(), ["db-0 is read-only"]);
     let [step] = rejoin.after.as_slice() else { panic!("{:?}", rejoin.after) };
     assert_eq!((step.effect.to_string().as_str(), step.when), ("make db-0 replicate from db-1", When::UnlessApplied));
@@ -244,7 +244,7 @@ fn a_failed_primary_with_unreplicated_transactions_does_not_rejoin() {
     let source = ALL.split(':').next().expect("a source");
     let plan_rejoin = |loss_output: &str| {
         let promotion = failover(without_primary(MY, "healthy", UNCHANGED), Some(loss_output), true);
-        let rejoin = promotion.failover.expect("a failover").rejoin.expect("a helper");
+        let rejoin = promotion.rejoin.expect("a helper");
         (promotion.notes.concat(), rejoin.after.len())
     };
     let (note, steps) = plan_rejoin(&format!("before {ALL}\nlost {source}:4,{source}:5\n"));
@@ -264,7 +264,7 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     let Undo::Reverse(reversal) = &alone.before[0].undo else { panic!("{:?}", alone.before[0].undo) };
     assert_eq!(reversal.effect.to_string(), "delete the saved replication credentials on db-1");
     assert!(alone.notes[1].contains("are saved in its data directory until db-0 rejoins"), "{:?}", alone.notes);
-    let rejoin = alone.failover.expect("a failover").rejoin.expect("a helper");
+    let rejoin = alone.rejoin.expect("a helper");
     assert_eq!(
         descriptions(&rejoin.after),
         ["make db-0 replicate from db-1", "delete the saved replication credentials on db-1"]
@@ -274,7 +274,7 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     let old_primary = probe_stdout("db-0", "mysql-remains", &format!("before {ALL}\nlost {source}:4\n"));
     let left = promotion_with_siblings(&[], &[answer(MY, "healthy", "db-1"), old_primary], failed_primary(true, true));
     assert_eq!((descriptions(&left.before), left.notes.len()), (vec![], 1), "db-0 must not rejoin");
-    assert!(left.failover.expect("a failover").rejoin.expect("a helper").after.is_empty());
+    assert!(left.rejoin.expect("a helper").after.is_empty());
 }
 
 /// Judges a check about `pod` replicating from `primary`.
@@ -327,7 +327,7 @@ fn transactions_of_a_failed_mariadb_primary_are_looked_up_in_the_new_primarys_bi
 fn unreplicated_transactions_are_counted_in_the_failed_primarys_binary_log() {
     let lost = |loss_output: &str| {
         let promotion = failover(without_primary(MY, "healthy", UNCHANGED), Some(loss_output), true);
-        let loss = promotion.failover.expect("a failover").loss;
+        let loss = promotion.loss.expect("a failover");
         (promotion.summary, loss.transactions.value().copied(), loss.bytes.value().copied())
     };
     let source = ALL.split(':').next().expect("a source");
@@ -345,7 +345,7 @@ fn unreplicated_transactions_are_counted_in_the_failed_primarys_binary_log() {
 fn unreplicated_transactions_of_mariadb_are_counted_one_by_one() {
     let lost = |loss_output: &str, replacement: (&str, &str, &str)| {
         let promotion = failover(without_primary(MARIA, "orphaned", replacement), Some(loss_output), true);
-        let loss = promotion.failover.expect("a failover").loss;
+        let loss = promotion.loss.expect("a failover");
         (promotion.summary, loss.transactions.value().copied(), loss.bytes.value().copied())
     };
     let recorded = recorded("mariadb/10.11.18/orphaned-remains.txt");
@@ -420,4 +420,34 @@ fn a_failover_candidate_must_have_executed_everything_it_received() {
     assert_eq!(late, Verdict::not_yet(format!("db-1 has not executed {source}:3 yet")));
     let further = judge(&cut("db-2", &executed(3), &executed(4)));
     assert_eq!(further, Verdict::broken(format!("db-2 has transactions that db-1 does not have: {source}:4")));
+}
+
+#[test]
+fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_saved_ones() {
+    let fenced = FailedPrimary {
+        pod: "db-2".into(),
+        server: None,
+        container: "main".into(),
+        claims: Vec::new(),
+        node: Pin { name: "node-3".to_owned(), uid: "n3".into() },
+        node_ready: true,
+    };
+    let (pods, outputs, workload) =
+        (pods(), ["db-0", "db-1"].map(|name| answer(MY, "healthy", name)), Workload::default());
+    let (pods, outputs) = (pods.iter().collect::<Vec<_>>(), outputs.each_ref());
+    let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &MYSQL.read(&workload, &pods, &outputs) };
+    for (replicas, source, steps) in [(vec![member_server("db-1")], "db-1", 1), (Vec::new(), "db-0", 2)] {
+        let request = RepairRequest {
+            workload: &workload,
+            primary: member_server("db-0"),
+            replicas,
+            fenced: Some(&fenced),
+            has_leftovers: false,
+        };
+        let repair = MYSQL.repair(&answers, &request).expect("a repair");
+        assert_eq!(objections(&repair), []);
+        let after = repair.rejoin.expect("a helper").after;
+        let Effect::PipeToNewPod { from, member, .. } = &after[0].effect else { panic!("{after:?}") };
+        assert_eq!((from.pod.name.as_str(), member.as_str(), after.len()), (source, "db-2", steps));
+    }
 }

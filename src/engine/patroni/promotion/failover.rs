@@ -14,9 +14,7 @@ use super::{eligibility, read_api_state, steps};
 use crate::engine::answer::one_line;
 use crate::engine::patroni::rest::{ApiState, Cluster, ClusterMember};
 use crate::engine::postgres::{Failover, describe_data_loss};
-use crate::engine::{
-    DataLoss, FailedPrimary, FailoverEffects, MemberServer, ProbeAnswers, Promotion, PromotionRequest,
-};
+use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest};
 use crate::phrase::bytes;
 use crate::plan::{Objection, ObjectionKind};
 
@@ -134,7 +132,7 @@ impl<'a> PatroniFailover<'a> {
             promote: vec![steps::request_failover(self)],
             after: vec![steps::wait_for_remaining_replicas(self)],
             moves_clients: true,
-            failover: Some(FailoverEffects { loss, rejoin: None }),
+            loss: Some(loss),
             ..Promotion::default()
         }
     }

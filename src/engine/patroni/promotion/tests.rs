@@ -221,7 +221,7 @@ fn a_failover_is_requested_once_and_the_plan_mentions_a_pause() {
     assert_eq!((pod.name.as_str(), &argv[4..]), ("pg-1", &["pg-1", r#"{"candidate":"pg-1"}"#].map(str::to_owned)[..]));
     assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
     assert_eq!(promotion.after[0].effect.to_string(), "wait for pg-2 to stream from pg-1");
-    assert!(promotion.failover.as_ref().is_some_and(|failover| failover.rejoin.is_none()));
+    assert!(promotion.rejoin.is_none());
 
     // The plan waits for the old leader only if Patroni can restart it.
     let check_count = |paused: &[_], ready| failover(paused, None, ready).after[0].ensures.len();
@@ -237,7 +237,7 @@ fn the_data_loss_is_measured_on_the_old_leader_or_estimated_by_patronis_lag() {
         "{}",
         unknown.summary
     );
-    let loss = unknown.failover.expect("a failover").loss;
+    let loss = unknown.loss.expect("a failover");
     assert_eq!(loss.bytes, Known::unknown("no container is running in pg-0"));
     let measured = r#"{"from":"0/4000000","end":"0/4000900","commits":3,"said":""}"#;
     let summary = failover(&[PAUSED], Some(measured), true).summary;

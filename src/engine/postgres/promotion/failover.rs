@@ -16,8 +16,7 @@ use super::{names, server_state, steps};
 use crate::engine::postgres::server::{Lsn, Server};
 use crate::engine::script::probe_argv;
 use crate::engine::{
-    DataLoss, FailedPrimary, FailoverEffects, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest,
-    Rejoin, answer,
+    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer,
 };
 use crate::model::{Known, Pod, Probe};
 use crate::plan::{EngineCheck, Limit, Objection, ObjectionKind, Verdict};
@@ -247,7 +246,8 @@ impl<'a> Failover<'a> {
             ));
         }
         let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
-        let directory = self.candidate.settings.data_directory.clone().unwrap_or_default();
+        let mut rejoin = rejoin(from, to, &self.candidate, &address, &self.slot(from));
+        rejoin.rejoined_when.push(steps::all_stream_from(&to.pod.name));
         Promotion {
             summary: describe_data_loss(from, &to.pod.name, &loss),
             notes,
@@ -259,22 +259,8 @@ impl<'a> Failover<'a> {
                 .map(|(member, _)| steps::replicate_from(member, &to.pod.name, &address, &self.slot(&member.pod.name)))
                 .collect(),
             verify_write: steps::verify_write(self.request, &address.1),
-            failover: Some(FailoverEffects {
-                loss,
-                rejoin: Some(Rejoin {
-                    description: format!(
-                        "rewind {from} to {} in a helper pod (pg_rewind), or re-clone it",
-                        to.pod.name
-                    ),
-                    argv: steps::rejoin(&directory, &address, &self.slot(from)),
-                    input: to.process(steps::conninfo(&address, from)),
-                    port: address.1.parse().ok(),
-                    limit: RECLONE_TIMEOUT,
-                    why: format!("data that exists only on {from} is discarded"),
-                    rejoined_when: vec![steps::streams_from(from, &to.pod.name), steps::all_stream_from(&to.pod.name)],
-                    after: Vec::new(),
-                }),
-            }),
+            loss: Some(loss),
+            rejoin: Some(rejoin),
             ..Promotion::default()
         }
     }
@@ -311,6 +297,20 @@ impl<'a> Failover<'a> {
             Err(why) => (Known::unknown(why.clone()), Known::unknown(why)),
         };
         DataLoss { bytes, transactions, estimate }
+    }
+}
+
+/// How the failed primary `from` becomes a standby of `to`, using `slot` unless it is empty.
+pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, address: &(String, String), slot: &str) -> Rejoin {
+    Rejoin {
+        description: format!("rewind {from} to {} in a helper pod (pg_rewind), or re-clone it", to.pod.name),
+        argv: steps::rejoin(server.settings.data_directory.as_deref().unwrap_or_default(), address, slot),
+        input: to.process(steps::conninfo(address, from)),
+        port: address.1.parse().ok(),
+        limit: RECLONE_TIMEOUT,
+        why: format!("data that exists only on {from} is discarded"),
+        rejoined_when: vec![steps::streams_from(from, &to.pod.name)],
+        after: Vec::new(),
     }
 }
 

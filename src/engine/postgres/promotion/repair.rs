@@ -2,7 +2,7 @@
 
 use super::check::{check, is_streaming_from};
 use super::eligibility::{check_replay_active, check_role_set_by_image, permanent_objection};
-use super::{server_state, steps};
+use super::{failover, server_state, steps};
 use crate::engine::postgres::server::Server;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
 use crate::plan::{EngineCheck, Verdict};
@@ -19,7 +19,7 @@ pub(in crate::engine::postgres) fn repair(
     };
     let detached: Vec<_> = standbys.iter().filter(is_detached).collect();
     let mut repair = Promotion::default();
-    if detached.is_empty() && !primary.in_recovery && !request.has_leftovers {
+    if detached.is_empty() && !primary.in_recovery && !request.has_leftovers && request.fenced.is_none() {
         return Some(repair);
     }
     if primary.in_recovery {
@@ -42,9 +42,17 @@ pub(in crate::engine::postgres) fn repair(
     // Only slots named after members: the names become part of statements.
     let member_slots: Vec<String> = answers.pods.iter().map(|pod| pod.meta.name.replace('-', "_")).collect();
     let missing = detached.iter().map(|(_, server)| slot(server));
-    let missing: Vec<String> =
-        missing.filter(|name| member_slots.contains(name) && !has_slot(&primary, name)).collect();
+    let mut missing: Vec<String> = missing.filter(|name| member_slots.contains(name)).collect();
     let address = (to.host.clone()?, primary.settings.port.clone()?);
+    if let Some(fenced) = request.fenced {
+        let uses_slots =
+            standbys.iter().map(|(_, server)| server).chain([&primary]).any(|server| !slot(server).is_empty());
+        let slot = uses_slots.then(|| fenced.pod.as_str().replace('-', "_"));
+        repair.rejoin =
+            Some(failover::rejoin(fenced.pod.as_str(), to, &primary, &address, slot.as_deref().unwrap_or_default()));
+        missing.extend(slot);
+    }
+    missing.retain(|name| !has_slot(&primary, name));
     repair.after.push(steps::keep_as_primary(to));
     repair.after.extend(steps::create_slots(to, &missing));
     repair
@@ -52,7 +60,7 @@ pub(in crate::engine::postgres) fn repair(
         .extend(detached.iter().map(|(member, server)| steps::replicate_from(member, name, &address, &slot(server))));
     for (member, server) in &standbys {
         let obsolete: Vec<String> = member_slots.iter().filter(|name| has_slot(server, name)).cloned().collect();
-        repair.after.push(steps::clean_up_standby(member, name, &obsolete));
+        repair.after.push(steps::clean_up_standby(member, &obsolete, steps::streams_from(&member.pod.name, name)));
     }
     Some(repair)
 }

@@ -227,7 +227,7 @@ pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
         .map(|(member, server)| replicate_from(member, to, &address, server.slot().unwrap_or_default()))
         .collect();
     steps.push(wait_for_rejoin(switchover));
-    steps.push(clean_up_standby(switchover.from, to, &switchover.obsolete_slots()));
+    steps.push(clean_up_standby(switchover.from, &switchover.obsolete_slots(), all_stream_from(to)));
     steps
 }
 
@@ -283,16 +283,15 @@ pub(super) fn keep_as_primary(primary: &MemberServer) -> Step {
     )
 }
 
-/// Removes the temporary settings and the slots `names` from a standby of `to`.
-pub(super) fn clean_up_standby(from: &MemberServer, to: &str, names: &[String]) -> Step {
+/// Removes the temporary settings and the slots `names` from a standby, and waits for `done`.
+pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Check) -> Step {
     let argv = script_argv(include_str!("clean-up-standby.sh"), &names.iter().map(String::as_str).collect::<Vec<_>>());
     let dropped = if names.is_empty() { String::new() } else { format!(" and {}", slot_names(names)) };
-    let all_streaming = all_stream_from(to);
     let slots_dropped = (!names.is_empty()).then(|| slots("slots-dropped", &from.pod.name, names));
     step(
         from.command(format!("remove the temporary read-only setting{dropped} from {}", from.pod.name), argv),
         AppliedWhen::Idempotent,
-        slots_dropped.into_iter().chain([all_streaming]).collect(),
+        slots_dropped.into_iter().chain([done]).collect(),
         Undo::NotNeeded { why: "the switchover is complete".to_owned() },
         REPLICATION_TIMEOUT,
     )

@@ -315,13 +315,13 @@ fn the_data_loss_of_a_failover_is_shown_in_bytes_and_transactions() {
     for (loss_output, bytes, transactions, expected) in cases {
         let promotion = without_primary().failover(loss_output, true);
         assert_eq!(promotion.objections, []);
-        let loss = promotion.failover.expect("a failover").loss;
+        let loss = promotion.loss.expect("a failover");
         assert_eq!((loss.bytes, loss.transactions), (bytes, transactions));
         assert!(promotion.summary.contains(expected), "{}", promotion.summary);
     }
     for loss_output in ["", "{", r#"{"from":"0/5000100","end":null,"commits":9,"said":"could not find file"}"#] {
         let promotion = without_primary().failover(loss_output, true);
-        let loss = promotion.failover.expect("a failover").loss;
+        let loss = promotion.loss.expect("a failover");
         assert!(loss.bytes.value().is_none() && loss.transactions.value().is_none(), "{loss_output}: {loss:?}");
         assert!(promotion.summary.contains("cannot be measured"), "{}", promotion.summary);
     }

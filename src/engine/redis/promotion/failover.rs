@@ -22,9 +22,7 @@ use crate::engine::redis::probe::script_argv;
 use crate::engine::redis::server::{Server, Upstream};
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::script::change_argv;
-use crate::engine::{
-    DataLoss, FailedPrimary, FailoverEffects, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin,
-};
+use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin};
 use crate::model::{Known, Workload, is_at};
 use crate::plan::{AppliedWhen, Effect, HELPER_INPUT, Limit, Objection, ObjectionKind, Reversal, Step, Undo};
 
@@ -204,35 +202,25 @@ impl<'a> Failover<'a> {
     }
 
     fn promotion(&self, host: &str, upstream: &Upstream) -> Promotion {
-        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
+        let to = &self.request.candidate;
         // All servers of a StatefulSet use the same port.
         let port = upstream.port.as_str();
-        let file = self.persistent_config_file();
-        let rejoin = file.map(|file| Rejoin {
-            description: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
-            argv: change_argv(include_str!("configure-replica.sh"), &[HELPER_INPUT, file, host, port]),
-            input: to.process(script_argv(include_str!("role.sh"), &["server"])),
-            port: None,
-            limit: HELPER_POD_TIMEOUT,
-            why: format!("{from} must not start as a second master beside {}", to.pod.name),
-            rejoined_when: vec![pod_replicates_from(from, to)],
-            after: Vec::new(),
-        });
-        let demote_on_return = file.is_none().then(|| self.demote(host, port));
+        let servers = self.members().map(|(_, server)| server);
+        let Promotion { rejoin, demote_on_return, .. } =
+            rejoin(self.request.workload, self.failed_primary, servers, to, (host, port));
         let members: Vec<&MemberServer> = self.siblings.iter().map(|(member, _)| *member).collect();
         let connection_tests = members.iter().map(|member| test_connection(member, to, host, port));
         let description = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
         let promote = self
             .promote(to.command(description, script_argv(include_str!("promote.sh"), &["server"])), COMMAND_TIMEOUT);
-        let without_rejoin = self.base_promotion();
         Promotion {
-            notes: self.notes(file.is_some()),
+            notes: self.notes(rejoin.is_some()),
             before: connection_tests.chain([test_config_rewrite(to)]).collect(),
             promote: vec![promote],
             after: members.iter().map(|member| replicate_from(member, to, host, port)).collect(),
-            failover: without_rejoin.failover.map(|failover| FailoverEffects { rejoin, ..failover }),
+            rejoin,
             demote_on_return,
-            ..without_rejoin
+            ..self.base_promotion()
         }
     }
 
@@ -243,7 +231,7 @@ impl<'a> Failover<'a> {
         let from = &self.failed_primary.pod;
         Promotion {
             summary: format!("failover discards data that exists only on {from}; its size is unknown{estimate}"),
-            failover: Some(FailoverEffects { loss, rejoin: None }),
+            loss: Some(loss),
             ..Promotion::default()
         }
     }
@@ -264,13 +252,6 @@ impl<'a> Failover<'a> {
                 self.candidate.offset
             )),
         }
-    }
-
-    /// Returns the configuration file, if all members use the same one and it is on a volume with a PVC.
-    fn persistent_config_file(&self) -> Option<&str> {
-        let file = self.candidate.file.as_deref()?;
-        let same = self.siblings.iter().all(|(_, server)| server.file.as_deref() == Some(file));
-        (same && is_on_pvc(self.request.workload, self.failed_primary, file)).then_some(file)
     }
 
     fn notes(&self, is_on_pvc: bool) -> Vec<String> {
@@ -313,22 +294,47 @@ impl<'a> Failover<'a> {
         let step = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, limit);
         Step { requires: vec![is_most_advanced(to, from)], ..step }
     }
+}
 
-    /// The old master becomes a replica as soon as it responds.
-    fn demote(&self, host: &str, port: &str) -> Step {
-        let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
-        // Its DNS name is in the same Service as the candidate's.
-        let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
-        let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
-        let arguments = ["server", &format!("{from}{domain}"), port, host, port];
-        step(
-            to.poll(description, script_argv(include_str!("demote.sh"), &arguments)),
-            AppliedWhen::Idempotent,
-            vec![pod_replicates_from(from, to)],
-            Undo::Impossible { why: format!("{from} must not remain a second master beside {}", to.pod.name) },
-            REPLICATION_TIMEOUT,
-        )
-    }
+/// How the failed master becomes a replica of `to`: in a helper pod if all `servers` have the same configuration file on a PVC, otherwise
+/// as soon as it responds.
+pub(super) fn rejoin<'s>(
+    workload: &Workload,
+    failed: &FailedPrimary,
+    mut servers: impl Iterator<Item = &'s Server>,
+    to: &MemberServer,
+    (host, port): (&str, &str),
+) -> Promotion {
+    let from = failed.pod.as_str();
+    let file = servers.next().and_then(|server| server.file.as_deref());
+    let file = file
+        .filter(|file| servers.all(|server| server.file.as_deref() == Some(file)) && is_on_pvc(workload, failed, file));
+    let rejoin = file.map(|file| Rejoin {
+        description: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
+        argv: change_argv(include_str!("configure-replica.sh"), &[HELPER_INPUT, file, host, port]),
+        input: to.process(script_argv(include_str!("role.sh"), &["server"])),
+        port: None,
+        limit: HELPER_POD_TIMEOUT,
+        why: format!("{from} must not start as a second master beside {}", to.pod.name),
+        rejoined_when: vec![pod_replicates_from(from, to)],
+        after: Vec::new(),
+    });
+    Promotion { rejoin, demote_on_return: file.is_none().then(|| demote(from, to, host, port)), ..Promotion::default() }
+}
+
+/// The old master becomes a replica as soon as it responds.
+fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
+    // Its DNS name is in the same Service as the candidate's.
+    let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
+    let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
+    let arguments = ["server", &format!("{from}{domain}"), port, host, port];
+    step(
+        to.poll(description, script_argv(include_str!("demote.sh"), &arguments)),
+        AppliedWhen::Idempotent,
+        vec![pod_replicates_from(from, to)],
+        Undo::Impossible { why: format!("{from} must not remain a second master beside {}", to.pod.name) },
+        REPLICATION_TIMEOUT,
+    )
 }
 
 /// Whether a file is on a volume with a PVC.

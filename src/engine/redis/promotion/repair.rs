@@ -2,6 +2,7 @@
 
 use super::check::{has_highest_offset, is_master};
 use super::eligibility::{check_role_set_by_image, permanent_objection};
+use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role, step};
 use crate::engine::redis::probe::script_argv;
 use crate::engine::redis::server::Server;
@@ -16,6 +17,12 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
     let probed = |member: &MemberServer| probed_pods.iter().find(|pod| pod.name() == member.pod.name);
     let (master, replicas) = request.read_all(|member| probed(member)?.server())?;
     let mut repair = Promotion::default();
+    if let Some(fenced) = request.fenced {
+        let servers = replicas.iter().map(|(_, server)| *server).chain([master]);
+        // Replicas may use another port than the one that the master reports, for TLS.
+        let port = servers.clone().find_map(|server| Some(&server.upstream.as_ref()?.port)).or(master.port.as_ref())?;
+        repair = rejoin(request.workload, fenced, servers, to, (to.host.as_deref()?, port));
+    }
     let needs_promotion = master.upstream.is_some();
     if needs_promotion {
         for (member, server) in replicas.iter().chain([&(to, master)]) {

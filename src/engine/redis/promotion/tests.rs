@@ -4,7 +4,8 @@ use super::super::ENGINE;
 use super::super::tests::{NODE, REDIS, SHARD, answers, pods};
 use crate::engine::tests::probe_stdout;
 use crate::engine::{
-    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
+    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest,
+    SwitchoverPath,
 };
 use crate::model::{Answer, ClaimTemplate, ContainerSpec, Known, Pod, PodName, ProbeOutput, Workload};
 use crate::plan::{Effect, EngineCheck, Pin, Step, Undo, Verdict};
@@ -211,16 +212,19 @@ fn failover_in(workload: &Workload, outputs: &[ProbeOutput]) -> Promotion {
     failover(workload, outputs, "redis-0", "redis-1")
 }
 
-fn failover(workload: &Workload, outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
-    let failed = FailedPrimary {
-        pod: from.into(),
+fn failed_primary(pod: &str) -> FailedPrimary {
+    FailedPrimary {
+        pod: pod.into(),
         server: None,
         container: "redis".into(),
         claims: Vec::new(),
         node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
         node_ready: true,
-    };
-    plan_promotion(workload, outputs, (from, OldPrimary::Failed(failed)), to)
+    }
+}
+
+fn failover(workload: &Workload, outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
+    plan_promotion(workload, outputs, (from, OldPrimary::Failed(failed_primary(from))), to)
 }
 
 const UP: &str = "master_link_status:up";
@@ -254,9 +258,11 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
     assert_eq!(needs, ["no replica is connected to redis-0, and none is ahead of redis-1"]);
     assert!(matches!(planned.promote[0].undo, Undo::PointOfNoReturn { .. }));
     assert_eq!(descriptions(&planned.after), ["make redis-2 replicate from redis-1"]);
-    let failover = planned.failover.expect("a failover");
-    assert_eq!(failover.loss.bytes, Known::unknown("the last replication offset of redis-0 is unknown"));
-    let rejoin = failover.rejoin.expect("a helper");
+    assert_eq!(
+        planned.loss.expect("a failover").bytes,
+        Known::unknown("the last replication offset of redis-0 is unknown")
+    );
+    let rejoin = planned.rejoin.expect("a helper");
     assert_eq!(rejoin.argv[5..], ["/data/redis.conf", "redis-1.redis", "6379"]);
     assert_eq!(
         rejoin.rejoined_when.iter().map(ToString::to_string).collect::<Vec<_>>(),
@@ -276,7 +282,7 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
     ] {
         let planned = failover_in(workload, &outputs);
         assert_eq!(objections(&planned), []);
-        assert!(planned.failover.is_some_and(|failover| failover.rejoin.is_none()));
+        assert!(planned.rejoin.is_none());
         let demote = planned.demote_on_return.expect("a step");
         assert_eq!(demote.effect.to_string(), "make redis-0 replicate from redis-1 as soon as it responds");
         let Effect::Poll { pod, argv, .. } = &demote.effect else { panic!("expected Poll") };
@@ -354,7 +360,7 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
     assert_eq!((container.as_str(), &argv[4..]), ("sentinel", &["sentinel", "mymaster"].map(str::to_owned)[..]));
     assert_eq!(descriptions(&planned.after), ["restore replica-priority 100 on node-1"]);
     assert_eq!(planned.rejoins_when.map(|check| check.to_string()).as_deref(), Some("node-0 replicates from node-1"));
-    assert!(planned.demote_on_return.is_none() && planned.failover.is_some_and(|failover| failover.rejoin.is_none()));
+    assert!(planned.demote_on_return.is_none() && planned.rejoin.is_none());
     assert_eq!(codes(&masterless("node-2", "flags\nmaster", "flags\nmaster,failover_in_progress")), ["failover"]);
     assert_eq!(codes(&masterless("node-2", "node-0.node", "node-9.node")), ["sentinel"]);
     let mut unresponsive = masterless("", "", "")[..2].to_vec();
@@ -417,4 +423,38 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     let check = EngineCheck::new("most-advanced", &[("pod", to), ("from", from)], "");
     let judged = with_answers("shard", &failing(DOWN, &[]), |probes| ENGINE.judge(&check, probes));
     assert_eq!(judged, Verdict::Holds, "replicas of other masters have links");
+}
+
+/// The repair around redis-0.
+fn repair(outputs: &[ProbeOutput], replicas: &[&str], fenced: Option<&FailedPrimary>) -> Promotion {
+    let (primary, replicas) = (member_server("redis-0"), replicas.iter().copied().map(member_server).collect());
+    let request = RepairRequest { workload: &on_volumes(), primary, replicas, fenced, has_leftovers: true };
+    with_answers("redis", outputs, |answers| ENGINE.repair(answers, &request)).expect("a repair")
+}
+
+#[test]
+fn a_repair_rejoins_a_fenced_master_with_or_without_other_replicas() {
+    for replicas in [&["redis-1"][..], &[]] {
+        let planned = repair(&answers("healthy", &REDIS[..2]), replicas, Some(&failed_primary("redis-2")));
+        assert_eq!(planned.rejoin.expect("a helper").argv[5..], ["/data/redis.conf", "redis-0.redis", "6379"]);
+    }
+}
+
+#[test]
+fn a_replica_of_the_previous_master_is_attached_only_if_the_new_one_has_its_data() {
+    // The replicas are at offset 518 of this replication ID.
+    let id = "3a45364c6af8f419b700371fc2d67927c83d2810";
+    for (previous_id, first_own_offset, is_refused) in [(id, 519, false), (id, 518, true), ("other", 519, true)] {
+        let master = super::super::tests::text("healthy", "redis-0")
+            .replace(id, "new")
+            .replace(&"0".repeat(40), previous_id)
+            .replace("second_repl_offset:-1", &format!("second_repl_offset:{first_own_offset}"));
+        let outputs = [vec![probe_stdout("redis-0", "redis", &master)], answers("healthy", &REDIS[1..2])].concat();
+        let planned = repair(&outputs, &["redis-1"], None);
+        assert_eq!(
+            planned.objections.iter().any(|one| one.code == "behind"),
+            is_refused,
+            "{previous_id}, {first_own_offset}"
+        );
+    }
 }

@@ -297,7 +297,7 @@ impl World {
             r#"{{"version":"17.11","user":"postgres","sees_all":true,"system_identifier":"7","started":{started},
 "in_recovery":{is_standby},{position},"checkpoint":{{"lsn":"0/{end:X}00"}},"wal_receiver":{receiver},
 "slots":[{slots}],"standbys":[{rows}],"settings":{{"server_version_num":"170011","primary_slot_name":"db_{member}",
-"default_transaction_read_only":"{read_only}",
+"default_transaction_read_only":"{read_only}","port":"5432",
 "recovery_min_apply_delay":"0","max_connections":"100","max_wal_senders":"10","max_worker_processes":"8",
 "max_replication_slots":"10","max_locks_per_transaction":"64","max_prepared_transactions":"0"}}}}"#
         ))
