@@ -52,6 +52,8 @@ pub enum Check {
     },
     /// The failed primary has no more unreplicated transactions than the plan announced.
     DataLossAtMost {
+        /// Its pod. Once that is deleted, nothing can be measured.
+        pod: Pin,
         /// The announced number.
         transactions: u64,
     },

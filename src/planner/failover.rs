@@ -246,7 +246,10 @@ impl PlanParts {
 }
 
 /// Compares a new measurement of the data loss with the announced one.
-pub(super) fn is_loss_at_most(situation: &Situation<'_>, plan: &Plan, announced: u64) -> Verdict {
+pub(super) fn is_loss_at_most(situation: &Situation<'_>, plan: &Plan, pod: &Pin, announced: u64) -> Verdict {
+    if matches!(situation.snapshot.pod(&pod.uid), Known::Value(None)) {
+        return Verdict::broken(format!("pod/{} was deleted before its data loss could be measured again", pod.name));
+    }
     let Some((to, request)) = request_of(plan) else { return Verdict::broken("the plan is not a failover") };
     match plan_parts(situation, to, &request)
         .map_or_else(|objection| Known::Unknown(objection.measured), |parts| parts.lost_transactions())
@@ -274,7 +277,7 @@ pub(super) fn delete_after_failover(
     failed: &FailedPrimary,
     rejoined_when: Check,
 ) -> Vec<Step> {
-    let mut steps = fence(situation, failed);
+    let mut steps = fence(situation, failed, None);
     if let Some(step) = steps.last_mut().filter(|_| failed.node_ready && !is_cordoned(situation, failed)) {
         step.ensures.push(rejoined_when);
     }
@@ -282,16 +285,19 @@ pub(super) fn delete_after_failover(
 }
 
 /// Fences the failed primary: taints the node to which its volumes are pinned, and deletes its pod. With a failover manager the node
-/// is not tainted.
-pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary) -> Vec<Step> {
+/// is not tainted. `max_loss` is the announced number of transactions, unless any loss is accepted.
+pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary, max_loss: Option<u64>) -> Vec<Step> {
     // The undo of this run must not remove the fence of an earlier one.
     let taint = (!has_failover_manager(situation) && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
     let delete_step = situation.pod(&failed.pod).map(|pod| {
         let pin = Pin::of(&pod.meta);
         let gone = Check::PodGone { pod: pin.clone() };
+        // Until it is stopped, the failed primary may accept writes for a moment.
+        let loss_unchanged = max_loss.map(|transactions| Check::DataLossAtMost { pod: pin.clone(), transactions });
         Step {
-            when: When::UnlessApplied,
-            requires: Vec::new(),
+            // A step that is skipped checks nothing.
+            when: if loss_unchanged.is_some() { When::Always } else { When::UnlessApplied },
+            requires: loss_unchanged.into_iter().collect(),
             effect: Effect::DeletePod { pod: pin, grace_seconds: GRACE_SECONDS },
             // Repeating it is harmless: the uid protects a new pod of the same name.
             applied_when: AppliedWhen::Observed(gone.clone()),

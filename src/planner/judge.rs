@@ -82,7 +82,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
             Some(found) if found == value => Verdict::Holds,
             Some(_) | None => Verdict::not_yet(format!("the StatefulSet does not have annotation {key} yet")),
         },
-        Check::DataLossAtMost { transactions } => failover::is_loss_at_most(situation, plan, *transactions),
+        Check::DataLossAtMost { pod, transactions } => failover::is_loss_at_most(situation, plan, pod, *transactions),
         Check::SafeToPromote { pod } => judge_objections(&promote::recheck(situation, pod, plan)),
         Check::SafeToMove { pod, to } => judge_objections(&migrate::recheck(situation, pod, to.as_ref(), plan)),
         Check::Reattached { pod, from, to, volumes } => {

@@ -16,7 +16,7 @@ use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
 use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState};
 use crate::phrase::list;
-use crate::plan::{Check, Effect, Goal, Limit, Objection, ObjectionKind, Pin, Plan, RunId, WritePause};
+use crate::plan::{Check, Goal, Limit, Objection, ObjectionKind, Pin, Plan, RunId, WritePause};
 
 /// A request for a promotion.
 #[derive(Clone, Debug, Default)]
@@ -129,13 +129,7 @@ pub fn promote(
     if !objections.is_empty() {
         return Err(refuse(objections));
     }
-    let announced = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
-    let mut plan = assemble_plan(situation, to, request, parts, id, now);
-    // Until it is stopped, the failed primary may accept writes for a moment.
-    if let Some(stop) = plan.steps.iter_mut().find(|step| matches!(step.effect, Effect::DeletePod { .. })) {
-        stop.requires.extend(announced.map(|transactions| Check::DataLossAtMost { transactions }));
-    }
-    Ok(plan)
+    Ok(assemble_plan(situation, to, request, parts, id, now))
 }
 
 /// Returns the probe that measures the unreplicated data of a failed primary, and the pod to run it in.
@@ -164,6 +158,7 @@ fn assemble_plan(
     id: RunId,
     now: Timestamp,
 ) -> Plan {
+    let max_loss = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
     let PlanParts { old_primary, promotion, mut clients } = parts;
     let (from, failed_primary) = match &old_primary {
         OldPrimary::Healthy(server) => (server.name(), None),
@@ -177,7 +172,7 @@ fn assemble_plan(
     let first = steps.len();
     if let Some(failed_primary) = failed_primary.filter(|_| promotion.rejoins_when.is_none()) {
         steps.extend(clients.before_fencing.drain(..).filter(|_| !promotion.moves_clients));
-        steps.extend(failover::fence(situation, failed_primary));
+        steps.extend(failover::fence(situation, failed_primary, max_loss));
     }
     steps.extend(promotion.fence);
     let batch_from = promotion.in_one_batch.then_some(steps.len());

@@ -9,7 +9,10 @@ use crate::scene::Scene;
 
 /// The result of a command in PostgreSQL. Changes succeed without an effect, and the slots that a switchover needs exist.
 fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Answer> {
-    if !call.argv[2].contains("'in_recovery'") && !call.args().iter().any(|arg| arg.contains("'in_recovery'")) {
+    if call.argv[2].contains("pg_waldump") {
+        return prints(json!({"from": "0/50521B0", "end": "0/50521B0", "commits": 0, "said": ""}).to_string());
+    }
+    if !call.args().iter().any(|arg| arg.contains("'in_recovery'")) {
         return prints("done");
     }
     if unresponsive.contains(&call.ordinal()) {
@@ -46,4 +49,22 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
     run(&["undo", "--allow", "unknown-role"]).expect_exit(5);
     assert!(run(&["resume"]).expect_exit(4).contains(RISK), "the undo is resumed");
     run(&["resume", "--allow", "unknown-role"]).expect_exit(5);
+}
+
+#[test]
+fn a_failover_is_undone_if_the_failed_pod_is_deleted_before_the_second_measurement() {
+    let scene = postgres();
+    scene.exec(|cluster, call| {
+        let is_fenced = cluster.find("nodes/node-1").unwrap()["spec"]["taints"][0].is_object();
+        if is_fenced && cluster.find("pods/db-0").is_some() {
+            cluster.delete_pod_permanently("db", 0);
+        }
+        postgres_answer(call, &[0])
+    });
+    let output =
+        scene.run(&["promote", "db", "--failover", "--to", "1", "--yes", "--step-timeout", "20s"]).expect_exit(5);
+    assert!(
+        output.contains("pod/db-0 was deleted before its data loss could be measured again; all steps were undone"),
+        "{output:?}"
+    );
 }
