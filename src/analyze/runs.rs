@@ -96,7 +96,10 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunS
                 Some(primary) if !responds(pod) => remark.why(risk).next(
                     context.command(&format!("stateful promote {} --to {}", context.workload.meta.name, primary.pod)),
                 ),
-                None if !(others_respond && state == Some(RunState::Abandoned { promoted: false })) => remark.why(risk),
+                None if !others_respond => remark.why(risk),
+                None if state != Some(RunState::Abandoned { needs_fence: false }) => remark
+                    .why(format!("without the taint, {pod} could start as the primary with older data than the other members"))
+                    .next(context.command(&format!("stateful promote {} --failover", context.workload.meta.name))),
                 Some(_) | None => remark.next(format!("kubectl taint nodes {node} {key}-")),
             });
         }

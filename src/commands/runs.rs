@@ -43,7 +43,7 @@ pub struct UndoArgs {
     #[arg(long)]
     abandon: bool,
     /// Override a safety check
-    #[arg(long, value_name = "CHECK", conflicts_with = "abandon", value_parser = super::allowed_parser(&["old-volume", "unknown-role"]))]
+    #[arg(long, value_name = "CHECK", conflicts_with = "abandon", value_parser = super::allowed_parser(&["old-volume", "stale-data", "unknown-role"]))]
     allow: Vec<String>,
     #[command(flatten)]
     args: Args,

@@ -284,6 +284,8 @@ pub struct Promotion {
     pub verify_write: Option<Step>,
     /// In a failover: the data loss.
     pub loss: Option<DataLoss>,
+    /// In a failover: why the failed primary must not restart unchanged once its pod is deleted, although no other one was promoted.
+    pub restart_risk: Option<String>,
     /// How the volumes of a fenced primary are prepared for its rejoin.
     pub rejoin: Option<Rejoin>,
     /// The step that makes a fenced primary a replica once it is running again, if its volumes cannot be prepared before.

@@ -286,7 +286,7 @@ impl Journals<'_> {
         let Some(stored) = found.unfinished() else {
             let promotion = found.abandoned_promotion().map(|run| {
                 let promoted = run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
-                (run, RunState::Abandoned { promoted })
+                (run, RunState::Abandoned { needs_fence: promoted || run.stale_primary_risk().is_some() })
             });
             let latest = found.readable().rfind(|run| !matches!(run.plan.goal, Goal::Undo { .. }));
             let migration =

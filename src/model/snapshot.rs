@@ -214,8 +214,8 @@ pub enum RunState {
     NeedsUndo,
     /// It is a promotion that was abandoned, and no later one has removed its temporary settings.
     Abandoned {
-        /// Whether its candidate may have been promoted.
-        promoted: bool,
+        /// Whether the old primary must not start unchanged: the candidate may have been promoted, or has newer data.
+        needs_fence: bool,
     },
     /// It is the latest change: a migration that was abandoned after it had evicted the primary.
     PrimaryEvicted,

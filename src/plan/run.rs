@@ -226,6 +226,15 @@ impl Run {
         })
     }
 
+    /// If it has deleted the pod of a primary that would restart with stale data, returns that risk.
+    #[must_use]
+    pub fn stale_primary_risk(&self) -> Option<&str> {
+        self.plan.steps.iter().enumerate().find_map(|(at, step)| {
+            let (Effect::DeletePod { .. }, Undo::Impossible { why }) = (&step.effect, &step.undo) else { return None };
+            (self.progress(at) != Progress::Waiting).then_some(why.as_str())
+        })
+    }
+
     /// The steps that were started and that an undo would revert.
     pub fn changes(&self) -> impl Iterator<Item = &Step> {
         let started =

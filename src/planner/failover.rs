@@ -277,7 +277,7 @@ pub(super) fn delete_after_failover(
     failed: &FailedPrimary,
     rejoined_when: Check,
 ) -> Vec<Step> {
-    let mut steps = fence(situation, failed, None);
+    let mut steps = fence(situation, failed, None, None);
     if let Some(step) = steps.last_mut().filter(|_| failed.node_ready && !is_cordoned(situation, failed)) {
         step.ensures.push(rejoined_when);
     }
@@ -286,7 +286,12 @@ pub(super) fn delete_after_failover(
 
 /// Fences the failed primary: taints the node to which its volumes are pinned, and deletes its pod. With a failover manager the node
 /// is not tainted. `max_loss` is the announced number of transactions, unless any loss is accepted.
-pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary, max_loss: Option<u64>) -> Vec<Step> {
+pub(super) fn fence(
+    situation: &Situation<'_>,
+    failed: &FailedPrimary,
+    max_loss: Option<u64>,
+    restart_risk: Option<String>,
+) -> Vec<Step> {
     // The undo of this run must not remove the fence of an earlier one.
     let taint = (!has_failover_manager(situation) && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
     let delete_step = situation.pod(&failed.pod).map(|pod| {
@@ -303,7 +308,10 @@ pub(super) fn fence(situation: &Situation<'_>, failed: &FailedPrimary, max_loss:
             applied_when: AppliedWhen::Observed(gone.clone()),
             // A node that is off cannot confirm it. It is enough that Services no longer send clients to the pod.
             ensures: if failed.node_ready { vec![gone] } else { Vec::new() },
-            undo: Undo::NotNeeded { why: "the StatefulSet creates it again".to_owned() },
+            undo: restart_risk.map_or_else(
+                || Undo::NotNeeded { why: "the StatefulSet creates it again".to_owned() },
+                |why| Undo::Impossible { why },
+            ),
             limit: POD_STOP_TIMEOUT,
         }
     });

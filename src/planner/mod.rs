@@ -61,6 +61,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("pdb", "a PDB can no longer be satisfied"),
     ("quorum", "the remaining members may lose their quorum if one more fails"),
     ("sentinels", "the remaining sentinels may be unable to elect a new master"),
+    ("stale-data", "the old primary restarts with older data than its replicas, which resync from it"),
     ("unknown-role", "the role of the member is unknown"),
     ("unknown-seeds", "it is unknown which seeds the remaining members contact when they start"),
 ];

@@ -172,7 +172,7 @@ fn assemble_plan(
     let first = steps.len();
     if let Some(failed_primary) = failed_primary.filter(|_| promotion.rejoins_when.is_none()) {
         steps.extend(clients.before_fencing.drain(..).filter(|_| !promotion.moves_clients));
-        steps.extend(failover::fence(situation, failed_primary, max_loss));
+        steps.extend(failover::fence(situation, failed_primary, max_loss, promotion.restart_risk));
     }
     steps.extend(promotion.fence);
     let batch_from = promotion.in_one_batch.then_some(steps.len());

@@ -27,15 +27,6 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
                 relocation.member, relocation.target.node.name
             ));
         }
-        if let Effect::DeletePod { pod, .. } = &step.effect
-            && run.changes().next().is_some()
-        {
-            notes.push(format!(
-                "{} restarts as the primary without the data that it had only in memory, and replicas may resync from it: \
-                 `resume` keeps their data",
-                pod.name
-            ));
-        }
         if let Undo::Impossible { why } = &step.undo {
             notes.push(format!("{} cannot be undone: {why}", step.effect));
         }

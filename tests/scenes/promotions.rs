@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::exec::{Answer, Call, fails, prints};
-use crate::postgres::postgres;
+use crate::interruptions::{FINALIZER_MESSAGE, add_finalizer};
+use crate::postgres::{on_three_nodes, postgres};
 use crate::recorded;
 use crate::scene::Scene;
 
@@ -67,4 +68,42 @@ fn a_failover_is_undone_if_the_failed_pod_is_deleted_before_the_second_measureme
         output.contains("pod/db-0 was deleted before its data loss could be measured again; all steps were undone"),
         "{output:?}"
     );
+}
+
+/// A failover of Redis that was killed after it had deleted the pod of the master.
+fn killed_redis_failover(appendonly: &'static str) -> Scene {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    scene.exec(move |_, call| {
+        if call.ordinal() == 0 {
+            return fails("the server does not respond");
+        }
+        let state =
+            recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)).replace("link_status:up", "link_status:down");
+        prints(state.replace("appendonly\nyes", &format!("appendonly\n{appendonly}")))
+    });
+    add_finalizer(&scene, "redis-0");
+    kill_at(
+        &scene,
+        &["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"],
+        FINALIZER_MESSAGE,
+    );
+    scene
+}
+
+#[test]
+fn a_redis_master_is_not_restarted_with_older_data_than_its_replicas() {
+    killed_redis_failover("yes").run(&["undo", "redis", "--yes"]).expect_exit(0);
+
+    let scene = killed_redis_failover("no");
+    let refused = scene.run(&["undo", "redis", "--yes"]).expect_exit(4);
+    assert!(refused.contains("redis-0 would restart with older data than its replicas"), "{refused:?}");
+    scene.run(&["undo", "redis", "--allow", "stale-data", "--dry-run"]).expect_exit(0);
+
+    scene.run(&["undo", "redis", "--abandon", "--yes"]).expect_exit(0);
+    let report = scene.status("redis");
+    let fence = report["findings"].as_array().unwrap().iter().find(|one| one["subject"] == "node/node-1").unwrap();
+    assert_eq!(fence["next"], "kubectl stateful promote redis --failover -n shop");
+    let failover = scene.plan(&["promote", "redis", "--failover", "--to", "1"]);
+    let fences = |step: &Value| step["effect"].to_string().contains(r#""fenced":true"#);
+    assert!(!failover["steps"].as_array().unwrap().iter().any(fences), "its undo would remove the taint");
 }

@@ -24,9 +24,9 @@ fn suggestions(state: RunState, role_of_db_1: Role) -> Vec<Option<String>> {
 #[test]
 fn a_taint_is_only_removed_if_no_other_member_was_promoted() {
     for (state, role, command) in [
-        (RunState::Abandoned { promoted: false }, Role::Replica, Some("taint")),
-        (RunState::Abandoned { promoted: true }, Role::Replica, None),
-        (RunState::Abandoned { promoted: true }, Role::Primary, Some("stateful")),
+        (RunState::Abandoned { needs_fence: false }, Role::Replica, Some("taint")),
+        (RunState::Abandoned { needs_fence: true }, Role::Replica, Some("stateful")),
+        (RunState::Abandoned { needs_fence: true }, Role::Primary, Some("stateful")),
         (RunState::PrimaryEvicted, Role::Replica, Some("taint")),
         (RunState::PrimaryEvicted, Role::Primary, None),
     ] {

@@ -122,6 +122,12 @@ impl Change<'_> {
             };
             return refuse(format!("run {id} is past its point of no return"), Some(hint));
         }
+        if let Some(why) = run.stale_primary_risk().filter(|_| !allows("stale-data")) {
+            return refuse(
+                why.to_owned(),
+                Some("to discard the newer data of the replicas, override with --allow stale-data".to_owned()),
+            );
+        }
         if undo.steps.is_empty() && !undo.notes.is_empty() {
             return refuse(undo.notes.join("; "), None);
         }

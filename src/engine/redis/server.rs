@@ -39,6 +39,8 @@ pub(super) struct Server {
     pub(super) min_replicas: Known<u32>,
     /// Whether it persists its data to disk.
     pub(super) persists: Known<bool>,
+    /// Whether it is known to append every write to a file (`appendonly`).
+    pub(super) has_aof: bool,
     /// The last failed operation of persistence.
     pub(super) failed_to_write: Option<&'static str>,
     /// Number of client connections.
@@ -146,6 +148,7 @@ impl Server {
             good_replicas: replication.number("min_slaves_good_slaves"),
             min_replicas: setting(parts, "min-replicas", |value| value.parse().ok()),
             persists: persists(parts),
+            has_aof: setting(parts, "appendonly", |value| Some(value == "yes")) == Known::Value(true),
             failed_to_write: failed_to_write(&persistence),
             clients: number(parts, "clients"),
             keys: number(parts, "keys"),

@@ -217,6 +217,13 @@ impl<'a> Failover<'a> {
             notes: self.notes(rejoin.is_some()),
             before: connection_tests.chain([test_config_rewrite(to)]).collect(),
             promote: vec![promote],
+            // The members have the same configuration. The AOF survives the process, but its end may not survive the node.
+            restart_risk: (!self.candidate.has_aof || !self.failed_primary.node_ready).then(|| {
+                format!(
+                    "{} would restart with older data than its replicas, and they would resync from it",
+                    self.failed_primary.pod
+                )
+            }),
             after: members.iter().map(|member| replicate_from(member, to, host, port)).collect(),
             rejoin,
             demote_on_return,
