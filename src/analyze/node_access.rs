@@ -1,7 +1,7 @@
 //! The nodes that a PV's node affinity allows, and their state.
 
 use super::index::Index;
-use crate::model::{Node, NodeTerm, Requirement, Resource, Volume};
+use crate::model::{FENCE_TAINT, Node, NodeTerm, RELOCATION_TAINT, Requirement, Resource, Volume};
 
 /// The label that local volumes select their node by.
 pub(super) const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
@@ -41,6 +41,14 @@ pub(super) fn of<'a>(index: &Index<'a>, volume: &Volume) -> NodeAccess<'a> {
 /// The nodes that a PV is pinned to; none for a PV without node affinity.
 pub(super) fn candidates<'a, 'b>(index: &'b Index<'a>, volume: &'b Volume) -> impl Iterator<Item = &'a Node> + 'b {
     volume.node_terms.iter().flat_map(|term| matching_nodes(index, term))
+}
+
+/// Names the migration or failover that blocks a node with a taint.
+pub(super) fn blocking_run(node: &Node) -> Option<String> {
+    node.taints.iter().find_map(|taint| match taint.key.strip_prefix(RELOCATION_TAINT) {
+        Some(run) => Some(format!("migrate run {run}")),
+        None => taint.key.starts_with(FENCE_TAINT).then(|| format!("the failover from {}", taint.value)),
+    })
 }
 
 /// Whether the node affinity names exactly one node.

@@ -6,7 +6,8 @@ use super::names;
 use super::node_access;
 use super::report::{Leftover, PodState};
 use super::rows;
-use crate::model::{Code, Event, Finding, NodeName, Pod, PodManagement, Role, Severity, Topology};
+use super::writes::{POD_NAME_LABEL, is_for_writes};
+use crate::model::{Code, Event, Finding, Member, NodeName, Pod, PodManagement, Role, Severity, Topology};
 use crate::phrase;
 
 /// Reports ordinals without a pod, and pods of another owner that have an ordinal's name.
@@ -129,10 +130,18 @@ pub(super) fn find_orphaned(
     let noun = if orphaned.len() == 1 { "pvc/" } else { "PVCs " };
     let is = if orphaned.len() == 1 { "is" } else { "are" };
     let idle = context.workload.replicas == 0;
-    let removable = !idle && orphaned.iter().all(|orphaned| is_removable(context, topology, orphaned));
+    let has_own_primary = !idle && topology.upstream.is_none();
+    let primary = orphaned.iter().find(|orphaned| has_own_primary && may_be_primary(context, topology, orphaned));
+    let removable =
+        !idle && primary.is_none() && orphaned.iter().all(|orphaned| is_removable(context, topology, orphaned));
     let old = if orphaned.len() == 1 { "this old data" } else { "their old data" };
     let why = if idle {
         format!("the StatefulSet is scaled to 0; scaling up reuses {old}")
+    } else if let Some(primary) = primary {
+        format!(
+            "{} may have been the primary, with the newest data: do not delete its PVCs",
+            context.workload.pod_name(primary.ordinal)
+        )
     } else {
         let pods: Vec<String> =
             orphaned.iter().map(|orphaned| context.workload.pod_name(orphaned.ordinal).to_string()).collect();
@@ -149,8 +158,33 @@ pub(super) fn find_orphaned(
         subject: format!("{}/{}", Kind::Claim.resource(), first.claim.name),
         message: format!("{noun}{listed} {is} orphaned: {}", describe_range(context)),
         why,
-        next: removable.then(|| context.command(&format!("delete pvc {}", names.join(" ")))),
+        next: match primary {
+            // Beside another primary, it would start as a second one.
+            Some(_) if has_only_replicas(context, topology) => {
+                orphaned.last().and_then(|last| scale_up_command(context, last.ordinal))
+            }
+            Some(_) | None => removable.then(|| context.command(&format!("delete pvc {}", names.join(" ")))),
+        },
     });
+}
+
+fn scale_up_command(context: &SetContext<'_>, ordinal: u32) -> Option<String> {
+    let replicas = ordinal.checked_sub(context.workload.first_ordinal)?.saturating_add(1);
+    Some(context.command(&format!("scale statefulset {} --replicas {replicas}", context.workload.meta.name)))
+}
+
+fn has_only_replicas(context: &SetContext<'_>, topology: &Topology) -> bool {
+    let is_replica = |member: &Member| member.role.value() == Some(&Role::Replica);
+    context.desired_ordinals().all(|ordinal| topology.member(&ordinal.name).is_some_and(is_replica))
+}
+
+/// Whether the primary may have been scaled away: all members are replicas, or a Service for writes still selects its pod.
+fn may_be_primary(context: &SetContext<'_>, topology: &Topology, orphaned: &Leftover) -> bool {
+    let mut labels = context.workload.template.labels.clone();
+    labels.insert(POD_NAME_LABEL.to_owned(), context.workload.pod_name(orphaned.ordinal).0);
+    let services = context.index.services_selecting(context.namespace(), &labels);
+    has_only_replicas(context, topology)
+        || services.iter().any(|service| is_for_writes(service) && service.selector.contains_key(POD_NAME_LABEL))
 }
 
 fn unique(mut names: Vec<String>) -> Vec<String> {

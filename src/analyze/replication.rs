@@ -185,13 +185,18 @@ impl ReplicationCheck<'_, '_> {
     }
 
     fn check_divergence(&self, findings: &mut Findings) {
+        let leader = self.topology.members.iter().find(|member| is_leader(member));
         for (member, predicate) in &self.replication.diverged {
-            findings.add_remark(
-                pod_remark(Severity::Critical, Code::TimelineDiverged, member, predicate.clone())
-                    .why("it must be rewound or re-cloned, and may have unreplicated transactions"),
+            // An older timeline is no proof: the member may have stopped before the newer one began.
+            let is_ahead = |leader: &&Member| leader.system_id == member.system_id && leader.timeline > member.timeline;
+            let why = leader.filter(is_ahead).map_or_else(
+                || "it must be rewound or re-cloned, and may have unreplicated transactions".to_owned(),
+                |leader| format!("it may only be behind: make it replicate from {}, and rewind or re-clone it only if that fails", leader.pod),
             );
+            findings
+                .add_remark(pod_remark(Severity::Critical, Code::TimelineDiverged, member, predicate.clone()).why(why));
         }
-        if self.topology.members.iter().any(is_leader) {
+        if leader.is_some() {
             return;
         }
         let ids: BTreeMap<&str, &Member> =

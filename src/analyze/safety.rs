@@ -124,7 +124,10 @@ impl Judge<'_, '_> {
             }
         }
         for volume in ordinal.claims.iter().filter_map(|pvc| pvc.volume) {
+            let mut nodes = node_access::candidates(self.context.index, volume).peekable();
+            let is_blocked = nodes.peek().is_some() && nodes.all(|node| node_access::blocking_run(node).is_some());
             let why = match node_access::of(self.context.index, volume) {
+                NodeAccess::Available if is_blocked => "is tainted by a migration or a failover",
                 NodeAccess::Available => continue,
                 NodeAccess::Gone(_) => "does not exist",
                 NodeAccess::NotReady(_) => "is NotReady",

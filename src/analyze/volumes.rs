@@ -6,9 +6,7 @@ use super::context::{ClaimContext, SetContext};
 use super::findings::{Findings, Kind, Remark};
 use super::names;
 use super::node_access::{self, NodeAccess};
-use crate::model::{
-    Claim, Code, FENCE_TAINT, Node, RELOCATION_TAINT, RETAINED_LABEL, Resource, Severity, Volume, retained_for,
-};
+use crate::model::{Claim, Code, Node, RETAINED_LABEL, Resource, Severity, Volume, retained_for};
 use crate::phrase;
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
@@ -62,13 +60,8 @@ fn check_volume(
 
 /// Reports a node that a migration or a failover blocks with a taint. That takes seconds, unless the run was interrupted.
 fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Remark> {
-    let (node, run) = node_access::candidates(context.index, volume).find_map(|node| {
-        let run = node.taints.iter().find_map(|taint| match taint.key.strip_prefix(RELOCATION_TAINT) {
-            Some(run) => Some(format!("migrate run {run}")),
-            None => taint.key.starts_with(FENCE_TAINT).then(|| format!("the failover from {}", taint.value)),
-        })?;
-        Some((&node.meta.name, run))
-    })?;
+    let (node, run) = node_access::candidates(context.index, volume)
+        .find_map(|node| Some((&node.meta.name, node_access::blocking_run(node)?)))?;
     let predicate = format!("is pinned to {node}, which is blocked by {run}");
     Some(
         volume_remark(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate)

@@ -159,7 +159,9 @@ fn deleting_an_orphaned_pvc_is_not_suggested_unless_the_data_is_known_to_be_repl
     let cases: [(&str, Change); 4] = [
         ("no roles", TestCluster::without_roles),
         ("a member is down", |cluster| cluster.not_ready(2)),
-        ("no primary", |cluster| cluster.member(0).role = Known::Value(Role::Replica)),
+        ("it was the primary", |cluster| {
+            cluster.snapshot.services.push(mk_service("db-rw", &[("statefulset.kubernetes.io/pod-name", "db-3")]));
+        }),
         ("a PVC with other labels", |cluster| cluster.snapshot.claims[3].meta.labels.clear()),
     ];
     for (case, change) in cases {
@@ -167,6 +169,17 @@ fn deleting_an_orphaned_pvc_is_not_suggested_unless_the_data_is_known_to_be_repl
         change(&mut cluster);
         assert_eq!(cluster.finding(Code::ClaimsOrphaned).next, None, "{case}");
     }
+}
+
+#[test]
+fn a_primary_that_was_scaled_away_is_brought_back() {
+    let cluster = TestCluster::with(|cluster| {
+        cluster.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
+        cluster.member(0).role = Known::Value(Role::Replica);
+    });
+    let finding = cluster.finding(Code::ClaimsOrphaned);
+    assert!(finding.why.starts_with("db-3 may have been the primary"), "{}", finding.why);
+    assert_eq!(finding.next.as_deref(), Some("kubectl scale statefulset db --replicas 4 -n shop"));
 }
 
 #[test]

@@ -100,7 +100,8 @@ fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
         cluster.member(1).timeline = Some(3);
         cluster.member(1).receiving = Some(Known::Value(false));
     });
-    assert!(older.has_finding(Code::TimelineDiverged));
+    assert!(newer.finding(Code::TimelineDiverged).why.starts_with("it must be rewound"));
+    assert!(older.finding(Code::TimelineDiverged).why.starts_with("it may only be behind"));
     assert!(!older.has_finding(Code::ReplicaDisconnected));
     let foreign = TestCluster::with(|cluster| cluster.member(1).system_id = Some("99".to_owned()));
     assert_eq!(

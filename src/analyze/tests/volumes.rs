@@ -270,6 +270,7 @@ fn a_node_that_an_interrupted_migration_blocks_is_reported_with_its_run() {
         "{}",
         finding.message
     );
+    assert_eq!(cluster.safe(2), "no node");
     let other = TestCluster::with(|cluster| {
         cluster.node(2).taints =
             vec![Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() }];

@@ -101,6 +101,8 @@ pub(super) struct Standby {
     pub(super) state: Option<String>,
     /// `async`, `potential`, `sync` or `quorum`.
     pub(super) sync_state: Option<String>,
+    /// The end of the WAL that was sent to the standby.
+    pub(super) sent_lsn: Option<Lsn>,
     /// The last replayed LSN that the standby has reported.
     pub(super) replay_lsn: Option<Lsn>,
 }

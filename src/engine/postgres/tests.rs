@@ -324,3 +324,18 @@ fn recordings_contain_no_password() {
         assert!(!text.contains("conninfo") && !text.contains("hunter2"), "{file}");
     }
 }
+
+#[test]
+fn a_standby_with_wal_that_the_primary_has_not_sent_has_no_lag_of_zero() {
+    let lag_with = |older: &[&str]| {
+        let mut primary: serde_json::Value = serde_json::from_str(&recorded("postgres/17/promote-db-0.json")).unwrap();
+        for field in older {
+            *primary.pointer_mut(field).unwrap() = "0/50521A0".into();
+        }
+        let outputs = [("db-0", primary.to_string()), ("db-1", recorded("postgres/17/promote-db-1.json"))];
+        let outputs = outputs.map(|(pod, text)| probe_stdout(pod, super::probe::ID, &text));
+        read(&ENGINE, &pods(), &outputs).members[1].lag.clone()
+    };
+    assert_eq!(lag_with(&["/current_lsn"]), Some(lag(0, 0)), "the standby was queried later");
+    assert_eq!(lag_with(&["/current_lsn", "/standbys/0/sent_lsn"]), Some(no_lag("16B ahead of the primary")));
+}

@@ -181,7 +181,8 @@ fn system_ids_differ(server: &Server, primary: &Server) -> bool {
 
 /// Computes the lag of a standby.
 ///
-/// The servers are queried one after another: a standby queried after the primary can be ahead of it, which counts as 0.
+/// The servers are queried one after another: a standby queried after the primary can be ahead of it, which counts as 0. It is
+/// really ahead if the primary has not sent that WAL, for example after it was restored from an older volume.
 fn lag(server: &Server, primary: &Primary<'_>, receiving: &Known<bool>, row: Option<&Standby>) -> Lag {
     let primary = match comparable_primary(server, primary, receiving) {
         Ok(primary) => primary,
@@ -191,6 +192,12 @@ fn lag(server: &Server, primary: &Primary<'_>, receiving: &Known<bool>, row: Opt
         let why = "no WAL position reported";
         return Lag { bytes: Known::unknown(why), delay_ms: Known::unknown(why) };
     };
+    let is_unsent =
+        row.map_or(primary.standbys.is_empty(), |row| row.sent_lsn.is_some_and(|sent| row.replay_lsn > Some(sent)));
+    if replayed > written && is_unsent {
+        let why = format!("{} ahead of the primary", crate::phrase::bytes(replayed.0 - written.0));
+        return Lag { bytes: Known::unknown(why.clone()), delay_ms: Known::Unknown(why) };
+    }
     Lag { bytes: Known::Value(written.0.saturating_sub(replayed.0)), delay_ms: delay(server, primary, row) }
 }
 
