@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::model::{
-    Autoscaler, Claim, Endpoint, Event, Gap, Meta, Node, Pdb, Pod, ProbeOutput, Resource, Service, Snapshot,
-    StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, parse_ordinal,
+    Autoscaler, Claim, Endpoint, Event, Gap, Meta, Node, Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, Service,
+    Snapshot, StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, parse_ordinal,
 };
 
 /// Namespace and name.
@@ -25,6 +25,7 @@ pub(super) struct Index<'a> {
     claim_users: Named<'a, Vec<&'a Pod>>,
     volumes: HashMap<&'a str, &'a Volume>,
     volumes_of: Named<'a, Vec<&'a Volume>>,
+    retained: HashMap<&'a str, Vec<&'a Volume>>,
     classes: HashMap<&'a str, &'a StorageClass>,
     nodes: HashMap<&'a str, &'a Node>,
     nodes_by_label: Named<'a, Vec<&'a Node>>,
@@ -81,6 +82,13 @@ impl<'a> Index<'a> {
                 let claim = volume.claim.as_ref()?;
                 Some(((claim.namespace.as_str(), claim.name.as_str()), volume))
             })),
+            retained: group(
+                snapshot
+                    .volumes
+                    .iter()
+                    .filter(|volume| volume.meta.labels.contains_key(RETAINED_LABEL))
+                    .filter_map(|volume| Some((volume.claim.as_ref()?.namespace.as_str(), volume))),
+            ),
             classes: snapshot.classes.iter().map(|class| (class.meta.name.as_str(), class)).collect(),
             nodes: snapshot.nodes.iter().map(|node| (node.meta.name.as_str(), node)).collect(),
             nodes_by_label: group_by_name(snapshot.nodes.iter().flat_map(|node| {
@@ -185,6 +193,11 @@ impl<'a> Index<'a> {
     /// The PVs whose `claimRef` names this PVC, regardless of the PVC's `volumeName`.
     pub(super) fn volumes_of(&self, namespace: &str, claim: &str) -> &[&'a Volume] {
         lookup(&self.volumes_of, namespace, claim)
+    }
+
+    /// The PVs that migrations in a namespace have retained.
+    pub(super) fn retained_volumes(&self, namespace: &str) -> &[&'a Volume] {
+        self.retained.get(namespace).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn class(&self, class: &str) -> Option<&'a StorageClass> {

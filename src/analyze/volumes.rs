@@ -6,7 +6,9 @@ use super::context::{ClaimContext, SetContext};
 use super::findings::{Findings, Kind, Remark};
 use super::names;
 use super::node_access::{self, NodeAccess};
-use crate::model::{Claim, Code, Node, RETAINED_LABEL, Resource, Severity, Volume, retained_for};
+use crate::model::{
+    Claim, Code, Node, PodName, RETAINED_LABEL, Resource, Severity, Volume, parse_ordinal, retained_for,
+};
 use crate::phrase;
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
@@ -26,7 +28,34 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
             (None, None) => {}
         }
     }
+    report_retained(context, findings);
     report_single_zone(context, findings);
+}
+
+/// Reports the volumes that migrations have retained, also for members that were removed since.
+fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
+    for volume in context.index.retained_volumes(context.namespace()).iter().filter(|volume| volume.phase == "Released")
+    {
+        let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else { continue };
+        let predicate = format!("is retained{}: {pod} no longer uses it after a migration", size_clause(volume));
+        findings.add_remark(
+            Remark::new(Severity::Note, Code::VolumeRetained, Kind::Volume, volume.meta.name.as_str(), predicate)
+                .qualifier(claim.name.as_str())
+                .why("it occupies storage and is no longer used")
+                .next(context.command(&format!("stateful migrate {pod} --finish"))),
+        );
+    }
+}
+
+/// The member of this StatefulSet for which a volume is retained. Its label may be a hash, but its PVC ends with the ordinal.
+fn retained_member(context: &SetContext<'_>, volume: &Volume) -> Option<PodName> {
+    let (_, ordinal) = volume.claim.as_ref()?.name.as_str().rsplit_once('-')?;
+    let pod = context.workload.pod_name(parse_ordinal(ordinal)?);
+    (*volume.meta.labels.get(RETAINED_LABEL)? == retained_for(&context.workload.meta.namespace, &pod)).then_some(pod)
+}
+
+fn size_clause(volume: &Volume) -> String {
+    volume.capacity_bytes.map(|size| format!(", {}", phrase::bytes(size))).unwrap_or_default()
 }
 
 fn check_volume(
@@ -89,21 +118,10 @@ fn other_claim(claim: &Claim, volume: &Volume) -> Option<String> {
 fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Findings) {
     let current = pvc.claim.and_then(|claim| claim.volume.as_ref());
     for volume in context.index.volumes_of(context.namespace(), pvc.name.as_str()) {
-        if volume.phase != "Released" || current == Some(&volume.name()) {
+        if volume.phase != "Released" || current == Some(&volume.name()) || retained_member(context, volume).is_some() {
             continue;
         }
-        let size = volume.capacity_bytes.map(|size| format!(", {}", phrase::bytes(size))).unwrap_or_default();
-        let label = volume.meta.labels.get(RETAINED_LABEL);
-        let mut members = context.ordinals.iter().map(|ordinal| &ordinal.name);
-        if let Some(pod) = members.find(|pod| label == Some(&retained_for(&context.workload.meta.namespace, pod))) {
-            let predicate = format!("is retained{size}: {pod} no longer uses it after a migration");
-            findings.add_remark(
-                volume_remark(Severity::Note, Code::VolumeRetained, pvc, volume, predicate)
-                    .why("it occupies storage and is no longer used")
-                    .next(format!("kubectl stateful migrate {pod} --finish -n {}", context.namespace())),
-            );
-            continue;
-        }
+        let size = size_clause(volume);
         let predicate = format!("is Released{size}: it has the data of an earlier PVC of that name");
         let is_bound = pvc.claim.is_some_and(|claim| claim.phase == "Bound");
         // A member that starts empty resyncs from the others; a single member cannot.

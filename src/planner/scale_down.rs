@@ -53,6 +53,12 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         let removal = removal(situation, &row.pod, to);
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
+        notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
+            format!(
+                "keeps pv/{} from a migration: `kubectl stateful migrate {} --finish -n {}` deletes it",
+                volume.meta.name, row.pod, set.meta.namespace
+            )
+        }));
         steps.extend(removal_steps(situation, request, row, removal, to));
     }
     notes.extend(gitops::scale_up_notes(situation, request.to));

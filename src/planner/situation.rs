@@ -6,8 +6,8 @@ use crate::analyze::report::{Report, Row};
 use crate::analyze::{AnalysedWorkload, Analysis, Criteria};
 use crate::engine::{self, Engine, ProbeAnswers};
 use crate::model::{
-    Claim, ClaimName, ContainerName, Known, NodeName, Pod, PodName, ProbeOutput, Resource, Snapshot, Topology, Uid,
-    Workload,
+    Claim, ClaimName, ContainerName, Known, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Snapshot,
+    Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::plan::{FORMAT, Goal, Pin, Plan, RunId, WorkloadRef};
 
@@ -136,6 +136,12 @@ impl<'a> Situation<'a> {
             (None, Some(gap)) => Known::unknown(gap.to_string()),
             (found, _) => Known::Value(found),
         }
+    }
+
+    /// The volumes that migrations of a member have retained.
+    pub(super) fn retained_volumes(&self, member: &PodName) -> Vec<&'a Volume> {
+        let label = retained_for(&self.workload.meta.namespace, member);
+        self.snapshot.volumes.iter().filter(|volume| volume.meta.labels.get(RETAINED_LABEL) == Some(&label)).collect()
     }
 
     /// Whether a pod belongs to the StatefulSet.

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::report::finding;
 use crate::scene::Scene;
 
 const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"];
@@ -77,4 +78,21 @@ fn missing_permission_is_reported_before_any_change() {
     assert_eq!(scene.changes(), [] as [String; 0]);
     scene.run(&[&SCALE_DOWN[..], &["--journal", "local"]].concat()).expect_exit(0);
     assert_eq!((scene.names("pods").len(), scene.names("configmaps").len()), (1, 0));
+}
+
+#[test]
+fn volume_retained_for_a_removed_member_is_reported_and_can_be_deleted() {
+    let scene = three_replicas();
+    let claim = json!({"kind": "PersistentVolumeClaim", "name": "data-q-2", "namespace": "shop", "uid": "old"});
+    scene.add(
+        "persistentvolumes",
+        json!({
+            "metadata": {"name": "old", "labels": {"kubectl-stateful.io/retained-for": "shop.q-2"}},
+            "spec": {"claimRef": claim, "persistentVolumeReclaimPolicy": "Retain"}, "status": {"phase": "Released"},
+        }),
+    );
+    let removed = scene.run(&[&SCALE_DOWN[..], &["--delete-pvcs"]].concat()).expect_exit(0);
+    assert!(removed.contains("keeps pv/old from a migration"), "{removed:?}");
+    assert_eq!(finding(&scene.status("q"), "volume-retained")["next"], "kubectl stateful migrate q-2 --finish -n shop");
+    assert!(scene.plan(&["migrate", "q-2", "--finish"])["notes"][0].as_str().unwrap().starts_with("pv/old"));
 }

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::MemberVolumes;
 use crate::analyze::bound_node;
-use crate::model::{Node, PodName, RETAINED_LABEL, Resource, Volume, retained_for};
+use crate::model::{Node, PodName, Resource, Volume};
 use crate::phrase::bytes;
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, Limit, Objection, ObjectionKind, Pin, Plan, RunId, Step, Undo, When,
@@ -26,7 +26,6 @@ const MIN_NODE_READY_SECONDS: i64 = 60;
 /// # Errors
 /// If any check refuses it, or if there is nothing to clean up.
 pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
-    let set = situation.workload;
     let refused =
         |objections| Refusal { operation: format!("{}, migrate {member} --finish", situation.display()), objections };
     if let Some(gap) = situation.snapshot.gap(Resource::Volumes) {
@@ -38,9 +37,7 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
             "unknown counts as unsafe",
         )]));
     }
-    let retained_label = retained_for(&set.meta.namespace, member);
-    let is_retained = |volume: &&Volume| volume.meta.labels.get(RETAINED_LABEL) == Some(&retained_label);
-    let retained: Vec<&Volume> = situation.snapshot.volumes.iter().filter(is_retained).collect();
+    let retained = situation.retained_volumes(member);
     let mut found = Vec::new();
     let tainted = tainted_nodes(situation, member);
     if retained.is_empty() && tainted.is_empty() {
@@ -48,7 +45,8 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     }
     found.extend(tainted.iter().filter_map(|node| check_node_stable(situation, node)));
     let row = situation.report.rows.iter().find(|row| row.pod == *member);
-    if row.is_none_or(|row| row.state != crate::analyze::report::PodState::Ready) {
+    // A member that was removed has no row.
+    if row.is_some_and(|row| row.state != crate::analyze::report::PodState::Ready) {
         let limit = "the member must be ready with its new volumes";
         found.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), limit));
     }
