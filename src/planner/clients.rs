@@ -136,7 +136,7 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
             None => format!("service/{name} has no selector and does not point to {old_primary}: it is not changed"),
         });
     }
-    clients.notes.extend(pooler_notes(&services));
+    clients.notes.extend(manifest_notes(&clients.steps).chain(pooler_notes(&services)));
     clients
 }
 
@@ -185,6 +185,17 @@ fn routing_of(plan: &Plan, primary: &PodName) -> Vec<Step> {
         return routing.cloned().collect();
     }
     routing.rev().filter(|_| from.as_ref() == Some(primary)).filter_map(Step::reversed).collect()
+}
+
+/// Notes on the Services whose selector changes. Nothing shows reliably whether somebody will apply a manifest.
+fn manifest_notes(steps: &[Step]) -> impl Iterator<Item = String> {
+    steps.iter().filter_map(|step| {
+        let Effect::SetServiceSelector { service, to, .. } = &step.effect else { return None };
+        Some(format!(
+            "if service/{} has a manifest, select {to} there too: applying the old one stops writes",
+            service.name
+        ))
+    })
 }
 
 /// Notes on Services whose name suggests a connection pooler.

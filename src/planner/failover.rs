@@ -5,7 +5,7 @@ use super::objections::{node_off_confirmation, node_off_unconfirmed};
 use super::promote::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts, request_of};
 use crate::analyze::bound_node;
 use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
-use crate::model::{Claim, ContainerName, Known, PodName, Resource, fence_taint};
+use crate::model::{Claim, ContainerName, Known, PodManagement, PodName, Resource, fence_taint};
 use crate::phrase::{bytes, list};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, HelperPod, Limit, Objection, ObjectionKind, Pin, Plan, Step, Undo,
@@ -415,6 +415,16 @@ pub(super) fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Op
     }
     (!has_failover_manager(situation))
         .then(|| format!("while {pod} is fenced, no other pod can be scheduled on node/{node} either"))
+}
+
+/// A note if the new primary would not be recreated while the failed one is fenced.
+pub(super) fn ordered_ready_note(situation: &Situation<'_>, failed: &FailedPrimary, to: &PodName) -> Option<String> {
+    let (set, from) = (situation.workload, &failed.pod);
+    let waits = set.pod_management == PodManagement::OrderedReady
+        && set.ordinal_of(from.as_str()) < set.ordinal_of(to.as_str());
+    waits.then(|| {
+        format!("do not delete pod/{to} before {from} has rejoined: with OrderedReady, it is not recreated until then")
+    })
 }
 
 #[cfg(test)]

@@ -185,6 +185,7 @@ fn assemble_plan(
     if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
         step.requires.extend(failover::promotion_preconditions(situation, failed_primary, to));
         notes.extend(failover::node_note(situation, failed_primary));
+        notes.extend(failover::ordered_ready_note(situation, failed_primary, to));
     }
     if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
         steps.extend(failover::delete_after_failover(situation, failed_primary, rejoined_when));

@@ -107,3 +107,15 @@ fn a_redis_master_is_not_restarted_with_older_data_than_its_replicas() {
     let fences = |step: &Value| step["effect"].to_string().contains(r#""fenced":true"#);
     assert!(!failover["steps"].as_array().unwrap().iter().any(fences), "its undo would remove the taint");
 }
+
+#[test]
+fn a_failover_warns_of_ordinary_acts_that_would_stop_writes() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let plan = scene.run(&["promote", "db", "--failover", "--to", "1", "--dry-run"]).expect_exit(0);
+    for note in
+        ["if service/db-rw has a manifest, select db-1 there", "do not delete pod/db-1 before db-0 has rejoined"]
+    {
+        assert!(plan.contains(note), "{plan:?}");
+    }
+}
