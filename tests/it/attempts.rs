@@ -88,3 +88,20 @@ async fn a_read_that_spans_a_suspend_permits_no_change() {
     assert!(matches!(&end, End::Stopped(StopReason::Failed { why, .. }) if why.contains("took too long")), "{end:?}");
     assert_eq!(cluster.replicas(), FROM);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_effect_that_spans_a_suspend_continues_only_with_the_lock_and_new_checks() {
+    for (is_taken_over, expected) in [(true, "TakenOver"), (false, "replicas is 5, not 4")] {
+        let cluster = FakeCluster::new(FROM);
+        cluster.suspend.set(Some(std::time::Duration::from_secs(3600)));
+        cluster.is_taken_over.set(is_taken_over);
+        let step = Step { requires: vec![Check::Replicas { are: FROM }], ..annotate_step("a") };
+        let on_event = |event| {
+            if matches!(event, Event::Retrying { .. }) {
+                cluster.scale_as_another_user(5);
+            }
+        };
+        let end = run_process(&cluster, &plan_with(vec![step]), &Interrupt::default(), &on_event).await;
+        assert!(format!("{end:?}").contains(expected) && cluster.annotation_keys().is_empty(), "{end:?}");
+    }
+}

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::exec::{Answer, Call, fails, prints};
-use crate::interruptions::{FINALIZER_MESSAGE, add_finalizer};
+use crate::interruptions::{FINALIZER_MESSAGE, add_finalizer, remove_finalizer};
 use crate::postgres::{on_three_nodes, postgres};
 use crate::recorded;
 use crate::scene::Scene;
@@ -118,4 +118,38 @@ fn a_failover_warns_of_ordinary_acts_that_would_stop_writes() {
     {
         assert!(plan.contains(note), "{plan:?}");
     }
+}
+
+#[test]
+fn a_service_without_selector_gets_the_address_of_a_recreated_candidate() {
+    let scene = postgres();
+    scene.add("services", json!({"metadata": {"name": "direct"}, "spec": {"clusterIP": "10.96.0.9"}}));
+    let metadata = json!({"name": "direct", "labels": {"kubernetes.io/service-name": "direct"}});
+    scene.add(
+        "endpointslices",
+        json!({"metadata": metadata, "addressType": "IPv4", "endpoints": [{"addresses": ["10.0.0.1"]}]}),
+    );
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    add_finalizer(&scene, "db-0");
+    kill_at(&scene, &["promote", "db", "--failover", "--to", "1", "--yes"], FINALIZER_MESSAGE);
+    scene.cluster(|cluster| cluster.remove("pods/db-1"));
+    scene.patch("pods/db-1", json!({"status": {"podIP": "10.0.0.77"}}));
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    remove_finalizer(&scene, "db-0");
+    kill_at(&scene, &["resume", "db", "--yes"], "still reports a connection to db-0");
+    assert_eq!(scene.object("endpointslices/direct")["endpoints"][0]["addresses"], json!(["10.0.0.77"]));
+}
+
+#[test]
+fn a_repair_restores_the_priority_that_an_abandoned_sentinel_switchover_has_changed() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis-sentinel.yaml"));
+    scene.exec(|_, call| match call.args()[..] {
+        ["server"] => prints(recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))),
+        ["sentinel"] => prints(recorded(&format!("redis/7.0.15/healthy-{}.sentinel.txt", call.pod))),
+        _ => prints(""),
+    });
+    kill_at(&scene, &["promote", "node", "--to", "1", "--yes"], "still reports priority 100");
+    scene.run(&["undo", "node", "--abandon", "--yes"]).expect_exit(0);
+    let repair = scene.run(&["promote", "node", "--to", "0", "--dry-run"]).expect_exit(0);
+    assert!(repair.contains("replica-priority 100"), "{repair:?}");
 }

@@ -192,13 +192,9 @@ impl VolumeCopy<'_> {
     async fn install_movers(&self) -> Result<(), CopyError> {
         for (side, program) in [Side::Reader, Side::Writer].into_iter().zip(&self.programs) {
             let (pod, file) = (PodName(side.pod(self.context.relocation)), mover_path(program));
-            // The mover of a client that was killed may still run, and keeps the volume locked.
-            let test_script = format!(
-                "for p in /proc/[0-9]*; do if [ $p/exe -ef {file} ]; then kill -KILL ${{p#/proc/}}; fi; done; test -x {file}"
-            );
             let namespace = &self.context.workload.namespace;
             if let Answer::Ended { exit_code: 0, .. } =
-                self.cluster.exec(namespace, &pod, &self.shell(&test_script), INSTALL_TIMEOUT).await
+                self.cluster.exec(namespace, &pod, &self.shell(&stop_and_test_script(&file)), INSTALL_TIMEOUT).await
             {
                 continue;
             }
@@ -371,6 +367,13 @@ impl VolumeCopy<'_> {
     }
 }
 
+/// Succeeds if the mover is installed. It first kills the mover of a client that has died, which keeps the volume locked.
+fn stop_and_test_script(file: &str) -> String {
+    format!(
+        "for p in /proc/[0-9]*; do if [ $p/exe -ef {file} ]; then kill -KILL ${{p#/proc/}}; fi; done; test -x {file}"
+    )
+}
+
 /// The path of the mover in a pod. It contains the version, so a newer mover never runs an older file.
 fn mover_path(program: &[u8]) -> String {
     format!("{WORK_DIR}/mover-{VERSION}-{}", program.len())
@@ -409,3 +412,6 @@ impl From<SessionError> for CopyError {
         }
     }
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests;

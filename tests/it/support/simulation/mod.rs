@@ -68,6 +68,8 @@ pub(crate) struct FakeCluster {
     pub(crate) is_taken_over: Cell<bool>,
     /// The response time of reads.
     pub(crate) read_latency: Cell<Duration>,
+    /// How long the machine is suspended during the next effect, before that changes anything.
+    pub(crate) suspend: Cell<Option<Duration>>,
     dead: Cell<bool>,
     death: Notify,
 }
@@ -182,6 +184,9 @@ impl ExecutionTarget for FakeCluster {
     }
 
     async fn send(&self, effect: &Effect) -> Sent {
+        if let Some(time) = self.suspend.take() {
+            tokio::time::advance(time).await;
+        }
         let apply = |world: &mut World, process: &mut Process| {
             world.apply(effect, process)?;
             self.changes.set(self.changes.get() + 1);
