@@ -199,6 +199,9 @@ pub struct Row {
     pub timeline: Option<u32>,
     /// Whether it is safe to stop now.
     pub safe: Safe,
+    /// The unknown facts beside [`Safe::No`]. They decide for a plan to which none of its reasons apply.
+    #[serde(skip)]
+    pub also_unknown: Vec<Blocker>,
 }
 
 /// Whether all members are peers, so that there is no primary.

@@ -1,9 +1,14 @@
 use super::context::{ClaimContext, OrdinalContext, SetContext};
-use super::report::{Row, RowClaim, Safe};
+use super::report::{Blocker, Row, RowClaim, Safe};
 use super::services;
 use crate::model::{Known, Resource, Topology};
 
-pub(super) fn row(context: &SetContext<'_>, topology: &Topology, ordinal: &OrdinalContext<'_>, safe: Safe) -> Row {
+pub(super) fn row(
+    context: &SetContext<'_>,
+    topology: &Topology,
+    ordinal: &OrdinalContext<'_>,
+    (safe, also_unknown): (Safe, Vec<Blocker>),
+) -> Row {
     let member = topology.member(&ordinal.name).filter(|_| ordinal.pod.is_some());
     let absent = if ordinal.pod.is_some() { "not a member of the cluster" } else { "no pod" };
     let node = ordinal.pod.and_then(|pod| pod.node.clone());
@@ -28,6 +33,7 @@ pub(super) fn row(context: &SetContext<'_>, topology: &Topology, ordinal: &Ordin
         position: member.and_then(|member| member.position.clone()),
         timeline: member.and_then(|member| member.timeline),
         safe,
+        also_unknown,
     }
 }
 

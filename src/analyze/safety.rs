@@ -39,20 +39,21 @@ impl Blockers {
         self.unknown.push(Blocker { code, why: why.into(), next: None });
     }
 
-    fn verdict(self) -> Safe {
+    /// The answer, and the unknown facts that it does not list.
+    fn verdict(self) -> (Safe, Vec<Blocker>) {
         if !self.no.is_empty() {
-            Safe::No(self.no)
+            (Safe::No(self.no), self.unknown)
         } else if self.unknown.is_empty() {
-            Safe::Yes
+            (Safe::Yes, Vec::new())
         } else {
-            Safe::Unknown(self.unknown)
+            (Safe::Unknown(self.unknown), Vec::new())
         }
     }
 }
 
 impl Judge<'_, '_> {
     /// Judges one ordinal while all others stay as they are.
-    pub(super) fn judge(&self, ordinal: &OrdinalContext<'_>) -> Safe {
+    pub(super) fn judge(&self, ordinal: &OrdinalContext<'_>) -> (Safe, Vec<Blocker>) {
         let mut blockers = Blockers::default();
         if let PodState::Unknown(why) = &ordinal.state {
             blockers.add_unknown("notRead", format!("pods are unknown ({why})"));

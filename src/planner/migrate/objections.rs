@@ -190,6 +190,9 @@ fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {
 fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let (blockers, kind) = match &member.row.safe {
         Safe::Yes => return Vec::new(),
+        Safe::No(blockers) if blockers.iter().all(|blocker| IGNORED_BLOCKERS.contains(&blocker.code)) => {
+            (&member.row.also_unknown, ObjectionKind::Unknown)
+        }
         Safe::No(blockers) => (blockers, ObjectionKind::Permanent),
         Safe::Unknown(blockers) => (blockers, ObjectionKind::Unknown),
     };

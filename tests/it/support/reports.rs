@@ -269,6 +269,7 @@ pub(crate) fn row(set: &str, ordinal: u32) -> Row {
         position: None,
         timeline: Some(4),
         safe: Safe::Yes,
+        also_unknown: Vec::new(),
     }
 }
 

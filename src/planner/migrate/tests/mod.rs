@@ -304,3 +304,12 @@ fn once_scheduled_with_its_new_volumes_a_member_can_be_resumed_but_not_undone() 
     assert_eq!(is_allowed(to), [true, false]);
     assert_eq!(is_allowed(Some("node-9".into())), [false, false]);
 }
+
+#[test]
+fn a_cordon_does_not_hide_that_the_other_replica_may_be_behind() {
+    let reasons = refusal_reasons(|cluster| {
+        cluster.node(2).unschedulable = true;
+        cluster.member(1).lag = None;
+    });
+    assert_eq!(reasons, ["unsafe"]);
+}
