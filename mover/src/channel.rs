@@ -14,7 +14,7 @@ use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, Str
 use super::event::FaultKind;
 use super::fault::Fault;
 use super::frame::{Frame, MAX_FRAME_BYTES};
-use super::order::VERSION;
+use super::request::VERSION;
 
 /// Bytes collected before they are encrypted and sent.
 const SEND_BUFFER_BYTES: usize = 256 * 1024;

@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 
 use super::event::{Event, FaultKind};
 use super::fault::Fault;
-use super::order::{ManifestOrder, ReceiveOrder, SendOrder, VERSION};
 use super::progress::EventWriter;
+use super::request::{ManifestOrder, ReceiveOrder, SendOrder, VERSION};
 use super::{manifest, pass, receive};
 
 /// Longest accepted order, in bytes.

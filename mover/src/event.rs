@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::order::PassKind;
+use super::request::PassKind;
 
 /// Why a mover failed. The plugin decides by this code what to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use super::codec::{Decoder, Encoder};
 use super::entry::Entry;
 use super::event::FaultKind;
 use super::fault::Fault;
-use super::order::PassKind;
+use super::request::PassKind;
 
 /// Maximum length of a frame, in bytes: well above any valid frame, low enough to protect the memory.
 pub(super) const MAX_FRAME_BYTES: u32 = 8 * 1024 * 1024;

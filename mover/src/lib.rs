@@ -1,7 +1,7 @@
 //! The mover: copies a volume from one pod to another, repeatedly while it is in use and once more after its writers stopped.
 //!
 //! It is a separate program, `kubectl-stateful-mover`, static and Linux only. The plugin copies it into two pods and drives
-//! it: one line of JSON on stdin ([`order`]), lines of JSON on stdout ([`event`]). docs/mover.md describes the protocol.
+//! it: one line of JSON on stdin ([`request`]), lines of JSON on stdout ([`event`]). docs/mover.md describes the protocol.
 //!
 //! ```text
 //! source pod                                       target pod
@@ -9,7 +9,7 @@
 //!             `-> index (block hashes sent, verified or not)        `-> check (reads the target back)
 //! ```
 //!
-//! The plugin uses only [`order`], [`event`], [`key`] and [`program`], on every platform. Nothing else is linked into it.
+//! The plugin uses only [`request`], [`event`], [`key`] and [`program`], on every platform. Nothing else is linked into it.
 
 #![cfg_attr(
     target_os = "linux",
@@ -19,8 +19,8 @@
 pub mod event;
 pub mod hex;
 pub mod key;
-pub mod order;
 pub mod program;
+pub mod request;
 
 #[cfg(target_os = "linux")]
 mod apply;

@@ -9,8 +9,8 @@ use super::codec::Encoder;
 use super::entry::{Entry, Kind, Metadata};
 use super::event::{Contents, Event};
 use super::fault::{DisplayPath, Fault};
-use super::order::ManifestOrder;
 use super::progress::EventWriter;
+use super::request::ManifestOrder;
 use super::root::Root;
 use super::walk::{OnVanished, ScannedEntry, resolve_hard_links, walk};
 

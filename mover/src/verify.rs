@@ -11,7 +11,7 @@ use super::copy::thread_panicked;
 use super::fault::Fault;
 use super::frame::{Frame, Portion};
 use super::index::Record;
-use super::order::Extent;
+use super::request::Extent;
 
 /// Maximum number of files in one message.
 const MAX_PORTIONS: usize = 256;

@@ -4,7 +4,6 @@
 
 mod architecture;
 mod attempts;
-mod claims;
 mod commands;
 mod completion;
 mod connections;
@@ -20,6 +19,7 @@ mod peers;
 mod recovery;
 mod screens;
 mod support;
+mod support_table;
 mod vocabulary;
 mod wire;
 mod writes;

@@ -5,7 +5,7 @@ use crate::clock::Time;
 use crate::entry::{Entry, Kind, Metadata, Node};
 use crate::event::FaultKind;
 use crate::fault::Fault;
-use crate::order::PassKind;
+use crate::request::PassKind;
 
 fn entries() -> Vec<Entry> {
     let metadata = Metadata {

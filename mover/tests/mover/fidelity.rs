@@ -1,9 +1,9 @@
 //! The target equals the source, whatever the source contains and whatever changes between the passes.
 
-use crate::support::dice::Dice;
+use crate::support::compare::assert_equal;
 use crate::support::pair::Pair;
+use crate::support::random::Dice;
 use crate::support::tree::Tree;
-use crate::support::truth::assert_equal;
 
 #[test]
 fn random_trees_are_copied_completely_after_every_change() {

@@ -4,12 +4,12 @@ use std::fs;
 use std::time::Duration;
 
 use kubectl_stateful_mover::event::Event;
-use kubectl_stateful_mover::order::{Extent, PassKind};
+use kubectl_stateful_mover::request::{Extent, PassKind};
 
-use crate::support::dice::Dice;
+use crate::support::compare::assert_equal;
 use crate::support::pair::Pair;
+use crate::support::random::Dice;
 use crate::support::tree::Tree;
-use crate::support::truth::assert_equal;
 
 #[test]
 fn movers_killed_at_any_moment_leave_a_target_that_the_next_pass_repairs() {

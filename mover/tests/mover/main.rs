@@ -9,9 +9,9 @@
 
 mod support;
 
+mod connections;
 mod fidelity;
 mod interruptions;
-mod orders;
 mod passes;
 mod privileges;
-mod strangers;
+mod requests;

@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kubectl_stateful_mover::event::{ChangeRule, FaultKind};
-use kubectl_stateful_mover::order::{Extent, WRITE_SECONDS};
+use kubectl_stateful_mover::request::{Extent, WRITE_SECONDS};
 
-use crate::support::dice::Dice;
+use crate::support::compare::{allocated, assert_equal};
 use crate::support::pair::Pair;
-use crate::support::truth::{allocated, assert_equal};
+use crate::support::random::Dice;
 
 const BLOCK: u64 = 128 * 1024;
 

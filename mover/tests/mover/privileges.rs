@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use kubectl_stateful_mover::event::{Event, FaultKind};
-use kubectl_stateful_mover::order::{Extent, PassKind};
+use kubectl_stateful_mover::request::{Extent, PassKind};
 
-use crate::support::dice::Dice;
+use crate::support::compare::assert_equal;
 use crate::support::pair::{Pair, User};
+use crate::support::random::Dice;
 use crate::support::tree::Tree;
-use crate::support::truth::assert_equal;
 
 /// User ID of `nobody` on most systems.
 const NOBODY: u32 = 65_534;

@@ -17,7 +17,7 @@ use crate::phrase::bytes;
 use crate::plan::{Measure, RelocatedClaim};
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
 use kubectl_stateful_mover::key::KeyPair;
-use kubectl_stateful_mover::order::{
+use kubectl_stateful_mover::request::{
     Extent, ManifestOrder, PassKind, ReceiveOrder, STREAMS, SendOrder, VERSION, WRITE_SECONDS,
 };
 

@@ -3,8 +3,8 @@
 mod cells;
 mod findings;
 mod head;
-mod leftovers;
 mod notes;
+mod orphaned;
 mod rows;
 
 use super::{Layout, Screen};
@@ -26,7 +26,7 @@ pub fn render(report: &Report, layout: Layout, screen: &Screen) -> String {
         rows::write(&mut out, report, &notes, layout, screen);
     }
     notes.write(&mut out, screen);
-    leftovers::write(&mut out, report, layout, screen);
+    orphaned::write(&mut out, report, layout, screen);
     findings::write(&mut out, report, layout, screen);
     out
 }

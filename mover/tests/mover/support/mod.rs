@@ -1,6 +1,6 @@
 //! Two volumes, two movers, and an independent comparison of the volumes.
 
-pub(crate) mod dice;
+pub(crate) mod compare;
 pub(crate) mod pair;
+pub(crate) mod random;
 pub(crate) mod tree;
-pub(crate) mod truth;

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
 use kubectl_stateful_mover::key::KeyPair;
-use kubectl_stateful_mover::order::{Extent, PassKind, ReceiveOrder, SendOrder, VERSION};
+use kubectl_stateful_mover::request::{Extent, PassKind, ReceiveOrder, SendOrder, VERSION};
 use tempfile::TempDir;
 
 /// Another user. The build directory may not be accessible to it, so it has its own copy of the mover.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, FileType, Mode, XattrFlags, mknodat};
 
-use super::dice::Dice;
+use super::random::Dice;
 
 /// The block size of the mover. File sizes around its multiples are the edge cases.
 const BLOCK: usize = 128 * 1024;

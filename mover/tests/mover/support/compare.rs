@@ -23,7 +23,7 @@ pub(crate) struct Fact {
 }
 
 /// Reads a volume, without sockets and `lost+found`.
-pub(crate) fn truth(volume: &Path) -> BTreeMap<PathBuf, Fact> {
+pub(crate) fn compare(volume: &Path) -> BTreeMap<PathBuf, Fact> {
     let mut facts = BTreeMap::new();
     let mut firsts = BTreeMap::new();
     let mut paths = vec![volume.to_path_buf()];
@@ -91,7 +91,7 @@ fn attributes(path: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
 
 /// Asserts that two volumes are equal.
 pub(crate) fn assert_equal(source: &Path, target: &Path, context: &str) {
-    let (wanted, found) = (truth(source), truth(target));
+    let (wanted, found) = (compare(source), compare(target));
     for (path, fact) in &wanted {
         let other = found.get(path).unwrap_or_else(|| panic!("{context}: {} is missing", path.display()));
         assert_eq!(fact, other, "{context}: {}", path.display());

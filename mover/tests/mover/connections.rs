@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use kubectl_stateful_mover::event::{Event, FaultKind};
-use kubectl_stateful_mover::order::PassKind;
+use kubectl_stateful_mover::request::PassKind;
 
-use crate::support::dice::Dice;
+use crate::support::compare::assert_equal;
 use crate::support::pair::{Keys, Mover, Pair};
-use crate::support::truth::assert_equal;
+use crate::support::random::Dice;
 
 /// The fault that the proxy causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

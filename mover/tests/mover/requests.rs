@@ -5,10 +5,10 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 use kubectl_stateful_mover::event::{Event, FaultKind};
-use kubectl_stateful_mover::order::{ManifestOrder, PassKind, VERSION};
+use kubectl_stateful_mover::request::{ManifestOrder, PassKind, VERSION};
 
-use crate::support::dice::Dice;
 use crate::support::pair::{Keys, Mover, Pair};
+use crate::support::random::Dice;
 use crate::support::tree::Tree;
 
 fn failure(event: Option<Event>) -> (FaultKind, String) {
