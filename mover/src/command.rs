@@ -1,4 +1,4 @@
-//! The mover's command line: a subcommand; everything else is in the order on stdin.
+//! The mover's command line: a subcommand; everything else is in the request on stdin.
 
 use std::ffi::OsString;
 use std::io::{BufRead, Write};
@@ -10,13 +10,13 @@ use serde::de::DeserializeOwned;
 use super::event::{Event, FaultKind};
 use super::fault::Fault;
 use super::progress::EventWriter;
-use super::request::{ManifestOrder, ReceiveOrder, SendOrder, VERSION};
+use super::request::{ManifestRequest, ReceiveRequest, SendRequest, VERSION};
 use super::{manifest, pass, receive};
 
-/// Longest accepted order, in bytes.
-const MAX_ORDER_BYTES: u64 = 64 * 1024;
+/// Longest accepted request, in bytes.
+const MAX_REQUEST_BYTES: u64 = 64 * 1024;
 
-/// Copy a volume between two pods, for `kubectl stateful migrate`; reads its order as one line of JSON from stdin
+/// Copy a volume between two pods, for `kubectl stateful migrate`; reads its request as one line of JSON from stdin
 #[derive(Debug, Parser)]
 #[command(name = "kubectl-stateful-mover", version, disable_help_subcommand = true)]
 struct Cli {
@@ -59,37 +59,37 @@ pub fn main(args: Vec<OsString>, stdin: impl BufRead, out: Box<dyn Write + Send>
 fn run(command: Command, stdin: impl BufRead, events: &EventWriter) -> Result<(), Fault> {
     match command {
         Command::Send => {
-            let order: SendOrder = read_order(stdin)?;
-            require_same_version(&order.version)?;
-            pass::send(&order, events)
+            let request: SendRequest = read_request(stdin)?;
+            require_same_version(&request.version)?;
+            pass::send(&request, events)
         }
         Command::Verify => {
-            let order: SendOrder = read_order(stdin)?;
-            require_same_version(&order.version)?;
-            pass::verify_only(&order, events)
+            let request: SendRequest = read_request(stdin)?;
+            require_same_version(&request.version)?;
+            pass::verify_only(&request, events)
         }
         Command::Receive => {
-            let order: ReceiveOrder = read_order(stdin)?;
-            require_same_version(&order.version)?;
-            receive::receive(&order, events)
+            let request: ReceiveRequest = read_request(stdin)?;
+            require_same_version(&request.version)?;
+            receive::receive(&request, events)
         }
         Command::Manifest => {
-            let order: ManifestOrder = read_order(stdin)?;
-            require_same_version(&order.version)?;
-            manifest::manifest(&order, events)
+            let request: ManifestRequest = read_request(stdin)?;
+            require_same_version(&request.version)?;
+            manifest::manifest(&request, events)
         }
     }
 }
 
-fn read_order<T: DeserializeOwned>(stdin: impl BufRead) -> Result<T, Fault> {
+fn read_request<T: DeserializeOwned>(stdin: impl BufRead) -> Result<T, Fault> {
     let mut line = String::new();
     // Reads one line, not all of stdin: exec may keep stdin open while the mover runs.
-    stdin.take(MAX_ORDER_BYTES).read_line(&mut line).map_err(|error| invalid_order(&error.to_string()))?;
-    serde_json::from_str(&line).map_err(|error| invalid_order(&error.to_string()))
+    stdin.take(MAX_REQUEST_BYTES).read_line(&mut line).map_err(|error| invalid_request(&error.to_string()))?;
+    serde_json::from_str(&line).map_err(|error| invalid_request(&error.to_string()))
 }
 
-fn invalid_order(why: &str) -> Fault {
-    Fault::new(FaultKind::Order, format!("invalid order on stdin: {why}"))
+fn invalid_request(why: &str) -> Fault {
+    Fault::new(FaultKind::Request, format!("invalid request on stdin: {why}"))
 }
 
 fn require_same_version(version: &str) -> Result<(), Fault> {

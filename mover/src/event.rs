@@ -8,8 +8,8 @@ use super::request::PassKind;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum FaultKind {
-    /// The order is malformed or cannot be carried out.
-    Order,
+    /// The request is malformed or cannot be carried out.
+    Request,
     /// The versions differ.
     Version,
     /// Another mover uses this volume or this index.
@@ -19,7 +19,7 @@ pub enum FaultKind {
     /// The other mover sent an invalid message.
     Protocol,
     /// The target has too little free space or too few free inodes.
-    NoRoom,
+    NoSpace,
     /// A permission is missing on the source or on the target.
     Permission,
     /// The volume contains something that the mover does not copy.
@@ -89,9 +89,9 @@ pub struct Contents {
     /// Group IDs, ascending.
     pub groups: Vec<u32>,
     /// Symbolic links that point outside the volume. Their targets are not copied.
-    pub leaving: u64,
+    pub external_links: u64,
     /// The first few of those links.
-    pub leaving_examples: Vec<String>,
+    pub external_link_examples: Vec<String>,
 }
 
 /// Result of a pass. The amount of changes predicts how long the next pass takes.

@@ -49,7 +49,7 @@ impl Fault {
     /// A system call failed.
     pub(super) fn system(action: &str, errno: Errno) -> Self {
         let kind = match errno {
-            Errno::NOSPC | Errno::DQUOT => FaultKind::NoRoom,
+            Errno::NOSPC | Errno::DQUOT => FaultKind::NoSpace,
             Errno::ACCESS | Errno::PERM => FaultKind::Permission,
             Errno::OPNOTSUPP => FaultKind::Unsupported,
             _ => FaultKind::Io,

@@ -84,12 +84,12 @@ pub(super) enum Frame<'a> {
 }
 
 const FAULTS: [FaultKind; 11] = [
-    FaultKind::Order,
+    FaultKind::Request,
     FaultKind::Version,
     FaultKind::Busy,
     FaultKind::Connection,
     FaultKind::Protocol,
-    FaultKind::NoRoom,
+    FaultKind::NoSpace,
     FaultKind::Permission,
     FaultKind::Unsupported,
     FaultKind::Changing,

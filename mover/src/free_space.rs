@@ -22,7 +22,7 @@ pub(super) fn check(root: &Root, existing: &[ScannedEntry], allocated: u64, inod
             "the target has {available} bytes free and already holds {used}; the source needs {allocated}: \
              {missing} more required, including a margin of 5%"
         );
-        return Err(Fault::new(FaultKind::NoRoom, message));
+        return Err(Fault::new(FaultKind::NoSpace, message));
     }
     // Some file systems create inodes on demand and report a total of 0.
     if free.f_files > 0
@@ -30,7 +30,7 @@ pub(super) fn check(root: &Root, existing: &[ScannedEntry], allocated: u64, inod
     {
         let message =
             format!("the target has {} free inodes, the source needs {inodes}: {missing} more required", free.f_ffree);
-        return Err(Fault::new(FaultKind::NoRoom, message));
+        return Err(Fault::new(FaultKind::NoSpace, message));
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use super::entry::{Entry, Kind, Metadata};
 use super::event::{Contents, Event};
 use super::fault::{DisplayPath, Fault};
 use super::progress::EventWriter;
-use super::request::ManifestOrder;
+use super::request::ManifestRequest;
 use super::root::Root;
 use super::walk::{OnVanished, ScannedEntry, resolve_hard_links, walk};
 
@@ -18,12 +18,12 @@ use super::walk::{OnVanished, ScannedEntry, resolve_hard_links, walk};
 const MAX_EXAMPLES: usize = 10;
 
 /// Lists a volume and prints its manifest. A digest requires that all writers are stopped.
-pub(super) fn manifest(order: &ManifestOrder, events: &EventWriter) -> Result<(), Fault> {
-    let root = Root::open(&order.root)?;
-    let mut scanned = walk(&root, if order.digest { OnVanished::Fault } else { OnVanished::Allowed })?;
+pub(super) fn manifest(request: &ManifestRequest, events: &EventWriter) -> Result<(), Fault> {
+    let root = Root::open(&request.root)?;
+    let mut scanned = walk(&root, if request.digest { OnVanished::Fault } else { OnVanished::Allowed })?;
     let sockets = remove_sockets(&mut scanned);
     resolve_hard_links(&mut scanned);
-    let digest = if order.digest { Some(digest(&root, &scanned)?) } else { None };
+    let digest = if request.digest { Some(digest(&root, &scanned)?) } else { None };
     events.write(&Event::Manifest { contents: contents(&scanned, sockets), digest });
     Ok(())
 }
@@ -54,9 +54,9 @@ pub(super) fn contents(scanned: &[ScannedEntry], sockets: u64) -> Contents {
             Kind::Symlink { target } => {
                 contents.symlinks += 1;
                 if points_outside(&one.entry.path, target) {
-                    contents.leaving += 1;
-                    if contents.leaving_examples.len() < MAX_EXAMPLES {
-                        contents.leaving_examples.push(format!(
+                    contents.external_links += 1;
+                    if contents.external_link_examples.len() < MAX_EXAMPLES {
+                        contents.external_link_examples.push(format!(
                             "{} -> {}",
                             DisplayPath(&one.entry.path),
                             DisplayPath(target)

@@ -19,7 +19,7 @@ use super::frame::{BATCH_BYTES, ExistingFile, Frame, Purpose};
 use super::index::{Index, IndexFile, LoadedIndex, Record};
 use super::manifest::{contents, remove_sockets};
 use super::progress::{EventWriter, ProgressCounters};
-use super::request::{Extent, PassKind, SendOrder};
+use super::request::{Extent, PassKind, SendRequest};
 use super::root::{Root, stat};
 use super::session::inodes;
 use super::throttle::Throttle;
@@ -38,7 +38,7 @@ const TRUSTED_TIMES: [u64; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
 
 /// A pass in progress.
 struct Pass<'a> {
-    order: &'a SendOrder,
+    request: &'a SendRequest,
     events: &'a EventWriter,
     root: Root,
     control: Channel,
@@ -52,32 +52,32 @@ struct Pass<'a> {
 }
 
 /// Runs one pass.
-pub(super) fn send(order: &SendOrder, events: &EventWriter) -> Result<(), Fault> {
-    let root = Root::open(&order.root)?;
+pub(super) fn send(request: &SendRequest, events: &EventWriter) -> Result<(), Fault> {
+    let root = Root::open(&request.root)?;
     let volume = volume_id(&root)?;
-    let index_file = IndexFile::at(&order.index)?;
+    let index_file = IndexFile::at(&request.index)?;
     let mut stopwatch = Moment::now();
     let started = Time::now();
     rustix::fs::syncfs(root.fd()).map_err(|errno| Fault::system("flush the source's file system", errno))?;
     let rule = change_rule(&root)?;
-    let (scanned, sockets) = list(&root, order.pass)?;
+    let (scanned, sockets) = list(&root, request.pass)?;
     let contents = contents(&scanned, sockets);
     events.write(&Event::Scanned { contents: contents.clone(), rule });
     let found = index_file.load(volume)?;
     let scan = stopwatch.lap();
-    let config = tls::client(&order.key, &order.peer)?;
-    let control = connect(order, &config, 0)?;
+    let config = tls::client(&request.key, &request.peer)?;
+    let control = connect(request, &config, 0)?;
     let mut pass = Pass {
-        order,
+        request,
         events,
         root,
         control,
         streams: Vec::new(),
         scanned: &scanned,
         rule,
-        throttle: Throttle::new(order.bytes_per_second),
+        throttle: Throttle::new(request.bytes_per_second),
         counters: ProgressCounters::default(),
-        outcome: outcome(Some(order.pass), rule, Seconds { scan, ..Seconds::default() }),
+        outcome: outcome(Some(request.pass), rule, Seconds { scan, ..Seconds::default() }),
         stopwatch,
     };
     index_file.open()?;
@@ -96,29 +96,29 @@ pub(super) fn send(order: &SendOrder, events: &EventWriter) -> Result<(), Fault>
 }
 
 /// Makes the receiver read back the data sent. The source is not read.
-pub(super) fn verify_only(order: &SendOrder, events: &EventWriter) -> Result<(), Fault> {
-    let root = Root::open(&order.root)?;
+pub(super) fn verify_only(request: &SendRequest, events: &EventWriter) -> Result<(), Fault> {
+    let root = Root::open(&request.root)?;
     let volume = volume_id(&root)?;
-    let index_file = IndexFile::at(&order.index)?;
+    let index_file = IndexFile::at(&request.index)?;
     let found = index_file.load(volume)?.filter(|found| found.trusted);
     let mut index = found.map(|found| found.index).ok_or_else(|| {
         let message = "cannot verify: no pass has completed, so the expected data is unknown; run `send` first";
-        Fault::new(FaultKind::Order, message)
+        Fault::new(FaultKind::Request, message)
     })?;
-    let config = tls::client(&order.key, &order.peer)?;
-    let mut control = connect(order, &config, 0)?;
+    let config = tls::client(&request.key, &request.peer)?;
+    let mut control = connect(request, &config, 0)?;
     control.send(&Frame::Begin { purpose: Purpose::Verify, allocated: 0, inodes: 0 })?;
     control.send(&Frame::Listed)?;
     match control.receive()? {
         Frame::Reconciled { .. } => {}
         other => return Err(unexpected(&other)),
     }
-    let mut streams = connect_streams(order, &config)?;
+    let mut streams = connect_streams(request, &config)?;
     let stopwatch = Moment::now();
     let counters = ProgressCounters::default();
-    let amount = amount(&index.records, order.verify);
+    let amount = amount(&index.records, request.verify);
     let verified = counters.report_while(events, Stage::Verify, amount, || {
-        verify(&mut streams, &mut index.records, order.verify, &counters.bytes)
+        verify(&mut streams, &mut index.records, request.verify, &counters.bytes)
     })?;
     index_file.save(&index)?;
     for channel in streams.iter_mut().chain([&mut control]) {
@@ -177,14 +177,14 @@ fn list(root: &Root, pass_kind: PassKind) -> Result<(Vec<ScannedEntry>, u64), Fa
     Ok((scanned, sockets))
 }
 
-fn connect(order: &SendOrder, config: &Arc<ClientConfig>, stream: u32) -> Result<Channel, Fault> {
-    let tcp = TcpStream::connect_timeout(&order.connect, CONNECT_TIMEOUT)
-        .map_err(|error| Fault::connection(&format!("cannot connect to {}", order.connect), &error))?;
+fn connect(request: &SendRequest, config: &Arc<ClientConfig>, stream: u32) -> Result<Channel, Fault> {
+    let tcp = TcpStream::connect_timeout(&request.connect, CONNECT_TIMEOUT)
+        .map_err(|error| Fault::connection(&format!("cannot connect to {}", request.connect), &error))?;
     Channel::connect(tcp, Arc::clone(config), stream)
 }
 
-fn connect_streams(order: &SendOrder, config: &Arc<ClientConfig>) -> Result<Vec<Channel>, Fault> {
-    (1..=order.streams.clamp(1, MAX_STREAMS)).map(|stream| connect(order, config, stream)).collect()
+fn connect_streams(request: &SendRequest, config: &Arc<ClientConfig>) -> Result<Vec<Channel>, Fault> {
+    (1..=request.streams.clamp(1, MAX_STREAMS)).map(|stream| connect(request, config, stream)).collect()
 }
 
 impl<'a> Pass<'a> {
@@ -196,11 +196,11 @@ impl<'a> Pass<'a> {
     ) -> Result<HashMap<Vec<u8>, Record>, Fault> {
         let existing = self.send_listing(allocated)?;
         self.outcome.seconds.reconcile = self.stopwatch.lap();
-        self.streams = connect_streams(self.order, config)?;
+        self.streams = connect_streams(self.request, config)?;
         let (mut records, tasks) = self.plan_tasks(found, &existing);
         self.copy(&tasks, &mut records)?;
         self.settle()?;
-        if self.order.pass == PassKind::Final {
+        if self.request.pass == PassKind::Final {
             self.verify(&mut records)?;
             self.compare()?;
             self.require_source_unchanged()?;
@@ -214,7 +214,7 @@ impl<'a> Pass<'a> {
     fn send_listing(&mut self, allocated: u64) -> Result<HashMap<u32, ExistingFile>, Fault> {
         let entries = self.scanned.iter().map(|scanned| &scanned.entry);
         let inodes = inodes(entries.clone());
-        self.control.send(&Frame::Begin { purpose: Purpose::Copy(self.order.pass), allocated, inodes })?;
+        self.control.send(&Frame::Begin { purpose: Purpose::Copy(self.request.pass), allocated, inodes })?;
         let (mut batch, mut size) = (Vec::new(), 0);
         for entry in entries {
             let mut one = Encoder::default();
@@ -248,7 +248,7 @@ impl<'a> Pass<'a> {
         existing: &HashMap<u32, ExistingFile>,
     ) -> (HashMap<Vec<u8>, Record>, Vec<Task<'a>>) {
         let (mut before, trusted) = found.map_or_else(Default::default, |found| (found.index, found.trusted));
-        let since = before.started.minus_seconds(self.order.write_seconds.into());
+        let since = before.started.minus_seconds(self.request.write_seconds.into());
         let (mut records, mut tasks) = (HashMap::new(), Vec::new());
         for (at, scanned) in (0_u32..).zip(self.scanned) {
             if !matches!(scanned.entry.kind, Kind::File { first_link: None, .. }) {
@@ -280,7 +280,7 @@ impl<'a> Pass<'a> {
 
     fn copy(&mut self, tasks: &[Task<'_>], records: &mut HashMap<Vec<u8>, Record>) -> Result<(), Fault> {
         let copy =
-            Copy { root: &self.root, pass_kind: self.order.pass, throttle: &self.throttle, counters: &self.counters };
+            Copy { root: &self.root, pass_kind: self.request.pass, throttle: &self.throttle, counters: &self.counters };
         let total = (tasks.len() as u64, tasks.iter().map(Task::size).sum());
         let streams = &mut self.streams;
         let copied = self.counters.report_while(self.events, Stage::Copy, total, || copy.run(streams, tasks))?;
@@ -297,7 +297,7 @@ impl<'a> Pass<'a> {
     }
 
     fn settle(&mut self) -> Result<(), Fault> {
-        self.control.send(&Frame::Settle { sync_each_file: self.order.pass == PassKind::Final })?;
+        self.control.send(&Frame::Settle { sync_each_file: self.request.pass == PassKind::Final })?;
         match self.control.receive()? {
             Frame::Settled => {}
             other => return Err(unexpected(&other)),
@@ -308,7 +308,7 @@ impl<'a> Pass<'a> {
 
     /// Reads back blocks that were never verified, and sends differing ones again.
     fn verify(&mut self, records: &mut HashMap<Vec<u8>, Record>) -> Result<(), Fault> {
-        let mut extent = self.order.verify;
+        let mut extent = self.request.verify;
         for round in 0.. {
             let amount = amount(records, extent);
             let (streams, counters) = (&mut self.streams, ProgressCounters::default());

@@ -16,7 +16,7 @@ use super::event::{Event, FaultKind};
 use super::fault::Fault;
 use super::pass::MAX_STREAMS;
 use super::progress::EventWriter;
-use super::request::{ReceiveOrder, VERSION};
+use super::request::{ReceiveRequest, VERSION};
 use super::root::Root;
 use super::session::Session;
 use super::tls;
@@ -41,12 +41,12 @@ enum SessionEvent {
 }
 
 /// Receives one session.
-pub(super) fn receive(order: &ReceiveOrder, events: &EventWriter) -> Result<(), Fault> {
-    let root = Root::open(&order.root)?;
+pub(super) fn receive(request: &ReceiveRequest, events: &EventWriter) -> Result<(), Fault> {
+    let root = Root::open(&request.root)?;
     rustix::fs::flock(root.fd(), FlockOperation::NonBlockingLockExclusive)
-        .map_err(|_| Fault::new(FaultKind::Busy, format!("another mover writes to {}", order.root.display())))?;
-    let config = tls::server(&order.key, &order.peer)?;
-    let listener = listen(order.listen)?;
+        .map_err(|_| Fault::new(FaultKind::Busy, format!("another mover writes to {}", request.root.display())))?;
+    let config = tls::server(&request.key, &request.peer)?;
+    let listener = listen(request.listen)?;
     let port = listener.local_addr().map_err(|error| Fault::connection("cannot listen", &error))?.port();
     events.write(&Event::Listening { version: VERSION.to_owned(), port });
     let state = Arc::new(ServerState {
@@ -59,7 +59,7 @@ pub(super) fn receive(order: &ReceiveOrder, events: &EventWriter) -> Result<(), 
     let accepting = Arc::clone(&state);
     // The thread ends with the process; it holds nothing that needs cleanup.
     std::thread::spawn(move || accept(&listener, &accepting, &sender));
-    wait(&receiver, order.wait_seconds).map_err(|fault| root_cause(&state.session, fault))?;
+    wait(&receiver, request.wait_seconds).map_err(|fault| root_cause(&state.session, fault))?;
     let bytes = state.session.written.load(Ordering::Relaxed);
     events.write(&Event::Received { bytes });
     Ok(())

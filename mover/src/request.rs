@@ -1,4 +1,4 @@
-//! The order of a mover: one line of JSON on its stdin. The keys arrive there, too.
+//! The request of a mover: one line of JSON on its stdin. The keys arrive there, too.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ pub const STREAMS: u32 = 4;
 /// Default time that a receiver waits for its sender, in seconds.
 pub const WAIT_SECONDS: u32 = 120;
 
-/// Default for [`SendOrder::write_seconds`]: after this time, Linux reports a task that waits for a disk as hung.
+/// Default for [`SendRequest::write_seconds`]: after this time, Linux reports a task that waits for a disk as hung.
 pub const WRITE_SECONDS: u32 = 120;
 
 fn write_seconds() -> u32 {
@@ -50,10 +50,10 @@ pub enum Extent {
     Full,
 }
 
-/// Order for the receiver.
+/// The request for the receiver.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ReceiveOrder {
+pub struct ReceiveRequest {
     /// The version of the plugin.
     pub version: String,
     /// The mount path of the target volume.
@@ -70,10 +70,10 @@ pub struct ReceiveOrder {
     pub wait_seconds: u32,
 }
 
-/// Order for the sender. A verification takes the same order and reads only the index.
+/// The request for the sender. A verification takes the same request and reads only the index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct SendOrder {
+pub struct SendRequest {
     /// The version of the plugin.
     pub version: String,
     /// The mount path of the source volume.
@@ -103,10 +103,10 @@ pub struct SendOrder {
     pub bytes_per_second: Option<u64>,
 }
 
-/// Order to describe a volume without another mover.
+/// The request to describe a volume without another mover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ManifestOrder {
+pub struct ManifestRequest {
     /// The version of the plugin.
     pub version: String,
     /// The mount path of the volume.

@@ -35,7 +35,7 @@ impl Root {
         let root = Self { directory: Arc::new(directory), device: device(&found), visited: Mutex::new(None) };
         // Attributes and modes are accessed through `/proc`. Without it every file would seem to be missing.
         rustix::fs::stat(entry_path(&root.directory, b".")).map_err(|errno| {
-            Fault::new(FaultKind::Order, format!("/proc is not mounted: {}", std::io::Error::from(errno)))
+            Fault::new(FaultKind::Request, format!("/proc is not mounted: {}", std::io::Error::from(errno)))
         })?;
         Ok(root)
     }

@@ -1,5 +1,5 @@
 //! TLS 1.3 with raw public keys (RFC 7250). There are no names, certificate authorities or dates: a peer is accepted if it proves that
-//! it holds the private key for the public key in the order.
+//! it holds the private key for the public key in the request.
 
 use std::sync::Arc;
 
@@ -133,7 +133,7 @@ impl ClientCertVerifier for PinnedKeyVerifier {
 }
 
 fn invalid_keys(error: &Error) -> Fault {
-    Fault::new(FaultKind::Order, format!("invalid keys in the order: {error}"))
+    Fault::new(FaultKind::Request, format!("invalid keys in the request: {error}"))
 }
 
 /// AES-128 first, the fastest with AES instructions: encryption must not be slower than the disk. `ChaCha20` is for machines without them.
@@ -147,7 +147,8 @@ fn certified_key(key: &PrivateKey) -> Result<Arc<CertifiedKey>, Fault> {
     let document = PrivatePkcs8KeyDer::from(key.pkcs8().to_vec());
     let signer = provider::sign::any_eddsa_type(&document).map_err(|error| invalid_keys(&error))?;
     let public = signer.public_key().map(|spki| CertificateDer::from(spki.as_ref().to_vec()));
-    let public = public.ok_or_else(|| Fault::new(FaultKind::Order, "the key of the order has no public half"))?;
+    let public =
+        public.ok_or_else(|| Fault::new(FaultKind::Request, "the key pair in the request has no public key"))?;
     Ok(Arc::new(CertifiedKey::new(vec![public], signer)))
 }
 

@@ -1,7 +1,7 @@
 //! Findings about the PVCs of ordinals.
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::state::STARTUP_GRACE_SECONDS;
 use crate::model::{Claim, ClaimTemplate, Code, Condition, Event, Resource, Severity};
 use crate::phrase;
@@ -34,9 +34,9 @@ fn check_claim(
     findings: &mut Findings,
 ) {
     if claim.meta.deleting.is_some() {
-        findings.add_remark(terminating_remark(ordinal, pvc));
+        findings.add_merged(terminating_finding(ordinal, pvc));
     } else if claim.phase == "Lost" {
-        findings.add_remark(lost_remark(pvc, claim));
+        findings.add_merged(lost_finding(pvc, claim));
     } else if claim.phase == "Pending" {
         findings.add_optional(check_pending(context, pvc, claim));
     } else {
@@ -47,19 +47,19 @@ fn check_claim(
 
 fn report_missing(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Findings) {
     let name = pvc.name.as_str();
-    let remark = Remark::new(Severity::Critical, Code::ClaimMissing, Kind::Claim, name, "does not exist");
-    findings.add_remark(match (ordinal.pod, pvc.template) {
-        (Some(_), None) => remark.why("the pod references it and cannot start without it"),
+    let finding = ObjectFinding::new(Severity::Critical, Code::ClaimMissing, Kind::Claim, name, "does not exist");
+    findings.add_merged(match (ordinal.pod, pvc.template) {
+        (Some(_), None) => finding.why("the pod references it and cannot start without it"),
         (Some(_), Some(_)) | (None, _) => {
-            remark.why("the controller creates an empty PVC with the next pod: the old data is not on it")
+            finding.why("the controller creates an empty PVC with the next pod: the old data is not on it")
         }
     });
 }
 
-fn terminating_remark(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> Remark {
+fn terminating_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> ObjectFinding {
     let used =
         if ordinal.pod.is_some() { format!(" as soon as pod {} is deleted", ordinal.name) } else { String::new() };
-    let remark = Remark::new(
+    let finding = ObjectFinding::new(
         Severity::Critical,
         Code::ClaimTerminating,
         Kind::Claim,
@@ -68,24 +68,24 @@ fn terminating_remark(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> R
     );
     match pvc.volume {
         Some(volume) if volume.reclaim_policy == "Delete" => {
-            remark.why("its data is deleted with it unless the PV's policy is set to Retain first").next(format!(
+            finding.why("its data is deleted with it unless the PV's policy is set to Retain first").next(format!(
                 "kubectl patch pv {} --type merge -p '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'",
                 volume.meta.name
             ))
         }
-        Some(volume) => remark.why(format!("pv/{} and its data are kept (reclaim policy Retain)", volume.meta.name)),
-        None => remark.why("a deletion cannot be undone"),
+        Some(volume) => finding.why(format!("pv/{} and its data are kept (reclaim policy Retain)", volume.meta.name)),
+        None => finding.why("a deletion cannot be undone"),
     }
 }
 
-fn lost_remark(pvc: &ClaimContext<'_>, claim: &Claim) -> Remark {
+fn lost_finding(pvc: &ClaimContext<'_>, claim: &Claim) -> ObjectFinding {
     let volume = claim.volume.as_ref().map_or_else(|| "its PV".to_owned(), |volume| format!("pv/{volume}"));
     let predicate = format!("is Lost: {volume} does not exist");
-    Remark::new(Severity::Critical, Code::ClaimLost, Kind::Claim, pvc.name.as_str(), predicate)
+    ObjectFinding::new(Severity::Critical, Code::ClaimLost, Kind::Claim, pvc.name.as_str(), predicate)
         .why("its data is unavailable until a PV of that name exists again")
 }
 
-fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Remark> {
+fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<ObjectFinding> {
     let event = most_relevant_event(context, claim);
     let waits_for_consumer = event.is_some_and(|event| event.reason == "WaitForFirstConsumer");
     let young = context.index.seconds_since(claim.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS);
@@ -101,8 +101,12 @@ fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim
     } else {
         (format!("is pending{reason}"), "its pod cannot start")
     };
-    let remark = Remark::new(severity, Code::ClaimPending, Kind::Claim, pvc.name.as_str(), predicate).why(why);
-    Some(if waits_for_consumer { remark } else { remark.next(context.command(&format!("describe pvc {}", pvc.name))) })
+    let finding = ObjectFinding::new(severity, Code::ClaimPending, Kind::Claim, pvc.name.as_str(), predicate).why(why);
+    Some(if waits_for_consumer {
+        finding
+    } else {
+        finding.next(context.command(&format!("describe pvc {}", pvc.name)))
+    })
 }
 
 /// The newest warning, else the newest event.
@@ -111,7 +115,7 @@ fn most_relevant_event<'a>(context: &SetContext<'a>, claim: &'a Claim) -> Option
     events.max_by_key(|event| (event.severity == "Warning", event.last_seen))
 }
 
-fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<Remark> {
+fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<ObjectFinding> {
     let failed = condition(claim, &["ControllerResizeError", "NodeResizeError"]);
     let waiting = condition(claim, &["FileSystemResizePending"]);
     let running = condition(claim, &["Resizing"]);
@@ -138,7 +142,7 @@ fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim)
         ),
         (None, None, None) => (Severity::Note, "the storage driver has not finished yet".to_owned()),
     };
-    Some(Remark::new(severity, Code::ResizePending, Kind::Claim, pvc.name.as_str(), sizes).why(why))
+    Some(ObjectFinding::new(severity, Code::ResizePending, Kind::Claim, pvc.name.as_str(), sizes).why(why))
 }
 
 fn condition<'a>(claim: &'a Claim, kinds: &[&str]) -> Option<&'a Condition> {
@@ -146,7 +150,7 @@ fn condition<'a>(claim: &'a Claim, kinds: &[&str]) -> Option<&'a Condition> {
     conditions.find(|condition| kinds.contains(&condition.kind.as_str()) && condition.status == "True")
 }
 
-fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimTemplate) -> Option<Remark> {
+fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimTemplate) -> Option<ObjectFinding> {
     let differences: Vec<String> = [
         differs_in_size(claim, template),
         differs_in_class(claim, template),
@@ -161,7 +165,7 @@ fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimT
     }
     let predicate = format!("does not match volumeClaimTemplate {}: {}", template.name, differences.join("; "));
     Some(
-        Remark::new(Severity::Warning, Code::ClaimDiffers, Kind::Claim, pvc.name.as_str(), predicate)
+        ObjectFinding::new(Severity::Warning, Code::ClaimDiffers, Kind::Claim, pvc.name.as_str(), predicate)
             .why("the StatefulSet controller never changes an existing PVC"),
     )
 }

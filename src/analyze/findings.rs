@@ -64,7 +64,7 @@ impl Kind {
 
 /// A finding about one object. Equal ones about several objects are merged.
 #[derive(Clone, Debug)]
-pub(super) struct Remark {
+pub(super) struct ObjectFinding {
     pub(super) severity: Severity,
     pub(super) code: Code,
     pub(super) kind: Kind,
@@ -78,7 +78,7 @@ pub(super) struct Remark {
     pub(super) next: Option<String>,
 }
 
-impl Remark {
+impl ObjectFinding {
     pub(super) fn new(
         severity: Severity,
         code: Code,
@@ -113,22 +113,22 @@ impl Remark {
     }
 }
 
-/// Everything that two remarks must have in common to be merged.
+/// The fields that must be equal for two findings to be merged.
 type MergeKey = (Severity, Code, Kind, String, String);
 
-/// Collects remarks and turns them into findings.
+/// Collects the findings of one StatefulSet.
 #[derive(Default)]
 pub(super) struct Findings {
-    groups: Vec<(Remark, Vec<String>)>,
+    groups: Vec<(ObjectFinding, Vec<String>)>,
     group_indexes: BTreeMap<MergeKey, usize>,
     complete: Vec<Finding>,
 }
 
 impl Findings {
-    /// Adds a remark, or only its object where an equal remark exists.
-    pub(super) fn add_remark(&mut self, remark: Remark) {
-        let key = (remark.severity, remark.code, remark.kind, remark.predicate.clone(), remark.why.clone());
-        let display_name = remark.display_name();
+    /// Adds a finding. If an equal one exists, only its object is added to that one.
+    pub(super) fn add_merged(&mut self, finding: ObjectFinding) {
+        let key = (finding.severity, finding.code, finding.kind, finding.predicate.clone(), finding.why.clone());
+        let display_name = finding.display_name();
         if let Some(position) = self.group_indexes.get(&key) {
             let names = &mut self.groups[*position].1;
             if !names.contains(&display_name) {
@@ -137,12 +137,12 @@ impl Findings {
             return;
         }
         self.group_indexes.insert(key, self.groups.len());
-        self.groups.push((remark, vec![display_name]));
+        self.groups.push((finding, vec![display_name]));
     }
 
-    pub(super) fn add_optional(&mut self, remark: Option<Remark>) {
-        if let Some(remark) = remark {
-            self.add_remark(remark);
+    pub(super) fn add_optional(&mut self, finding: Option<ObjectFinding>) {
+        if let Some(finding) = finding {
+            self.add_merged(finding);
         }
     }
 
@@ -153,13 +153,13 @@ impl Findings {
 
     /// Returns all findings, sorted by severity, code and subject.
     pub(super) fn finish(self) -> Vec<Finding> {
-        let grouped = self.groups.into_iter().map(|(remark, names)| Finding {
-            severity: remark.severity,
-            code: remark.code,
-            subject: format!("{}/{}", remark.kind.resource(), remark.name),
-            message: sentence(remark.kind, &names, &remark.predicate),
-            why: remark.why,
-            next: remark.next,
+        let grouped = self.groups.into_iter().map(|(finding, names)| Finding {
+            severity: finding.severity,
+            code: finding.code,
+            subject: format!("{}/{}", finding.kind.resource(), finding.name),
+            message: sentence(finding.kind, &names, &finding.predicate),
+            why: finding.why,
+            next: finding.next,
         });
         let mut findings: Vec<Finding> = grouped.chain(self.complete).collect();
         let order = |finding: &Finding| (finding.severity, finding.code);
@@ -195,16 +195,16 @@ fn sentence(kind: Kind, names: &[String], predicate: &str) -> String {
 mod tests {
     use super::*;
 
-    fn remark(severity: Severity, name: &str, predicate: &str) -> Remark {
-        Remark::new(severity, Code::PodPending, Kind::Pod, name, predicate)
+    fn finding(severity: Severity, name: &str, predicate: &str) -> ObjectFinding {
+        ObjectFinding::new(severity, Code::PodPending, Kind::Pod, name, predicate)
     }
 
     #[test]
     fn equal_findings_about_several_objects_are_merged() {
         let mut findings = Findings::default();
-        findings.add_remark(remark(Severity::Warning, "db-2", "is pending"));
-        findings.add_remark(remark(Severity::Warning, "db-1", "is pending"));
-        findings.add_remark(remark(Severity::Warning, "db-1", "is pending"));
+        findings.add_merged(finding(Severity::Warning, "db-2", "is pending"));
+        findings.add_merged(finding(Severity::Warning, "db-1", "is pending"));
+        findings.add_merged(finding(Severity::Warning, "db-1", "is pending"));
         let findings = findings.finish();
         assert_eq!(findings.len(), 1);
         assert_eq!(findings[0].message, "pods db-1 and db-2 are pending");
@@ -215,7 +215,7 @@ mod tests {
     fn a_command_with_shell_metacharacters_is_not_suggested() {
         let mut findings = Findings::default();
         for (name, next) in [("a", "kubectl delete pod a -n x"), ("b", "kubectl delete pod $(reboot) -n x")] {
-            findings.add_remark(remark(Severity::Warning, name, &format!("is {name}")).next(next));
+            findings.add_merged(finding(Severity::Warning, name, &format!("is {name}")).next(next));
         }
         let next: Vec<_> = findings.finish().into_iter().map(|finding| finding.next).collect();
         assert_eq!(next, [Some("kubectl delete pod a -n x".to_owned()), None]);
@@ -224,10 +224,10 @@ mod tests {
     #[test]
     fn findings_are_sorted_by_severity_and_by_numeric_ordinal() {
         let mut findings = Findings::default();
-        findings.add_remark(remark(Severity::Note, "db-0", "is a"));
-        findings.add_remark(remark(Severity::Warning, "db-10", "is b"));
-        findings.add_remark(remark(Severity::Warning, "db-9", "is c"));
-        findings.add_remark(remark(Severity::Critical, "db-3", "is d"));
+        findings.add_merged(finding(Severity::Note, "db-0", "is a"));
+        findings.add_merged(finding(Severity::Warning, "db-10", "is b"));
+        findings.add_merged(finding(Severity::Warning, "db-9", "is c"));
+        findings.add_merged(finding(Severity::Critical, "db-3", "is d"));
         let subjects: Vec<_> = findings.finish().into_iter().map(|finding| finding.subject).collect();
         assert_eq!(subjects, ["pod/db-3", "pod/db-9", "pod/db-10", "pod/db-0"]);
     }

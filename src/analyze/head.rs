@@ -51,7 +51,7 @@ pub(super) fn head(
         sessions: sessions(topology),
         service: services::summary(context),
         classes: classes(context),
-        node_bound: node_bound(context),
+        pinned_to_nodes: pinned_to_nodes(context),
         pdbs: pdbs::summaries(context),
         verdict,
     }
@@ -137,7 +137,7 @@ fn classes(context: &SetContext<'_>) -> Vec<String> {
     classes.into_iter().filter(|class| !class.is_empty()).collect()
 }
 
-fn node_bound(context: &SetContext<'_>) -> Known<bool> {
+fn pinned_to_nodes(context: &SetContext<'_>) -> Known<bool> {
     if let Some(gap) = context.index.gap(Resource::Volumes) {
         return Known::unknown(&gap.why);
     }
@@ -146,5 +146,5 @@ fn node_bound(context: &SetContext<'_>) -> Known<bool> {
     if volumes.peek().is_none() && !context.workload.claim_templates.is_empty() {
         return Known::unknown("no ordinal has a volume");
     }
-    Known::Value(volumes.any(node_access::is_node_bound))
+    Known::Value(volumes.any(node_access::is_pinned_to_one_node))
 }

@@ -53,7 +53,7 @@ use findings::Findings;
 use index::Index;
 use replication::ReplicationState;
 use report::Report;
-use safety::Judge;
+use safety::SafetyCheck;
 
 /// Options of the user that change the findings.
 #[derive(Clone, Debug)]
@@ -125,12 +125,12 @@ pub struct AnalysedWorkload {
 fn assemble(context: &SetContext<'_>, recognised: Recognised, topology: &Topology, criteria: &Criteria) -> Report {
     let rollout = rollout::of(context);
     let replication = ReplicationState::new(context, topology);
-    let leftovers = ordinals::leftovers(context);
+    let orphaned_claims = ordinals::orphaned_claims(context);
     let mut findings = Findings::default();
     rollout::find_set(context, &mut findings);
     rollout::find(context, &rollout, &mut findings);
     ordinals::find(context, &mut findings);
-    ordinals::find_orphaned(context, topology, &leftovers, &mut findings);
+    ordinals::find_orphaned(context, topology, &orphaned_claims, &mut findings);
     claims::find(context, &mut findings);
     volumes::find(context, &mut findings);
     nodes::find(context, &mut findings);
@@ -148,10 +148,11 @@ fn assemble(context: &SetContext<'_>, recognised: Recognised, topology: &Topolog
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);
     let data_without_pvc = policies::ephemeral_data(context, &recognised).is_some();
-    let judge = Judge { context, topology, replication: &replication, criteria, rollout: &rollout, data_without_pvc };
+    let safety =
+        SafetyCheck { context, topology, replication: &replication, criteria, rollout: &rollout, data_without_pvc };
     let rows: Vec<_> =
-        context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, judge.judge(ordinal))).collect();
+        context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, safety.judge(ordinal))).collect();
     let verdict = verdict::describe(context, &replication, &rows);
     let head = head::head(context, recognised, topology, rollout, verdict);
-    Report { head, rows, leftovers, findings: findings.finish() }
+    Report { head, rows, orphaned_claims, findings: findings.finish() }
 }

@@ -44,7 +44,7 @@ pub(super) fn candidates<'a, 'b>(index: &'b Index<'a>, volume: &'b Volume) -> im
 }
 
 /// Whether the node affinity names exactly one node.
-pub(super) fn is_node_bound(volume: &Volume) -> bool {
+pub(super) fn is_pinned_to_one_node(volume: &Volume) -> bool {
     let names_one = |requirement: &Requirement| {
         requirement.operator == "In"
             && requirement.values.len() == 1
@@ -57,7 +57,7 @@ pub(super) fn is_node_bound(volume: &Volume) -> bool {
 /// The node that a PV is pinned to, if it is exactly one: its name if the node exists, else the value in the node
 /// affinity.
 pub(super) fn bound_node(index: &Index<'_>, volume: &Volume) -> Option<String> {
-    if !is_node_bound(volume) {
+    if !is_pinned_to_one_node(volume) {
         return None;
     }
     let existing = candidates(index, volume).next().map(|node| node.meta.name.clone());

@@ -1,7 +1,7 @@
 //! Nodes that are Ready again but still tainted as out of service.
 
 use super::context::SetContext;
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::node_access;
 use crate::model::{Code, Node, OUT_OF_SERVICE_TAINT, Resource, Severity};
 
@@ -15,7 +15,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
 }
 
-fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<Remark> {
+fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<ObjectFinding> {
     let name = node.meta.name.as_str();
     let (since_note, next) = match node.out_of_service_for() {
         Some((namespace, pod)) if namespace == context.namespace() && context.workload.ordinal_of(pod).is_some() => (
@@ -28,7 +28,7 @@ fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<Remark> {
         Some(_) | None => return None,
     };
     Some(
-        Remark::new(
+        ObjectFinding::new(
             Severity::Warning,
             Code::NodeOutOfService,
             Kind::Node,

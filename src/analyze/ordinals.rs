@@ -1,10 +1,10 @@
 //! Ordinals without a pod, and orphaned PVCs.
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::names;
 use super::node_access;
-use super::report::{Leftover, PodState};
+use super::report::{OrphanedClaim, PodState};
 use super::rows;
 use crate::model::{Code, Event, Finding, NodeName, Pod, PodManagement, Role, Severity, Topology};
 use crate::phrase;
@@ -15,9 +15,9 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     let mut waits_for: Option<&OrdinalContext<'_>> = None;
     for ordinal in context.desired_ordinals() {
         if let Some(foreign) = ordinal.foreign {
-            findings.add_remark(not_owned_remark(context, ordinal, foreign));
+            findings.add_merged(not_owned_finding(context, ordinal, foreign));
         } else if ordinal.state == PodState::Missing && context.workload.meta.deleting.is_none() {
-            findings.add_remark(missing_pod_remark(context, ordinal, waits_for, none_exists));
+            findings.add_merged(missing_pod_finding(context, ordinal, waits_for, none_exists));
         }
         if waits_for.is_none() && !ordinal.is_ready() {
             waits_for = Some(ordinal);
@@ -25,29 +25,30 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
 }
 
-fn not_owned_remark(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, foreign: &Pod) -> Remark {
+fn not_owned_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, foreign: &Pod) -> ObjectFinding {
     let name = ordinal.name.as_str();
-    let remark = |severity, predicate: String| Remark::new(severity, Code::PodNotOwned, Kind::Pod, name, predicate);
+    let finding =
+        |severity, predicate: String| ObjectFinding::new(severity, Code::PodNotOwned, Kind::Pod, name, predicate);
     match foreign.meta.controller() {
         None if context.workload.meta.deleting.is_some() => {
-            remark(Severity::Warning, "is orphaned: its StatefulSet is being deleted".to_owned())
+            finding(Severity::Warning, "is orphaned: its StatefulSet is being deleted".to_owned())
                 .why("it keeps running; a new StatefulSet with the same name and selector adopts it")
         }
         owner => {
             let owner_note = owner.map_or_else(String::new, |owner| format!(" but by {} {}", owner.kind, owner.name));
-            remark(Severity::Critical, format!("is not controlled by this StatefulSet{owner_note}"))
+            finding(Severity::Critical, format!("is not controlled by this StatefulSet{owner_note}"))
                 .why("the StatefulSet cannot create its own pod while a pod of this name exists")
                 .next(context.command(&format!("get pod {name} -o yaml")))
         }
     }
 }
 
-fn missing_pod_remark(
+fn missing_pod_finding(
     context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
     lower: Option<&OrdinalContext<'_>>,
     none_exists: bool,
-) -> Remark {
+) -> ObjectFinding {
     let severity = if none_exists { Severity::Critical } else { Severity::Warning };
     let terminating = ordinal.claims.iter().find(|pvc| pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()));
     let ordered = context.workload.pod_management == PodManagement::OrderedReady;
@@ -65,7 +66,7 @@ fn missing_pod_remark(
     } else {
         String::new()
     };
-    Remark::new(severity, Code::PodMissing, Kind::Pod, ordinal.name.as_str(), format!("does not exist{reason}"))
+    ObjectFinding::new(severity, Code::PodMissing, Kind::Pod, ordinal.name.as_str(), format!("does not exist{reason}"))
         .why(if none_exists { "no pod of the StatefulSet is running" } else { "" })
         .next(context.command(&format!("describe statefulset {}", context.workload.meta.name)))
 }
@@ -84,7 +85,7 @@ fn failed_create_event<'a>(context: &SetContext<'a>, ordinal: &OrdinalContext<'a
 
 /// Lists orphaned PVCs: those of ordinals outside the range. PVCs that a pod of another StatefulSet uses only have
 /// similar names.
-pub(super) fn leftovers(context: &SetContext<'_>) -> Vec<Leftover> {
+pub(super) fn orphaned_claims(context: &SetContext<'_>) -> Vec<OrphanedClaim> {
     let set = &context.workload.meta.name;
     let range = context.workload.ordinals();
     let mut found = Vec::new();
@@ -103,7 +104,7 @@ pub(super) fn leftovers(context: &SetContext<'_>) -> Vec<Leftover> {
             let pvc = ClaimContext { template: Some(template), name: claim.name(), claim: Some(claim), volume, usage };
             let node = volume.and_then(|volume| node_access::bound_node(context.index, volume)).map(NodeName::from);
             let used_by = users.first().map(|pod| pod.name());
-            found.push(Leftover { ordinal: *ordinal, claim: rows::claim(context, &pvc), node, used_by });
+            found.push(OrphanedClaim { ordinal: *ordinal, claim: rows::claim(context, &pvc), node, used_by });
         }
     }
     found.sort_by(|a, b| (a.ordinal, &a.claim.name).cmp(&(b.ordinal, &b.claim.name)));
@@ -114,10 +115,10 @@ pub(super) fn leftovers(context: &SetContext<'_>) -> Vec<Leftover> {
 pub(super) fn find_orphaned(
     context: &SetContext<'_>,
     topology: &Topology,
-    leftovers: &[Leftover],
+    orphaned_claims: &[OrphanedClaim],
     findings: &mut Findings,
 ) {
-    let orphaned: Vec<&Leftover> = leftovers
+    let orphaned: Vec<&OrphanedClaim> = orphaned_claims
         .iter()
         .filter(|orphaned| orphaned.used_by.is_none() && orphaned.claim.phase != "Terminating")
         .filter(|orphaned| context.ordinal_of(&context.workload.pod_name(orphaned.ordinal)).is_none())
@@ -167,7 +168,7 @@ fn describe_range(context: &SetContext<'_>) -> String {
     }
 }
 
-fn describe_orphan(orphaned: &Leftover) -> String {
+fn describe_orphan(orphaned: &OrphanedClaim) -> String {
     let size = orphaned.claim.size_bytes.map(phrase::bytes);
     let facts: Vec<String> = size.into_iter().chain(orphaned.node.as_ref().map(ToString::to_string)).collect();
     if facts.is_empty() {
@@ -179,7 +180,7 @@ fn describe_orphan(orphaned: &Leftover) -> String {
 
 /// Whether to suggest deleting an orphaned PVC: only where all members have the same data and a replica is known to
 /// receive it. A shard of a partitioned database may exist nowhere else.
-fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Leftover) -> bool {
+fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &OrphanedClaim) -> bool {
     let claim = context.index.claim(context.namespace(), orphaned.claim.name.as_str());
     let made_by_set = claim.is_some_and(|claim| {
         !context.workload.selector.is_empty() && context.workload.selector.matches(&claim.meta.labels)
@@ -195,7 +196,7 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Leftov
     !has_run && made_by_set && one_primary && copies && context.desired_ordinals().all(OrdinalContext::is_ready)
 }
 
-fn describe_deletion(orphaned: &[&Leftover]) -> String {
+fn describe_deletion(orphaned: &[&OrphanedClaim]) -> String {
     let with_volume = orphaned.iter().all(|orphaned| orphaned.claim.reclaim_policy.as_deref() == Some("Delete"));
     let kept = orphaned.iter().all(|orphaned| orphaned.claim.reclaim_policy.as_deref() == Some("Retain"));
     let (it, its) = if orphaned.len() == 1 { ("the PVC", "its volume") } else { ("the PVCs", "their volumes") };

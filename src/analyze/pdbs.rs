@@ -1,7 +1,7 @@
 //! PDBs, autoscalers, and controllers that revert changes.
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::owners;
 use super::report::PdbSummary;
 use crate::model::{ClaimPolicy, Code, Known, Pdb, Resource, Severity};
@@ -38,13 +38,14 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     let pdbs = context.pdbs();
     let name = context.workload.meta.name.as_str();
     if pdbs.is_empty() && context.workload.replicas > 1 {
-        let remark = Remark::new(Severity::Note, Code::PdbMissing, Kind::Set, name, "has no PodDisruptionBudget")
-            .why("draining two nodes at once takes down two members at once");
-        findings.add_remark(Remark { next: create_pdb_command(context), ..remark });
+        let finding =
+            ObjectFinding::new(Severity::Note, Code::PdbMissing, Kind::Set, name, "has no PodDisruptionBudget")
+                .why("draining two nodes at once takes down two members at once");
+        findings.add_merged(ObjectFinding { next: create_pdb_command(context), ..finding });
     }
     let running = context.pods().next().is_some();
     for pdb in pdbs.iter().filter(|pdb| running && pdb.observed && pdb.disruptions_allowed <= 0) {
-        findings.add_remark(blocking_remark(context, pdb));
+        findings.add_merged(blocking_finding(context, pdb));
     }
     report_overlaps(context, findings);
 }
@@ -58,7 +59,7 @@ fn create_pdb_command(context: &SetContext<'_>) -> Option<String> {
     plain.then(|| context.command(&format!("create pdb {name} --selector={} --max-unavailable=1", labels.join(","))))
 }
 
-fn blocking_remark(context: &SetContext<'_>, pdb: &Pdb) -> Remark {
+fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> ObjectFinding {
     let (have, need) = (pdb.current_healthy, pdb.desired_healthy);
     let predicate = format!("allows no eviction: {have} healthy, {need} required ({})", rule(pdb));
     let requires_all = i64::from(need) >= i64::from(context.workload.replicas);
@@ -67,7 +68,7 @@ fn blocking_remark(context: &SetContext<'_>, pdb: &Pdb) -> Remark {
     } else {
         "draining a node waits until more pods are healthy"
     };
-    Remark::new(Severity::Warning, Code::PdbBlocks, Kind::Pdb, pdb.meta.name.as_str(), predicate).why(why)
+    ObjectFinding::new(Severity::Warning, Code::PdbBlocks, Kind::Pdb, pdb.meta.name.as_str(), predicate).why(why)
 }
 
 fn report_overlaps(context: &SetContext<'_>, findings: &mut Findings) {
@@ -77,8 +78,8 @@ fn report_overlaps(context: &SetContext<'_>, findings: &mut Findings) {
             continue;
         }
         let names: Vec<String> = pdbs.iter().map(|pdb| pdb.meta.name.clone()).collect();
-        findings.add_remark(
-            Remark::new(
+        findings.add_merged(
+            ObjectFinding::new(
                 Severity::Warning,
                 Code::PdbsOverlap,
                 Kind::Pod,
@@ -128,14 +129,14 @@ pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings
             (Severity::Note, "it reverts manual scaling")
         };
         let name = scaler.meta.name.as_str();
-        let remark = Remark::new(severity, Code::AutoscalerPresent, Kind::Autoscaler, name, predicate).why(why);
+        let finding = ObjectFinding::new(severity, Code::AutoscalerPresent, Kind::Autoscaler, name, predicate).why(why);
         // KEDA reverts changes of its autoscalers.
-        findings.add_remark(match scaler.meta.labels.get(KEDA_LABEL) {
+        findings.add_merged(match scaler.meta.labels.get(KEDA_LABEL) {
             Some(object) => {
                 let pause = format!("annotate scaledobject {object} autoscaling.keda.sh/paused=true");
-                remark.qualifier(format!("KEDA ScaledObject {object}")).next(context.command(&pause))
+                finding.qualifier(format!("KEDA ScaledObject {object}")).next(context.command(&pause))
             }
-            None => remark,
+            None => finding,
         });
     }
     if let Some(owner) = owners::of(context.workload).filter(|owner| owner.reverts) {
@@ -145,6 +146,7 @@ pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings
             |instead| format!("changes to the StatefulSet are reverted: change {instead} instead"),
         );
         let name = context.workload.meta.name.as_str();
-        findings.add_remark(Remark::new(Severity::Note, Code::OwnedByOperator, Kind::Set, name, predicate).why(why));
+        findings
+            .add_merged(ObjectFinding::new(Severity::Note, Code::OwnedByOperator, Kind::Set, name, predicate).why(why));
     }
 }

@@ -1,7 +1,7 @@
 //! Findings about existing pods.
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::report::PodState;
 use super::state::{self, STARTUP_GRACE_SECONDS};
 use crate::model::{Code, Pod, Resource, Severity};
@@ -24,7 +24,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
                 check_restart_loop(context, ordinal, pod).or_else(|| check_not_ready(context, ordinal, pod, why))
             }
             PodState::Failed(why) => Some(
-                remark(ordinal, Severity::Warning, Code::PodNotReady, format!("has terminated: {why}"))
+                finding(ordinal, Severity::Warning, Code::PodNotReady, format!("has terminated: {why}"))
                     .next(context.command(&format!("describe pod {}", ordinal.name))),
             ),
             PodState::Missing | PodState::Unknown(_) => None,
@@ -32,15 +32,20 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
 }
 
-fn remark(ordinal: &OrdinalContext<'_>, severity: Severity, code: Code, predicate: String) -> Remark {
-    Remark::new(severity, code, Kind::Pod, ordinal.name.as_str(), predicate)
+fn finding(ordinal: &OrdinalContext<'_>, severity: Severity, code: Code, predicate: String) -> ObjectFinding {
+    ObjectFinding::new(severity, code, Kind::Pod, ordinal.name.as_str(), predicate)
 }
 
 fn is_young(context: &SetContext<'_>, pod: &Pod) -> bool {
     context.index.seconds_since(pod.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS)
 }
 
-fn check_pending(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod, why: &str) -> Option<Remark> {
+fn check_pending(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+    pod: &Pod,
+    why: &str,
+) -> Option<ObjectFinding> {
     let unschedulable = pod.condition("PodScheduled").is_some_and(|condition| condition.reason == "Unschedulable");
     if is_young(context, pod) && !unschedulable && state::broken_reason(pod, context.index.now()).is_none() {
         return None;
@@ -64,7 +69,7 @@ fn check_pending(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &P
         Some(_) | None => why.to_owned(),
     };
     Some(
-        remark(ordinal, Severity::Warning, Code::PodPending, format!("{}: {reason}", pending_since(context, pod)))
+        finding(ordinal, Severity::Warning, Code::PodPending, format!("{}: {reason}", pending_since(context, pod)))
             .next(context.command(&format!("describe pod {}", ordinal.name))),
     )
 }
@@ -74,7 +79,12 @@ fn pending_since(context: &SetContext<'_>, pod: &Pod) -> String {
     age.map_or_else(|| "is pending".to_owned(), |seconds| format!("has been pending for {}", phrase::duration(seconds)))
 }
 
-fn check_not_ready(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod, why: &str) -> Option<Remark> {
+fn check_not_ready(
+    context: &SetContext<'_>,
+    ordinal: &OrdinalContext<'_>,
+    pod: &Pod,
+    why: &str,
+) -> Option<ObjectFinding> {
     if is_young(context, pod) && state::broken_reason(pod, context.index.now()).is_none() {
         return None;
     }
@@ -83,14 +93,14 @@ fn check_not_ready(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: 
         || "is not ready".to_owned(),
         |seconds| format!("has not been ready for {}", phrase::duration(seconds)),
     );
-    let remark = remark(ordinal, Severity::Warning, Code::PodNotReady, format!("{is_not_ready}: {why}"));
+    let finding = finding(ordinal, Severity::Warning, Code::PodNotReady, format!("{is_not_ready}: {why}"));
     Some(match ordinal.node.filter(|node| !node.is_ready()) {
-        Some(node) => remark.next(format!("kubectl describe node {}", node.meta.name)),
-        None => remark.next(context.command(&format!("describe pod {}", ordinal.name))),
+        Some(node) => finding.next(format!("kubectl describe node {}", node.meta.name)),
+        None => finding.next(context.command(&format!("describe pod {}", ordinal.name))),
     })
 }
 
-fn check_restart_loop(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<Remark> {
+fn check_restart_loop(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<ObjectFinding> {
     let container = state::crash_looping_container(pod, context.index.now())?;
     let end = state::last_end(container);
     let ending = end.map(|end| format!(", last {}", state::describe_exit(end))).unwrap_or_default();
@@ -98,25 +108,25 @@ fn check_restart_loop(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, po
     let ago = ended.map(|seconds| format!(" {} ago", phrase::duration(seconds))).unwrap_or_default();
     let times = if container.restarts == 1 { "once".to_owned() } else { format!("{} times", container.restarts) };
     let predicate = format!("is restarting repeatedly: container {} restarted {times}{ending}{ago}", container.name);
-    let remark = remark(ordinal, Severity::Warning, Code::PodRestarting, predicate)
+    let finding = finding(ordinal, Severity::Warning, Code::PodRestarting, predicate)
         .next(context.command(&format!("logs {} -c {} --previous", ordinal.name, container.name)));
     let killed = end.is_some_and(|end| end.reason == "OOMKilled");
-    Some(if killed { remark.why("the container exceeded its memory limit") } else { remark })
+    Some(if killed { finding.why("the container exceeded its memory limit") } else { finding })
 }
 
-fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<Remark> {
+fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<ObjectFinding> {
     let overdue = context.index.seconds_since(pod.meta.deleting).filter(|overdue| *overdue > STUCK_SECONDS)?;
     let begin = format!("has been stuck terminating for {}", phrase::duration(overdue));
-    let stuck_remark =
-        |severity, end: String| remark(ordinal, severity, Code::PodStuckTerminating, format!("{begin}{end}"));
+    let stuck_finding =
+        |severity, end: String| finding(ordinal, severity, Code::PodStuckTerminating, format!("{begin}{end}"));
     let describe = context.command(&format!("describe pod {}", ordinal.name));
     let Some(node) = &pod.node else {
-        return Some(stuck_remark(Severity::Warning, finalizer_note(pod)).next(describe));
+        return Some(stuck_finding(Severity::Warning, finalizer_note(pod)).next(describe));
     };
     let replaced = format!("{} is not replaced", ordinal.name);
     Some(match ordinal.node {
         None if context.index.has_read(Resource::Nodes) => {
-            stuck_remark(Severity::Critical, format!(": node/{node} does not exist{}", finalizer_note(pod)))
+            stuck_finding(Severity::Critical, format!(": node/{node} does not exist{}", finalizer_note(pod)))
                 .why(format!("{replaced} until this pod is removed; Kubernetes does that within minutes"))
                 .next(describe)
         }
@@ -126,7 +136,7 @@ fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_
                 || "is NotReady".to_owned(),
                 |seconds| format!("has been NotReady for {}", phrase::duration(seconds)),
             );
-            stuck_remark(Severity::Critical, format!(": node/{node} {down}{}", finalizer_note(pod)))
+            stuck_finding(Severity::Critical, format!(": node/{node} {down}{}", finalizer_note(pod)))
                 .why(format!(
                     "{replaced} until {node} is Ready again or marked out of service. Only if that machine is \
                      certainly powered off: \
@@ -134,10 +144,12 @@ fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_
                 ))
                 .next(format!("kubectl describe node {node}"))
         }
-        Some(_) if pod.meta.finalizers.is_empty() => stuck_remark(Severity::Warning, format!("; node/{node} is Ready"))
-            .why("its containers do not stop, or its volumes cannot be unmounted")
-            .next(describe),
-        Some(_) | None => stuck_remark(Severity::Warning, finalizer_note(pod))
+        Some(_) if pod.meta.finalizers.is_empty() => {
+            stuck_finding(Severity::Warning, format!("; node/{node} is Ready"))
+                .why("its containers do not stop, or its volumes cannot be unmounted")
+                .next(describe)
+        }
+        Some(_) | None => stuck_finding(Severity::Warning, finalizer_note(pod))
             .why(if pod.meta.finalizers.is_empty() {
                 "the state of its node is unknown"
             } else {

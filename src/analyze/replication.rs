@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Criteria;
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::names;
 use super::slots;
 use crate::engine;
@@ -129,13 +129,13 @@ fn find_diverged(topology: &Topology) -> Vec<(&Member, String)> {
     topology.members.iter().filter_map(|member| Some((member, differs(member)?))).collect()
 }
 
-fn pod_remark(severity: Severity, code: Code, member: &Member, predicate: String) -> Remark {
-    Remark::new(severity, code, Kind::Pod, member.pod.as_str(), predicate)
+fn pod_finding(severity: Severity, code: Code, member: &Member, predicate: String) -> ObjectFinding {
+    ObjectFinding::new(severity, code, Kind::Pod, member.pod.as_str(), predicate)
 }
 
 impl ReplicationCheck<'_, '_> {
-    fn workload_remark(&self, severity: Severity, code: Code, predicate: String) -> Remark {
-        Remark::new(severity, code, Kind::Set, self.context.workload.meta.name.as_str(), predicate)
+    fn workload_finding(&self, severity: Severity, code: Code, predicate: String) -> ObjectFinding {
+        ObjectFinding::new(severity, code, Kind::Set, self.context.workload.meta.name.as_str(), predicate)
     }
 
     fn check_primaries(&self, findings: &mut Findings) {
@@ -148,7 +148,7 @@ impl ReplicationCheck<'_, '_> {
                     .map(|member| format!("{}{}", member.pod, on(member).unwrap_or_default()))
                     .collect();
                 let predicate = format!("has {} primaries: {}", names.len(), phrase::list(&names));
-                findings.add_remark(self.workload_remark(Severity::Critical, Code::TwoPrimaries, predicate).why(
+                findings.add_merged(self.workload_finding(Severity::Critical, Code::TwoPrimaries, predicate).why(
                     "each accepts writes that the others do not have: first disconnect the clients from all but one",
                 ));
             }
@@ -159,17 +159,17 @@ impl ReplicationCheck<'_, '_> {
                 } else {
                     format!("none of its {members} members accepts writes")
                 };
-                findings.add_remark(
-                    self.workload_remark(Severity::Critical, Code::NoPrimary, format!("has no primary: {none}"))
+                findings.add_merged(
+                    self.workload_finding(Severity::Critical, Code::NoPrimary, format!("has no primary: {none}"))
                         .why("every write fails"),
                 );
             }
-            Leadership::NoneKnown(unresponsive) => findings.add_remark(self.no_known_primary(unresponsive)),
+            Leadership::NoneKnown(unresponsive) => findings.add_merged(self.no_known_primary(unresponsive)),
         }
     }
 
     /// A replica that receives changes has a primary: then only its answer is missing.
-    fn no_known_primary(&self, unresponsive: &[&Member]) -> Remark {
+    fn no_known_primary(&self, unresponsive: &[&Member]) -> ObjectFinding {
         let any_receiving = self.topology.members.iter().any(is_receiving);
         let severity = if any_receiving { Severity::Warning } else { Severity::Critical };
         let names: Vec<String> = unresponsive.iter().map(|member| member.pod.to_string()).collect();
@@ -181,13 +181,13 @@ impl ReplicationCheck<'_, '_> {
         } else {
             "writes may fail"
         };
-        self.workload_remark(severity, Code::NoPrimary, predicate).why(why)
+        self.workload_finding(severity, Code::NoPrimary, predicate).why(why)
     }
 
     fn check_divergence(&self, findings: &mut Findings) {
         for (member, predicate) in &self.replication.diverged {
-            findings.add_remark(
-                pod_remark(Severity::Critical, Code::TimelineDiverged, member, predicate.clone())
+            findings.add_merged(
+                pod_finding(Severity::Critical, Code::TimelineDiverged, member, predicate.clone())
                     .why("it must be rewound or re-cloned, and may have unreplicated transactions"),
             );
         }
@@ -198,8 +198,8 @@ impl ReplicationCheck<'_, '_> {
             self.topology.members.iter().filter_map(|member| Some((member.system_id.as_deref()?, member))).collect();
         if ids.len() > 1 {
             let predicate = format!("has members of {} different clusters", ids.len());
-            findings.add_remark(
-                self.workload_remark(Severity::Critical, Code::TimelineDiverged, predicate)
+            findings.add_merged(
+                self.workload_finding(Severity::Critical, Code::TimelineDiverged, predicate)
                     .why("they cannot form one cluster"),
             );
         }
@@ -214,14 +214,19 @@ impl ReplicationCheck<'_, '_> {
         let has_diverged = self.replication.divergence_of(&member.pod).is_some();
         if is_disconnected(member) && may_have_primary && !has_diverged {
             let state = member.replication.as_ref().map(|state| format!(" ({state})")).unwrap_or_default();
-            findings.add_remark(
-                pod_remark(Severity::Warning, Code::ReplicaDisconnected, member, format!("receives no changes{state}"))
-                    .why("the lag keeps growing"),
+            findings.add_merged(
+                pod_finding(
+                    Severity::Warning,
+                    Code::ReplicaDisconnected,
+                    member,
+                    format!("receives no changes{state}"),
+                )
+                .why("the lag keeps growing"),
             );
         }
         if member.replay_paused {
-            findings.add_remark(
-                pod_remark(Severity::Warning, Code::ReplayPaused, member, "has replay paused".to_owned())
+            findings.add_merged(
+                pod_finding(Severity::Warning, Code::ReplayPaused, member, "has replay paused".to_owned())
                     .why("it receives changes but does not apply them until replay is resumed"),
             );
         }
@@ -229,8 +234,8 @@ impl ReplicationCheck<'_, '_> {
         if let Some(bytes) = lag.bytes.value().filter(|bytes| **bytes > self.max_lag_bytes) {
             let delay = lag.delay_ms.value().map(|delay| format!(" ({})", phrase::delay(*delay))).unwrap_or_default();
             let limit = phrase::bytes(self.max_lag_bytes);
-            findings.add_remark(
-                pod_remark(
+            findings.add_merged(
+                pod_finding(
                     Severity::Warning,
                     Code::LagHigh,
                     member,
@@ -245,16 +250,16 @@ impl ReplicationCheck<'_, '_> {
         let Some(rule) = &self.topology.sync else { return };
         let Some(confirming) = rule.confirming.value().filter(|confirming| **confirming < rule.wanted) else { return };
         let predicate = format!("has {confirming} of {} synchronous standbys ({})", rule.wanted, rule.setting);
-        findings.add_remark(
-            self.workload_remark(Severity::Critical, Code::SyncStandbyMissing, predicate)
+        findings.add_merged(
+            self.workload_finding(Severity::Critical, Code::SyncStandbyMissing, predicate)
                 .why("commits wait until enough standbys confirm"),
         );
     }
 
     fn check_membership(&self, findings: &mut Findings) {
         for name in self.topology.members_without_pod.value().into_iter().flatten() {
-            findings.add_remark(
-                self.workload_remark(
+            findings.add_merged(
+                self.workload_finding(
                     Severity::Warning,
                     Code::MemberWithoutPod,
                     format!("has member {name}, which has no pod"),
@@ -264,8 +269,8 @@ impl ReplicationCheck<'_, '_> {
         }
         let known: BTreeSet<_> = self.topology.members.iter().map(|member| &member.pod).collect();
         for ordinal in self.context.ordinals.iter().filter(|entry| entry.is_running() && !known.contains(&entry.name)) {
-            findings.add_remark(
-                Remark::new(
+            findings.add_merged(
+                ObjectFinding::new(
                     Severity::Warning,
                     Code::PodWithoutMember,
                     Kind::Pod,
@@ -315,13 +320,13 @@ pub(super) fn find_unresponsive(
             (Known::Value(_), None) => continue,
         };
         let what = if severity == Severity::Note { "has an incomplete status" } else { "has an unknown role" };
-        let remark = Remark::new(
+        let finding = ObjectFinding::new(
             severity,
             Code::ProbeFailed,
             Kind::Pod,
             entry.name.as_str(),
             format!("{what}: {}", phrase::clause(reason)),
         );
-        findings.add_remark(remark.why("unknown counts as unsafe"));
+        findings.add_merged(finding.why("unknown counts as unsafe"));
     }
 }

@@ -16,7 +16,7 @@ pub struct Report {
     /// One row per ordinal that is in range or has a pod, sorted by ordinal.
     pub rows: Vec<Row>,
     /// Orphaned PVCs: those of ordinals outside the range.
-    pub leftovers: Vec<Leftover>,
+    pub orphaned_claims: Vec<OrphanedClaim>,
     /// The findings, the most severe first.
     pub findings: Vec<Finding>,
 }
@@ -74,7 +74,7 @@ pub struct Head {
     /// The StorageClasses of its volumes.
     pub classes: Vec<String>,
     /// Whether volumes are pinned to a node.
-    pub node_bound: Known<bool>,
+    pub pinned_to_nodes: Known<bool>,
     /// The PDBs that cover its pods.
     pub pdbs: Known<Vec<PdbSummary>>,
     /// Which pods are safe to stop now: "safe to stop: db-1 or db-2, one at a time".
@@ -254,7 +254,7 @@ pub struct RowClaim {
 /// An orphaned PVC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Leftover {
+pub struct OrphanedClaim {
     /// The ordinal it belonged to.
     pub ordinal: u32,
     /// The PVC.

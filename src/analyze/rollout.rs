@@ -1,7 +1,7 @@
 //! Progress of a rollout, and what blocks it.
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::names;
 use super::report::Rollout;
 use super::state;
@@ -69,9 +69,9 @@ pub(super) fn find(context: &SetContext<'_>, rollout: &Rollout, findings: &mut F
         .map(|entry| entry.name.to_string())
         .collect();
     match rollout {
-        Rollout::Stuck { .. } => findings.add_optional(stuck_remark(context)),
-        Rollout::WaitsForDeletion { .. } => findings.add_remark(
-            Remark::new(
+        Rollout::Stuck { .. } => findings.add_optional(stuck_finding(context)),
+        Rollout::WaitsForDeletion { .. } => findings.add_merged(
+            ObjectFinding::new(
                 Severity::Note,
                 Code::OnDeletePending,
                 Kind::Set,
@@ -93,51 +93,52 @@ fn pronoun_has(names: &[String]) -> &'static str {
     if names.len() == 1 { "it has" } else { "they have" }
 }
 
-fn stuck_remark(context: &SetContext<'_>) -> Option<Remark> {
+fn stuck_finding(context: &SetContext<'_>) -> Option<ObjectFinding> {
     let (ordinal, reason) = find_blocking_pod(context)?;
     let reason = if reason.is_empty() { "it is not ready".to_owned() } else { reason };
     let pod = ordinal.name.as_str();
     let delete = context.command(&format!("delete pod {pod}"));
     let set = &context.workload.meta.name;
-    let remark = |predicate: String| Remark::new(Severity::Warning, Code::RolloutStuck, Kind::Pod, pod, predicate);
+    let finding =
+        |predicate: String| ObjectFinding::new(Severity::Warning, Code::RolloutStuck, Kind::Pod, pod, predicate);
     Some(if is_updated(context, ordinal) {
-        remark(format!("has the new revision and blocks the rollout of {set}: {reason}"))
+        finding(format!("has the new revision and blocks the rollout of {set}: {reason}"))
             .why(format!(
                 "after the template is corrected, delete {pod} manually (`{delete}`): the controller does not replace \
                  it"
             ))
             .next(context.command(&format!("rollout undo statefulset/{set}")))
     } else {
-        remark(format!("has an old revision and blocks the rollout of {set}: {reason}"))
+        finding(format!("has an old revision and blocks the rollout of {set}: {reason}"))
             .why("the controller waits until it is ready and does not replace it; deleting the pod keeps its PVCs")
             .next(delete)
     })
 }
 
-fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[String]) -> Option<Remark> {
+fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[String]) -> Option<ObjectFinding> {
     let UpdateStrategy::RollingUpdate { partition, .. } = context.workload.update else { return None };
     if partition == 0 || context.workload.replicas == 0 {
         return None;
     }
     let first = context.workload.pod_name(first_updated(context, partition));
     let set = context.workload.meta.name.as_str();
-    let remark = |severity, predicate: String| {
-        Remark::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).next(context.command(&format!(
+    let finding = |severity, predicate: String| {
+        ObjectFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).next(context.command(&format!(
             "patch statefulset {set} --type merge -p '{{\"spec\":{{\"updateStrategy\":{{\"rollingUpdate\":\
              {{\"partition\":0}}}}}}}}'"
         )))
     };
     let none = partition >= context.workload.replicas;
     Some(match (rollout, none) {
-        (Rollout::Partitioned { .. }, _) => remark(
+        (Rollout::Partitioned { .. }, _) => finding(
             Severity::Warning,
             format!("has partition {partition}, which keeps {} on the old revision", names::list(outdated)),
         )
         .why("the command continues the rollout"),
-        (_, true) => remark(Severity::Note, format!("has partition {partition}: template changes reach no pod"))
+        (_, true) => finding(Severity::Note, format!("has partition {partition}: template changes reach no pod"))
             .why("the command applies changes to every pod"),
         (_, false) => {
-            remark(Severity::Note, format!("has partition {partition}: template changes reach only {first} and up"))
+            finding(Severity::Note, format!("has partition {partition}: template changes reach only {first} and up"))
                 .why("the command applies changes to every pod")
         }
     })
@@ -158,16 +159,17 @@ pub(super) fn find_set(context: &SetContext<'_>, findings: &mut Findings) {
             (Severity::Warning, "its PVCs are kept (whenDeleted: Retain); its pods are not created again")
         };
         let predicate = format!("is being deleted{finalizers}");
-        findings
-            .add_remark(Remark::new(severity, Code::SetDeleting, Kind::Set, meta.name.as_str(), predicate).why(why));
+        findings.add_merged(
+            ObjectFinding::new(severity, Code::SetDeleting, Kind::Set, meta.name.as_str(), predicate).why(why),
+        );
     }
     let observed = context.workload.status.observed_generation;
     if let Some(observed) = observed.filter(|observed| *observed < context.workload.generation) {
         let generation = context.workload.generation;
         let predicate =
             format!("has generation {generation}, but the controller has only observed generation {observed}");
-        findings.add_remark(
-            Remark::new(Severity::Note, Code::ControllerBehind, Kind::Set, meta.name.as_str(), predicate)
+        findings.add_merged(
+            ObjectFinding::new(Severity::Note, Code::ControllerBehind, Kind::Set, meta.name.as_str(), predicate)
                 .why("the rollout shown may be outdated; if this persists, the controller is not working"),
         );
     }

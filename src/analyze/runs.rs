@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use crate::model::{
     Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
     Taint, Topology, Volume, copy_claim_name, fence_taint, retained_for,
@@ -17,23 +17,23 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
         state = Some(run.state);
         let unfinished = format!("has an unfinished run: {}", run.summary);
-        let remark = |severity, code, predicate| Remark::new(severity, code, Kind::Set, name, predicate);
+        let finding = |severity, code, predicate| ObjectFinding::new(severity, code, Kind::Set, name, predicate);
         let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
         let stopped = |verb: &str| {
-            remark(Severity::Warning, Code::UnfinishedRun, unfinished.clone())
+            finding(Severity::Warning, Code::UnfinishedRun, unfinished.clone())
                 .why(format!("no other change can start before `resume` or `undo`; changes still in effect: {changes}"))
                 .next(context.command(&format!("stateful {verb} {name}")))
         };
-        findings.add_remark(match run.state {
+        findings.add_merged(match run.state {
             RunState::Running => {
-                remark(Severity::Note, Code::UnfinishedRun, format!("is being changed: {}", run.summary))
+                finding(Severity::Note, Code::UnfinishedRun, format!("is being changed: {}", run.summary))
             }
             RunState::NeedsResume => stopped("resume"),
             RunState::NeedsUndo => stopped("undo"),
             RunState::PrimaryEvicted => continue,
             RunState::Abandoned { .. } => {
                 let to = topology.primaries().next().map(|member| format!(" --to {}", member.pod)).unwrap_or_default();
-                remark(Severity::Warning, Code::RunLeftover, format!("may have temporary settings: {}", run.summary))
+                finding(Severity::Warning, Code::RunLeftover, format!("may have temporary settings: {}", run.summary))
                     .why("a member that restarts may get another role")
                     .next(context.command(&format!("stateful promote {name}{to}")))
             }
@@ -67,8 +67,9 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
         let why = format!(
             "without the taint, {fenced} could start as a second primary: create the pod manually (docs/findings.md, run-leftover)"
         );
-        findings.add_remark(
-            Remark::new(Severity::Critical, Code::RunLeftover, Kind::Pod, missing.name.as_str(), predicate).why(why),
+        findings.add_merged(
+            ObjectFinding::new(Severity::Critical, Code::RunLeftover, Kind::Pod, missing.name.as_str(), predicate)
+                .why(why),
         );
     }
 }
@@ -84,20 +85,20 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunS
             }
             let node = node.meta.name.as_str();
             let predicate = format!("accepts no pods: an abandoned failover has fenced {pod}");
-            let remark = Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
+            let finding = ObjectFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
             let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
             let risk = format!(
                 "without the taint, {pod} could start as a second primary; if it cannot rejoin, re-clone it on another node: delete its PVCs and its pod"
             );
-            findings.add_remark(match topology.primaries().next() {
-                _ if context.ordinal_of(pod).is_none() => remark.why(format!(
+            findings.add_merged(match topology.primaries().next() {
+                _ if context.ordinal_of(pod).is_none() => finding.why(format!(
                     "{pod} would start as a primary after a scale-up: delete its PVCs, then run `kubectl taint nodes {node} {key}-`"
                 )),
-                Some(primary) if !responds(pod) => remark.why(risk).next(
+                Some(primary) if !responds(pod) => finding.why(risk).next(
                     context.command(&format!("stateful promote {} --to {}", context.workload.meta.name, primary.pod)),
                 ),
-                None if !(others_respond && state == Some(RunState::Abandoned { promoted: false })) => remark.why(risk),
-                Some(_) | None => remark.next(format!("kubectl taint nodes {node} {key}-")),
+                None if !(others_respond && state == Some(RunState::Abandoned { promoted: false })) => finding.why(risk),
+                Some(_) | None => finding.next(format!("kubectl taint nodes {node} {key}-")),
             });
         }
     }
@@ -111,8 +112,8 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             continue;
         };
         let Some(run) = copy.meta.labels.get(HELPER_LABEL).filter(|run| runs.insert(*run)) else { continue };
-        findings.add_remark(
-            Remark::new(
+        findings.add_merged(
+            ObjectFinding::new(
                 Severity::Warning,
                 Code::RunLeftover,
                 Kind::Claim,
@@ -130,11 +131,11 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
         for taint in node.taints.iter().filter(is_own) {
             let node = node.meta.name.as_str();
             let predicate = "accepts no pods: an abandoned migration has tainted it";
-            let remark = Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
-            findings.add_remark(if is_replaced {
-                remark.why("without the taint, the evicted primary would start as a second one: re-clone it first")
+            let finding = ObjectFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
+            findings.add_merged(if is_replaced {
+                finding.why("without the taint, the evicted primary would start as a second one: re-clone it first")
             } else {
-                remark.next(format!("kubectl taint nodes {node} {}-", taint.key))
+                finding.next(format!("kubectl taint nodes {node} {}-", taint.key))
             });
         }
     }
@@ -155,8 +156,8 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
                     "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained}},
                     "spec": {"claimRef": {"name": pvc.name, "uid": "released"}},
                 });
-                findings.add_remark(
-                    Remark::new(
+                findings.add_merged(
+                    ObjectFinding::new(
                         Severity::Warning,
                         Code::RunLeftover,
                         Kind::Volume,

@@ -13,7 +13,7 @@ use crate::model::{Known, Member, PodManagement, Role, SyncState, Topology};
 use crate::phrase;
 
 /// The inputs of the safety checks.
-pub(super) struct Judge<'s, 'a> {
+pub(super) struct SafetyCheck<'s, 'a> {
     pub(super) context: &'s SetContext<'a>,
     pub(super) topology: &'s Topology,
     pub(super) replication: &'s ReplicationState<'s>,
@@ -50,7 +50,7 @@ impl Blockers {
     }
 }
 
-impl Judge<'_, '_> {
+impl SafetyCheck<'_, '_> {
     /// Judges one ordinal while all others stay as they are.
     pub(super) fn judge(&self, ordinal: &OrdinalContext<'_>) -> Safe {
         let mut blockers = Blockers::default();

@@ -1,7 +1,7 @@
 //! The governing Service and the DNS names of the pods.
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::index::selects_labels;
 use super::report::ServiceSummary;
 use crate::model::{Code, Known, Resource, Severity};
@@ -31,32 +31,32 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         return;
     }
     let name = context.workload.service.as_str();
-    let remark = |severity, code, predicate: &str| Remark::new(severity, code, Kind::Service, name, predicate);
+    let finding = |severity, code, predicate: &str| ObjectFinding::new(severity, code, Kind::Service, name, predicate);
     if name.is_empty() {
         let set = context.workload.meta.name.as_str();
-        findings.add_remark(
-            Remark::new(Severity::Note, Code::ServiceMissing, Kind::Set, set, "has no governing Service")
+        findings.add_merged(
+            ObjectFinding::new(Severity::Note, Code::ServiceMissing, Kind::Set, set, "has no governing Service")
                 .why("its pods have no DNS names of their own"),
         );
         return;
     }
     let Some(service) = context.service else {
-        findings.add_remark(
-            remark(Severity::Warning, Code::ServiceMissing, "does not exist")
+        findings.add_merged(
+            finding(Severity::Warning, Code::ServiceMissing, "does not exist")
                 .why("it is the governing Service: without it, members cannot find each other by DNS name"),
         );
         return;
     };
     if !service.is_headless() {
-        findings.add_remark(
-            remark(Severity::Warning, Code::ServiceNotHeadless, "is not headless")
+        findings.add_merged(
+            finding(Severity::Warning, Code::ServiceNotHeadless, "is not headless")
                 .why("it is the governing Service: only a headless Service (clusterIP: None) gives pods DNS names"),
         );
         return;
     }
     if selects_nothing(context) {
-        findings.add_remark(
-            remark(Severity::Warning, Code::ServiceSelectsNothing, "selects no pod of the StatefulSet")
+        findings.add_merged(
+            finding(Severity::Warning, Code::ServiceSelectsNothing, "selects no pod of the StatefulSet")
                 .why("it is the governing Service: no pod has a DNS name")
                 .next(context.command(&format!("describe service {name}"))),
         );
@@ -80,8 +80,8 @@ fn report_missing_dns(context: &SetContext<'_>, findings: &mut Findings) {
         let running = ordinal.is_running() && ordinal.pod.is_some_and(|pod| pod.meta.deleting.is_none());
         let expects_dns = ordinal.is_ready() || (service.publish_not_ready && running);
         if expects_dns && dns(context, ordinal).is_none() {
-            findings.add_remark(
-                Remark::new(
+            findings.add_merged(
+                ObjectFinding::new(
                     Severity::Warning,
                     Code::NameMissing,
                     Kind::Pod,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::context::{ClaimContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::names;
 use super::node_access::{self, NodeAccess};
 use crate::model::{
@@ -20,10 +20,16 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         let Some(claim) = pvc.claim.filter(|claim| claim.phase != "Lost") else { continue };
         match (pvc.volume, &claim.volume) {
             (Some(volume), _) => check_volume(context, pvc, claim, volume, findings),
-            (None, Some(name)) => findings.add_remark(
-                Remark::new(Severity::Critical, Code::VolumeMissing, Kind::Volume, name.as_str(), "does not exist")
-                    .qualifier(pvc.name.as_str())
-                    .why("the PVC is bound to it: its data is lost or unavailable, and no new pod can mount it"),
+            (None, Some(name)) => findings.add_merged(
+                ObjectFinding::new(
+                    Severity::Critical,
+                    Code::VolumeMissing,
+                    Kind::Volume,
+                    name.as_str(),
+                    "does not exist",
+                )
+                .qualifier(pvc.name.as_str())
+                .why("the PVC is bound to it: its data is lost or unavailable, and no new pod can mount it"),
             ),
             (None, None) => {}
         }
@@ -39,20 +45,20 @@ fn check_volume(
     findings: &mut Findings,
 ) {
     if let Some(other) = other_claim(claim, volume) {
-        findings.add_remark(
-            volume_remark(Severity::Critical, Code::VolumeOfAnotherClaim, pvc, volume, format!("belongs to {other}"))
+        findings.add_merged(
+            volume_finding(Severity::Critical, Code::VolumeOfAnotherClaim, pvc, volume, format!("belongs to {other}"))
                 .why("no new pod can mount it through this PVC"),
         );
     } else if volume.phase == "Failed" {
         let message =
             if volume.message.is_empty() { String::new() } else { format!(": {}", phrase::clause(&volume.message)) };
-        findings.add_remark(
-            volume_remark(Severity::Critical, Code::VolumeFailed, pvc, volume, format!("has failed{message}"))
+        findings.add_merged(
+            volume_finding(Severity::Critical, Code::VolumeFailed, pvc, volume, format!("has failed{message}"))
                 .next(format!("kubectl describe pv {}", volume.meta.name)),
         );
     } else if volume.phase == "Released" {
-        findings.add_remark(
-            volume_remark(Severity::Critical, Code::VolumeReleased, pvc, volume, "is Released".to_owned())
+        findings.add_merged(
+            volume_finding(Severity::Critical, Code::VolumeReleased, pvc, volume, "is Released".to_owned())
                 .why("its PVC counts as deleted: no new pod can mount the volume"),
         );
     }
@@ -61,7 +67,7 @@ fn check_volume(
 }
 
 /// Reports a node that a migration or a failover blocks with a taint. That takes seconds, unless the run was interrupted.
-fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Remark> {
+fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<ObjectFinding> {
     let (node, run) = node_access::candidates(context.index, volume).find_map(|node| {
         let run = node.taints.iter().find_map(|taint| match taint.key.strip_prefix(RELOCATION_TAINT) {
             Some(run) => Some(format!("migrate run {run}")),
@@ -71,14 +77,20 @@ fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Vo
     })?;
     let predicate = format!("is pinned to {node}, which is blocked by {run}");
     Some(
-        volume_remark(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate)
+        volume_finding(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate)
             .why("a pod that stops there cannot start again until that run is resumed or undone")
             .next(format!("kubectl stateful history -n {}", context.namespace())),
     )
 }
 
-fn volume_remark(severity: Severity, code: Code, pvc: &ClaimContext<'_>, volume: &Volume, predicate: String) -> Remark {
-    Remark::new(severity, code, Kind::Volume, volume.meta.name.as_str(), predicate).qualifier(pvc.name.as_str())
+fn volume_finding(
+    severity: Severity,
+    code: Code,
+    pvc: &ClaimContext<'_>,
+    volume: &Volume,
+    predicate: String,
+) -> ObjectFinding {
+    ObjectFinding::new(severity, code, Kind::Volume, volume.meta.name.as_str(), predicate).qualifier(pvc.name.as_str())
 }
 
 /// The PVC that the PV belongs to, if it is another one. A reference without a uid is only a reservation, and a
@@ -104,8 +116,8 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
         let mut members = context.ordinals.iter().map(|ordinal| &ordinal.name);
         if let Some(pod) = members.find(|pod| label == Some(&retained_for(&context.workload.meta.namespace, pod))) {
             let predicate = format!("is retained{size}: {pod} no longer uses it after a migration");
-            findings.add_remark(
-                volume_remark(Severity::Note, Code::VolumeRetained, pvc, volume, predicate)
+            findings.add_merged(
+                volume_finding(Severity::Note, Code::VolumeRetained, pvc, volume, predicate)
                     .why("it occupies storage and is no longer used")
                     .next(format!("kubectl stateful migrate {pod} --finish -n {}", context.namespace())),
             );
@@ -119,17 +131,17 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
             (true, _) => (Severity::Warning, "there is no other member: missing data may be there"),
             (false, _) => (Severity::Warning, "it may have the data of this ordinal"),
         };
-        findings.add_remark(volume_remark(severity, Code::VolumeReleased, pvc, volume, predicate).why(why));
+        findings.add_merged(volume_finding(severity, Code::VolumeReleased, pvc, volume, predicate).why(why));
     }
 }
 
-fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<Remark> {
+fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<ObjectFinding> {
     let (severity, code, what, nodes) = match node_access::of(context.index, volume) {
         NodeAccess::Available => return None,
         NodeAccess::Gone(affinity) => {
             let predicate = format!("is pinned to {affinity}, which does not exist");
             return Some(
-                volume_remark(Severity::Critical, Code::VolumeNodeGone, pvc, volume, predicate)
+                volume_finding(Severity::Critical, Code::VolumeNodeGone, pvc, volume, predicate)
                     .why("its pod cannot run on any node; the data is on that machine or disk"),
             );
         }
@@ -139,14 +151,14 @@ fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &
         NodeAccess::Cordoned(nodes) => (Severity::Warning, Code::VolumeNodeCordoned, "is cordoned".to_owned(), nodes),
     };
     let predicate = format!("is pinned to {}, which {}", node_names(&nodes), phrase::agree(nodes.len(), &what));
-    let remark = volume_remark(severity, code, pvc, volume, predicate);
+    let finding = volume_finding(severity, code, pvc, volume, predicate);
     let first = nodes.first().map(|node| node.meta.name.as_str()).unwrap_or_default();
     Some(if code == Code::VolumeNodeCordoned {
-        remark
+        finding
             .why("a pod that stops there cannot start again until the node is uncordoned")
             .next(format!("kubectl uncordon {first}"))
     } else {
-        remark.why("its pod cannot run on another node").next(format!("kubectl describe node {first}"))
+        finding.why("its pod cannot run on another node").next(format!("kubectl describe node {first}"))
     })
 }
 
@@ -172,8 +184,8 @@ fn report_single_zone(context: &SetContext<'_>, findings: &mut Findings) {
         return;
     }
     let predicate = format!("has all volumes in zone {zone}, while {}", describe_other_zones(&others));
-    findings.add_remark(
-        Remark::new(
+    findings.add_merged(
+        ObjectFinding::new(
             Severity::Warning,
             Code::VolumesInOneZone,
             Kind::Set,

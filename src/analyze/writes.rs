@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use crate::model::{Code, Pod, Role, Service, Severity, Topology};
 
 /// The label by which a Service can select a single pod.
@@ -26,13 +26,13 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             .collect();
         for service in &misrouted {
             if services.insert(&service.meta.name) {
-                findings.add_remark(misrouted_remark(context, ordinal, service, primary));
+                findings.add_merged(misrouted_finding(context, ordinal, service, primary));
             }
         }
         let label = labels.iter().find(|(key, value)| is_primary_label(key, value));
         if let Some((key, value)) = label.filter(|_| misrouted.is_empty()) {
-            findings.add_remark(
-                Remark::new(
+            findings.add_merged(
+                ObjectFinding::new(
                     Severity::Critical,
                     Code::WritesToReplica,
                     Kind::Pod,
@@ -53,21 +53,21 @@ fn replicas<'s, 'a>(
     members.filter_map(|member| context.ordinal_of(&member.pod)).filter(|ordinal| ordinal.pod.is_some())
 }
 
-fn misrouted_remark(
+fn misrouted_finding(
     context: &SetContext<'_>,
     ordinal: &OrdinalContext<'_>,
     service: &Service,
     primary: Option<&str>,
-) -> Remark {
+) -> ObjectFinding {
     let name = service.meta.name.as_str();
     let predicate = format!("sends writes to {}, which is a replica", ordinal.name);
-    let remark = Remark::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate)
+    let finding = ObjectFinding::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate)
         .why("its clients cannot write");
     match primary {
-        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => remark.next(context.command(&format!(
+        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => finding.next(context.command(&format!(
             "patch service {name} --type merge -p '{{\"spec\":{{\"selector\":{{\"{POD_NAME_LABEL}\":\"{primary}\"}}}}}}'"
         ))),
-        _ => remark.next(context.command(&format!("describe service {name}"))),
+        _ => finding.next(context.command(&format!("describe service {name}"))),
     }
 }
 

@@ -43,14 +43,14 @@ struct Spec {
 #[derive(Deserialize)]
 struct Rule {
     #[serde(default, alias = "from", alias = "to")]
-    peers: Vec<Peer>,
+    peers: Vec<PolicyPeer>,
     #[serde(default)]
     ports: Vec<Port>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Peer {
+struct PolicyPeer {
     pod_selector: Option<LabelSelector>,
     namespace_selector: Option<LabelSelector>,
 }
@@ -116,7 +116,7 @@ impl Rule {
     /// Ranges of addresses and named ports count as allowed: they are not looked up.
     fn allows(&self, namespace: &str, labels: &Labels, port: u16) -> bool {
         let own = BTreeMap::from([(NAMESPACE_LABEL.to_owned(), namespace.to_owned())]);
-        let peer = |peer: &Peer| {
+        let peer = |peer: &PolicyPeer| {
             peer.namespace_selector.as_ref().is_none_or(|required| selector(required).matches(&own))
                 && peer.pod_selector.as_ref().is_none_or(|required| selector(required).matches(labels))
         };

@@ -114,7 +114,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }),
         step_timeout: args.step_timeout.map(step_limit),
     };
-    let command = Promotion { change: &change, input: &input, criteria: &criteria, request: &request };
+    let command = PromoteCommand { change: &change, input: &input, criteria: &criteria, request: &request };
     let requested = args.to.as_deref().map(|word| parse_member(&workload, word)).transpose()?;
     let journals = context.journals(&cluster, WorkloadRef::of(&workload), &args.plan.change.journal_args).await;
     if change.applies_changes() {
@@ -163,7 +163,7 @@ pub(super) async fn switch_over(
     (from, to): (&PodName, &PodName),
 ) -> Result<(), Failure> {
     let request = default_switchover(from);
-    let command = Promotion { change, input, criteria, request: &request };
+    let command = PromoteCommand { change, input, criteria, request: &request };
     let build_plan = async || command.plan(input.read(change.context, change.cluster, criteria).await?, to).await;
     change.plan_and_run(WorkloadRef::of(workload), build_plan).await
 }
@@ -195,14 +195,14 @@ fn parse_member(workload: &Workload, word: &str) -> Result<PodName, Failure> {
 }
 
 /// A promotion that is being planned.
-struct Promotion<'a> {
+struct PromoteCommand<'a> {
     change: &'a Change<'a>,
     input: &'a PlanInput,
     criteria: &'a Criteria,
     request: &'a Promote,
 }
 
-impl Promotion<'_> {
+impl PromoteCommand<'_> {
     /// The member around which replication needs a repair: the requested one, or without a primary the first that loses no data.
     fn member_to_repair(
         &self,

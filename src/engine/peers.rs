@@ -51,7 +51,7 @@ pub(super) fn unresponsive_peers(members: &[Member], outputs: &[&ProbeOutput]) -
     let blockers = unresponsive.flat_map(|(pod, why)| {
         let why = Known::unknown(format!("it is unknown whether {pod} is up ({why})"));
         let others = members.iter().filter(responded);
-        others.map(move |other| MemberBlocker { pod: other.pod.clone(), code: "unheard", why: why.clone() })
+        others.map(move |other| MemberBlocker { pod: other.pod.clone(), code: "memberUnknown", why: why.clone() })
     });
     blockers.collect()
 }

@@ -108,11 +108,11 @@ struct Data {
 
 #[derive(Deserialize)]
 struct Config {
-    servers: Vec<Peer>,
+    servers: Vec<ListedPeer>,
 }
 
 #[derive(Deserialize)]
-struct Peer {
+struct ListedPeer {
     node_id: String,
     address: String,
     voter: bool,
@@ -207,7 +207,7 @@ fn voting_group<'a>(pods: &[&'a Pod], answers: &[Result<Answer, String>]) -> Vot
     }
 }
 
-fn voting_member(peer: &Peer) -> VotingMember {
+fn voting_member(peer: &ListedPeer) -> VotingMember {
     VotingMember {
         id: peer.node_id.clone(),
         name: one_line(&peer.node_id),

@@ -79,7 +79,7 @@ impl Line {
             primary: primary(report),
             lag: worst_lag(&report.rows),
             claims: (!claims.is_empty()).then_some((bound, claims.len())),
-            orphaned: report.leftovers.len(),
+            orphaned: report.orphaned_claims.len(),
             safe: safe_count(&report.rows),
             findings: findings(report),
         }

@@ -90,10 +90,10 @@ def load_node(api, number):
         "lastHeartbeatTime": NOW,
         "lastTransitionTime": NOW,
     }
-    room = {"cpu": "16", "memory": "65536Mi", "pods": "250", "ephemeral-storage": "267847642337", "hugepages-2Mi": "0"}
+    capacity = {"cpu": "16", "memory": "65536Mi", "pods": "250", "ephemeral-storage": "267847642337", "hugepages-2Mi": "0"}
     status = {
-        "capacity": room,
-        "allocatable": room,
+        "capacity": capacity,
+        "allocatable": capacity,
         "conditions": [
             condition("MemoryPressure", "False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
             condition("DiskPressure", "False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
@@ -382,9 +382,9 @@ def load_set(api, number):
         "collisionCount": 0,
     }
     api.patch(f"{sets}/{name}/status", {"status": status})
-    budgets = f"/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets"
-    budget = {"metadata": {"name": name, "labels": labels}, "spec": {"maxUnavailable": 1, "selector": {"matchLabels": selector}}}
-    api.create(budgets, budget, "helm")
+    pdbs = f"/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets"
+    pdb = {"metadata": {"name": name, "labels": labels}, "spec": {"maxUnavailable": 1, "selector": {"matchLabels": selector}}}
+    api.create(pdbs, pdb, "helm")
     allowed = max(0, ready - (ORDINALS - 1))
     condition = {
         "type": "DisruptionAllowed",
@@ -402,7 +402,7 @@ def load_set(api, number):
         "observedGeneration": 1,
         "conditions": [condition],
     }
-    api.patch(f"{budgets}/{name}/status", {"status": status})
+    api.patch(f"{pdbs}/{name}/status", {"status": status})
 
 
 # --- Deployments ---------------------------------------------------------------------------------------------------

@@ -197,7 +197,7 @@ def longest(times):
     return max(zip(times, times[1:]), key=lambda pair: pair[1] - pair[0])
 
 
-def told(log, words, after):
+def logged_at(log, words, after):
     """Finds the first log message after a time."""
     for at in re.findall(rf"^(\S+ \S+) UTC \[\d+\] LOG:  {words}", log, re.MULTILINE):
         at = datetime.datetime.fromisoformat(at + "+00:00").timestamp()
@@ -208,11 +208,11 @@ def told(log, words, after):
 
 def part(before, after, old, new):
     """Splits an outage into phases. Returns nothing if the logs do not match it: then something else took longer."""
-    stops = told(old, STOPS, before)
-    ended = stops and told(old, ENDS, stops)
-    begins = ended and told(new, BEGINS, ended)
-    takes = begins and told(new, TAKES, begins)
-    back = takes and told(old, BACK, ended)
+    stops = logged_at(old, STOPS, before)
+    ended = stops and logged_at(old, ENDS, stops)
+    begins = ended and logged_at(new, BEGINS, ended)
+    takes = begins and logged_at(new, TAKES, begins)
+    back = takes and logged_at(old, BACK, ended)
     if not back or ended > after:
         return None
     return Part(ended - before, begins - ended, takes - begins, after - takes, back - ended)

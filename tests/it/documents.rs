@@ -47,7 +47,7 @@ fn a_statefulset_as_yaml() {
         maxUnavailable: null
         name: db
         namespace: shop
-        nodeBound:
+        pinnedToNodes:
           value: true
         owner: null
         partition: null
@@ -84,7 +84,7 @@ fn a_statefulset_as_yaml() {
           value: "15.18"
         whenDeleted: Retain
         whenScaled: Retain
-      leftovers: []
+      orphanedClaims: []
       rows: []
     kind: StatusList
     takenAt: "1970-01-01T00:00:00Z"

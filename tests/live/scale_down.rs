@@ -106,10 +106,10 @@ fn the_suggested_command_deletes_an_orphaned_pvc(namespace: &Namespace) {
     let report = namespace.until("db", "an orphaned PVC that can be deleted", |report| {
         codes(report).contains(&"pvc-orphaned") && finding(report, "pvc-orphaned")["next"].is_string()
     });
-    assert_eq!(report["leftovers"][0]["claim"]["name"], "data-db-2");
+    assert_eq!(report["orphanedClaims"][0]["claim"]["name"], "data-db-2");
     assert!(codes(&report).contains(&"slot-inactive"), "the slot of db-2 stays: {}", short(&report));
     namespace.screen("db");
     let typed = run_suggestion(finding(&report, "pvc-orphaned"));
-    namespace.until("db", "no orphaned PVC", |report| report["leftovers"].as_array().is_some_and(Vec::is_empty));
+    namespace.until("db", "no orphaned PVC", |report| report["orphanedClaims"].as_array().is_some_and(Vec::is_empty));
     proves(format!("`{typed}` deletes the orphaned PVC"));
 }

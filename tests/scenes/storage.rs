@@ -11,7 +11,7 @@ fn orphaned_pvc_of_an_unknown_engine_has_no_suggested_command() {
     let scene = Scene::new("q", "busybox:1.37", 2);
     scene.patch("statefulsets/q", json!({"spec": {"replicas": 1}}));
     let report = scene.status("q");
-    assert_eq!(report["leftovers"][0]["claim"]["name"], "data-q-1");
+    assert_eq!(report["orphanedClaims"][0]["claim"]["name"], "data-q-1");
     let orphaned = finding(&report, "pvc-orphaned");
     assert!(orphaned["next"].is_null(), "it is unknown whether other members have the data: {orphaned}");
 }

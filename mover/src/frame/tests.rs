@@ -33,7 +33,7 @@ fn frames() -> Vec<Frame<'static>> {
     vec![
         Frame::Hello { version: "1.2.3".to_owned(), stream: 3 },
         Frame::Failed(Fault::new(FaultKind::Io, "cannot write base/1")),
-        Frame::Failed(Fault::new(FaultKind::Order, "")),
+        Frame::Failed(Fault::new(FaultKind::Request, "")),
         Frame::Begin { purpose: Purpose::Copy(PassKind::Live), allocated: 1, inodes: 2 },
         Frame::Begin { purpose: Purpose::Copy(PassKind::Final), allocated: u64::MAX, inodes: 0 },
         Frame::Begin { purpose: Purpose::Verify, allocated: 0, inodes: 0 },

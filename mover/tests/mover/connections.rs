@@ -11,11 +11,11 @@ use kubectl_stateful_mover::request::PassKind;
 
 use crate::support::compare::assert_equal;
 use crate::support::pair::{Keys, Mover, Pair};
-use crate::support::random::Dice;
+use crate::support::random::Random;
 
 /// The fault that the proxy causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Harm {
+enum Damage {
     /// One bit is flipped.
     Flip,
     /// All connections break.
@@ -23,7 +23,7 @@ enum Harm {
 }
 
 /// Forwards connections to a port and causes the fault after this many bytes in one direction.
-fn proxy(to: u16, harm: Harm, after: i64) -> u16 {
+fn proxy(to: u16, harm: Damage, after: i64) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     let left = Arc::new(AtomicI64::new(after));
@@ -39,7 +39,7 @@ fn proxy(to: u16, harm: Harm, after: i64) -> u16 {
     port
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream, harm: Harm, left: &AtomicI64) {
+fn forward(mut from: TcpStream, mut to: TcpStream, harm: Damage, left: &AtomicI64) {
     let mut buffer = vec![0; 16 * 1024];
     while let Ok(read @ 1..) = from.read(&mut buffer) {
         let before = left.fetch_sub(i64::try_from(read).unwrap(), Ordering::Relaxed);
@@ -47,11 +47,11 @@ fn forward(mut from: TcpStream, mut to: TcpStream, harm: Harm, left: &AtomicI64)
             && at < read
         {
             match harm {
-                Harm::Flip => buffer[at] ^= 0x10,
-                Harm::Cut => break,
+                Damage::Flip => buffer[at] ^= 0x10,
+                Damage::Cut => break,
             }
         }
-        if (before < 0 && harm == Harm::Cut) || to.write_all(&buffer[..read]).is_err() {
+        if (before < 0 && harm == Damage::Cut) || to.write_all(&buffer[..read]).is_err() {
             break;
         }
     }
@@ -61,19 +61,19 @@ fn forward(mut from: TcpStream, mut to: TcpStream, harm: Harm, left: &AtomicI64)
 
 #[test]
 fn a_byte_that_flips_in_transit_fails_the_pass_and_is_never_written() {
-    let mut dice = Dice::new(31);
+    let mut random = Random::new(31);
     let pair = Pair::new();
     for number in 0..6 {
-        fs::write(pair.source.join(number.to_string()), dice.bytes(200_000)).unwrap();
+        fs::write(pair.source.join(number.to_string()), random.bytes(200_000)).unwrap();
     }
     for round in 0..8 {
-        let harm = if round % 3 == 0 { Harm::Cut } else { Harm::Flip };
+        let harm = if round % 3 == 0 { Damage::Cut } else { Damage::Flip };
         let keys = Keys::new();
         let (receiver, port) = pair.receiver(&keys).unwrap();
         // In the handshake, the listing or the first blocks; or anywhere.
-        let after = if round % 2 == 0 { dice.below(4_000) } else { dice.below(1_200_000) };
+        let after = if round % 2 == 0 { random.below(4_000) } else { random.below(1_200_000) };
         let through = proxy(port, harm, i64::try_from(after).unwrap());
-        let sent = Mover::start("send", &pair.send_order(&keys, through, PassKind::Live), None).end();
+        let sent = Mover::start("send", &pair.send_request(&keys, through, PassKind::Live), None).end();
         let context = format!("round {round}, {harm:?} after {after}: {sent:?}");
         let Some(Event::Failed { kind, .. }) = sent else { panic!("{context}") };
         assert!(matches!(kind, FaultKind::Connection | FaultKind::Protocol), "{context}");
@@ -103,19 +103,19 @@ fn clients_without_the_right_key_are_refused_and_do_not_disturb() {
     let mut rude = TcpStream::connect(("127.0.0.1", port)).unwrap();
     rude.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
     // A sender that knows the receiver's public key but has another private key is refused.
-    let mut order = pair.send_order(&Keys::new(), port, PassKind::Live);
-    order.peer = keys.receiver.public;
-    let Some(Event::Failed { kind: FaultKind::Connection, .. }) = Mover::start("send", &order, None).end() else {
+    let mut request = pair.send_request(&Keys::new(), port, PassKind::Live);
+    request.peer = keys.receiver.public;
+    let Some(Event::Failed { kind: FaultKind::Connection, .. }) = Mover::start("send", &request, None).end() else {
         panic!("a sender with a wrong key was served");
     };
     // A sender refuses a receiver with another key.
-    let mut order = pair.send_order(&keys, port, PassKind::Live);
-    order.peer = Keys::new().receiver.public;
-    let Some(Event::Failed { kind: FaultKind::Connection, .. }) = Mover::start("send", &order, None).end() else {
+    let mut request = pair.send_request(&keys, port, PassKind::Live);
+    request.peer = Keys::new().receiver.public;
+    let Some(Event::Failed { kind: FaultKind::Connection, .. }) = Mover::start("send", &request, None).end() else {
         panic!("a receiver with a wrong key was spoken to");
     };
     assert!(fs::read_dir(&pair.target).unwrap().next().is_none());
-    let sent = Mover::start("send", &pair.send_order(&keys, port, PassKind::Final), None).end();
+    let sent = Mover::start("send", &pair.send_request(&keys, port, PassKind::Final), None).end();
     assert!(matches!(sent, Some(Event::Done(_))), "{sent:?}");
     assert!(matches!(receiver.end(), Some(Event::Received { .. })));
     assert_equal(&pair.source, &pair.target, "with other clients");

@@ -8,22 +8,22 @@ use kubectl_stateful_mover::request::{Extent, PassKind};
 
 use crate::support::compare::assert_equal;
 use crate::support::pair::Pair;
-use crate::support::random::Dice;
+use crate::support::random::Random;
 use crate::support::tree::Tree;
 
 #[test]
 fn movers_killed_at_any_moment_leave_a_target_that_the_next_pass_repairs() {
     let seed = 21;
-    let mut dice = Dice::new(seed);
+    let mut random = Random::new(seed);
     let mut pair = Pair::new();
     let mut tree = Tree::new(&pair.source);
-    tree.grow(&mut dice, 60);
+    tree.grow(&mut random, 60);
     pair.bytes_per_second = Some(20_000_000);
     for round in 0..6 {
-        let pass = if dice.once_in(3) { PassKind::Final } else { PassKind::Live };
+        let pass = if random.once_in(3) { PassKind::Final } else { PassKind::Live };
         let (mut receiver, mut sender) = pair.start("send", pass, Extent::Unverified);
-        std::thread::sleep(Duration::from_millis(dice.next() % 250));
-        let survivor = if dice.once_in(2) {
+        std::thread::sleep(Duration::from_millis(random.next() % 250));
+        let survivor = if random.once_in(2) {
             sender.kill();
             receiver.end()
         } else {
@@ -33,7 +33,7 @@ fn movers_killed_at_any_moment_leave_a_target_that_the_next_pass_repairs() {
         // The other mover must report the failure, unless it had finished.
         let ended = matches!(survivor, Some(Event::Failed { .. } | Event::Done(_) | Event::Received { .. }));
         assert!(ended, "seed {seed}, round {round}: {survivor:?}");
-        tree.change(&mut dice, 6);
+        tree.change(&mut random, 6);
     }
     pair.bytes_per_second = None;
     let last = pair.last().unwrap();
@@ -45,10 +45,10 @@ fn movers_killed_at_any_moment_leave_a_target_that_the_next_pass_repairs() {
 fn a_block_that_changed_back_after_a_killed_pass_is_sent_again() {
     let mut pair = Pair::new();
     let path = pair.source.join("table");
-    let before = Dice::new(22).bytes(4_000_000);
+    let before = Random::new(22).bytes(4_000_000);
     fs::write(&path, &before).unwrap();
     pair.live().unwrap();
-    fs::write(&path, Dice::new(23).bytes(4_000_000)).unwrap();
+    fs::write(&path, Random::new(23).bytes(4_000_000)).unwrap();
     pair.bytes_per_second = Some(4_000_000);
     let (receiver, mut sender) = pair.start("send", PassKind::Live, Extent::Unverified);
     std::thread::sleep(Duration::from_millis(700));

@@ -11,7 +11,7 @@ use kubectl_stateful_mover::request::{Extent, WRITE_SECONDS};
 
 use crate::support::compare::{allocated, assert_equal};
 use crate::support::pair::Pair;
-use crate::support::random::Dice;
+use crate::support::random::Random;
 
 const BLOCK: u64 = 128 * 1024;
 
@@ -29,9 +29,9 @@ fn write_secretly(path: &Path, at: u64, bytes: &[u8]) {
 #[test]
 fn a_later_pass_reads_only_changed_files_and_sends_only_changed_blocks() {
     let pair = Pair::new();
-    let mut dice = Dice::new(1);
+    let mut random = Random::new(1);
     for name in ["a", "b", "c"] {
-        fs::write(pair.source.join(name), dice.bytes(2_000_000)).unwrap();
+        fs::write(pair.source.join(name), random.bytes(2_000_000)).unwrap();
     }
     // Files that changed up to two seconds before a pass are read again.
     std::thread::sleep(Duration::from_millis(2_200));
@@ -71,9 +71,9 @@ fn writes_right_after_a_pass_are_not_missed() {
 #[test]
 fn a_source_in_use_is_copied_and_the_final_pass_makes_both_sides_equal() {
     let pair = Pair::new();
-    let mut dice = Dice::new(3);
+    let mut random = Random::new(3);
     for number in 0..20 {
-        fs::write(pair.source.join(number.to_string()), dice.bytes(400_000)).unwrap();
+        fs::write(pair.source.join(number.to_string()), random.bytes(400_000)).unwrap();
     }
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -91,25 +91,25 @@ fn a_source_in_use_is_copied_and_the_final_pass_makes_both_sides_equal() {
 
 /// Writes, truncates, renames and replaces files like a database.
 fn churn(volume: &Path, stop: &AtomicBool) {
-    let mut dice = Dice::new(4);
+    let mut random = Random::new(4);
     while !stop.load(Ordering::Relaxed) {
-        let path = volume.join(dice.below(20).to_string());
-        match dice.below(5) {
-            0 => _ = fs::rename(&path, volume.join(dice.below(20).to_string())),
+        let path = volume.join(random.below(20).to_string());
+        match random.below(5) {
+            0 => _ = fs::rename(&path, volume.join(random.below(20).to_string())),
             1 => _ = fs::remove_file(&path),
-            2 => fs::write(&path, dice.bytes(300_000)).unwrap(),
-            3 => _ = File::options().write(true).open(&path).map(|file| file.set_len(dice.next() % 500_000).unwrap()),
+            2 => fs::write(&path, random.bytes(300_000)).unwrap(),
+            3 => _ = File::options().write(true).open(&path).map(|file| file.set_len(random.next() % 500_000).unwrap()),
             _ => _ = File::options().write(true).open(&path).map(|file| file.write_all_at(b"page", 70_000).unwrap()),
         }
-        fs::write(volume.join("log"), dice.bytes(1_000)).unwrap();
+        fs::write(volume.join("log"), random.bytes(1_000)).unwrap();
     }
 }
 
 #[test]
 fn without_an_index_the_hashes_come_from_the_target_and_nothing_is_sent_twice() {
     let pair = Pair::new();
-    let mut dice = Dice::new(5);
-    fs::write(pair.source.join("a"), dice.bytes(3_000_000)).unwrap();
+    let mut random = Random::new(5);
+    fs::write(pair.source.join("a"), random.bytes(3_000_000)).unwrap();
     File::create(pair.source.join("hole")).unwrap().set_len(1 << 28).unwrap();
     pair.live().unwrap();
     fs::remove_file(&pair.index).unwrap();
@@ -125,7 +125,7 @@ fn without_an_index_the_hashes_come_from_the_target_and_nothing_is_sent_twice() 
 #[test]
 fn a_file_is_read_again_while_its_last_write_may_be_unfinished() {
     let mut pair = Pair::new();
-    fs::write(pair.source.join("a"), Dice::new(9).bytes(500_000)).unwrap();
+    fs::write(pair.source.join("a"), Random::new(9).bytes(500_000)).unwrap();
     std::thread::sleep(Duration::from_millis(2_200));
     pair.live().unwrap();
     pair.write_seconds = WRITE_SECONDS;
@@ -135,7 +135,7 @@ fn a_file_is_read_again_while_its_last_write_may_be_unfinished() {
 #[test]
 fn an_index_of_another_target_is_not_used() {
     let pair = Pair::new();
-    fs::write(pair.source.join("a"), Dice::new(6).bytes(500_000)).unwrap();
+    fs::write(pair.source.join("a"), Random::new(6).bytes(500_000)).unwrap();
     std::thread::sleep(Duration::from_millis(2_200));
     pair.live().unwrap();
     fs::remove_dir_all(&pair.target).unwrap();
@@ -150,7 +150,7 @@ fn an_index_of_another_target_is_not_used() {
 #[test]
 fn corrupted_blocks_on_the_target_are_found_and_sent_again() {
     let pair = Pair::new();
-    fs::write(pair.source.join("a"), Dice::new(7).bytes(1_000_000)).unwrap();
+    fs::write(pair.source.join("a"), Random::new(7).bytes(1_000_000)).unwrap();
     pair.live().unwrap();
     write_secretly(&pair.target.join("a"), 600_000, b"corrupt");
     let (kind, message) = pair.verify(Extent::Unverified).unwrap_err();
@@ -171,7 +171,7 @@ fn corrupted_blocks_on_the_target_are_found_and_sent_again() {
 #[test]
 fn the_final_pass_repairs_corrupted_blocks() {
     let pair = Pair::new();
-    fs::write(pair.source.join("a"), Dice::new(8).bytes(1_000_000)).unwrap();
+    fs::write(pair.source.join("a"), Random::new(8).bytes(1_000_000)).unwrap();
     std::thread::sleep(Duration::from_millis(2_200));
     pair.live().unwrap();
     write_secretly(&pair.target.join("a"), 600_000, b"corrupt");
@@ -183,7 +183,7 @@ fn the_final_pass_repairs_corrupted_blocks() {
 #[test]
 fn verification_requires_a_completed_pass() {
     let pair = Pair::new();
-    assert_eq!(pair.verify(Extent::Full).unwrap_err().0, FaultKind::Order);
+    assert_eq!(pair.verify(Extent::Full).unwrap_err().0, FaultKind::Request);
 }
 
 #[test]
@@ -229,7 +229,7 @@ fn nothing_is_written_through_a_link_and_lost_and_found_is_not_touched() {
 fn the_bandwidth_limit_is_respected() {
     let mut pair = Pair::new();
     pair.bytes_per_second = Some(2_000_000);
-    fs::write(pair.source.join("a"), Dice::new(9).bytes(3_000_000)).unwrap();
+    fs::write(pair.source.join("a"), Random::new(9).bytes(3_000_000)).unwrap();
     let outcome = pair.live().unwrap();
     assert!(outcome.seconds.copy > 1.2, "{outcome:?}");
 }

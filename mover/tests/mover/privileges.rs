@@ -10,7 +10,7 @@ use kubectl_stateful_mover::request::{Extent, PassKind};
 
 use crate::support::compare::assert_equal;
 use crate::support::pair::{Pair, User};
-use crate::support::random::Dice;
+use crate::support::random::Random;
 use crate::support::tree::Tree;
 
 /// User ID of `nobody` on most systems.
@@ -65,9 +65,9 @@ fn a_target_that_is_too_small_is_refused_before_any_write() {
     let disk = Disk::new(16, &[]);
     let mut pair = Pair::new();
     pair.target = disk.path();
-    fs::write(pair.source.join("a"), Dice::new(41).bytes(24 << 20)).unwrap();
+    fs::write(pair.source.join("a"), Random::new(41).bytes(24 << 20)).unwrap();
     let (kind, message) = pair.live().unwrap_err();
-    assert_eq!(kind, FaultKind::NoRoom, "{message}");
+    assert_eq!(kind, FaultKind::NoSpace, "{message}");
     assert!(!pair.target.join("a").exists());
     assert!(pair.target.join("lost+found").exists());
     fs::remove_file(pair.source.join("a")).unwrap();
@@ -78,7 +78,7 @@ fn a_target_that_is_too_small_is_refused_before_any_write() {
     pair.target = few.path();
     (0..100).for_each(|number| fs::write(pair.source.join(number.to_string()), b"").unwrap());
     let (kind, message) = pair.live().unwrap_err();
-    assert!(kind == FaultKind::NoRoom && message.contains("inodes"), "{message}");
+    assert!(kind == FaultKind::NoSpace && message.contains("inodes"), "{message}");
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_disk_that_fills_up_fails_the_copy_and_it_continues_with_free_space() {
     let mut pair = Pair::new();
     pair.target = disk.path().join("volume");
     fs::create_dir(&pair.target).unwrap();
-    fs::write(pair.source.join("a"), Dice::new(42).bytes(20 << 20)).unwrap();
+    fs::write(pair.source.join("a"), Random::new(42).bytes(20 << 20)).unwrap();
     pair.bytes_per_second = Some(20 << 20);
     let (receiver, sender) = pair.start("send", PassKind::Live, Extent::Unverified);
     std::thread::sleep(std::time::Duration::from_millis(300));
@@ -98,19 +98,19 @@ fn a_disk_that_fills_up_fails_the_copy_and_it_continues_with_free_space() {
     let written = fs::write(&filler, vec![1; 60 << 20]);
     assert!(written.is_err(), "the disk is larger than it should be");
     let ended = sender.end();
-    assert!(matches!(ended, Some(Event::Failed { kind: FaultKind::NoRoom, .. })), "{ended:?}");
-    assert!(matches!(receiver.end(), Some(Event::Failed { kind: FaultKind::NoRoom, .. })));
+    assert!(matches!(ended, Some(Event::Failed { kind: FaultKind::NoSpace, .. })), "{ended:?}");
+    assert!(matches!(receiver.end(), Some(Event::Failed { kind: FaultKind::NoSpace, .. })));
     fs::remove_file(filler).unwrap();
     pair.bytes_per_second = None;
     // The kernel frees the blocks of a deleted file with a delay.
     let mended = (0..100).find_map(|_| match pair.last() {
-        Err((FaultKind::NoRoom, _)) => {
+        Err((FaultKind::NoSpace, _)) => {
             std::thread::sleep(std::time::Duration::from_millis(100));
             None
         }
         ended => Some(ended),
     });
-    mended.expect("room within 10 s").unwrap();
+    mended.expect("free space within 10 s").unwrap();
     assert_equal(&pair.source, &pair.target, "after space was freed");
 }
 
@@ -155,7 +155,7 @@ fn without_root_files_of_one_owner_are_copied_whatever_their_modes() {
     let mut pair = Pair::new();
     unprivileged(&mut pair);
     fs::create_dir(pair.source.join("closed")).unwrap();
-    fs::write(pair.source.join("closed/read-only"), Dice::new(43).bytes(300_000)).unwrap();
+    fs::write(pair.source.join("closed/read-only"), Random::new(43).bytes(300_000)).unwrap();
     fs::hard_link(pair.source.join("closed/read-only"), pair.source.join("linked")).unwrap();
     fs::set_permissions(pair.source.join("linked"), fs::Permissions::from_mode(0o400)).unwrap();
     fs::set_permissions(pair.source.join("closed"), fs::Permissions::from_mode(0o500)).unwrap();
@@ -232,11 +232,11 @@ fn a_large_random_tree_is_copied_between_two_disks() {
     let (from, to) = (Disk::new(256, &[]), Disk::new(256, &[]));
     let mut pair = Pair::new();
     (pair.source, pair.target) = (from.path(), to.path());
-    let mut dice = Dice::new(44);
+    let mut random = Random::new(44);
     let mut tree = Tree::new(&pair.source);
-    tree.grow(&mut dice, 300);
+    tree.grow(&mut random, 300);
     pair.live().unwrap();
-    tree.change(&mut dice, 100);
+    tree.change(&mut random, 100);
     pair.last().unwrap();
     assert_equal(&pair.source, &pair.target, "two disks");
 }

@@ -1,14 +1,14 @@
-//! Invalid orders, version checks, locks, and the output of `manifest`.
+//! Invalid requests, version checks, locks, and the output of `manifest`.
 
 use std::fs;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
 use kubectl_stateful_mover::event::{Event, FaultKind};
-use kubectl_stateful_mover::request::{ManifestOrder, PassKind, VERSION};
+use kubectl_stateful_mover::request::{ManifestRequest, PassKind, VERSION};
 
 use crate::support::pair::{Keys, Mover, Pair};
-use crate::support::random::Dice;
+use crate::support::random::Random;
 use crate::support::tree::Tree;
 
 fn failure(event: Option<Event>) -> (FaultKind, String) {
@@ -19,7 +19,7 @@ fn failure(event: Option<Event>) -> (FaultKind, String) {
 }
 
 #[test]
-fn an_invalid_order_is_refused_and_not_repeated_in_the_error() {
+fn an_invalid_request_is_refused_and_not_repeated_in_the_error() {
     let secret = "302e020100300506032b657004220420deadbeef";
     for line in ["", "{}", "no JSON", &format!("{{\"version\":\"1\",\"key\":\"{secret}\"}}")] {
         let mut mover = Command::new(env!("CARGO_BIN_EXE_kubectl-stateful-mover"))
@@ -32,20 +32,20 @@ fn an_invalid_order_is_refused_and_not_repeated_in_the_error() {
         let output = mover.wait_with_output().unwrap();
         assert_eq!(output.status.code(), Some(1));
         let text = String::from_utf8(output.stdout).unwrap();
-        assert!(text.contains("\"kind\":\"order\"") && !text.contains(secret), "{text}");
+        assert!(text.contains("\"kind\":\"request\"") && !text.contains(secret), "{text}");
     }
 }
 
 #[test]
-fn an_order_of_another_version_is_refused() {
+fn a_request_of_another_version_is_refused() {
     let pair = Pair::new();
     let keys = Keys::new();
-    let mut receive = pair.receive_order(&keys);
+    let mut receive = pair.receive_request(&keys);
     receive.version = "0.0.1".to_owned();
     let (kind, message) = failure(Mover::start("receive", &receive, None).end());
     assert_eq!(kind, FaultKind::Version);
     assert!(message.contains(VERSION) && message.contains("0.0.1"), "{message}");
-    let mut send = pair.send_order(&keys, 1, PassKind::Live);
+    let mut send = pair.send_request(&keys, 1, PassKind::Live);
     send.version = "0.0.1".to_owned();
     assert_eq!(failure(Mover::start("send", &send, None).end()).0, FaultKind::Version);
 }
@@ -58,8 +58,8 @@ fn a_target_and_an_index_are_locked_by_one_mover() {
     assert_eq!(pair.receiver(&keys).err().unwrap().0, FaultKind::Busy);
     let lock = fs::File::create(pair.index.with_file_name("index.lock")).unwrap();
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
-    let order = pair.send_order(&keys, port, PassKind::Live);
-    assert_eq!(failure(Mover::start("send", &order, None).end()).0, FaultKind::Busy);
+    let request = pair.send_request(&keys, port, PassKind::Live);
+    assert_eq!(failure(Mover::start("send", &request, None).end()).0, FaultKind::Busy);
     drop((lock, receiver));
     pair.last().unwrap();
 }
@@ -68,11 +68,11 @@ fn a_target_and_an_index_are_locked_by_one_mover() {
 fn a_missing_peer_is_reported_on_both_sides() {
     let pair = Pair::new();
     let keys = Keys::new();
-    let order = pair.send_order(&keys, 1, PassKind::Live);
-    assert_eq!(failure(Mover::start("send", &order, None).end()).0, FaultKind::Connection);
-    let mut order = pair.receive_order(&keys);
-    order.wait_seconds = 1;
-    let (kind, message) = failure(Mover::start("receive", &order, None).end());
+    let request = pair.send_request(&keys, 1, PassKind::Live);
+    assert_eq!(failure(Mover::start("send", &request, None).end()).0, FaultKind::Connection);
+    let mut request = pair.receive_request(&keys);
+    request.wait_seconds = 1;
+    let (kind, message) = failure(Mover::start("receive", &request, None).end());
     assert_eq!(kind, FaultKind::Connection);
     assert!(message.contains("within 1 s"), "{message}");
 }
@@ -81,12 +81,12 @@ fn a_missing_peer_is_reported_on_both_sides() {
 fn a_manifest_counts_files_and_its_digest_equals_that_of_the_copy() {
     let pair = Pair::new();
     let mut tree = Tree::new(&pair.source);
-    tree.grow(&mut Dice::new(11), 40);
+    tree.grow(&mut Random::new(11), 40);
     std::os::unix::fs::symlink("/wal", pair.source.join("pg_wal")).unwrap();
     pair.last().unwrap();
     let manifest = |root: &std::path::Path| {
-        let order = ManifestOrder { version: VERSION.to_owned(), root: root.to_owned(), digest: true };
-        match Mover::start("manifest", &order, None).end() {
+        let request = ManifestRequest { version: VERSION.to_owned(), root: root.to_owned(), digest: true };
+        match Mover::start("manifest", &request, None).end() {
             Some(Event::Manifest { contents, digest }) => (contents, digest.unwrap()),
             other => panic!("{other:?}"),
         }
@@ -96,7 +96,10 @@ fn a_manifest_counts_files_and_its_digest_equals_that_of_the_copy() {
     assert_eq!(digest, copied);
     assert_eq!((source.files, source.symlinks, source.bytes), (target.files, target.symlinks, target.bytes));
     assert_eq!((source.owners.clone(), target.sockets), (target.owners, 0));
-    assert!(source.leaving >= 1 && source.leaving_examples.contains(&"pg_wal -> /wal".to_owned()), "{source:?}");
+    assert!(
+        source.external_links >= 1 && source.external_link_examples.contains(&"pg_wal -> /wal".to_owned()),
+        "{source:?}"
+    );
     fs::write(pair.target.join("one more"), b"").unwrap();
     assert_ne!(manifest(&pair.target).1, digest);
 }

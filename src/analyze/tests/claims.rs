@@ -149,13 +149,13 @@ fn deleting_an_orphaned_pvc_is_suggested_if_the_data_is_replicated() {
          permanently"
     );
     let report = cluster.report();
-    assert_eq!(report.leftovers.len(), 1);
-    assert_eq!(report.leftovers[0].node.as_ref().unwrap().as_str(), "node-2");
+    assert_eq!(report.orphaned_claims.len(), 1);
+    assert_eq!(report.orphaned_claims[0].node.as_ref().unwrap().as_str(), "node-2");
 }
 
 #[test]
 fn deleting_an_orphaned_pvc_is_not_suggested_unless_the_data_is_known_to_be_replicated() {
-    let leftover = |cluster: &mut TestCluster| cluster.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
+    let orphaned = |cluster: &mut TestCluster| cluster.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
     let cases: [(&str, Change); 4] = [
         ("no roles", TestCluster::without_roles),
         ("a member is down", |cluster| cluster.not_ready(2)),
@@ -163,7 +163,7 @@ fn deleting_an_orphaned_pvc_is_not_suggested_unless_the_data_is_known_to_be_repl
         ("a PVC with other labels", |cluster| cluster.snapshot.claims[3].meta.labels.clear()),
     ];
     for (case, change) in cases {
-        let mut cluster = TestCluster::with(leftover);
+        let mut cluster = TestCluster::with(orphaned);
         change(&mut cluster);
         assert_eq!(cluster.finding(Code::ClaimsOrphaned).next, None, "{case}");
     }
@@ -181,11 +181,11 @@ fn pvcs_in_use_or_of_another_statefulset_are_not_orphaned() {
         cluster.snapshot.pods[0] = mk_pod("db-x", 0, "node-1");
         cluster.snapshot.claims = vec![mk_claim("data-db-x-0", "pv-0")];
     });
-    assert!(of_another_set.report().leftovers.is_empty());
+    assert!(of_another_set.report().orphaned_claims.is_empty());
     let in_use = TestCluster::with(|cluster| {
         cluster.set().replicas = 2;
     });
-    assert_eq!(in_use.report().leftovers[0].used_by.as_ref().unwrap().as_str(), "db-2");
+    assert_eq!(in_use.report().orphaned_claims[0].used_by.as_ref().unwrap().as_str(), "db-2");
     assert!(!in_use.has_finding(Code::ClaimsOrphaned));
 }
 

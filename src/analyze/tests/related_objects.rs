@@ -25,8 +25,8 @@ fn a_governing_service_must_be_headless() {
 fn a_governing_service_must_select_the_pods() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.services[0].selector = labels(&[("app", "web")]));
     assert_eq!(cluster.finding(Code::ServiceSelectsNothing).message, "service/db selects no pod of the StatefulSet");
-    let by_hand = TestCluster::with(|cluster| cluster.snapshot.services[0].selector.clear());
-    assert!(!by_hand.has_finding(Code::ServiceSelectsNothing));
+    let without_selector = TestCluster::with(|cluster| cluster.snapshot.services[0].selector.clear());
+    assert!(!without_selector.has_finding(Code::ServiceSelectsNothing));
 }
 
 #[test]

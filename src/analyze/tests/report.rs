@@ -13,12 +13,12 @@ fn criteria() -> Criteria {
 fn a_healthy_cluster_has_no_findings() {
     let report = TestCluster::healthy().report();
     assert_eq!(report.findings, []);
-    assert_eq!(report.leftovers, []);
+    assert_eq!(report.orphaned_claims, []);
     assert_eq!(report.head.verdict, "safe to stop: db-1 or db-2, one at a time");
     assert_eq!(report.head.primaries, Known::Value(vec![PodName::from("db-0")]));
     assert_eq!(report.head.timeline, Some(4));
     assert_eq!(report.head.sessions, Known::Value(Sessions { active: 3, idle: 9, ..Sessions::default() }));
-    assert_eq!(report.head.node_bound, Known::Value(true));
+    assert_eq!(report.head.pinned_to_nodes, Known::Value(true));
     assert_eq!(report.head.classes, ["fast"]);
     assert_eq!(report.rows[1].zone.as_deref(), Some("b"));
     assert_eq!(report.rows[1].claims[0].access_modes, "RWO");

@@ -18,7 +18,7 @@ use crate::plan::{Measure, RelocatedClaim};
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
 use kubectl_stateful_mover::key::KeyPair;
 use kubectl_stateful_mover::request::{
-    Extent, ManifestOrder, PassKind, ReceiveOrder, STREAMS, SendOrder, VERSION, WRITE_SECONDS,
+    Extent, ManifestRequest, PassKind, ReceiveRequest, STREAMS, SendRequest, VERSION, WRITE_SECONDS,
 };
 
 /// Timeout for installing the mover in a pod.
@@ -171,9 +171,9 @@ impl VolumeCopy<'_> {
         }
         let [_, writer] = &self.programs;
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
-        let order = ManifestOrder { version: VERSION.to_owned(), root, digest: false };
+        let request = ManifestRequest { version: VERSION.to_owned(), root, digest: false };
         let mut files = None;
-        let listing = self.run(Side::Writer, writer, "manifest", &order, |event| {
+        let listing = self.run(Side::Writer, writer, "manifest", &request, |event| {
             if let Event::Manifest { contents, .. } = event {
                 files = Some(contents.sockets + contents.inodes.saturating_sub(contents.directories));
             }
@@ -259,7 +259,7 @@ impl VolumeCopy<'_> {
         let (sender_keys, receiver_keys) = (keys()?, keys()?);
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
         let address = self.address_of_writer().await?;
-        let receive = ReceiveOrder {
+        let receive = ReceiveRequest {
             version: VERSION.to_owned(),
             root: root.clone(),
             key: receiver_keys.private,
@@ -278,7 +278,7 @@ impl VolumeCopy<'_> {
         let sending = async {
             let port =
                 port.await.map_err(|_| SessionError::Lost("the mover on the target node did not start".to_owned()))?;
-            let send = SendOrder {
+            let send = SendRequest {
                 version: VERSION.to_owned(),
                 root,
                 key: sender_keys.private,
@@ -342,16 +342,16 @@ impl VolumeCopy<'_> {
         side: Side,
         program: &[u8],
         work: &str,
-        order: &impl Serialize,
+        request: &impl Serialize,
         mut on_line: impl FnMut(&Event),
     ) -> Result<(), SessionError> {
         let pod = PodName(side.pod(self.context.relocation));
-        let order = serde_json::to_string(order).map_err(|error| SessionError::Lost(error.to_string()))? + "\n";
+        let request = serde_json::to_string(request).map_err(|error| SessionError::Lost(error.to_string()))? + "\n";
         let probe = self.command(vec![mover_path(program), work.to_owned()]);
         let (mut failed, mut unparsed) = (None, None);
         let ended = self
             .cluster
-            .exec_streaming(&self.context.workload.namespace, &pod, &probe, order.as_bytes(), |line| {
+            .exec_streaming(&self.context.workload.namespace, &pod, &probe, request.as_bytes(), |line| {
                 match serde_json::from_str(line) {
                     Ok(Event::Failed { kind, message }) => failed = Some(SessionError::Mover(kind, message)),
                     Ok(event) => on_line(&event),
@@ -398,9 +398,9 @@ impl From<SessionError> for CopyError {
                 Self::Retryable(why)
             }
             SessionError::Mover(
-                FaultKind::Order
+                FaultKind::Request
                 | FaultKind::Version
-                | FaultKind::NoRoom
+                | FaultKind::NoSpace
                 | FaultKind::Permission
                 | FaultKind::Unsupported
                 | FaultKind::Mismatch,

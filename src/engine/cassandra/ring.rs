@@ -5,12 +5,12 @@ use crate::engine::answer::one_line;
 /// The members of the ring, in nodetool's order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ring {
-    pub(super) nodes: Vec<Node>,
+    pub(super) nodes: Vec<RingNode>,
 }
 
 /// A member of the ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Node {
+pub(super) struct RingNode {
     /// Whether it is up, according to the queried node.
     pub(super) liveness: Liveness,
     pub(super) phase: Phase,
@@ -94,13 +94,13 @@ impl Ring {
         if nodes.is_empty() { Err("unexpected output: no ring".to_owned()) } else { Ok(Self { nodes }) }
     }
 
-    pub(super) fn node(&self, host_id: &str) -> Option<&Node> {
+    pub(super) fn node(&self, host_id: &str) -> Option<&RingNode> {
         self.nodes.iter().find(|node| node.host_id == host_id)
     }
 }
 
 /// Parses a row. Its columns depend on the ring: with one token per node there is no column for the number of tokens.
-fn node(fields: &[&str], datacenter: &str) -> Option<Node> {
+fn node(fields: &[&str], datacenter: &str) -> Option<RingNode> {
     let [state, address, rest @ ..] = fields else { return None };
     let mut letters = state.chars();
     let liveness = match letters.next()? {
@@ -123,7 +123,7 @@ fn node(fields: &[&str], datacenter: &str) -> Option<Node> {
         _ => return None,
     };
     let owns = rest.iter().find(|field| field.ends_with('%')).map(|field| (*field).to_owned());
-    letters.next().is_none().then(|| Node {
+    letters.next().is_none().then(|| RingNode {
         liveness,
         phase,
         address: (*address).to_owned(),

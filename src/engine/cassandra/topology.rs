@@ -68,7 +68,7 @@ fn known<T>(read: Result<T, String>) -> Known<T> {
 /// A member of the ring, combined from all views.
 pub(super) struct RingMember<'s> {
     /// The worst state that any node reports.
-    pub(super) node: &'s ring::Node,
+    pub(super) node: &'s ring::RingNode,
     /// Index of its pod among the probed pods.
     pub(super) pod: Option<usize>,
     /// Names of the pods that report it down.
@@ -129,7 +129,7 @@ impl<'s> RingView<'s> {
 }
 
 /// Orders states from good to bad.
-fn rank(node: &ring::Node) -> (u8, u8) {
+fn rank(node: &ring::RingNode) -> (u8, u8) {
     let liveness = match node.liveness {
         Liveness::Up => 0,
         Liveness::Unknown => 1,

@@ -67,13 +67,13 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 struct NodeList {
     version: Option<String>,
     group: i32,
-    nodes: Vec<Node>,
+    nodes: Vec<CitusNode>,
     shards: BTreeMap<String, usize>,
 }
 
 /// A row of `pg_dist_node`.
 #[derive(Deserialize)]
-struct Node {
+struct CitusNode {
     nodeid: i32,
     groupid: i32,
     nodename: String,
@@ -81,7 +81,7 @@ struct Node {
     shouldhaveshards: bool,
 }
 
-impl Node {
+impl CitusNode {
     /// Whether its host name is that of a pod, which may no longer exist.
     fn is_at(&self, pod: &str) -> bool {
         self.nodename.split('.').next() == Some(pod)

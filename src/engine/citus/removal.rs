@@ -1,6 +1,6 @@
 //! Removal of a server: a worker's shards move to the other workers, then it is removed from `pg_dist_node`.
 
-use super::{CHANGE_SCRIPT, Node, NodeList, on_coordinator, quote_literal};
+use super::{CHANGE_SCRIPT, CitusNode, NodeList, on_coordinator, quote_literal};
 use crate::engine::answer::one_line;
 use crate::engine::removal::none_remaining;
 use crate::engine::script::change_argv;
@@ -47,7 +47,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Err(_) if !local.nodes.is_empty() => local,
         Err(why) => return unknown(&why),
     };
-    let is_this_pod = |node: &&Node| pod.is_host(&node.nodename) || group == Some(node.groupid);
+    let is_this_pod = |node: &&CitusNode| pod.is_host(&node.nodename) || group == Some(node.groupid);
     let Some(node) = cluster.nodes.iter().find(is_this_pod) else { return postgres::ENGINE.removal(answers, request) };
     if is_replica {
         let address = format!("'{}', {}", one_line(&node.nodename), node.nodeport);
@@ -55,7 +55,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             Objection::new("listed", ObjectionKind::Permanent, format!("{name} is in pg_dist_node, for reads"), limit);
         return refused(objection.hint(format!("run `SELECT citus_remove_node({address})` on the coordinator")));
     }
-    let is_removed = |node: &Node| answers.pods.iter().any(|pod| !request.remains(pod) && pod.is_host(&node.nodename));
+    let is_removed =
+        |node: &CitusNode| answers.pods.iter().any(|pod| !request.remains(pod) && pod.is_host(&node.nodename));
     let has_target =
         cluster.nodes.iter().any(|one| one.shouldhaveshards && one.nodeid != node.nodeid && !is_removed(one));
     let objection = (!has_target).then(|| {
@@ -82,7 +83,7 @@ struct ClusterAdmin<'a> {
     pod: Pin,
     container: ContainerName,
     name: &'a str,
-    node: &'a Node,
+    node: &'a CitusNode,
 }
 
 impl ClusterAdmin<'_> {

@@ -47,9 +47,9 @@ pub(super) const ENGINE: System = System {
 };
 
 /// A row of the node list, by column name.
-struct Node<'a>(BTreeMap<&'a str, &'a str>);
+struct ListedNode<'a>(BTreeMap<&'a str, &'a str>);
 
-impl<'a> Node<'a> {
+impl<'a> ListedNode<'a> {
     fn get(&self, column: &str) -> Option<&'a str> {
         self.0.get(column).copied().filter(|value| *value != "NULL")
     }
@@ -89,13 +89,13 @@ fn cells(line: &str) -> Vec<&str> {
 }
 
 /// Parses the output of a pod.
-fn nodes<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Vec<Node<'a>>, String> {
+fn nodes<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Vec<ListedNode<'a>>, String> {
     let sections = Sections::read(outputs, pod, ID)?;
     let mut lines = sections.text("nodes")?.lines().filter(|line| !line.is_empty());
     let columns = cells(lines.next().unwrap_or_default());
     let node = |line| {
         let cells = cells(line);
-        let node = Node(columns.iter().copied().zip(cells.iter().copied()).collect());
+        let node = ListedNode(columns.iter().copied().zip(cells.iter().copied()).collect());
         let is_complete = cells.len() == columns.len() && node.membership().is_some() && node.get("address").is_some();
         if is_complete { Ok(node) } else { Err(format!("unexpected output: {}", one_line(line))) }
     };
@@ -104,7 +104,7 @@ fn nodes<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Vec<Node<'a>>, St
 }
 
 /// Finds the node of a pod. After a restart with an empty volume there are two with its address: the live or newer one counts.
-fn node_of_pod<'n, 'a>(nodes: &'n [Node<'a>], pod: &Pod) -> Option<&'n Node<'a>> {
+fn node_of_pod<'n, 'a>(nodes: &'n [ListedNode<'a>], pod: &Pod) -> Option<&'n ListedNode<'a>> {
     nodes.iter().filter(|node| node.belongs_to(pod)).max_by_key(|node| (node.is_live(), node.number("id")))
 }
 
@@ -139,10 +139,10 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
 }
 
 /// Objections against stopping a node: every range needs a majority of its replicas, so no range may lack a replica already.
-fn objections(own: &Node<'_>, nodes: &[Node<'_>]) -> Vec<PeerObjection> {
+fn objections(own: &ListedNode<'_>, nodes: &[ListedNode<'_>]) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     let active = || nodes.iter().filter(|node| node.membership() == Some("active"));
-    let down: Vec<&str> = active().filter(|node| !node.is_live()).map(Node::host).collect();
+    let down: Vec<&str> = active().filter(|node| !node.is_live()).map(ListedNode::host).collect();
     if !down.is_empty() && own.is_live() {
         found.push(("memberDown", Known::Value(format!("{} not live", one_line(&few(&down))))));
     }

@@ -3,7 +3,7 @@
 //! The order matters: a fully decommissioned node stops serving at once, while a node that shuts down drains its clients first. Until
 //! then, everything can be undone.
 
-use super::{ID, Node, SCRIPT, node_of_pod, nodes};
+use super::{ID, ListedNode, SCRIPT, node_of_pod, nodes};
 use crate::engine::answer::one_line;
 use crate::engine::removal::{current_objections, none_remaining};
 use crate::engine::script::change_argv;
@@ -60,8 +60,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 fn objections(
     answers: &ProbeAnswers<'_>,
     request: &RemovalRequest<'_>,
-    nodes: &[Node<'_>],
-    node: &Node<'_>,
+    nodes: &[ListedNode<'_>],
+    node: &ListedNode<'_>,
 ) -> Vec<Objection> {
     let requirement = "the cluster must be healthy before a node is removed";
     let mut found: Vec<Objection> =
@@ -77,8 +77,8 @@ fn objections(
         found.push(dead.hint(hint));
     }
     let is_being_removed =
-        |node: &Node<'_>| answers.pods.iter().any(|pod: &&Pod| !request.remains(pod) && node.belongs_to(pod));
-    let active = |node: &&Node<'_>| node.is_live() && node.membership() == Some("active");
+        |node: &ListedNode<'_>| answers.pods.iter().any(|pod: &&Pod| !request.remains(pod) && node.belongs_to(pod));
+    let active = |node: &&ListedNode<'_>| node.is_live() && node.membership() == Some("active");
     let remaining = nodes.iter().filter(active).filter(|node| !is_being_removed(node)).count();
     if remaining < MIN_REPLICAS {
         let limit = format!("every range needs {MIN_REPLICAS} replicas, each on its own node");
@@ -175,7 +175,7 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
         Err(why) => return Verdict::unknown(format!("no other node reports the cluster state ({why})")),
     };
     let node = nodes.iter().find(|node| node.get("id") == Some(id));
-    let membership = node.and_then(Node::membership);
+    let membership = node.and_then(ListedNode::membership);
     let verdict = |holds: bool| {
         let now = one_line(membership.unwrap_or("not listed"));
         if holds { Verdict::Holds } else { Verdict::not_yet(format!("{pod} is {now}")) }

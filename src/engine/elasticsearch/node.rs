@@ -34,7 +34,7 @@ pub(super) fn change((pod, container): (Pin, ContainerName), description: String
 
 /// Response of one node. A part that is missing or was refused is unknown, with the reason.
 #[derive(Clone, Debug)]
-pub(super) struct Node {
+pub(super) struct NodeResponse {
     /// `GET /`: name and version.
     pub(super) root: Root,
     /// Local cluster state of the node.
@@ -44,7 +44,7 @@ pub(super) struct Node {
     /// Cluster health, as the master reports it.
     pub(super) health: Known<Health>,
     /// The nodes of the cluster.
-    pub(super) nodes: Known<Vec<Row>>,
+    pub(super) nodes: Known<Vec<ListedNode>>,
     /// Copies of all shards, unparsed: the list is the same from every node and can be long.
     pub(super) shards: Known<String>,
     /// Cluster settings that were set explicitly.
@@ -135,7 +135,7 @@ pub(super) struct Health {
 
 /// A row of `_cat/nodes`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub(super) struct Row {
+pub(super) struct ListedNode {
     pub(super) id: String,
     pub(super) name: String,
     /// One letter for each role, or `-`.
@@ -186,7 +186,7 @@ struct ErrorResponse {
     error: serde_json::Value,
 }
 
-impl Node {
+impl NodeResponse {
     /// Parses the response of one pod. An incomplete response is an error as a whole.
     pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let text = answer::stdout_of(outputs, pod, ID)?;

@@ -89,7 +89,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
             return vec![unknown(format!("the location of the shards is unknown ({why})"))];
         }
     };
-    let remains = |row: &&node::Row| !removed.contains(&row.name.as_str());
+    let remains = |row: &&node::ListedNode| !removed.contains(&row.name.as_str());
     let left = rows.iter().filter(remains).filter(|row| holds_data(row)).count();
     let over_replicated = shards.indices_with_more_copies_than(left);
     let masters = rows.iter().filter(remains).filter(|row| row.roles.contains('m')).count();
@@ -115,7 +115,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
 }
 
 /// Whether a node has a data role of any tier. Whether a tier accepts the shards is seen only while they move.
-pub(super) fn holds_data(row: &node::Row) -> bool {
+pub(super) fn holds_data(row: &node::ListedNode) -> bool {
     row.roles.contains(['d', 'h', 'w', 'c', 's', 'f'])
 }
 

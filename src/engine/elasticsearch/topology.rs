@@ -1,6 +1,6 @@
 //! Combines the responses of all nodes: members, elected master, shards.
 
-use super::node::{Coordination, Defaults, Disk, Health, Node, Row, Settings};
+use super::node::{Coordination, Defaults, Disk, Health, ListedNode, NodeResponse, Settings};
 use super::shards::Shards;
 use super::{findings, objections};
 use crate::engine::answer::common_value;
@@ -12,13 +12,13 @@ use crate::phrase::count;
 pub(super) struct ProbedPod<'a> {
     pub(super) pod: &'a Pod,
     /// The node, or why it is unknown.
-    pub(super) node: Result<Node, String>,
+    pub(super) node: Result<NodeResponse, String>,
 }
 
 impl<'a> ProbedPod<'a> {
     /// Parses the responses of all pods.
     pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        pods.iter().map(|pod| Self { pod, node: Node::read(outputs, pod) }).collect()
+        pods.iter().map(|pod| Self { pod, node: NodeResponse::read(outputs, pod) }).collect()
     }
 
     /// Name of the pod's node; the name of the pod when the node did not respond.
@@ -37,7 +37,7 @@ impl<'a> ProbedPod<'a> {
 pub(super) struct ClusterView {
     /// ID of the elected master.
     pub(super) master: Known<String>,
-    pub(super) nodes: Known<Vec<Row>>,
+    pub(super) nodes: Known<Vec<ListedNode>>,
     pub(super) health: Known<Health>,
     pub(super) shards: Known<Shards>,
     /// The voting configuration.
@@ -53,11 +53,12 @@ pub(super) struct ClusterView {
 impl ClusterView {
     /// Prefers the response of the elected master, then of any node that has one; for each part, the first node that has it.
     pub(super) fn of(probed_pods: &[ProbedPod<'_>]) -> Self {
-        let mut nodes: Vec<&Node> = responding_nodes(probed_pods).filter(|node| node.master().is_some()).collect();
+        let mut nodes: Vec<&NodeResponse> =
+            responding_nodes(probed_pods).filter(|node| node.master().is_some()).collect();
         nodes.sort_by_key(|node| node.id() != node.master());
         let reason = probed_pods.iter().find_map(|probed| probed.node.as_ref().err());
         let fallback_reason = reason.map_or("no node has an elected master", String::as_str);
-        let shards = |node: &&Node| match &node.shards {
+        let shards = |node: &&NodeResponse| match &node.shards {
             Known::Value(text) => Shards::read(text).map_or_else(Known::Unknown, Known::Value),
             Known::Unknown(why) => Known::unknown(why),
         };
@@ -77,18 +78,22 @@ impl ClusterView {
         }
     }
 
-    pub(super) fn row(&self, name: &str) -> Option<&Row> {
+    pub(super) fn row(&self, name: &str) -> Option<&ListedNode> {
         self.nodes.value()?.iter().find(|row| row.name == name)
     }
 
     /// Whether a node is the elected master.
-    fn is_master(&self, row: &Row) -> bool {
+    fn is_master(&self, row: &ListedNode) -> bool {
         self.master.value().is_some_and(|master| *master == row.id)
     }
 }
 
 /// Returns the first known value, otherwise the first reason.
-fn first_known<'n, T>(nodes: &[&'n Node], fallback_reason: &str, part: impl Fn(&&'n Node) -> Known<T>) -> Known<T> {
+fn first_known<'n, T>(
+    nodes: &[&'n NodeResponse],
+    fallback_reason: &str,
+    part: impl Fn(&&'n NodeResponse) -> Known<T>,
+) -> Known<T> {
     let mut why = None;
     for known in nodes.iter().map(part) {
         match known {
@@ -100,7 +105,7 @@ fn first_known<'n, T>(nodes: &[&'n Node], fallback_reason: &str, part: impl Fn(&
 }
 
 /// Returns the nodes that responded.
-pub(super) fn responding_nodes<'s>(probed_pods: &'s [ProbedPod<'_>]) -> impl Iterator<Item = &'s Node> {
+pub(super) fn responding_nodes<'s>(probed_pods: &'s [ProbedPod<'_>]) -> impl Iterator<Item = &'s NodeResponse> {
     probed_pods.iter().filter_map(|probed| probed.node.as_ref().ok())
 }
 
@@ -124,7 +129,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
     let pod = probed.pod.name();
     let listed = view.row(probed.name());
-    let letters = |row: &Row| format!("{}{}", row.roles, if view.is_master(row) { "*" } else { "" });
+    let letters = |row: &ListedNode| format!("{}{}", row.roles, if view.is_master(row) { "*" } else { "" });
     let share = || Some(view.shards.value()?.share(&listed?.name));
     let node = match &probed.node {
         Ok(node) => node,
@@ -195,7 +200,7 @@ fn version(probed_pods: &[ProbedPod<'_>]) -> Known<String> {
 }
 
 /// Summarizes the cluster: "cluster logs green, elected master es-1, 3 nodes, 12 shards".
-fn summary(node: &Node, probed_pods: &[ProbedPod<'_>], view: &ClusterView, product: Product) -> String {
+fn summary(node: &NodeResponse, probed_pods: &[ProbedPod<'_>], view: &ClusterView, product: Product) -> String {
     let mut parts = vec![match view.health.value() {
         Some(health) => format!("cluster {} {}", node.root.cluster_name, health.status),
         None => format!("cluster {}", node.root.cluster_name),

@@ -51,7 +51,7 @@ impl Status {
 
 /// An entry of the member list.
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct Row {
+pub(super) struct ListedMember {
     #[serde(rename = "ID")]
     pub(super) id: u64,
     /// Empty for a member that was added but never started.
@@ -66,10 +66,10 @@ pub(super) struct Row {
 
 #[derive(Deserialize)]
 struct Members {
-    members: Vec<Row>,
+    members: Vec<ListedMember>,
 }
 
-impl Row {
+impl ListedMember {
     /// Parses the member list.
     pub(super) fn all(text: &str) -> Result<Vec<Self>, String> {
         parse::<Members>(text).map(|members| members.members)

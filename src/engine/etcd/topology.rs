@@ -3,7 +3,7 @@
 use super::client::{Query, output_of};
 use super::findings;
 use super::removal::REJOIN_HINT;
-use super::status::{Row, Status, hex, host};
+use super::status::{ListedMember, Status, hex, host};
 use crate::engine::answer::common_value;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
 use crate::model::{Known, Member, Pod, ProbeOutput, Topology, Workload};
@@ -17,7 +17,7 @@ pub(super) struct ProbedPod<'a> {
     pub(super) pod: &'a Pod,
     pub(super) status: Result<Status, String>,
     /// The member list.
-    members: Result<Vec<Row>, String>,
+    members: Result<Vec<ListedMember>, String>,
 }
 
 impl<'a> ProbedPod<'a> {
@@ -26,7 +26,7 @@ impl<'a> ProbedPod<'a> {
         let read = |pod: &&'a Pod| Self {
             pod,
             status: output_of(outputs, pod, Query::Status).and_then(|text| Status::read(text, pod)),
-            members: output_of(outputs, pod, Query::Members).and_then(Row::all),
+            members: output_of(outputs, pod, Query::Members).and_then(ListedMember::all),
         };
         pods.iter().map(read).collect()
     }
@@ -73,7 +73,7 @@ pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a>
     }
 }
 
-fn voting_member(row: &Row) -> VotingMember {
+fn voting_member(row: &ListedMember) -> VotingMember {
     let is_started = !row.name.is_empty();
     let hosts = row.peer_urls.iter().map(|url| host(url).to_owned());
     let id = hex(row.id);

@@ -24,7 +24,7 @@ use crate::model::{
     Workload,
 };
 use crate::plan::{Check, EngineCheck, Objection, Verdict};
-use rest::{ApiState, Cluster, ClusterMember};
+use rest::{ApiState, ClusterMember, ClusterView};
 
 /// The entry in the list of engines.
 pub(super) const ENGINE: Patroni = Patroni;
@@ -113,7 +113,7 @@ impl Engine for Patroni {
 }
 
 /// Chooses the member list to use: the primary's, otherwise the first one.
-fn choose_member_list<'r>(topology: &Topology, api_states: &'r [Result<ApiState, String>]) -> Option<&'r Cluster> {
+fn choose_member_list<'r>(topology: &Topology, api_states: &'r [Result<ApiState, String>]) -> Option<&'r ClusterView> {
     let lists = || {
         topology
             .members
@@ -143,7 +143,7 @@ fn merge_api_state(member: &mut Member, probed: &ProbedPod<'_>, api_state: Optio
 }
 
 /// Whether commits wait for a member, by the cluster's list: for when no primary responds.
-fn listed_sync(cluster: &Cluster, probed: &ProbedPod<'_>) -> Option<SyncState> {
+fn listed_sync(cluster: &ClusterView, probed: &ProbedPod<'_>) -> Option<SyncState> {
     let listed = cluster.members.iter().find(|listed| is_listed_as(probed, listed))?;
     match listed.role.as_deref()? {
         "sync_standby" => Some(SyncState::Sync),
@@ -166,7 +166,7 @@ fn keep_slots_of_primaries(topology: &mut Topology) {
 /// Lists the members without a pod, from Patroni and from PostgreSQL.
 fn members_without_pod(
     topology: &Topology,
-    cluster: Option<&Cluster>,
+    cluster: Option<&ClusterView>,
     probed_pods: &[ProbedPod<'_>],
 ) -> Known<Vec<String>> {
     let Some(cluster) = cluster else { return Known::unknown("no member returns it") };
@@ -182,7 +182,7 @@ fn findings(
     workload: &Workload,
     probed_pods: &[ProbedPod<'_>],
     api_states: &[Result<ApiState, String>],
-    cluster: Option<&Cluster>,
+    cluster: Option<&ClusterView>,
 ) -> Vec<Finding> {
     let paused = api_states.iter().flatten().any(ApiState::is_paused);
     let pause = paused.then(|| Finding {
@@ -200,7 +200,7 @@ fn findings(
 }
 
 /// A scheduled switchover.
-fn scheduled_switchover(workload: &Workload, cluster: Option<&Cluster>) -> Option<Finding> {
+fn scheduled_switchover(workload: &Workload, cluster: Option<&ClusterView>) -> Option<Finding> {
     let plan = cluster?.scheduled_switchover.as_ref()?;
     let text_or = |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);
     let (from, to) = (text_or(&plan.from, "the leader"), text_or(&plan.to, "any member"));
@@ -216,7 +216,7 @@ fn scheduled_switchover(workload: &Workload, cluster: Option<&Cluster>) -> Optio
 }
 
 /// A member whose own API responds but that the cluster's list does not contain.
-fn unlisted_member(probed: &ProbedPod<'_>, api_state: &ApiState, cluster: &Cluster) -> Option<Finding> {
+fn unlisted_member(probed: &ProbedPod<'_>, api_state: &ApiState, cluster: &ClusterView) -> Option<Finding> {
     let listed = cluster.members.iter().any(|listed| is_listed_as(probed, listed));
     let name = api_state.name().filter(|_| !listed)?;
     let pod = format!("pod/{}", probed.pod.meta.name);

@@ -27,7 +27,7 @@ pub(super) struct ApiState {
     pub(super) status: MemberStatus,
     /// The cluster as stored in the DCS: up to `ttl` (30 s) old, so a dead member can still look healthy. `None` while the
     /// DCS does not respond.
-    pub(super) cluster: Option<Cluster>,
+    pub(super) cluster: Option<ClusterView>,
 }
 
 /// The response to `GET /patroni`, without unused fields.
@@ -54,7 +54,7 @@ pub(super) struct Identity {
 
 /// The response to `GET /cluster`, without unused fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub(super) struct Cluster {
+pub(super) struct ClusterView {
     /// The members in the DCS.
     pub(super) members: Vec<ClusterMember>,
     /// Whether the cluster is paused; absent if not.

@@ -26,7 +26,7 @@ pub(super) fn probes(container: &ContainerName) -> Vec<Probe> {
 
 /// The cluster as one node reports it.
 #[derive(Deserialize)]
-pub(super) struct Cluster {
+pub(super) struct ClusterView {
     disk_nodes: Vec<String>,
     #[serde(default)]
     ram_nodes: Vec<String>,
@@ -44,7 +44,7 @@ struct Versions {
     rabbitmq_version: String,
 }
 
-impl Cluster {
+impl ClusterView {
     pub(super) fn nodes(&self) -> impl Iterator<Item = &String> {
         self.disk_nodes.iter().chain(&self.ram_nodes)
     }
@@ -146,7 +146,7 @@ impl Queue {
     }
 
     /// Whether the queue accepts messages: a majority of its replicas is online, or its only node runs.
-    pub(super) fn accepts_writes(&self, cluster: &Cluster) -> bool {
+    pub(super) fn accepts_writes(&self, cluster: &ClusterView) -> bool {
         self.replicas().map_or_else(|| cluster.is_running(&self.home), |replicas| replicas.have_majority(|_| true))
     }
 
@@ -167,7 +167,7 @@ impl Queue {
 pub(super) struct ProbedPod<'a> {
     pub(super) pod: &'a Pod,
     /// Name of the node, and the cluster as it reports it.
-    pub(super) cluster: Result<(String, Cluster), String>,
+    pub(super) cluster: Result<(String, ClusterView), String>,
     pub(super) queues: Result<Vec<Queue>, String>,
 }
 
@@ -177,9 +177,9 @@ impl<'a> ProbedPod<'a> {
     }
 }
 
-fn status(outputs: &[&ProbeOutput], pod: &Pod) -> Result<(String, Cluster), String> {
+fn status(outputs: &[&ProbeOutput], pod: &Pod) -> Result<(String, ClusterView), String> {
     let sections = Sections::read(outputs, pod, STATUS)?;
-    let cluster: Cluster = sections.json("status")?;
+    let cluster: ClusterView = sections.json("status")?;
     let name = sections.text("node")?.trim();
     // The name from the container may lack the domain.
     let has_name =

@@ -3,7 +3,7 @@
 //! The replicas come first because maintenance mode stops them: a queue with two replicas would lose its quorum. The node is also
 //! reset, because a node that was only forgotten does not start with its old data; after the reset it can join again as a new node.
 
-use super::answers::{Cluster, ProbedPod, Queue};
+use super::answers::{ClusterView, ProbedPod, Queue};
 use super::topology::is_removed;
 use crate::engine::removal::{current_objections, holds_if, none_remaining, other_cluster};
 use crate::engine::script::change_argv;
@@ -90,7 +90,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 fn is_pod_removed(
     probed_pods: &[ProbedPod<'_>],
     request: &RemovalRequest<'_>,
-    cluster: &Cluster,
+    cluster: &ClusterView,
     node: &String,
 ) -> bool {
     let belongs_to = |probed: &ProbedPod<'_>| match &probed.cluster {
@@ -278,7 +278,7 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
     verdict.unwrap_or_else(|| Verdict::unknown("no other node reports the cluster status"))
 }
 
-fn check_serving(pod: &str, node: &str, cluster: &Cluster, queues: &[Queue]) -> Verdict {
+fn check_serving(pod: &str, node: &str, cluster: &ClusterView, queues: &[Queue]) -> Verdict {
     if !cluster.is_running(node) {
         return Verdict::not_yet(format!("{pod} is not running in the cluster yet"));
     }

@@ -74,7 +74,10 @@ fn an_unresponsive_node_blocks_the_others_while_the_cluster_still_lists_it_as_ru
     outputs.push(probe_result("mq-2", "rabbitmq", Answer::Failed("no answer within 5s".to_owned())));
     let topology = read(&ENGINE, &pods(), &outputs);
     assert_eq!(topology.cluster.as_deref(), Some("3 of 3 nodes running"));
-    assert_eq!(blockers_of(&topology, "mq-1"), ["unheard? it is unknown whether mq-2 is up (no answer within 5s)"]);
+    assert_eq!(
+        blockers_of(&topology, "mq-1"),
+        ["memberUnknown? it is unknown whether mq-2 is up (no answer within 5s)"]
+    );
 }
 
 #[test]

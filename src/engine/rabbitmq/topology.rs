@@ -1,6 +1,6 @@
 //! Members, objections and findings from the output of all nodes.
 
-use super::answers::{Cluster, ProbedPod, Queue};
+use super::answers::{ClusterView, ProbedPod, Queue};
 use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer, PeerObjection};
 use crate::engine::unserved::data_without_writes;
@@ -31,7 +31,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     topology
 }
 
-fn peer(own: &str, cluster: &Cluster, queues: &Result<Vec<Queue>, String>) -> Peer {
+fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>) -> Peer {
     let in_maintenance = cluster.in_maintenance(own);
     let number = |queues: &Vec<Queue>| queues.iter().filter(|queue| queue.nodes().iter().any(|one| one == own)).count();
     Peer {
@@ -49,7 +49,7 @@ fn peer(own: &str, cluster: &Cluster, queues: &Result<Vec<Queue>, String>) -> Pe
 pub(super) fn is_removed(probed_pods: &[ProbedPod<'_>], pod: &Pod) -> bool {
     let others = probed_pods.iter().filter(|probed| probed.pod.meta.name != pod.meta.name);
     let mut reports = others.filter_map(|probed| probed.cluster.as_ref().ok()).peekable();
-    let belongs_to_other_pod = |cluster: &Cluster, node: &String| {
+    let belongs_to_other_pod = |cluster: &ClusterView, node: &String| {
         probed_pods
             .iter()
             .any(|probed| probed.pod.meta.name != pod.meta.name && cluster.node_of(probed.pod) == Some(node))
@@ -70,7 +70,7 @@ fn removed_peer(pod: &Pod) -> Peer {
     }
 }
 
-fn objections(own: &str, cluster: &Cluster, queues: &Result<Vec<Queue>, String>) -> Vec<PeerObjection> {
+fn objections(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     let others = || cluster.nodes().filter(|node| *node != own);
     let down: Vec<&String> = others().filter(|node| !cluster.is_running(node)).collect();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::nodes::{Node, Nodes, SLOTS};
+use super::nodes::{ListedNode, Nodes, SLOTS};
 use super::server::State;
 use super::topology::{ProbedPod, base_member};
 use super::{findings, objections};
@@ -12,7 +12,7 @@ use crate::phrase::{count, few};
 /// A node of the cluster.
 pub(super) struct ClusterNode<'s> {
     /// Its state: as the node itself reports it, or else another node.
-    pub(super) node: &'s Node,
+    pub(super) node: &'s ListedNode,
     /// Its pod, as an index into the probed pods.
     pub(super) pod: Option<usize>,
     /// The pods whose nodes mark it as failing.
@@ -38,7 +38,7 @@ impl ProbedPod<'_> {
     }
 
     /// Returns the pod's node, as it reports itself.
-    pub(super) fn node(&self) -> Option<&Node> {
+    pub(super) fn node(&self) -> Option<&ListedNode> {
         self.nodes().map(|nodes| &nodes.myself)
     }
 }

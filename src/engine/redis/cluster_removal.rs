@@ -1,7 +1,7 @@
 //! Removal of a node from a Redis Cluster: it must serve no slots; then all other nodes forget it, and it forgets them.
 
 use super::cluster::{ClusterView, slots};
-use super::nodes::{Node, Nodes};
+use super::nodes::{ListedNode, Nodes};
 use super::topology::ProbedPod;
 use crate::engine::redis::probe::script_argv;
 use crate::engine::removal::{current_objections, other_cluster};
@@ -70,7 +70,7 @@ fn blocker_objections(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 /// The slots of a master must be migrated before its removal.
-fn check_no_slots(probed: &ProbedPod<'_>, myself: &Node, view: &ClusterView<'_>) -> Option<Objection> {
+fn check_no_slots(probed: &ProbedPod<'_>, myself: &ListedNode, view: &ClusterView<'_>) -> Option<Objection> {
     if myself.master.is_some() || myself.slots == 0 {
         return None;
     }
@@ -96,7 +96,7 @@ fn check_no_slots(probed: &ProbedPod<'_>, myself: &Node, view: &ClusterView<'_>)
 }
 
 /// Enough masters must remain to detect the failure of one and agree on it.
-fn check_min_masters(myself: &Node, view: &ClusterView<'_>) -> Option<Objection> {
+fn check_min_masters(myself: &ListedNode, view: &ClusterView<'_>) -> Option<Objection> {
     let left = view.serving_masters().filter(|entry| entry.node.id != myself.id).count();
     (myself.master.is_none() && left < MIN_MASTERS).then(|| {
         let measured = format!("{} with slots would remain", count(left, "master"));
@@ -107,7 +107,7 @@ fn check_min_masters(myself: &Node, view: &ClusterView<'_>) -> Option<Objection>
 
 /// Builds the step that removes the node. The node keeps its node ID but no data, neither in memory nor on its volume, so it can
 /// be added again.
-fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &Node) -> Option<Step> {
+fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &ListedNode) -> Option<Step> {
     let (pod, container) = request.any_remaining_pod()?;
     let name = probed.name();
     let master = myself.master.as_deref().unwrap_or_default();
@@ -143,7 +143,7 @@ fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &N
 }
 
 /// Builds the check that a node has been removed from the cluster.
-fn removed_check(probed: &ProbedPod<'_>, myself: &Node) -> Check {
+fn removed_check(probed: &ProbedPod<'_>, myself: &ListedNode) -> Check {
     let description = format!("no other node lists {}", probed.name());
     Check::Engine(EngineCheck::new("left", &[("pod", probed.name()), ("id", &myself.id)], description))
 }

@@ -9,16 +9,16 @@ pub(super) const SLOTS: u32 = 16384;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Nodes {
     /// The node that was probed.
-    pub(super) myself: Node,
+    pub(super) myself: ListedNode,
     /// The other nodes, without those in state handshake or noaddr.
-    pub(super) others: Vec<Node>,
+    pub(super) others: Vec<ListedNode>,
     /// Number of nodes in state handshake or noaddr.
     pub(super) pending: usize,
 }
 
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Node {
+pub(super) struct ListedNode {
     /// Its node ID, 40 hexadecimal digits.
     pub(super) id: String,
     /// Its host, usually an IP address.
@@ -40,7 +40,7 @@ impl Nodes {
     pub(super) fn read(text: &str) -> Result<Self, String> {
         let (mut myself, mut others, mut pending) = (None, Vec::new(), 0);
         for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
-            let (node, flags) = Node::read(line).ok_or_else(|| one_line(line))?;
+            let (node, flags) = ListedNode::read(line).ok_or_else(|| one_line(line))?;
             if flags.contains(&"myself") {
                 myself = Some(node);
             } else if flags.contains(&"handshake") || flags.contains(&"noaddr") {
@@ -54,12 +54,12 @@ impl Nodes {
     }
 
     /// Returns all nodes.
-    pub(super) fn all(&self) -> impl Iterator<Item = &Node> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &ListedNode> {
         std::iter::once(&self.myself).chain(&self.others)
     }
 
     /// Returns a node by its ID.
-    pub(super) fn node(&self, id: &str) -> Option<&Node> {
+    pub(super) fn node(&self, id: &str) -> Option<&ListedNode> {
         self.all().find(|node| node.id == id)
     }
 
@@ -69,7 +69,7 @@ impl Nodes {
     }
 }
 
-impl Node {
+impl ListedNode {
     fn read(line: &str) -> Option<(Self, Vec<&str>)> {
         let mut fields = line.split_whitespace();
         let (id, address, flags, master) = (fields.next()?, fields.next()?, fields.next()?, fields.next()?);

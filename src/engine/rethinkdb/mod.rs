@@ -55,7 +55,7 @@ pub(super) const ENGINE: System = System {
 struct Tables {
     config: Vec<Config>,
     status: Vec<Status>,
-    servers: Vec<Server>,
+    servers: Vec<ListedServer>,
     stats: Vec<Stats>,
 }
 
@@ -131,7 +131,7 @@ struct Replica {
 }
 
 #[derive(Deserialize)]
-struct Server {
+struct ListedServer {
     name: String,
     network: Network,
     process: Process,
@@ -167,7 +167,7 @@ impl Tables {
     }
 
     /// Finds the server of a pod: by its name, which is usually the pod's, otherwise by its host name.
-    fn server(&self, pod: &str) -> Option<&Server> {
+    fn server(&self, pod: &str) -> Option<&ListedServer> {
         let named = self.servers.iter().find(|server| server.name == pod);
         named.or_else(|| self.servers.iter().find(|server| server.network.hostname == pod))
     }

@@ -188,8 +188,8 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
         json::json(&reports, now()).expect("JSON"),
         json::yaml(&reports, now()).expect("YAML"),
     ];
-    let situation =
-        Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, Some("postgres"), &criteria).expect("the set");
+    let situation = Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, Some("postgres"), &criteria)
+        .expect("the StatefulSet");
     for plan in plans(&situation, scene) {
         match plan {
             Ok(plan) => {

@@ -13,7 +13,7 @@ use super::peers::{self, Peer, PeerObjection, peer_majority_lost};
 use super::system::{System, single_probe};
 use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
 use crate::phrase::{count, few};
-use universe::{Row, Universe};
+use universe::{ListedServer, Universe};
 
 /// Name of the engine and ID of the probe.
 const ID: &str = "yugabytedb";
@@ -59,7 +59,7 @@ fn read(_: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
 }
 
 /// Whether a server belongs to a pod. The masters list it by IP address or DNS name.
-fn belongs_to(row: &Row<'_>, pod: &Pod) -> bool {
+fn belongs_to(row: &ListedServer<'_>, pod: &Pod) -> bool {
     let host = row.address.rsplit_once(':').map_or(row.address, |(host, _)| host);
     pod.is_host(host)
 }
@@ -110,7 +110,7 @@ fn master_objections(universe: &Universe<'_>) -> Vec<PeerObjection> {
 }
 
 /// Objections against stopping a tablet server: every tablet needs a majority of its replicas, so all others must be available.
-fn server_objections(own: &Row<'_>, universe: &Universe<'_>) -> Vec<PeerObjection> {
+fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     match &universe.replication_factor {
         Ok(replication_factor) if *replication_factor < 3 => {

@@ -1,6 +1,6 @@
 //! Removes a tablet server: blacklists it, so that its tablets move to other servers first. Masters cannot be removed.
 
-use super::universe::{Row, Universe};
+use super::universe::{ListedServer, Universe};
 use super::{SCRIPT, belongs_to};
 use crate::engine::removal::{current_objections, holds_if, last_pod, none_remaining};
 use crate::engine::script::change_argv;
@@ -67,12 +67,13 @@ fn objections(
     answers: &ProbeAnswers<'_>,
     request: &RemovalRequest<'_>,
     universe: &Universe<'_>,
-    own: &Row<'_>,
+    own: &ListedServer<'_>,
 ) -> Vec<Objection> {
     let requirement = "the universe must be healthy before a server is removed";
     let mut found: Vec<Objection> =
         current_objections(answers, request, requirement, |one| one.code != "quorum").collect();
-    let is_being_removed = |row: &Row<'_>| answers.pods.iter().any(|pod| !request.remains(pod) && belongs_to(row, pod));
+    let is_being_removed =
+        |row: &ListedServer<'_>| answers.pods.iter().any(|pod| !request.remains(pod) && belongs_to(row, pod));
     let remaining = universe.servers.iter().flatten().filter(|row| row.is_alive() && !is_being_removed(row)).count();
     match &universe.replication_factor {
         Ok(replication_factor) if remaining < *replication_factor => found.push(Objection::new(

@@ -81,7 +81,7 @@ fn tables_of_older_releases_are_parsed() {
         blockers_of(&topology, "yb-master-0"),
         [
             "quorum: 1 of 3 masters would remain; a quorum needs 2",
-            "unheard? it is unknown whether yb-master-2 is up (no response for servers)",
+            "memberUnknown? it is unknown whether yb-master-2 is up (no response for servers)",
         ]
     );
 }

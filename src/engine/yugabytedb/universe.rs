@@ -9,9 +9,9 @@ use crate::model::{Known, Pod, ProbeOutput};
 
 /// Output of one pod. A missing part is unknown, with the reason.
 pub(super) struct Universe<'a> {
-    pub(super) masters: Vec<Row<'a>>,
+    pub(super) masters: Vec<ListedServer<'a>>,
     /// The tablet servers.
-    pub(super) servers: Result<Vec<Row<'a>>, String>,
+    pub(super) servers: Result<Vec<ListedServer<'a>>, String>,
     /// Replication factor.
     pub(super) replication_factor: Result<usize, String>,
     /// The blacklisted servers, as `host:port`.
@@ -24,7 +24,7 @@ pub(super) struct Universe<'a> {
 }
 
 /// An entry of the server lists.
-pub(super) struct Row<'a> {
+pub(super) struct ListedServer<'a> {
     pub(super) uuid: &'a str,
     /// `host:port`, as registered.
     pub(super) address: &'a str,
@@ -36,7 +36,7 @@ pub(super) struct Row<'a> {
     pub(super) bytes: Option<u64>,
 }
 
-impl<'a> Row<'a> {
+impl<'a> ListedServer<'a> {
     pub(super) fn is_alive(&self) -> bool {
         self.state == "ALIVE"
     }
@@ -67,7 +67,7 @@ fn bytes(number: &str, unit: &str) -> Option<u64> {
 }
 
 /// Parses a table with a header; a single unexpected line is an error for the whole.
-fn rows<'a>(text: &'a str, row: impl Fn(&'a str) -> Option<Row<'a>>) -> Result<Vec<Row<'a>>, String> {
+fn rows<'a>(text: &'a str, row: impl Fn(&'a str) -> Option<ListedServer<'a>>) -> Result<Vec<ListedServer<'a>>, String> {
     let lines = text.lines().skip(1).filter(|line| !line.trim().is_empty());
     lines.map(|line| row(line).ok_or_else(|| format!("unexpected output: {}", one_line(line)))).collect()
 }
@@ -118,7 +118,7 @@ struct Build {
 impl<'a> Universe<'a> {
     pub(super) fn read(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let sections = Sections::read(outputs, pod, ID)?;
-        let masters = rows(sections.text("masters")?, Row::master)?;
+        let masters = rows(sections.text("masters")?, ListedServer::master)?;
         if masters.is_empty() {
             return Err("unexpected output: no masters".to_owned());
         }
@@ -135,7 +135,7 @@ impl<'a> Universe<'a> {
         Ok(Self {
             replication_factor: replication_factor.map_err(Clone::clone),
             blacklist: blacklist.map_err(Clone::clone),
-            servers: sections.text("servers").and_then(|text| rows(text, Row::server)),
+            servers: sections.text("servers").and_then(|text| rows(text, ListedServer::server)),
             tablets: sections.text("tablets").map(tablets),
             under_replicated: sections.json::<Health>("health").map(|health| health.under_replicated_tablets.len()),
             version: version.map_or_else(Known::Unknown, Known::Value),
@@ -144,7 +144,7 @@ impl<'a> Universe<'a> {
     }
 
     /// Whether a server is blacklisted.
-    pub(super) fn is_blacklisted(&self, row: &Row<'_>) -> bool {
+    pub(super) fn is_blacklisted(&self, row: &ListedServer<'_>) -> bool {
         self.blacklist.iter().flatten().any(|address| address == row.address)
     }
 }

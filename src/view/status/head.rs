@@ -94,7 +94,7 @@ fn storage(report: &Report) -> String {
     if !head.classes.is_empty() {
         parts.push(phrase::list(&head.classes));
     }
-    match &head.node_bound {
+    match &head.pinned_to_nodes {
         Known::Value(true) => parts.push("pinned to nodes".to_owned()),
         Known::Value(false) => {}
         Known::Unknown(why) => parts.push(format!("unknown whether volumes are pinned to nodes: {why}")),

@@ -1,19 +1,19 @@
 //! The table of orphaned PVCs.
 
 use super::cells;
-use crate::analyze::report::{Leftover, Report};
+use crate::analyze::report::{OrphanedClaim, Report};
 use crate::model::{NodeName, PodName, VolumeName};
 use crate::view::table::{self, Cell, Column};
 use crate::view::{Layout, Screen, Width};
 
 pub(super) fn write(out: &mut String, report: &Report, layout: Layout, screen: &Screen) {
-    if report.leftovers.is_empty() {
+    if report.orphaned_claims.is_empty() {
         return;
     }
-    let column = |title, rank, cell: fn(&Leftover) -> Cell| Column {
+    let column = |title, rank, cell: fn(&OrphanedClaim) -> Cell| Column {
         title,
         rank,
-        cells: report.leftovers.iter().map(cell).collect(),
+        cells: report.orphaned_claims.iter().map(cell).collect(),
     };
     let mut columns = vec![
         column("ORPHANED PVC", 0, |orphan| cells::claim(&orphan.claim, 0)),

@@ -1,7 +1,7 @@
 //! Sample reports.
 
 use kubectl_stateful::analyze::report::{
-    Blocker, Head, Leftover, Owner, PdbSummary, PodState, Report, Rollout, Row, RowClaim, Safe, ServiceSummary,
+    Blocker, Head, OrphanedClaim, Owner, PdbSummary, PodState, Report, Rollout, Row, RowClaim, Safe, ServiceSummary,
 };
 use kubectl_stateful::model::{
     Code, Finding, Known, Lag, NodeName, PodName, Recognised, Role, Sessions, Severity, SyncRule, SyncState,
@@ -41,7 +41,7 @@ pub(crate) fn healthy() -> Report {
     Report {
         head: head("db", "safe to stop: db-1 or db-2, one at a time"),
         rows,
-        leftovers: Vec::new(),
+        orphaned_claims: Vec::new(),
         findings: Vec::new(),
     }
 }
@@ -76,8 +76,12 @@ pub(crate) fn broken() -> Report {
         report.rows[at].safe =
             Safe::No(vec![no_primary(), blocker("pdb", "pdb/db allows no eviction (2 healthy, 2 required)", None)]);
     }
-    report.leftovers =
-        vec![Leftover { ordinal: 3, claim: claim("data-db-3"), node: Some(NodeName::from("node-2")), used_by: None }];
+    report.orphaned_claims = vec![OrphanedClaim {
+        ordinal: 3,
+        claim: claim("data-db-3"),
+        node: Some(NodeName::from("node-2")),
+        used_by: None,
+    }];
     report.findings = vec![
         Finding {
             severity: Severity::Critical,
@@ -152,7 +156,7 @@ pub(crate) fn generic() -> Report {
     head.pdbs = Known::Value(Vec::new());
     head.pod_management = "Parallel".into();
     head.rollout = Rollout::InProgress { updated: 2 };
-    Report { head, rows, leftovers: Vec::new(), findings: Vec::new() }
+    Report { head, rows, orphaned_claims: Vec::new(), findings: Vec::new() }
 }
 
 /// A StatefulSet scaled to 0, with its orphaned PVCs.
@@ -167,8 +171,8 @@ pub(crate) fn empty() -> Report {
     report.head.verdict = "scaled to 0".into();
     report.head.pdbs = Known::Value(Vec::new());
     report.rows = Vec::new();
-    report.leftovers = (0..2)
-        .map(|ordinal| Leftover {
+    report.orphaned_claims = (0..2)
+        .map(|ordinal| OrphanedClaim {
             ordinal,
             claim: claim(&format!("data-db-{ordinal}")),
             node: Some(NodeName(format!("node-{}", ordinal + 1))),
@@ -334,7 +338,7 @@ pub(crate) fn head(name: &str, verdict: &str) -> Head {
         sessions: sessions(3, 13, 0),
         service: ServiceSummary { name: name.to_owned(), resolved_names: Known::Value(3) },
         classes: vec!["fast-local".to_owned()],
-        node_bound: Known::Value(true),
+        pinned_to_nodes: Known::Value(true),
         pdbs: Known::Value(vec![pdb(1)]),
         verdict: verdict.to_owned(),
     }

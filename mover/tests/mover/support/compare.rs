@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 /// All properties of a path that must be equal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fact {
+pub(crate) struct Properties {
     kind: &'static str,
     mode: u32,
     owner: (u32, u32),
@@ -23,7 +23,7 @@ pub(crate) struct Fact {
 }
 
 /// Reads a volume, without sockets and `lost+found`.
-pub(crate) fn compare(volume: &Path) -> BTreeMap<PathBuf, Fact> {
+pub(crate) fn compare(volume: &Path) -> BTreeMap<PathBuf, Properties> {
     let mut facts = BTreeMap::new();
     let mut firsts = BTreeMap::new();
     let mut paths = vec![volume.to_path_buf()];
@@ -50,7 +50,7 @@ pub(crate) fn compare(volume: &Path) -> BTreeMap<PathBuf, Fact> {
             ("block device", Vec::new())
         };
         let first = (kind == "file").then(|| firsts.entry(metadata.ino()).or_insert_with(|| inside.clone()).clone());
-        let fact = Fact {
+        let fact = Properties {
             kind,
             mode: metadata.mode(),
             owner: (metadata.uid(), metadata.gid()),

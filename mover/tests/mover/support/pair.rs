@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
 use kubectl_stateful_mover::key::KeyPair;
-use kubectl_stateful_mover::request::{Extent, PassKind, ReceiveOrder, SendOrder, VERSION};
+use kubectl_stateful_mover::request::{Extent, PassKind, ReceiveRequest, SendRequest, VERSION};
 use tempfile::TempDir;
 
 /// Another user. The build directory may not be accessible to it, so it has its own copy of the mover.
@@ -53,7 +53,7 @@ impl Keys {
 }
 
 impl Mover {
-    pub(crate) fn start(word: &str, order: &impl serde::Serialize, user: Option<&User>) -> Self {
+    pub(crate) fn start(word: &str, request: &impl serde::Serialize, user: Option<&User>) -> Self {
         let mut command = match user {
             Some(user) => Command::new(&user.program),
             None => Command::new(env!("CARGO_BIN_EXE_kubectl-stateful-mover")),
@@ -62,7 +62,7 @@ impl Mover {
             command.uid(user.id).gid(user.id);
         }
         let mut child = command.arg(word).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let mut line = serde_json::to_vec(order).unwrap();
+        let mut line = serde_json::to_vec(request).unwrap();
         line.push(b'\n');
         // The write fails if the mover has already refused its arguments.
         let _ = child.stdin.take().unwrap().write_all(&line);
@@ -120,8 +120,8 @@ impl Pair {
         Self { _place: place, source, target, index, user: None, bytes_per_second: None, write_seconds: 2 }
     }
 
-    pub(crate) fn receive_order(&self, keys: &Keys) -> ReceiveOrder {
-        ReceiveOrder {
+    pub(crate) fn receive_request(&self, keys: &Keys) -> ReceiveRequest {
+        ReceiveRequest {
             version: VERSION.to_owned(),
             root: self.target.clone(),
             key: keys.receiver.private.clone(),
@@ -131,8 +131,8 @@ impl Pair {
         }
     }
 
-    pub(crate) fn send_order(&self, keys: &Keys, port: u16, pass: PassKind) -> SendOrder {
-        SendOrder {
+    pub(crate) fn send_request(&self, keys: &Keys, port: u16, pass: PassKind) -> SendRequest {
+        SendRequest {
             version: VERSION.to_owned(),
             root: self.source.clone(),
             key: keys.sender.private.clone(),
@@ -149,7 +149,7 @@ impl Pair {
 
     /// Starts a receiver and returns its port.
     pub(crate) fn receiver(&self, keys: &Keys) -> Ended<(Mover, u16)> {
-        let mut receiver = Mover::start("receive", &self.receive_order(keys), self.user.as_ref());
+        let mut receiver = Mover::start("receive", &self.receive_request(keys), self.user.as_ref());
         match receiver.next() {
             Some(Event::Listening { port, version }) => {
                 assert_eq!(version, VERSION);
@@ -164,8 +164,8 @@ impl Pair {
     pub(crate) fn start(&self, word: &str, pass: PassKind, extent: Extent) -> (Mover, Mover) {
         let keys = Keys::new();
         let (receiver, port) = self.receiver(&keys).unwrap();
-        let order = SendOrder { verify: extent, ..self.send_order(&keys, port, pass) };
-        (receiver, Mover::start(word, &order, self.user.as_ref()))
+        let request = SendRequest { verify: extent, ..self.send_request(&keys, port, pass) };
+        (receiver, Mover::start(word, &request, self.user.as_ref()))
     }
 
     fn session(&self, word: &str, pass: PassKind, extent: Extent) -> Ended<Outcome> {

@@ -2,7 +2,7 @@
 
 use super::Switchover;
 use crate::engine::answer::one_line;
-use crate::engine::patroni::rest::{Cluster, ClusterMember};
+use crate::engine::patroni::rest::{ClusterMember, ClusterView};
 use crate::model::{PodName, SyncState, Topology, Workload};
 use crate::plan::{Objection, ObjectionKind};
 
@@ -48,7 +48,7 @@ fn check_not_paused(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// A new request would replace a scheduled switchover.
-pub(super) fn check_none_scheduled(cluster: &Cluster) -> Option<Objection> {
+pub(super) fn check_none_scheduled(cluster: &ClusterView) -> Option<Objection> {
     cluster.scheduled_switchover.as_ref().map(|plan| {
         let text_or =
             |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);

@@ -12,7 +12,7 @@
 
 use super::{eligibility, read_api_state, steps};
 use crate::engine::answer::one_line;
-use crate::engine::patroni::rest::{ApiState, Cluster, ClusterMember};
+use crate::engine::patroni::rest::{ApiState, ClusterMember, ClusterView};
 use crate::engine::postgres::{Failover, describe_data_loss};
 use crate::engine::{
     DataLoss, FailedPrimary, FailoverEffects, MemberServer, ProbeAnswers, Promotion, PromotionRequest,
@@ -24,7 +24,7 @@ use crate::plan::{Objection, ObjectionKind};
 pub(super) struct PatroniFailover<'a> {
     pub(super) request: &'a PromotionRequest<'a>,
     pub(super) failed_primary: &'a FailedPrimary,
-    cluster: Cluster,
+    cluster: ClusterView,
     api_states: Vec<ApiState>,
     /// The candidate's name in Patroni.
     pub(super) candidate: String,

@@ -19,7 +19,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use super::rest::{ApiState, Cluster, ClusterMember};
+use super::rest::{ApiState, ClusterMember, ClusterView};
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
 use crate::model::Topology;
 use crate::plan::{Objection, ObjectionKind};
@@ -31,7 +31,7 @@ struct Switchover<'a> {
     request: &'a PromotionRequest<'a>,
     topology: &'a Topology,
     from: &'a MemberServer,
-    cluster: Cluster,
+    cluster: ClusterView,
     /// The state of each member: the leader, the candidate, then the others.
     api_states: Vec<(&'a MemberServer, ApiState)>,
     leader: String,

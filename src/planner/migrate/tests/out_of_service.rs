@@ -105,8 +105,8 @@ fn a_node_that_may_still_run_is_not_tainted() {
         }),
         ("tolerations: its pods tolerate node.kubernetes.io/out-of-service", |cluster| {
             let key = OUT_OF_SERVICE_TAINT.to_owned();
-            let bears = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
-            cluster.set().template.scheduling.tolerations = vec![bears];
+            let toleration = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
+            cluster.set().template.scheduling.tolerations = vec![toleration];
         }),
     ];
     for (description, change) in cases {
@@ -133,12 +133,16 @@ fn a_node_that_may_still_run_is_not_tainted() {
 
 #[test]
 fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
-    let bears = |cluster: &mut TestCluster| {
+    let tolerate = |cluster: &mut TestCluster| {
         let key = "node.kubernetes.io/unschedulable".to_owned();
-        let bears = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
-        cluster.set().template.scheduling.tolerations = vec![bears];
+        let toleration = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
+        cluster.set().template.scheduling.tolerations = vec![toleration];
     };
-    assert_eq!(refusal_reasons(&cluster_with_node_off(bears), &default_request()), [""; 0], "the node is not cordoned");
+    assert_eq!(
+        refusal_reasons(&cluster_with_node_off(tolerate), &default_request()),
+        [""; 0],
+        "the node is not cordoned"
+    );
     assert_eq!(
         refusal_reasons(
             &cluster_with_node_off(|cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))),

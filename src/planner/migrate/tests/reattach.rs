@@ -152,8 +152,8 @@ fn each_reason_to_refuse_is_named() {
         }),
         ("tolerations: its pods tolerate the taint of a cordoned node", |cluster| {
             let cordon = "node.kubernetes.io/unschedulable".to_owned();
-            let bears = Toleration { key: cordon, operator: "Exists".to_owned(), ..Toleration::default() };
-            cluster.set().template.scheduling.tolerations = vec![bears];
+            let toleration = Toleration { key: cordon, operator: "Exists".to_owned(), ..Toleration::default() };
+            cluster.set().template.scheduling.tolerations = vec![toleration];
         }),
         ("notReady: db-2 is not ready", |cluster| cluster.not_ready(2)),
         ("onDelete: the update strategy is OnDelete", |cluster| cluster.set().update = UpdateStrategy::OnDelete),
@@ -204,12 +204,12 @@ fn nothing_is_changed_if_no_node_could_run_the_member() {
         refusal_reasons(&network(full), &default_request()),
         ["target: node-2: NotReady", "target: node-1: cordoned", "target: node-4: taint gpu (NoSchedule)"]
     );
-    let bears = |cluster: &mut TestCluster| {
+    let tolerate = |cluster: &mut TestCluster| {
         full(cluster);
         let gpu = Toleration { key: "gpu".to_owned(), operator: "Exists".to_owned(), ..Toleration::default() };
         cluster.set().template.scheduling.tolerations = vec![gpu];
     };
-    assert_eq!(refusal_reasons(&network(bears), &default_request()), [""; 0], "its pods tolerate that taint");
+    assert_eq!(refusal_reasons(&network(tolerate), &default_request()), [""; 0], "its pods tolerate that taint");
     let alone = |cluster: &mut TestCluster| cluster.snapshot.nodes.retain(|node| node.meta.name == "node-3");
     assert_eq!(refusal_reasons(&network(alone), &default_request()), ["target: there is no node except node-3"]);
 }
