@@ -56,7 +56,7 @@ pub struct ConnectArgs {
     /// Do not verify the certificate of the API server; this makes the connection insecure
     #[arg(long, global = true)]
     pub insecure_skip_tls_verify: bool,
-    /// Timeout of each request to the API server (1s, 2m; 0 = no timeout)
+    /// Timeout of each request to the API server, for example 1s or 2m; 0 means no timeout
     #[arg(long, global = true, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     pub request_timeout: Duration,
     /// Whether credential plugins may prompt the user.

@@ -34,7 +34,7 @@ pub struct ChangeArgs {
     #[arg(long, value_enum, value_name = "client|server", num_args = 0..=1, require_equals = true,
           default_missing_value = "client")]
     dry_run: Option<DryRun>,
-    /// Output format for programs: the plan of a dry run, or one event per line
+    /// Machine-readable output: the plan of a dry run, or one progress event per line
     #[arg(long, short, value_enum, value_name = "FORMAT")]
     output: Option<Format>,
     /// Timeout of the whole run [default: the sum of the timeouts of its steps]

@@ -13,7 +13,7 @@ pub(super) const LOCAL_HINT: &str = "or keep the journal only on this machine: -
 /// The flags for the journal.
 #[derive(Clone, Debug, clap::Args)]
 pub struct JournalArgs {
-    /// Where to keep the journal of the run
+    /// Where to store the journal of the run, which `resume` and `undo` need
     #[arg(long, value_enum, value_name = "WHERE", default_value_t)]
     journal: JournalArg,
     /// Take over the lock of a run whose process has died

@@ -18,20 +18,29 @@ use kubectl_stateful_mover::program::find_mover;
 /// Arguments of `migrate`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  kubectl stateful migrate db-2 -n shop               show the plan, ask for confirmation, run it
-  kubectl stateful migrate db/2 --to node-3           migrate ordinal 2 of db to node-3
-  kubectl stateful migrate db-2 --dry-run             show the plan only
-  kubectl stateful migrate --off-node node-3 -n shop  migrate all StatefulSet pods off node-3
-  kubectl stateful migrate db-2 --max-downtime 20s    undo the migration if db-2 is down for longer")]
+  # Show the plan, ask for confirmation, run it
+  kubectl stateful migrate db-2 -n shop
+
+  # Migrate ordinal 2 of db to node-3
+  kubectl stateful migrate db/2 --to node-3
+
+  # Show the plan only
+  kubectl stateful migrate db-2 --dry-run
+
+  # Migrate all StatefulSet pods off node-3
+  kubectl stateful migrate --from-node node-3 -n shop
+
+  # Undo the migration if db-2 is down for longer
+  kubectl stateful migrate db-2 --max-downtime 20s")]
 pub struct Args {
     /// Member to migrate: name of its pod, or NAME/ORDINAL
-    #[arg(value_name = "POD|NAME/ORDINAL", required_unless_present = "off_node", conflicts_with = "off_node")]
+    #[arg(value_name = "POD|NAME/ORDINAL", required_unless_present = "from_node", conflicts_with = "from_node")]
     member: Option<String>,
-    /// Migrate all StatefulSet pods of the namespace off this node, one after another
+    /// Migrate all StatefulSet pods of the namespace that run on this node, one after another
     #[arg(long, value_name = "NODE")]
-    off_node: Option<String>,
+    from_node: Option<String>,
     /// Delete the old volumes of a migrated member with their data, and remove the out-of-service taint from its old node
-    #[arg(long, conflicts_with_all = ["off_node", "to", "strategy", "evict_timeout", "helper_image", "bwlimit", "allow"])]
+    #[arg(long, conflicts_with_all = ["from_node", "to", "strategy", "evict_timeout", "helper_image", "bwlimit", "allow"])]
     finish: bool,
     /// Target node [default: a schedulable node with the fewest members of the StatefulSet]; if no volume is copied, the scheduler
     /// chooses the node, and --to must be the only eligible node
@@ -49,11 +58,11 @@ pub struct Args {
     /// Image of the pods that copy the volumes: needs sh, cat, chmod and mv [default: the image of the member]
     #[arg(long, value_name = "IMAGE")]
     helper_image: Option<String>,
-    /// Maximum read rate of the copy, per second (50MiB)
+    /// Limit the bandwidth of the copy, in bytes per second, for example 50MiB [default: no limit]
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size)]
     bwlimit: Option<super::status::Size>,
     /// How much of the copy to verify while the member is down
-    #[arg(long, value_enum, value_name = "rest|full", default_value = "rest")]
+    #[arg(long, value_enum, value_name = "incremental|full", default_value = "incremental")]
     verify: Verify,
     /// Override a safety check
     #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
@@ -65,9 +74,9 @@ pub struct Args {
 /// How much of the copy is verified while the member is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Verify {
-    /// Only data that was not verified while the member was running
-    Rest,
-    /// The whole copy
+    /// Only the blocks that were not already verified while the member was running
+    Incremental,
+    /// The whole copy; the downtime then grows with the size of the volumes
     Full,
 }
 
@@ -76,7 +85,7 @@ enum Verify {
 enum StrategyArg {
     /// Copy volumes that are pinned to a node, reattach the others
     Auto,
-    /// Copy none: detach all volumes from the old node and attach them to the new one
+    /// Detach all volumes from the old node and attach them to the new one
     Reattach,
     /// Copy all volumes
     Copy,
@@ -117,13 +126,13 @@ const OVERRIDES: &[&str] = &[
 /// If the migration is refused, stops or fails.
 pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let cluster = Cluster::connect(&context.connect).await?;
-    match (&args.member, &args.off_node) {
+    match (&args.member, &args.from_node) {
         (Some(word), _) => {
             let (name, ordinal) = parse_member(word)?;
             Box::pin(migrate_member(&args, context, &cluster, &name, ordinal)).await
         }
         (None, Some(node)) => {
-            migrate_off_node(&args, context, &cluster, node.strip_prefix("node/").unwrap_or(node)).await
+            migrate_from_node(&args, context, &cluster, node.strip_prefix("node/").unwrap_or(node)).await
         }
         (None, None) => Err(Failure::new(FailureKind::Usage, "specify a member")),
     }
@@ -204,7 +213,7 @@ async fn switch_over_first(
 
 /// Migrates all members on a node, one after another. Refused ones are skipped and listed at the end; any other failure stops the
 /// command.
-async fn migrate_off_node(args: &Args, context: &Context, cluster: &Cluster, node: &str) -> Result<(), Failure> {
+async fn migrate_from_node(args: &Args, context: &Context, cluster: &Cluster, node: &str) -> Result<(), Failure> {
     let ui = &context.ui;
     let members = members_on_node(context, cluster, node).await?;
     ui.status(&format!("only StatefulSet pods are migrated; `kubectl drain {node}` evicts the others"));

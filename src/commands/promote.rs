@@ -23,10 +23,17 @@ use crate::{collect, view};
 /// Arguments of `promote`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  kubectl stateful promote db -n shop             show the candidates and the plan, ask for confirmation, run it
-  kubectl stateful promote db --to db-1           promote db-1
-  kubectl stateful promote db --to 1 --dry-run    show the plan only
-  kubectl stateful promote db --failover          replace a primary that does not respond; shows the data loss first")]
+  # Show the candidates and the plan, ask for confirmation, run it
+  kubectl stateful promote db -n shop
+
+  # Promote db-1
+  kubectl stateful promote db --to db-1
+
+  # Show the plan only
+  kubectl stateful promote db --to 1 --dry-run
+
+  # Replace a primary that does not respond; shows the data loss first
+  kubectl stateful promote db --failover")]
 pub struct Args {
     /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
@@ -38,21 +45,21 @@ pub struct Args {
     #[arg(long, value_name = "POD|ORDINAL")]
     expected_primary: Option<String>,
     /// Fail over from a primary that does not respond; the data loss is measured and shown before you confirm
-    #[arg(long, conflicts_with = "path")]
+    #[arg(long, conflicts_with = "wait_for_restart")]
     failover: bool,
     /// Maximum data loss with --failover, in bytes of WAL or binary log, or `any` [default: ask; 0 with --yes]
     #[arg(long, value_name = "SIZE|any", requires = "failover", value_parser = parse_accepted_loss)]
     accept_loss: Option<AcceptedLoss>,
-    /// When the new primary accepts writes [default: fast if the old primary is known to restart as a standby]
-    #[arg(long, value_enum, value_name = "safe|fast")]
-    path: Option<PathArg>,
+    /// Whether the promotion waits until the old primary has restarted as a replica (PostgreSQL) [default: only if its image is not known to restart as one]
+    #[arg(long, value_enum, value_name = "always|never")]
+    wait_for_restart: Option<WaitForRestart>,
     /// At the end, test a write through the Service that clients use; no test data remains
     #[arg(long)]
     verify_write: bool,
     /// Override a safety check
     #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
     allow: Vec<String>,
-    /// Maximum lag of a member to be promoted (16MiB, 500M)
+    /// Maximum replication lag of the member to promote, in bytes
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
     /// Timeout of each step [default: depends on the step]
@@ -62,13 +69,13 @@ pub struct Args {
     plan: PlanArgs,
 }
 
-/// The kinds of switchover.
+/// The values of `--wait-for-restart`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum PathArg {
-    /// After the old primary has restarted as a standby
-    Safe,
-    /// As soon as the new primary has all transactions
-    Fast,
+enum WaitForRestart {
+    /// Promote after the old primary has restarted as a replica; writes pause for seconds
+    Always,
+    /// Promote as soon as the candidate has all transactions; writes pause for about half a second
+    Never,
 }
 
 /// The values of `--allow` that apply to a promotion.
@@ -101,10 +108,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let request = Promote {
         expected: args.expected_primary.as_deref().map(|word| parse_member(&workload, word)).transpose()?,
         allowed: args.allow.clone(),
-        path: match args.path {
+        path: match args.wait_for_restart {
             None => SwitchoverPath::Auto,
-            Some(PathArg::Safe) => SwitchoverPath::Safe,
-            Some(PathArg::Fast) => SwitchoverPath::Fast,
+            Some(WaitForRestart::Always) => SwitchoverPath::Safe,
+            Some(WaitForRestart::Never) => SwitchoverPath::Fast,
         },
         verify_write: args.verify_write,
         failover: args.failover.then_some(match args.accept_loss {

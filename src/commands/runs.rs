@@ -29,7 +29,7 @@ pub struct Args {
 /// Arguments of `undo`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct UndoArgs {
-    /// Abandon an unfinished run or undo: its remaining steps never run, and what it has changed stays
+    /// Abandon an unfinished run or undo: skip its remaining steps, and keep the changes made so far
     #[arg(long)]
     abandon: bool,
     /// Override a safety check

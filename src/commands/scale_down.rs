@@ -17,9 +17,14 @@ use crate::planner::{ScaleDown, scale_down};
 /// Arguments of `scale-down`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  kubectl stateful scale-down db --by 1 -n shop              show the plan, ask for confirmation, run it
-  kubectl stateful scale-down db --replicas 2 --dry-run      show the plan only
-  kubectl stateful scale-down db --replicas 2 --delete-pvcs  also delete the PVCs of the removed pods")]
+  # Show the plan, ask for confirmation, run it
+  kubectl stateful scale-down db --by 1 -n shop
+
+  # Show the plan only
+  kubectl stateful scale-down db --replicas 2 --dry-run
+
+  # Also delete the PVCs of the removed pods
+  kubectl stateful scale-down db --replicas 2 --delete-pvcs")]
 pub struct Args {
     /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
@@ -42,7 +47,7 @@ pub struct Args {
     /// Override a safety check
     #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
     allow: Vec<String>,
-    /// Maximum lag at which a remaining replica counts as up to date (16MiB, 500M)
+    /// Maximum lag at which a remaining replica counts as up to date, in bytes
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
     /// Timeout of each step [default: the pod's grace period plus 5m]

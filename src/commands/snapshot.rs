@@ -17,9 +17,14 @@ use crate::ui::Written;
 /// Arguments of `snapshot`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  kubectl stateful snapshot db -n shop > db.json    save one StatefulSet
-  kubectl stateful snapshot -A --file dump.json     save all StatefulSets of all namespaces
-  kubectl stateful status db --from db.json         show the status from the file, without a cluster
+  # Save one StatefulSet
+  kubectl stateful snapshot db -n shop > db.json
+
+  # Save all StatefulSets of all namespaces
+  kubectl stateful snapshot -A --file dump.json
+
+  # Show the status from the file, without a cluster
+  kubectl stateful status db --from db.json
 
 A snapshot has no Secrets, values of environment variables, commands or last-applied annotations.")]
 pub struct Args {

@@ -28,16 +28,23 @@ const WATCH_STALE_AFTER: Duration = Duration::from_secs(5);
 /// Arguments of `status`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  kubectl stateful status                    list the StatefulSets of the namespace
-  kubectl stateful status db -n shop         show one StatefulSet with a row for each ordinal
-  kubectl stateful status -A --check         exit with code 8 if any StatefulSet has a warning
-  kubectl stateful status db --from db.json  show a saved snapshot, without a cluster")]
+  # List the StatefulSets of the namespace
+  kubectl stateful status
+
+  # Show one StatefulSet with a row for each ordinal
+  kubectl stateful status db -n shop
+
+  # Exit with code 8 if any StatefulSet has a warning
+  kubectl stateful status -A --check
+
+  # Show a saved snapshot, without a cluster
+  kubectl stateful status db --from db.json")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a separate flag")]
 pub struct Args {
     /// StatefulSets to show in detail: NAME, sts/NAME or statefulset/NAME
     #[arg(value_name = "NAME")]
     names: Vec<String>,
-    /// Label selector for StatefulSets (a=b,c!=d)
+    /// Label selector for StatefulSets, for example a=b,c!=d
     #[arg(long, short = 'l', value_name = "SELECTOR", conflicts_with = "from")]
     selector: Option<String>,
     /// Read a file or directory instead of a cluster: a snapshot, or output of kubectl -o yaml|json; - is standard input
@@ -55,7 +62,7 @@ pub struct Args {
     probe: bool,
     #[command(flatten)]
     probes: ProbeArgs,
-    /// Report replicas whose lag exceeds this size (16MiB, 500M)
+    /// Report replicas whose lag exceeds this size, in bytes
     #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
     /// Exit with code 8 if there is a warning or a critical finding

@@ -25,7 +25,7 @@ pub struct Promote {
     pub expected: Option<PodName>,
     /// The overrides (`--allow`).
     pub allowed: Vec<String>,
-    /// The method (`--path`).
+    /// The order of the steps (`--wait-for-restart`).
     pub path: SwitchoverPath,
     /// The timeout of each step, if set.
     pub step_timeout: Option<Limit>,

@@ -165,8 +165,8 @@ def ways():
     )
     return [
         Way(REPMGR, repmgr, switch),
-        Way(FAST, plain, promote("db", "--path", "fast")),
-        Way(SAFE, plain, promote("db", "--path", "safe")),
+        Way(FAST, plain, promote("db", "--wait-for-restart", "never")),
+        Way(SAFE, plain, promote("db", "--wait-for-restart", "always")),
         Way(PATRONICTL, patroni, patronictl),
         Way(THROUGH, patroni, promote("pat")),
     ]

@@ -72,11 +72,13 @@ impl<'a> Switchover<'a> {
         let from = &self.from.pod.name;
         let major = self.primary.major();
         if !major.is_some_and(|major| FAST_PATH_MAJORS.contains(&major)) {
-            return (false, format!("fast path not tested on this PostgreSQL version: {from} must restart first"));
+            return (false, format!("{from} must restart first: this PostgreSQL version was only tested that way"));
         }
         match self.request.path {
-            SwitchoverPath::Safe => (false, format!("--path safe: {from} must restart as a standby first")),
-            SwitchoverPath::Fast => (true, format!("--path fast: not waiting for {from} to restart")),
+            SwitchoverPath::Safe => {
+                (false, format!("--wait-for-restart always: {from} must restart as a standby first"))
+            }
+            SwitchoverPath::Fast => (true, format!("--wait-for-restart never: not waiting for {from} to restart")),
             SwitchoverPath::Auto if self.request.restart_is_safe => {
                 (true, format!("pods of this revision have restarted as standbys before: not waiting for {from}"))
             }
