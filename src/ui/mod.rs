@@ -132,6 +132,12 @@ impl Ui {
         tolerate_broken_pipe(out.write_all(result.as_bytes()).and_then(|()| out.flush()))
     }
 
+    /// Writes one line to standard output; on a terminal, it is wrapped at spaces.
+    pub fn print_wrapped(&self, line: &str) -> io::Result<Written> {
+        let width = self.screen().width.unwrap_or(usize::MAX);
+        self.print(&(text::wrap(line.trim_end(), width, width).join("\n") + "\n"))
+    }
+
     /// Shows a status message.
     pub fn status(&self, message: &str) {
         if self.verbosity != Verbosity::Quiet {
@@ -200,12 +206,15 @@ impl Ui {
         // Cleaned line by line, to keep our own line breaks.
         let lines = message.lines().enumerate().flat_map(|(at, line)| {
             let line = text::clean(line);
-            let preformatted = line.starts_with(' ') || prefix.starts_with("hint");
-            if preformatted {
-                vec![line.into_owned()]
-            } else {
-                text::wrap(&line, available_width(width, at, prefix), width)
+            let body = line.trim_start();
+            let indent = line.len() - body.len();
+            if indent > 0 && body.contains("  ") {
+                // A row of a table, which its view has wrapped already.
+                return vec![line.to_string()];
             }
+            let first = available_width(width, at, prefix).saturating_sub(indent);
+            let wrapped = text::wrap(body, first, width.saturating_sub(indent));
+            wrapped.iter().map(|line| format!("{:indent$}{line}", "")).collect()
         });
         for (at, line) in lines.enumerate() {
             // An error of standard error cannot be reported anywhere.

@@ -6,6 +6,7 @@ use console::Term;
 use dialoguer::{Confirm, Input, Select};
 
 use super::Ui;
+use crate::view::text;
 
 /// Shows the cursor again: dialoguer leaves it hidden after Ctrl-C.
 struct CursorGuard(Term);
@@ -17,7 +18,15 @@ impl Drop for CursorGuard {
     }
 }
 
+/// Columns for the suffix of a question: ` [y/N] `.
+const SUFFIX_COLUMNS: usize = 7;
+
 impl Ui {
+    fn wrap_question(&self, question: &str) -> String {
+        let width = self.stderr_screen().width.unwrap_or(usize::MAX).saturating_sub(SUFFIX_COLUMNS);
+        text::wrap(&text::clean(question), width, width).join("\n")
+    }
+
     /// Lets the user choose an item; the first is the default. `None` without a terminal and for Ctrl-C.
     ///
     /// # Errors
@@ -27,8 +36,8 @@ impl Ui {
             return Ok(None);
         }
         let guard = CursorGuard(Term::stderr());
-        let items: Vec<_> = items.iter().map(|item| crate::view::text::clean(item).into_owned()).collect();
-        let question = crate::view::text::clean(question).into_owned();
+        let items: Vec<_> = items.iter().map(|item| text::clean(item).into_owned()).collect();
+        let question = self.wrap_question(question);
         match Select::new().with_prompt(question).items(&items).default(0).interact_on_opt(&guard.0) {
             Ok(chosen) => Ok(chosen),
             Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
@@ -45,7 +54,7 @@ impl Ui {
             return Ok(None);
         }
         let guard = CursorGuard(Term::stderr());
-        let question = crate::view::text::clean(question).into_owned();
+        let question = self.wrap_question(question);
         match Input::<String>::new().with_prompt(question).allow_empty(true).interact_on(&guard.0) {
             Ok(typed) => Ok(Some(typed.trim().to_owned())),
             Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
@@ -62,7 +71,7 @@ impl Ui {
             return Ok(None);
         }
         let guard = CursorGuard(Term::stderr());
-        let question = crate::view::text::clean(question);
+        let question = self.wrap_question(question);
         match Confirm::new().with_prompt(question).default(false).wait_for_newline(true).interact_on_opt(&guard.0) {
             Ok(answer) => Ok(Some(answer.unwrap_or(false))),
             Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(Some(false)),

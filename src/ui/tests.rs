@@ -65,6 +65,16 @@ fn quiet_shows_only_warnings_and_errors() {
 }
 
 #[test]
+fn results_and_hints_are_wrapped_at_spaces_outside_commands() {
+    let (ui, out, err) = ui(Some(20), Verbosity::Normal);
+    let _ = ui.print_wrapped("done; writes paused for 0.5 s\n").unwrap();
+    ui.hint("continue with `kubectl stateful resume db`");
+    ui.status("  pending: remove the taint");
+    assert_eq!(out.text(), "done; writes paused\nfor 0.5 s\n");
+    assert_eq!(err.text(), "hint: continue with\n`kubectl stateful resume db`\n  pending: remove\n  the taint\n");
+}
+
+#[test]
 fn a_closed_pipe_is_not_an_error() {
     let ui = Ui::into_buffers(Closed, Buffer::default(), Screen::PLAIN, Verbosity::Normal);
     assert_eq!(ui.print("db\n").unwrap(), Written::ReaderGone);

@@ -62,12 +62,12 @@ pub fn cut(text: &str, columns: usize, unicode: bool) -> Cow<'_, str> {
 
 /// Wraps a cleaned string at spaces: the first line has `first` columns, the others `rest`.
 ///
-/// A word that is longer than a line is not broken, so that names and commands can be copied. Scripts without spaces
-/// are broken between wide characters.
+/// Words and commands in backticks are never broken, even if they are longer than a line, so that they can be copied.
+/// Languages without spaces are broken between wide characters.
 #[must_use]
 pub fn wrap(text: &str, first: usize, rest: usize) -> Vec<String> {
     let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0);
-    for word in text.split(' ').filter(|word| !word.is_empty()) {
+    for word in words(text) {
         for (index, piece) in pieces(word, rest).into_iter().enumerate() {
             let max_width = if lines.is_empty() { first } else { rest };
             let gap = usize::from(used > 0 && index == 0);
@@ -84,6 +84,18 @@ pub fn wrap(text: &str, first: usize, rest: usize) -> Vec<String> {
     }
     lines.push(line);
     lines
+}
+
+/// Splits a text at spaces, except between a pair of backticks.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let mut paired_backticks = text.matches('`').count() / 2 * 2;
+    let is_gap = move |c: char| {
+        if c == '`' {
+            paired_backticks = paired_backticks.saturating_sub(1);
+        }
+        c == ' ' && paired_backticks.is_multiple_of(2)
+    };
+    text.split(is_gap).filter(|word| !word.is_empty())
 }
 
 /// The pieces into which a word may be broken: one if it fits into a line.
@@ -129,6 +141,12 @@ mod tests {
         assert_eq!(wrap("a supercalifragilistic b", 5, 5), ["a", "supercalifragilistic", "b"]);
         assert_eq!(wrap("", 5, 5), [""]);
         assert_eq!(wrap("数据库已经停止了", 6, 4), ["数据库", "已经", "停止", "了"]);
+    }
+
+    #[test]
+    fn a_command_in_backticks_stays_on_one_line() {
+        assert_eq!(wrap("run `kubectl get pods`, then wait", 12, 12), ["run", "`kubectl get pods`,", "then wait"]);
+        assert_eq!(wrap("`a b` or `c d", 5, 5), ["`a b`", "or `c", "d"]);
     }
 
     #[test]

@@ -470,7 +470,7 @@ fn no_line_is_wider_than_the_terminal() {
 
 /// Whether a line may exceed the width: commands and single words are not wrapped.
 fn is_unbreakable(line: &str) -> bool {
-    line.trim_start().starts_with("kubectl ") || !line.trim_start().contains(' ')
+    ["kubectl ", "`"].iter().any(|start| line.trim_start().starts_with(start)) || !line.trim_start().contains(' ')
 }
 
 #[test]

@@ -68,7 +68,8 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
     moving.answer(&source.name);
     let done = moving.end();
     assert_eq!(done.code, 0, "{done:?}");
-    assert!(done.combined().contains(&format!("migrate db-2 off {} done", source.name)), "{done:?}");
+    let unwrapped = done.combined().split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(unwrapped.contains(&format!("migrate db-2 off {} done", source.name)), "{done:?}");
     writer.until_more();
     let acknowledged = writer.end();
     let report = namespace.until("db", "db-2 streams on its new node", |report| {

@@ -83,7 +83,7 @@ impl Change<'_> {
                     .unwrap_or_default()
             ),
         };
-        let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
+        let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
         let ui = &self.context.ui;
         if self.args.output.is_none() {
             ui.print_stderr(&plan::notes(plan, &ui.stderr_screen()));
@@ -107,7 +107,7 @@ impl Change<'_> {
                 format!("statefulset/{}: {} done, {pending} pending: {why}\n", journals.workload.name, run.plan.goal)
             }
         };
-        let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
+        let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
         for step in run.plan.steps.iter().skip(step) {
             self.context.ui.status(&format!("  pending: {}", step.effect));
         }
