@@ -61,7 +61,7 @@ fn create_pdb_command(context: &SetContext<'_>) -> Option<String> {
 
 fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> ObjectFinding {
     let (have, need) = (pdb.current_healthy, pdb.desired_healthy);
-    let predicate = format!("allows no eviction: {have} healthy, {need} required ({})", rule(pdb));
+    let predicate = format!("allows no disruption: {have} healthy, {need} required ({})", rule(pdb));
     let requires_all = i64::from(need) >= i64::from(context.workload.replicas);
     let why = if requires_all {
         "it requires every pod: draining a node never finishes, even when all pods are healthy"
@@ -104,7 +104,7 @@ pub(super) fn eviction_blocker(
         [pdb] if !pdb.observed => Err(format!("pdb/{} has no status yet", pdb.meta.name)),
         [pdb] if pdb.disruptions_allowed > 0 => Ok(None),
         [pdb] => Ok(Some(format!(
-            "pdb/{} allows no eviction ({} healthy, {} required)",
+            "pdb/{} allows no disruption ({} healthy, {} required)",
             pdb.meta.name, pdb.current_healthy, pdb.desired_healthy
         ))),
         several => {

@@ -49,7 +49,7 @@ fn report_shared_nodes(
     for (node, members) in by_node.iter().filter(|(_, members)| members.len() > 1) {
         let bound = members.iter().any(|ordinal| is_bound(context, ordinal));
         let bound = if bound { "; their volumes are pinned to that node" } else { "" };
-        let predicate = format!("share {node}, while {} no member{bound}", describe_free(&free));
+        let predicate = format!("share {node}, although {} no member{bound}", describe_free(&free));
         report_colocated(context, Code::NodeShared, members, &predicate, "node", findings);
     }
 }
@@ -68,7 +68,7 @@ fn report_shared_zones(
         // Members on one node have that finding already.
         let nodes: BTreeSet<_> = members.iter().filter_map(|ordinal| ordinal.pod?.node.as_ref()).collect();
         if nodes.len() > 1 {
-            let predicate = format!("share zone {zone}, while {} no member", describe_free(&free));
+            let predicate = format!("share zone {zone}, although {} no member", describe_free(&free));
             report_colocated(context, Code::ZoneShared, members, &predicate, "zone", findings);
         }
     }

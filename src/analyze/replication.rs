@@ -249,10 +249,10 @@ impl ReplicationCheck<'_, '_> {
     fn check_sync_standbys(&self, findings: &mut Findings) {
         let Some(rule) = &self.topology.sync else { return };
         let Some(confirming) = rule.confirming.value().filter(|confirming| **confirming < rule.wanted) else { return };
-        let predicate = format!("has {confirming} of {} synchronous standbys ({})", rule.wanted, rule.setting);
+        let predicate = format!("has {confirming} of {} synchronous replicas ({})", rule.wanted, rule.setting);
         findings.add_merged(
             self.workload_finding(Severity::Critical, Code::SyncStandbyMissing, predicate)
-                .why("commits wait until enough standbys confirm"),
+                .why("commits wait until enough replicas confirm"),
         );
     }
 

@@ -252,7 +252,7 @@ impl SafetyCheck<'_, '_> {
         if remaining < rule.wanted as usize {
             blockers.add_unsafe(
                 "syncStandby",
-                format!("commits would hang: {remaining} of {} standbys would confirm", rule.wanted),
+                format!("commits would hang: {remaining} of {} replicas would confirm", rule.wanted),
             );
         }
     }

@@ -36,7 +36,7 @@ impl WalRetention {
                 let spare = slots.iter().filter_map(|slot| slot.spare_bytes).min().unwrap_or_default();
                 let spare = phrase::bytes(spare);
                 format!(
-                    "after {spare} more WAL the slot is invalidated and its standby or subscriber must be re-cloned"
+                    "after {spare} more WAL the slot is invalidated and its replica or subscriber must be re-cloned"
                 )
             }
         }
@@ -78,7 +78,7 @@ fn severity(slot: &Slot) -> Severity {
 fn invalidated_finding(slot: &Slot) -> ObjectFinding {
     let predicate = format!("has {} {}, which was invalidated (wal_status lost)", kind(slot), slot.name);
     ObjectFinding::new(Severity::Warning, Code::SlotInactive, Kind::Pod, slot.pod.as_str(), predicate)
-        .why("its standby or subscriber must be re-cloned")
+        .why("its replica or subscriber must be re-cloned")
 }
 
 fn predicate(slots: &[&Slot]) -> String {

@@ -183,7 +183,7 @@ fn report_single_zone(context: &SetContext<'_>, findings: &mut Findings) {
     if ordinals < 2 || others.is_empty() {
         return;
     }
-    let predicate = format!("has all volumes in zone {zone}, while {}", describe_other_zones(&others));
+    let predicate = format!("has all volumes in zone {zone}, although {}", describe_other_zones(&others));
     findings.add_merged(
         ObjectFinding::new(
             Severity::Warning,

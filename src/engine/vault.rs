@@ -58,7 +58,7 @@ pub(super) const ENGINE: System = System {
     removal,
     judge: |check, answers| voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).judge(check),
     leader_transfer_hint: "run `vault operator step-down` in the active server's pod: the others elect a new one",
-    no_resync_reason: "a server with an empty volume must be joined and unsealed by hand",
+    no_resync_reason: "a server with an empty volume must be joined and unsealed manually",
     is_verified: false,
 };
 

@@ -142,7 +142,7 @@ codes! {
     NameMissing = "name-missing";
     /// No PDB protects the pods.
     PdbMissing = "pdb-missing";
-    /// The PDB allows no eviction at the moment.
+    /// The PDB allows no disruption at the moment.
     PdbBlocks = "pdb-blocks";
     /// A pod matches two PDBs, so it cannot be evicted.
     PdbsOverlap = "pdbs-overlap";

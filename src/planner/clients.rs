@@ -39,7 +39,8 @@ impl ClientRouting {
             matches!(&step.effect, Effect::Label { key, to: Some(value), .. } if is_primary_label(key, value))
                 || matches!(step.effect, Effect::SetServiceSelector { .. })
         };
-        let undo = Undo::NotNeeded { why: "it only corrects a reset, as by `kubectl apply`".to_owned() };
+        let undo =
+            Undo::NotNeeded { why: "it repeats an earlier step, in case `kubectl apply` has reverted it".to_owned() };
         let repeat = |step: &Step| Step { when: When::UnlessApplied, undo: undo.clone(), ..step.clone() };
         self.steps.iter().filter(can_be_reverted).map(repeat).collect()
     }

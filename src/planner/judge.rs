@@ -132,7 +132,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
 fn is_still_empty(is_empty: Verdict) -> Verdict {
     if let Verdict::NotYet { why, measure: Some(Measure { remaining: 1.., .. }) } = &is_empty {
         return Verdict::broken(format!(
-            "{why}: this arrived after the drain, and would be deleted; run `undo`, then start a new removal"
+            "{why}: this data arrived after the drain and would be lost; run `undo`, then start a new removal"
         ));
     }
     is_empty

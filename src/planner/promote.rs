@@ -121,8 +121,13 @@ pub fn promote(
     if request.verify_write && parts.promotion.verify_write.is_none() {
         let measured = format!("testing a write to {} is not supported", situation.engine.title());
         objections.push(
-            Objection::new("noVerify", ObjectionKind::Permanent, measured, "--verify-write needs this")
-                .hint("omit --verify-write"),
+            Objection::new(
+                "noVerify",
+                ObjectionKind::Permanent,
+                measured,
+                "--verify-write needs an engine that supports it",
+            )
+            .hint("omit --verify-write"),
         );
     }
     let objections = without_overridden(objections, &request.allowed);

@@ -181,7 +181,7 @@ fn sessions_note(row: &Row) -> Option<String> {
     let ending = count(sessions.total(), "client session");
     let busy = sessions.active + sessions.idle_in_transaction;
     let busy = if busy > 0 { format!(" ({busy} active or in a transaction)") } else { String::new() };
-    Some(format!("removing {} ends {ending}{busy}", row.pod))
+    Some(format!("removing {} disconnects {ending}{busy}", row.pod))
 }
 
 /// Notes on what happens to the PVCs of an ordinal.
@@ -215,7 +215,7 @@ fn claim_note(row: &Row, claim: &RowClaim, removal: &Removal, request: &ScaleDow
         let data = match (removal.drains_data, running) {
             (true, _) => "without data",
             (false, true) => "with its current data",
-            (false, false) => "with whatever data it has",
+            (false, false) => "with any data that is on it",
         };
         format!("keeps pvc/{name} ({size}{node}); scaling up reuses it {data}")
     })

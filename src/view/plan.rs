@@ -4,7 +4,7 @@ use super::Screen;
 use super::paragraph::Paragraph;
 use super::style::{BAD, DIM, GOOD, HEADLINE, PLAIN, WARNING};
 use crate::phrase;
-use crate::plan::{ChangeKind, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When, differences};
+use crate::plan::{ChangeKind, Effect, Goal, Plan, Progress, Run, RunStatus, Step, Undo, When, differences};
 
 /// Columns before the text of a step.
 const INDENT: usize = 6;
@@ -75,9 +75,9 @@ pub fn run(run: &Run, screen: &Screen) -> String {
     for (index, step) in run.plan.steps.iter().enumerate() {
         let (word, style) = match run.progress(index) {
             Progress::Done => ("done", GOOD),
-            Progress::Began if stopped == Some(index) => ("stopped here", BAD),
+            Progress::Began if stopped == Some(index) => ("interrupted", BAD),
             Progress::Began => ("started", WARNING),
-            Progress::Waiting if stopped == Some(index) => ("stopped before", BAD),
+            Progress::Waiting if stopped == Some(index) => ("next, not started", BAD),
             Progress::Waiting => ("not started", DIM),
         };
         let prefix = format!("  {:>2}  {word:<18}", index + 1);
@@ -135,15 +135,15 @@ fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
         .write(out, screen);
     let describe = |checks: &[crate::plan::Check]| {
         let descriptions: Vec<String> = checks.iter().map(ToString::to_string).collect();
-        phrase::list(&descriptions)
+        descriptions.join("; ")
     };
     let limit = phrase::duration(step.limit.duration().as_secs());
-    let until = if step.ensures.is_empty() { "the command succeeds".to_owned() } else { describe(&step.ensures) };
-    let lines = [
-        ("requires   ", describe(&step.requires)),
-        ("done when  ", format!("{until} (timeout {limit})")),
-        ("undo       ", undo(&step.undo)),
-    ];
+    let done_when = if step.ensures.is_empty() { effect_result(step) } else { Some(describe(&step.ensures)) };
+    let end = match done_when {
+        Some(done_when) => ("done when  ", format!("{done_when} (timeout {limit})")),
+        None => ("timeout    ", limit),
+    };
+    let lines = [("requires   ", describe(&step.requires)), end, ("undo       ", undo(&step.undo))];
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}{word}", "");
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
@@ -151,12 +151,21 @@ fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
     }
 }
 
+/// The result of a step that waits for no check; `None` if it would only repeat the text of the step.
+fn effect_result(step: &Step) -> Option<String> {
+    if let Some(check) = step.applied_when.check() {
+        return Some(check.to_string());
+    }
+    let (Effect::Command { pod, .. } | Effect::Poll { pod, .. }) = &step.effect else { return None };
+    Some(format!("the command succeeds in {}", pod.name))
+}
+
 fn undo(undo: &Undo) -> String {
     match undo {
         Undo::Reverse(reversal) => reversal.effect.to_string(),
         Undo::NotNeeded { why } => format!("not needed: {why}"),
         Undo::Impossible { why } => format!("not possible: {why}"),
-        Undo::PointOfNoReturn { by, why } => format!("until this step is done: {}; then: {why}", by.effect),
+        Undo::PointOfNoReturn { by, why } => format!("before this step is done: {}; afterwards: {why}", by.effect),
     }
 }
 
@@ -169,4 +178,28 @@ pub fn notes(plan: &Plan, screen: &Screen) -> String {
             .write(&mut out, screen);
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::{AppliedWhen, Check, Limit};
+
+    #[test]
+    fn a_step_shows_its_checks_or_else_its_result_or_else_only_its_timeout() {
+        let done = Check::Replicas { are: 2 };
+        let undo = Undo::NotNeeded { why: "a test".to_owned() };
+        let mut step = Step::observed(Effect::SetReplicas { from: 3, to: 2 }, done, undo, Limit::seconds(30));
+        let second_line = |step: &Step| {
+            let mut out = String::new();
+            draw_step(&mut out, 0, step, &Screen::PLAIN);
+            out.lines().nth(1).unwrap().trim().to_owned()
+        };
+        step.ensures.push(Check::Ready { ordinals: 2 });
+        assert_eq!(second_line(&step), "done when  spec.replicas is 2; 2 pods are ready (timeout 30s)");
+        step.ensures.clear();
+        assert_eq!(second_line(&step), "done when  spec.replicas is 2 (timeout 30s)");
+        step.applied_when = AppliedWhen::Idempotent;
+        assert_eq!(second_line(&step), "timeout    30s");
+    }
 }

@@ -149,7 +149,7 @@ fn a_healthy_ring() {
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  0 open, 0 active
-      rollout   complete; pdb/ca (maxUnavailable 1) allows 1
+      rollout   complete; pdb/ca allows 1 disruption
 
     POD    READY   ROLE   SHARE               SESSIONS   PVC         SAFE
     ca-1   yes     UN     95.71 KiB, 100.0%   0 (0)      data-ca-1   yes
@@ -169,7 +169,7 @@ fn a_ring_during_a_decommission() {
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  unknown: not reported by ca-2
-      rollout   complete; pdb/ca (maxUnavailable 1) allows 1
+      rollout   complete; pdb/ca allows 1 disruption
 
     POD    READY   ROLE   SHARE       SESSIONS   PVC         SAFE
     ca-1   yes     UN     25.35 MiB   4 (?)      data-ca-1   no (1,2,3)
@@ -201,7 +201,7 @@ fn a_ring_after_a_decommission() {
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  9 open
-      rollout   complete; pdb/ca (maxUnavailable 1) allows 1
+      rollout   complete; pdb/ca allows 1 disruption
 
     POD    READY   ROLE             SHARE       SESSIONS   PVC         SAFE
     ca-1   yes     UN               39.23 MiB   3 (?)      data-ca-1   no (1,2)
@@ -231,7 +231,7 @@ fn a_healthy_cluster_of_nodes_with_roles() {
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  0 open, 0 active
-      rollout   complete; pdb/os (maxUnavailable 1) allows 1
+      rollout   complete; pdb/os allows 1 disruption
 
     POD    READY   ROLE    SHARE      SESSIONS   PVC         SAFE
     os-1   yes     dimr*   4 shards   0 (0)      data-os-1   yes
@@ -246,7 +246,7 @@ fn a_healthy_cluster_of_nodes_with_roles() {
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  0 open, 0 active
-      rollout   complete; pdb/os (maxUnavailable 1) allows 1
+      rollout   complete; pdb/os allows 1 disruption
 
     POD    READY   ROLE    SHARE      SESSIONS   PVC         IP           DNS                RESTARTS   SAFE
     os-1   yes     dimr*   4 shards   0 (0)      data-os-1   127.0.0.21   os-1.os.shop.svc   0          yes
@@ -266,7 +266,7 @@ fn a_cluster_with_relocating_shards() {
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  unknown: not reported by os-2
-      rollout   complete; pdb/os (maxUnavailable 1) allows 1
+      rollout   complete; pdb/os allows 1 disruption
 
     POD   READY  ROLE     SHARE                   SESSIONS  PVC        SAFE
     os-1  yes    dimr*    4 shards                0 (0)     data-os-1  no (1)
@@ -296,7 +296,7 @@ fn a_cluster_with_a_node_down() {
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  unknown: not reported by os-3
-      rollout   complete; pdb/os (maxUnavailable 1) allows 1
+      rollout   complete; pdb/os allows 1 disruption
 
     POD    READY   ROLE      SHARE      SESSIONS   PVC         SAFE
     os-1   yes     dimr*     4 shards   0 (0)      data-os-1   no (1,2,3)
@@ -328,7 +328,7 @@ fn a_cluster_without_a_quorum() {
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/os: 3/3 names resolve
-      rollout   complete; pdb/os (maxUnavailable 1) allows 1
+      rollout   complete; pdb/os allows 1 disruption
 
     POD    READY   ROLE        SESSIONS   PVC         SAFE
     os-1   yes     no master   0 (0)      data-os-1   no (1)

@@ -28,7 +28,7 @@ fn a_healthy_database_at_80_columns() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  16 open, 3 active
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     POD    READY   ROLE      LAG       SESSIONS   PVC         USED   NODE     SAFE
     db-0   yes     primary   -         12 (3)     data-db-0   12%    node-1   no (1)
@@ -48,7 +48,7 @@ fn a_healthy_database_at_160_columns() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  16 open, 3 active
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     POD    READY   ROLE      LAG       SESSIONS   PVC         USED   SIZE   NODE     ZONE   PV                                         SAFE
     db-0   yes     primary   -         12 (3)     data-db-0   12%    20Gi   node-1   a      pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   no (1)
@@ -69,7 +69,7 @@ fn a_healthy_database_in_colour() {
     ^[2m  storage   ^[0mfast-local, pinned to nodes; PVCs kept on scale-down and deletion
     ^[2m  network   ^[0mordinals 0-2, service/db: 3/3 names resolve
     ^[2m  sessions  ^[0m16 open, 3 active
-    ^[2m  rollout   ^[0mrevision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+    ^[2m  rollout   ^[0mrevision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     ^[2mPOD^[0m    ^[2mREADY^[0m   ^[2mROLE^[0m      ^[2mLAG^[0m       ^[2mSESSIONS^[0m   ^[2mPVC^[0m         ^[2mUSED^[0m   ^[2mNODE^[0m     ^[2mSAFE^[0m
     db-0   yes     primary   ^[2m-^[0m         12 (3)     data-db-0   12%    node-1   ^[33mno (1)^[0m
@@ -89,7 +89,7 @@ fn a_healthy_database_through_a_pipe() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  16 open, 3 active
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     POD    READY   ROLE      LAG       SESSIONS   PVC         USED   SIZE   NODE     ZONE   SAFE
     db-0   yes     primary   -         12 (3)     data-db-0   12%    20Gi   node-1   a      no (1)
@@ -109,7 +109,7 @@ fn a_healthy_database_with_everything() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  16 open, 3 active
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     POD    READY   ROLE      LAG       POSITION    TIMELINE   SESSIONS   PVC         CLASS        ACCESS   RECLAIM   USED          SIZE   PV                                         NODE     ZONE   IP           DNS                REVISION       RESTARTS   SAFE
     db-0   yes     primary   -         0/5A2D1F8   4          12 (3)     data-db-0   fast-local   RWO      Delete    2.3Gi (12%)   20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-1   a      10.42.0.10   db-0.db.shop.svc   db-6d5f8b7c9   0          no (1)
@@ -129,7 +129,7 @@ fn a_broken_database_at_80_columns() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
       sessions  unknown: not reported by db-0
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 0
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows no disruption
 
     POD   READY        ROLE     LAG      SESSIONS  PVC        NODE    SAFE
     db-0  terminating  unknown  unknown  unknown   data-db-0  node-1  no (1,2)
@@ -138,7 +138,7 @@ fn a_broken_database_at_80_columns() {
 
     (1) it is already terminating
     (2) there is no primary: this may be the newest copy
-    (3) pdb/db allows no eviction (2 healthy, 2 required)
+    (3) pdb/db allows no disruption (2 healthy, 2 required)
 
     ORPHANED PVC   USED   SIZE   NODE     PV
     data-db-3      12%    20Gi   node-2   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
@@ -163,7 +163,7 @@ fn a_broken_database_at_160_columns() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
       sessions  unknown: not reported by db-0
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 0
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows no disruption
 
     POD    READY         ROLE      LAG       SESSIONS   PVC         USED      SIZE   NODE     ZONE   PV                                         SAFE
     db-0   terminating   unknown   unknown   unknown    data-db-0   unknown   20Gi   node-1   a      pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   no (1,2)
@@ -172,7 +172,7 @@ fn a_broken_database_at_160_columns() {
 
     (1) it is already terminating
     (2) there is no primary: this may be the newest copy
-    (3) pdb/db allows no eviction (2 healthy, 2 required)
+    (3) pdb/db allows no disruption (2 healthy, 2 required)
 
     ORPHANED PVC   USED   SIZE   NODE     PV
     data-db-3      12%    20Gi   node-2   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
@@ -196,7 +196,7 @@ fn a_broken_database_in_colour() {
     ^[2m  storage   ^[0mfast-local, pinned to nodes; PVCs kept on scale-down and deletion
     ^[2m  network   ^[0mordinals 0-2, service/db: 2/3 names resolve
     ^[2m  sessions  ^[0munknown: not reported by db-0
-    ^[2m  rollout   ^[0mrevision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 0
+    ^[2m  rollout   ^[0mrevision 6d5f8b7c9 complete; pdb/db allows no disruption
 
     ^[2mPOD^[0m   ^[2mREADY^[0m        ^[2mROLE^[0m     ^[2mLAG^[0m      ^[2mSESSIONS^[0m  ^[2mPVC^[0m        ^[2mNODE^[0m    ^[2mSAFE^[0m
     db-0  ^[31mterminating^[0m  ^[33munknown^[0m  ^[2munknown^[0m  ^[2munknown^[0m   data-db-0  node-1  ^[33mno (1,2)^[0m
@@ -205,7 +205,7 @@ fn a_broken_database_in_colour() {
 
     ^[2m(1) ^[0mit is already terminating
     ^[2m(2) ^[0mthere is no primary: this may be the newest copy
-    ^[2m(3) ^[0mpdb/db allows no eviction (2 healthy, 2 required)
+    ^[2m(3) ^[0mpdb/db allows no disruption (2 healthy, 2 required)
 
     ^[2mORPHANED PVC^[0m   ^[2mUSED^[0m   ^[2mSIZE^[0m   ^[2mNODE^[0m     ^[2mPV^[0m
     data-db-3      12%    20Gi   node-2   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
@@ -230,7 +230,7 @@ fn a_broken_database_with_everything() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
       sessions  unknown: not reported by db-0
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 0
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows no disruption
 
     POD    READY         ROLE      LAG       POSITION    TIMELINE   SESSIONS   PVC         CLASS        ACCESS   RECLAIM   USED          SIZE   PV                                         NODE     ZONE   IP           DNS                REVISION       RESTARTS   SAFE
     db-0   terminating   unknown   unknown   -           -          unknown    data-db-0   fast-local   RWO      Delete    unknown       20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-1   a      10.42.0.10   -                  db-6d5f8b7c9   0          no (1,2)
@@ -239,7 +239,7 @@ fn a_broken_database_with_everything() {
 
     (1) it is already terminating
     (2) there is no primary: this may be the newest copy
-    (3) pdb/db allows no eviction (2 healthy, 2 required)
+    (3) pdb/db allows no disruption (2 healthy, 2 required)
 
     ORPHANED PVC   USED   SIZE   NODE     CLASS        ACCESS   RECLAIM   PV
     data-db-3      12%    20Gi   node-2   fast-local   RWO      Delete    pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
@@ -331,7 +331,7 @@ fn a_database_that_does_not_respond() {
       engine    PostgreSQL (image postgres:15), roles unknown: no response within 5s
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     POD    READY   ROLE      PVC         USED   SIZE   NODE     ZONE   SAFE
     db-0   yes     unknown   data-db-0   12%    20Gi   node-1   a      unknown (1)
@@ -353,7 +353,7 @@ fn a_statefulset_during_a_scale_down_and_a_rollout() {
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  17 open, 3 active, 1 idle in transaction
       rollout   revision 6d5f8b7c9 1 of 3 updated, stops at partition 2,
-                maxUnavailable 50%; pdb/db (maxUnavailable 1) allows 1
+                maxUnavailable 50%; pdb/db allows 1 disruption
       managed   by Zalando postgres-operator (label application=spilo), which
                 reverts changes; change numberOfInstances of postgresql/db instead
 
@@ -376,7 +376,7 @@ fn twelve_ordinals_stay_in_order() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-11, service/db: 12/12 names resolve
       sessions  16 open, 3 active
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     POD    READY  ROLE     LAG      SESSIONS  PVC         USED  NODE    SAFE
     db-0   yes    primary  -        12 (3)    data-db-0   12%   node-1  no (1)
@@ -412,7 +412,7 @@ fn long_names_are_not_truncated() {
                 service/a-very-long-name-that-somebody-once-thought-to-be-a-good-name:
                 3/3 names resolve
       sessions  16 open, 3 active
-      rollout   revision db-6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+      rollout   revision db-6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     POD                                                               READY   SAFE
     a-very-long-name-that-somebody-once-thought-to-be-a-good-name-0   yes     no (1)
@@ -432,7 +432,7 @@ fn text_from_the_cluster_cannot_control_the_terminal() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  16 open, 3 active
-      rollout   revision 6d5f8b7c9 complete; pdb/db (maxUnavailable 1) allows 1
+      rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     POD   READY   ROLE     LAG      SESSIONS  PVC        USED  NODE    SAFE
     db-0  yes     primary  -        12 (3)    data-db-0  12%   node-1  no (1)

@@ -221,7 +221,7 @@ fn the_pdb_allows_no_eviction(of: &Move<'_>) {
     of.namespace.patch("poddisruptionbudget/db", r#"{"spec": {"maxUnavailable": 1}}"#);
     let output = ended.combined();
     assert!(
-        ended.code == 5 && output.contains("pdb/db allows no eviction") && output.contains("all steps were undone"),
+        ended.code == 5 && output.contains("pdb/db allows no disruption") && output.contains("all steps were undone"),
         "{output}"
     );
     of.assert_on_source();

@@ -92,7 +92,7 @@ fn a_pdb_without_selector_covers_no_pod_and_an_empty_selector_every_pod() {
 fn a_blocking_pdb_shows_healthy_and_required_pods() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)]);
     let finding = cluster.finding(Code::PdbBlocks);
-    assert_eq!(finding.message, "pdb/db allows no eviction: 2 healthy, 2 required (maxUnavailable 1)");
+    assert_eq!(finding.message, "pdb/db allows no disruption: 2 healthy, 2 required (maxUnavailable 1)");
     assert_eq!(finding.why, "draining a node waits until more pods are healthy");
     let rigid = TestCluster::with(|cluster| {
         cluster.snapshot.pdbs[0] = {

@@ -184,7 +184,7 @@ fn an_inactive_slot_retains_wal() {
         (limited.severity, limited.why.as_str()),
         (
             Severity::Warning,
-            "after 1Gi more WAL the slot is invalidated and its standby or subscriber must be re-cloned"
+            "after 1Gi more WAL the slot is invalidated and its replica or subscriber must be re-cloned"
         )
     );
     let lost = with(Slot { state: Some("lost".to_owned()), ..slot("db-0", false, 0) });

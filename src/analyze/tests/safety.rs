@@ -82,7 +82,7 @@ const BLOCKERS: &[Case] = &[
         ["no primary", "yes", "yes"],
     ),
     (
-        "a PDB allows no eviction",
+        "a PDB allows no disruption",
         |cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)],
         ["no primary pdb", "no pdb", "no pdb"],
     ),

@@ -152,7 +152,7 @@ impl Cluster {
             Some("Failed" | "Succeeded") => {
                 let uid = text("/metadata/uid").unwrap_or_default();
                 self.delete_object(&pods(Some(&name)), uid).await?;
-                Ok(StageProgress::Waiting(format!("{name} has ended and is created again")))
+                Ok(StageProgress::Waiting(format!("{name} has ended and is being recreated")))
             }
             _ => {
                 let conditions = pod.pointer("/status/conditions").and_then(Value::as_array).into_iter().flatten();

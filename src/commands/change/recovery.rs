@@ -101,7 +101,7 @@ impl Change<'_> {
         let later =
             found.last_promotion().filter(|promotion| position(promotion.plan.id.clone()) > position(id.clone()));
         Ok(later.map(|later| {
-            refuse(&format!("run {id} was planned for other roles: \"{}\" came after it", later.plan.goal))
+            refuse(&format!("run {id} is out of date: \"{}\" has changed the roles since", later.plan.goal))
         }))
     }
 

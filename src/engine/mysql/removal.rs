@@ -66,7 +66,7 @@ fn check_no_errant_transactions(probed_pods: &[ProbedPod<'_>], probed: &ProbedPo
             "errant",
             ObjectionKind::Permanent,
             format!("{} has errant transactions that the primary does not have: {gtids}", probed.name()),
-            "a member with the only copy of data is not removed",
+            "a member with the only copy of data cannot be removed",
         )
         .hint("apply them on the primary, or re-clone the member"),
     )

@@ -169,7 +169,7 @@ fn members_without_pod(
     cluster: Option<&ClusterView>,
     probed_pods: &[ProbedPod<'_>],
 ) -> Known<Vec<String>> {
-    let Some(cluster) = cluster else { return Known::unknown("no member returns it") };
+    let Some(cluster) = cluster else { return Known::unknown("no member returned the list") };
     let listed = cluster.members.iter();
     let without_pod = listed.filter(|listed| !probed_pods.iter().any(|probed| is_listed_as(probed, listed)));
     let standbys = topology.members_without_pod.value().into_iter().flatten();

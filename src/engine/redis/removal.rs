@@ -89,7 +89,7 @@ pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Opt
 fn check_min_replicas(probed_pods: &[ProbedPod<'_>], removed_pods: &[&ProbedPod<'_>]) -> Option<Objection> {
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let [ProbedPod { server: Ok(master), .. }] = masters.as_slice() else { return None };
-    let limit = "the master must keep the replicas that writes require";
+    let limit = "the master must keep enough replicas to accept writes";
     Some(match min_replicas_violation(master, removed_pods)? {
         Known::Value(why) => Objection::new("minReplicas", ObjectionKind::Permanent, why, limit)
             .hint("lower min-replicas-to-write first, or keep more replicas"),
@@ -110,7 +110,7 @@ fn check_sentinel_quorum(
             "failover",
             ObjectionKind::Transient,
             measured,
-            "no member is removed during a failover",
+            "no member can be removed during a failover",
         ));
     }
     let known = monitored.others.len() + 1;

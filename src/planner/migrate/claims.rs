@@ -59,7 +59,7 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     for other in situation.snapshot.volumes.iter().filter(is_reserved) {
         let measured = format!("pv/{} is reserved for pvc/{name}", other.meta.name);
         let objection = permanent_objection("volume", measured, "the new PVC could get its outdated data");
-        found.push(objection.hint("if it is left from an abandoned migration, `status` shows how to release it"));
+        found.push(objection.hint("if it belongs to an abandoned migration, `status` shows how to release it"));
     }
     if claim.volume_mode == "Block" {
         found.push(permanent_objection(
@@ -88,12 +88,12 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     match class {
         None => found.push(permanent_objection(
             "class",
-            format!("the storage class of pvc/{name} does not exist"),
-            "it must provision the new volume",
+            format!("the StorageClass of pvc/{name} does not exist"),
+            "the StorageClass is needed to provision the new volume",
         )),
         Some(class) if !class.waits_for_consumer => found.push(permanent_objection(
             "class",
-            format!("storage class {} has volumeBindingMode Immediate", class.meta.name),
+            format!("StorageClass {} has volumeBindingMode Immediate", class.meta.name),
             "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)",
         )),
         Some(_) => {}

@@ -33,8 +33,8 @@ pub(super) fn plan_copy(
     MoveSteps {
         to: Some(target.name()),
         summary: format!(
-            "Only {} is down: while it stops and starts, and while the last changes are copied. If copying them takes \
-             longer than {} s, the migration is undone.",
+            "only {} goes down, for its restart and the copy of the last changes; if that copy takes \
+         longer than {} s, the migration is undone",
             member.row.pod, request.max_downtime_seconds
         ),
         notes: notes(situation, member, &relocation),
@@ -111,7 +111,7 @@ fn steps(
     relocation: &Relocation,
     request: &Migrate,
 ) -> (Vec<Step>, WritePause) {
-    let undone_by_discard = || "it is undone by deleting the copy".to_owned();
+    let undone_by_discard = || "the undo of an earlier step deletes the copy".to_owned();
     let no_undo = |why: String| Undo::NotNeeded { why };
     let undo_by = |stage| Undo::by(relocate(stage, relocation), AppliedWhen::Idempotent, Vec::new());
     let mut maintenance = MaintenanceSteps::of(situation, member);

@@ -54,7 +54,12 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     }
     for volume in retained.iter().filter(|volume| volume.phase != "Released") {
         let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
-        found.push(Objection::new("volume", ObjectionKind::Permanent, measured, "only an unused volume is deleted"));
+        found.push(Objection::new(
+            "volume",
+            ObjectionKind::Permanent,
+            measured,
+            "only an unused volume can be deleted",
+        ));
     }
     if !found.is_empty() {
         return Err(refused(found));
@@ -106,7 +111,7 @@ fn tainted_nodes<'s>(situation: &'s Situation<'_>, member: &PodName) -> Vec<&'s 
 }
 
 fn nothing_to_clean_up(situation: &Situation<'_>, pod_name: &PodName) -> Objection {
-    let limit = "there must be something to clean up";
+    let limit = "--finish needs an old volume or an out-of-service taint to remove";
     if let Some(gap) = situation.snapshot.gap(Resource::Nodes) {
         let measured = format!("{pod_name} has no old volume, and nodes are unknown ({})", gap.why);
         return Objection::new("nothing", ObjectionKind::Unknown, measured, limit);
@@ -119,9 +124,8 @@ fn nothing_to_clean_up(situation: &Situation<'_>, pod_name: &PodName) -> Objecti
 /// Refuses to remove the taint of a node that has not been ready for long enough.
 fn check_node_stable(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let (name, set) = (&node.meta.name, &situation.workload.meta.name);
-    let limit = format!(
-        "it must be ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet has stopped the pods that it still had"
-    );
+    let limit =
+        format!("the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its old pods");
     let objection = |kind, measured: String| Objection::new("nodeOff", kind, measured, limit.as_str());
     if !node.is_ready() {
         return Some(

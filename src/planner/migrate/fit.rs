@@ -46,7 +46,7 @@ pub(super) fn objections(
         .collect();
     if !others.is_empty() {
         let measured = format!("{} could also run {}", name_list(&others), member.row.pod);
-        let limit = format!("the scheduler must have no other choice than {name}");
+        let limit = format!("the scheduler chooses the node, so {name} must be the only eligible one");
         found.push(
             Objection::new("otherNode", ObjectionKind::Permanent, measured, limit)
                 .hint("cordon the others during the migration, or omit --to")
@@ -178,10 +178,7 @@ fn attach_limit_reached(
 /// A note that the scheduler chooses the node.
 pub(super) fn scheduler_note(candidates: &[&Node], member: &PodName) -> String {
     let names: Vec<String> = candidates.iter().map(|node| node.meta.name.clone()).collect();
-    format!(
-        "the scheduler chooses the node, because only it knows the free resources: {} could run {member}",
-        name_list(&names)
-    )
+    format!("the scheduler chooses the node: {} could run {member}", name_list(&names))
 }
 
 /// Lists names, only the first ones if there are many.

@@ -204,13 +204,13 @@ fn ephemeral_volume_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>)
     let volumes = situation.workload.template.ephemeral_volumes.iter();
     let empty = volumes
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
-        .map(|volume| format!("the data of {pod_name} in emptyDir {} is deleted with the pod, as always", volume.name));
+        .map(|volume| format!("the data of {pod_name} in emptyDir {} is deleted with the pod", volume.name));
     let mut notes: Vec<String> = empty.collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
         notes.push("do not change the replicas during the migration: whenScaled is Delete".to_owned());
     }
     if member.row.sessions.value().is_some_and(|sessions| sessions.total() > 0) {
-        notes.push(format!("client sessions on {pod_name} end"));
+        notes.push(format!("client sessions on {pod_name} are disconnected"));
     }
     notes
 }

@@ -163,7 +163,7 @@ fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {
 fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
     (member.row.state != PodState::Ready).then(|| {
         let measured = format!("{} is not ready", member.row.pod);
-        Objection::new("notReady", ObjectionKind::Transient, measured, "only a ready member is migrated")
+        Objection::new("notReady", ObjectionKind::Transient, measured, "only a ready member can be migrated")
             .hint("fix it first, unless it cannot start on its current node")
             .allow("not-ready")
     })

@@ -55,8 +55,8 @@ pub(super) fn plan_out_of_service(
     MoveSteps {
         to: only.map(Node::name),
         summary: format!(
-            "{pod_name} is down with its node. With the out-of-service taint on {source}, Kubernetes force-deletes its \
-             pods and detaches their volumes without its kubelet. Nothing is copied."
+            "{pod_name} is down because {source} is down; the out-of-service taint makes Kubernetes force-delete the \
+             pods there and detach their volumes; nothing is copied"
         ),
         notes,
         confirmations: if already_tainted { Vec::new() } else { vec![node_off_confirmation(source)] },

@@ -42,8 +42,8 @@ pub(super) fn plan_reattach(
     MoveSteps {
         to: only.map(Node::name),
         summary: format!(
-            "Only {pod_name} is down: while it stops and starts, and while its volumes are detached from {source} and \
-             attached to its new node. Nothing is copied."
+            "only {pod_name} goes down, for its restart and while its volumes are detached from {source} and \
+         attached to the new node; nothing is copied"
         ),
         notes,
         confirmations: Vec::new(),

@@ -74,11 +74,11 @@ fn summary(member: &MemberVolumes<'_>, target: &Node, node_off: bool) -> String 
     let (source, pod_name, target) = (&member.node.meta.name, &member.row.pod, &target.meta.name);
     if node_off {
         return format!(
-            "{pod_name} is down with its node. Its data on {source} is kept; it starts empty on {target} and resyncs \
-             from the other members."
+            "{pod_name} is down because {source} is down; its data there is kept; it starts empty on {target} and resyncs \
+             from the other members"
         );
     }
-    format!("Only {pod_name} is down: while it stops, starts empty on {target}, and resyncs from the other members.")
+    format!("only {pod_name} goes down: it stops, starts empty on {target}, and resyncs from the other members")
 }
 
 /// Keeps new pods of the member off its old node.
@@ -110,7 +110,8 @@ fn evict_step(
 /// Reserves the empty volumes for the member's PVCs, once its pod is deleted.
 fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Step {
     let limit = Limit::seconds(pod_stop_seconds(situation) + POD_GC_SECONDS);
-    let mut step = stage_step(Stage::Reserve, relocation, no_undo("it is undone by deleting the new volumes"), limit);
+    let mut step =
+        stage_step(Stage::Reserve, relocation, no_undo("the undo of an earlier step deletes the new volumes"), limit);
     let (pod, name) = (member.pod.clone(), relocation.member.clone());
     step.requires = if member.node.is_ready() {
         // The eviction stops the current pod, which may be newer than the plan.

@@ -30,7 +30,7 @@ pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<
                     "strategy",
                     ObjectionKind::Permanent,
                     measured,
-                    "only a volume that other nodes can use is reattached",
+                    "only a volume that other nodes can use can be reattached",
                 )
                 .hint("omit --strategy to copy it")
             };
@@ -43,7 +43,7 @@ pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<
                     "strategy",
                     ObjectionKind::Permanent,
                     measured,
-                    "only volumes pinned to a node are copied or rebuilt",
+                    "only volumes pinned to a node can be copied or rebuilt",
                 )
                 .hint("omit --strategy to reattach it")
             };

@@ -100,7 +100,7 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
             "volume",
             ObjectionKind::Permanent,
             measured,
-            format!("it must be on {name}, where {} runs", member.row.pod),
+            format!("the PV must be on {name}, where {} runs", member.row.pod),
         ));
     }
     if member.volumes.is_empty() {

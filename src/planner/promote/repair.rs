@@ -99,7 +99,7 @@ pub fn rejoin_fenced(situation: &Situation<'_>, to: &PodName, run: &Run, id: Run
 fn guard(step: &mut Step, primary: &PodName) {
     step.requires.push(Check::Primary { pod: primary.clone() });
     if !step.undo.is_final() {
-        step.undo = Undo::NotNeeded { why: "the previous state was broken".to_owned() };
+        step.undo = Undo::NotNeeded { why: "a repair is never reverted".to_owned() };
     }
 }
 

@@ -75,13 +75,13 @@ fn describe_engine(report: &Report) -> String {
 
 fn commits(head: &Head) -> String {
     let Some(rule) = &head.sync else { return String::new() };
-    let standbys = phrase::count(rule.wanted, "standby");
+    let replicas = phrase::count(rule.wanted, "replica");
     let confirming = match &rule.confirming {
         Known::Value(1) => "1 confirms".to_owned(),
         Known::Value(some) => format!("{some} confirm"),
         Known::Unknown(why) => format!("unknown how many confirm: {why}"),
     };
-    format!("wait for {standbys}, {confirming} ({})", rule.setting)
+    format!("wait for {replicas}, {confirming} ({})", rule.setting)
 }
 
 fn storage(report: &Report) -> String {
@@ -194,7 +194,10 @@ fn describe_pdbs(report: &Report) -> String {
 }
 
 fn describe_pdb(pdb: &PdbSummary) -> String {
-    format!("pdb/{} ({}) allows {}", pdb.name, pdb.rule, pdb.disruptions_allowed)
+    match pdb.disruptions_allowed {
+        0 => format!("pdb/{} allows no disruption", pdb.name),
+        allowed => format!("pdb/{} allows {}", pdb.name, phrase::count(allowed, "disruption")),
+    }
 }
 
 fn owner(owner: &Owner) -> String {

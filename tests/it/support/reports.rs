@@ -74,7 +74,7 @@ pub(crate) fn broken() -> Report {
         report.rows[at].lag =
             Some(Lag { bytes: Known::Value(bytes), delay_ms: Known::unknown("no primary to compare with") });
         report.rows[at].safe =
-            Safe::No(vec![no_primary(), blocker("pdb", "pdb/db allows no eviction (2 healthy, 2 required)", None)]);
+            Safe::No(vec![no_primary(), blocker("pdb", "pdb/db allows no disruption (2 healthy, 2 required)", None)]);
     }
     report.orphaned_claims = vec![OrphanedClaim {
         ordinal: 3,

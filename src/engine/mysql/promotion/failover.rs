@@ -138,7 +138,7 @@ impl<'a> Failover<'a> {
         let (name, version) = (self.candidate_name(), self.candidate.short_version());
         let measured = if self.candidate.is_mariadb() {
             format!(
-                "{version} does not persist read_only, and was not found to read option files in its data directory \
+                "{version} does not persist read_only, and does not seem to read option files in its data directory \
                  (the home directory of its process on {name})"
             )
         } else {
@@ -333,7 +333,7 @@ impl<'a> Failover<'a> {
         let before = self.candidate.parse_gtids(before).ok_or_else(unexpected_output)?;
         if before.difference(&candidate_gtids).is_none_or(|missing| !missing.is_empty()) {
             return Err(format!(
-                "{} lacks more than the last two binary log files of the failed primary contain",
+                "{} is more than two binary log files behind the failed primary",
                 self.candidate_name()
             ));
         }

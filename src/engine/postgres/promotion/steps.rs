@@ -199,7 +199,7 @@ pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
 pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requires: Vec<Check>) -> Step {
     let is_primary = check("primary", &[("pod", &to.pod.name)], format!("{} is the primary", to.pod.name));
     let is_standby = check("in-recovery", &[("pod", &to.pod.name)], format!("{} is a standby", to.pod.name));
-    let description = format!("keep {} as a standby, by a restart if necessary", to.pod.name);
+    let description = format!("keep {} as a standby (restart it if necessary)", to.pod.name);
     let reversal = crate::plan::Reversal {
         effect: to.poll(description, script_argv(include_str!("cancel-promotion.sh"), &[])),
         applied_when: AppliedWhen::Idempotent,
