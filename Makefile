@@ -17,7 +17,7 @@ root:
 packages: ## install what building and testing need (Debian, as root)
 	@tests/packages
 
-build: ## the plugin, target/release/kubectl-stateful, and beside it the mover that `migrate` sends into pods
+build: ## the plugin, target/release/kubectl-stateful, and beside it the mover that `migrate` copies into pods
 	@cargo build --locked --release
 	scripts/mover
 
@@ -35,7 +35,7 @@ demo: ## recorded screens after a few minutes, then a live PostgreSQL; CONTEXT=N
 test: root packages ## lints, unit tests, scenes, then live tests on clusters of their own; the slow ones only run by name (tests/live/run)
 	@tests/all
 
-bench: ## measure the plugin against kubectl, repmgr and patronictl: 30,000 pods, pods that leave, switchovers, moves
+bench: ## measure the plugin against kubectl, repmgr and patronictl: 30,000 pods, scale-downs, switchovers, migrations
 	@tests/bench/run
 	tests/bench/scaling
 	tests/bench/promote

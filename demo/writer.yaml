@@ -1,5 +1,5 @@
-# A client that writes to the primary all the time, by the Service that applications use. Its log has a line for each acknowledged
-# write: when, and which row.
+# A client that writes to the primary all the time, through the Service that applications use. Its log has a line for each acknowledged
+# write: the time and the row.
 apiVersion: v1
 kind: Pod
 metadata: {name: writer, labels: {app: writer}}

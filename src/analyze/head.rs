@@ -81,7 +81,7 @@ fn policy_name(policy: ClaimPolicy) -> String {
     }
 }
 
-/// The members that accept writes. "None" is known only when every member reported its role.
+/// The members that accept writes. An empty list requires that every member reported its role.
 fn primaries(topology: &Topology) -> Known<Vec<PodName>> {
     let writes = |member: &&Member| matches!(member.role.value(), Some(Role::Primary | Role::Peer));
     let found: Vec<PodName> = topology.members.iter().filter(writes).map(|member| member.pod.clone()).collect();
@@ -95,7 +95,7 @@ fn primaries(topology: &Topology) -> Known<Vec<PodName>> {
     not_reported(&unreported.collect::<Vec<_>>(), topology).unwrap_or(Known::Value(Vec::new()))
 }
 
-/// Why a value of all members together is unknown, if some did not report theirs.
+/// Why a total is unknown: names the members that did not report their value.
 fn not_reported<T>(unreported: &[(String, &str)], topology: &Topology) -> Option<Known<T>> {
     let (_, why) = unreported.first()?;
     // One reason for all members.

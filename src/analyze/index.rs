@@ -148,7 +148,7 @@ impl<'a> Index<'a> {
         &self.snapshot.gaps
     }
 
-    /// Whether objects of this kind were read. Only then does a missing one not exist.
+    /// Whether objects of this kind were read. If not, an object that is not listed may still exist.
     pub(super) fn has_read(&self, resource: Resource) -> bool {
         self.snapshot.has_read(resource)
     }
@@ -158,7 +158,7 @@ impl<'a> Index<'a> {
         self.pods.get(&(namespace, pod)).copied()
     }
 
-    /// The pods that the StatefulSet controls, without those of an earlier one of the same name.
+    /// The pods that the StatefulSet controls, matched by uid: a deleted StatefulSet may have had the same name.
     pub(super) fn members(&self, workload: &Workload) -> Vec<&'a Pod> {
         let pods = self.controlled.get(&name(&workload.meta)).into_iter().flatten().copied();
         pods.filter(|pod| is_controlled_by(pod, workload)).collect()

@@ -13,7 +13,7 @@ pub(super) fn read(context: &SetContext<'_>, criteria: &Criteria) -> (Recognised
     if engine::needs_probes(context.workload, &recognised)
         && let Some(gap) = context.index.gap(Resource::Probes)
     {
-        // The engine only sees missing output; the reason is known here.
+        // The engine only sees that output is missing, so the reason is added here.
         for member in &mut topology.members {
             let was_probed = outputs.iter().any(|output| output.pod == member.pod);
             if !was_probed {

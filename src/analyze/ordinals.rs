@@ -190,7 +190,7 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Orphan
         member.role.value() == Some(&Role::Replica)
             && member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&true))
     });
-    // An undo may need it.
+    // The undo of a run may need the PVC.
     let has_run =
         context.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == context.workload.meta.uid));
     !has_run && made_by_set && one_primary && copies && context.desired_ordinals().all(OrdinalContext::is_ready)

@@ -114,7 +114,7 @@ pub(super) fn eviction_blocker(
     }
 }
 
-/// Reports autoscalers, and whatever reverts changes: operators, Argo CD, Flux.
+/// Reports autoscalers, and controllers that revert changes: operators, Argo CD, Flux.
 pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings) {
     let deletes = context.workload.when_scaled == ClaimPolicy::Delete && !context.workload.claim_templates.is_empty();
     for scaler in context.index.autoscalers(context.workload) {

@@ -26,7 +26,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         }
     }
     report_shared_nodes(context, &by_node, findings);
-    // If all volumes are pinned to one zone, that finding covers it.
+    // Volumes that are all pinned to one zone are already reported as `volumes-in-one-zone`.
     if volumes::only_zone(context).is_none() {
         report_shared_zones(context, &by_zone, findings);
     }
@@ -65,7 +65,7 @@ fn report_shared_zones(
         return;
     }
     for (zone, members) in by_zone.iter().filter(|(_, members)| members.len() > 1) {
-        // Members on one node have that finding already.
+        // Members that share a node are already reported as `node-shared`.
         let nodes: BTreeSet<_> = members.iter().filter_map(|ordinal| ordinal.pod?.node.as_ref()).collect();
         if nodes.len() > 1 {
             let predicate = format!("share zone {zone}, although {} no member", describe_free(&free));

@@ -168,7 +168,7 @@ impl ReplicationCheck<'_, '_> {
         }
     }
 
-    /// A replica that receives changes has a primary: then only its answer is missing.
+    /// Reports that no primary responded. If a replica still receives changes, a primary is probably running.
     fn no_known_primary(&self, unresponsive: &[&Member]) -> ObjectFinding {
         let any_receiving = self.topology.members.iter().any(is_receiving);
         let severity = if any_receiving { Severity::Warning } else { Severity::Critical };

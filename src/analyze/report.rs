@@ -53,7 +53,7 @@ pub struct Head {
     pub rollout: Rollout,
     /// The revision of the current template.
     pub update_revision: String,
-    /// The operator, delivery tool or chart that manages the StatefulSet.
+    /// The operator, deployment tool or chart that manages the StatefulSet.
     pub owner: Option<Owner>,
     /// The database engine, and how it was recognised.
     pub engine: Recognised,
@@ -129,7 +129,7 @@ pub struct Owner {
     pub switch: Option<String>,
     /// Whether it reverts changes to the StatefulSet by itself.
     pub reverts: bool,
-    /// Whether it only applies a configuration (Argo CD, Flux, Helm), so that a person may override it for a while.
+    /// Whether it is a deployment tool (Argo CD, Flux, Helm) and not an operator: its refusal can be overridden.
     pub is_gitops: bool,
 }
 

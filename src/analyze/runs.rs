@@ -1,4 +1,4 @@
-//! Runs that did not finish, and what they have left behind.
+//! Unfinished runs, and the temporary changes of abandoned runs.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +39,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             }
         });
     }
-    // Otherwise `resume` or `undo` removes them.
+    // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
     if matches!(state, None | Some(RunState::Abandoned { .. } | RunState::PrimaryEvicted)) {
         find_fences(context, topology, state, findings);
         let is_replaced = state == Some(RunState::PrimaryEvicted)
@@ -144,7 +144,7 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
 /// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until `migrate --finish`.
 fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
     for ordinal in &context.ordinals {
-        // Without a bound PVC, the copy may be the volume that the member is about to use.
+        // Skip unbound PVCs: such a PVC may be about to be bound to the copy.
         let is_bound = |claim: &Claim| claim.phase == "Bound" && claim.meta.deleting.is_none();
         for pvc in ordinal.claims.iter().filter(|pvc| pvc.claim.is_some_and(is_bound)) {
             let names = [pvc.name.to_string(), copy_claim_name(pvc.name.as_str())];

@@ -170,7 +170,7 @@ impl SafetyCheck<'_, '_> {
                 self.add_engine_blockers(ordinal, blockers);
                 self.check_sync_standbys(ordinal, blockers);
                 match self.replication.leadership {
-                    // Only the engine knows which data a peer has; a primary outside of the StatefulSet has everything.
+                    // Peers are checked by their engine. An external primary has a copy of all data.
                     Leadership::Peers | Leadership::External => {}
                     Leadership::Unknown
                     | Leadership::One(_)
@@ -184,7 +184,7 @@ impl SafetyCheck<'_, '_> {
         }
     }
 
-    /// Whether a primary is available. If not, this copy may be the next primary, and the result is `false`.
+    /// Whether a primary is available. If not, adds a blocker: this member may have to be promoted.
     fn has_available_primary(&self, blockers: &mut Blockers) -> bool {
         match &self.replication.leadership {
             Leadership::Several(_) => blockers.add_unsafe("twoPrimaries", "several primaries: each copy may be needed"),

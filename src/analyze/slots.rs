@@ -9,16 +9,16 @@ use crate::phrase;
 /// An inactive slot that retains this many bytes is about to fill a volume of usual size.
 const CRITICAL_BYTES: u64 = 10 << 30;
 
-/// Slots on replicas are copies that a failover manager maintains: reported only from this size.
+/// Minimum size at which a slot on a replica is reported: a failover manager maintains such slots itself.
 const ON_REPLICA_BYTES: u64 = 1 << 30;
 
-/// Up to one WAL segment is retained without a slot, too.
+/// Size of a WAL segment. A server retains that much even without a slot.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
 /// The limit on the WAL that an inactive slot retains.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum WalRetention {
-    /// Only the size of the volume.
+    /// No limit: WAL grows until the volume is full.
     Unlimited,
     /// `max_slot_wal_keep_size`, at which the slot is invalidated.
     Limited,

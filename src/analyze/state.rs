@@ -99,7 +99,7 @@ fn pending_reason(pod: &Pod) -> String {
     let scheduled = pod.condition("PodScheduled").filter(|condition| condition.status == "False");
     if let Some(condition) = scheduled {
         let text = if condition.message.is_empty() { &condition.reason } else { &condition.message };
-        // The preemption part repeats why no node fits, and the "claims" in it are ResourceClaims, not PVCs.
+        // Cut the scheduler's remarks on preemption and on ResourceClaims ("claims", not PVCs): they add no reason.
         let ends = [" no new claims to deallocate", " preemption:"];
         let end = ends.iter().filter_map(|end| text.find(end)).min().unwrap_or(text.len());
         return phrase::clause(&text[..end]);
@@ -119,7 +119,7 @@ fn pending_reason(pod: &Pod) -> String {
 
 fn not_ready_reason(pod: &Pod, node: Option<&Node>) -> String {
     if let Some(node) = node.filter(|node| !node.is_ready()) {
-        // The container states are outdated then.
+        // A node that is NotReady no longer updates the states of its containers.
         return format!("node/{} is NotReady", node.meta.name);
     }
     if let Some(problem) = pod.container_states.iter().find_map(container_problem) {

@@ -6,7 +6,7 @@ use super::replication::{Leadership, ReplicationState};
 use super::report::{Row, Safe};
 use crate::model::Resource;
 
-/// The verdict for 0 safe pods.
+/// The verdict if no pod is safe to stop.
 const NONE_SAFE: &str = "no pod is safe to stop";
 
 /// Each row is judged with all other members up, so several safe pods mean: one at a time.

@@ -80,7 +80,7 @@ pub(crate) fn is_for_writes(service: &Service) -> bool {
     by_label || (named && service.selector.contains_key(POD_NAME_LABEL))
 }
 
-/// Whether a Service that selects one pod is meant for writes: its name says so, or no other member has such a Service.
+/// Whether a Service that selects one pod is meant for writes: by its name, or because it is the only such Service.
 pub(crate) fn routes_writes_to(service: &Service, primary: &Pod, all: &[&Service]) -> bool {
     let pod_of = |service: &Service| service.selector.get(POD_NAME_LABEL).cloned();
     let others = || all.iter().filter_map(|one| pod_of(one)).any(|pod| pod != primary.meta.name);

@@ -1,4 +1,4 @@
-//! Finds `NetworkPolicies` that keep a helper pod from a member: the helper pod has none of the StatefulSet's labels.
+//! Finds `NetworkPolicies` that block a helper pod's connection to a member: the helper pod has none of the StatefulSet's labels.
 
 use std::collections::BTreeMap;
 

@@ -90,7 +90,7 @@ pub(super) fn single_probe(id: &'static str, container: &ContainerName, script: 
     vec![Probe { id, container: container.clone(), argv: probe_argv(script, &[]) }]
 }
 
-/// Refuses to remove a member that is still part of its cluster, for engines whose members are removed manually; `hint` says how.
+/// Refuses to remove a member that is still part of its cluster, for engines whose members are removed manually; `hint` has the command.
 /// `remaining_data` describes the member's data or membership, or `None` if it was removed.
 pub(super) fn manual_removal(
     request: &RemovalRequest<'_>,

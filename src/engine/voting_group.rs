@@ -39,7 +39,7 @@ pub(super) fn quorum_at_risk(remaining: usize) -> Option<Objection> {
     })
 }
 
-/// Finds the members without a leader among those that responded; `responders` says whether each has one.
+/// Finds the members without a leader among those that responded; `responders` has a flag for each.
 pub(super) fn leaderless_findings(
     workload: &Workload,
     member: &str,

@@ -5,7 +5,7 @@ use super::{Condition, Meta, NodeName};
 /// The label with a node's zone.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
-/// The prefix of the taint that keeps a member off its old node during a migration. The run follows, because a node has each key only
+/// The prefix of the taint that keeps a member off its old node during a migration. The run ID is appended, because a node has each key only
 /// once, and several members may be migrated from it at the same time.
 pub const RELOCATION_TAINT: &str = "kubectl-stateful.io/migrating-";
 
@@ -22,7 +22,7 @@ pub fn fence_taint(workload: &super::Uid, member: &super::PodName) -> String {
 /// The taint of a node that was shut down. Kubernetes then force-deletes its pods and detaches their volumes.
 pub const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 
-/// The labels that we add with this taint: the namespace and the pod of the member that is migrated.
+/// The labels that `migrate` adds with this taint: the namespace and the pod of the member that is migrated.
 pub const OUT_OF_SERVICE_LABELS: [&str; 2] =
     ["kubectl-stateful.io/out-of-service-in", "kubectl-stateful.io/out-of-service-for"];
 
@@ -64,7 +64,7 @@ impl Node {
         self.taints.iter().any(|taint| taint.key == OUT_OF_SERVICE_TAINT && taint.effect == "NoExecute")
     }
 
-    /// The namespace and the pod for which we added the out-of-service taint.
+    /// The namespace and the pod for which `migrate` added the out-of-service taint.
     #[must_use]
     pub fn out_of_service_for(&self) -> Option<(&str, &str)> {
         let [namespace, pod] = OUT_OF_SERVICE_LABELS.map(|label| self.meta.labels.get(label).map(String::as_str));

@@ -29,7 +29,7 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
             fencing.flat_map(|step| &step.ensures).cloned().chain([roles]).collect()
         }
         Goal::Migrate { .. } => {
-            // A copy of hours is useless if a later step would stop the run.
+            // Check the replicas now, so that a long copy is not wasted on a run that a later step would stop.
             let mut later = plan.steps.iter().skip(index).flat_map(|step| &step.requires);
             let replicas = later.find(|check| matches!(check, Check::Replicas { .. })).cloned();
             let is_before_swap = plan.point_of_no_return().is_some_and(|swap| index <= swap);

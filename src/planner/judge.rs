@@ -128,7 +128,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
     }
 }
 
-/// Data that arrives after a drain does not leave by waiting.
+/// Fails at once if data arrived after the drain: waiting would not remove it.
 fn is_still_empty(is_empty: Verdict) -> Verdict {
     if let Verdict::NotYet { why, measure: Some(Measure { remaining: 1.., .. }) } = &is_empty {
         return Verdict::broken(format!(

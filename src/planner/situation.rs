@@ -79,7 +79,7 @@ impl<'a> Situation<'a> {
         self.report.rows.iter().any(|row| self.shard_primary_of(&row.pod).is_some())
     }
 
-    /// Whether there is one primary that only a person replaces: no shards, peers or failover manager.
+    /// Whether there is one primary without automatic failover: no shards, peers or failover manager.
     pub(super) fn has_manual_roles(&self) -> bool {
         self.engine.supports_failover()
             && !self.is_sharded()

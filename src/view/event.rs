@@ -3,7 +3,7 @@
 use crate::phrase;
 use crate::plan::{Event, Plan};
 
-/// Describes an event: `1/2 set replicas 3 -> 2, 12s of 6m: pod db-2 is terminating`.
+/// Describes an event: `1/2 scale from 3 to 2 replicas, 12s of 6m: pod/db-2 is terminating`.
 #[must_use]
 pub fn line(event: &Event, plan: &Plan) -> String {
     let step = |at: usize| {

@@ -1,4 +1,4 @@
-//! The runs for one StatefulSet, a line each (`history`).
+//! The runs of one StatefulSet, one line each (`history`).
 
 use super::style::{BAD, GOOD, PLAIN, WARNING};
 use super::table::{self, Cell, Column};

@@ -1,4 +1,4 @@
-//! Meaning of the colours. They only repeat what the text says.
+//! Meaning of the colours. They add no information to the text.
 
 use anstyle::{AnsiColor, Style};
 

@@ -1,4 +1,4 @@
-# A set of one pod that fills its volume, and from then on writes to a hundredth of its files all the time.
+# A StatefulSet with one pod that fills its volume, and then keeps writing to 1% of its files.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: store}

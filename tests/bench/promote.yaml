@@ -1,4 +1,4 @@
-# What is measured beside the sets of tests/cluster/workloads: servers under repmgr, and a client.
+# Additional workloads for the benchmark: servers managed by repmgr, and a client.
 apiVersion: v1
 kind: Pod
 metadata: {name: repmgr, labels: {app: repmgr}}
@@ -17,7 +17,7 @@ kind: Service
 metadata: {name: repmgr, labels: {app: repmgr}}
 spec: {clusterIP: None, selector: {app: repmgr}}
 ---
-# The image of Patroni, for it has Python and a driver.
+# The image of Patroni, because it has Python and a driver.
 apiVersion: v1
 kind: Pod
 metadata: {name: client, labels: {app: client}}

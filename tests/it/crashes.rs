@@ -1,6 +1,6 @@
 //! The logic of the executor: after a fault at any point, a run can be resumed or undone, and every change is applied
 //! exactly once.
-#![expect(clippy::print_stdout, reason = "a sweep says how many cases it had")]
+#![expect(clippy::print_stdout, reason = "a sweep prints its number of cases")]
 
 use std::time::Duration;
 

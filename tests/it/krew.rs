@@ -188,7 +188,7 @@ fn the_manifest_and_the_archives_in_dist_belong_together() {
 }
 
 /// Runs a mover in an empty root directory, without libraries, loader or resolver configuration.
-#[expect(clippy::print_stderr, reason = "a test says what it skips")]
+#[expect(clippy::print_stderr, reason = "a test prints why it is skipped")]
 fn assert_runs_standalone(directory: &Path, mover: &str) {
     let version = format!("kubectl-stateful-mover {}\n", env!("CARGO_PKG_VERSION"));
     assert_eq!(run(directory.join(mover).to_str().unwrap(), &["--version"]), version);

@@ -1,6 +1,6 @@
 //! The planner's plans in the simulated cluster: the process dies after each of its operations, other people act, and the run is
 //! resumed or undone. The simulation checks after every request that at most one member is writable, and that no write is lost.
-#![expect(clippy::print_stdout, reason = "a sweep says how many cases it had")]
+#![expect(clippy::print_stdout, reason = "a sweep prints its number of cases")]
 
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};

@@ -27,7 +27,7 @@ pub(crate) struct RelocationContext<'a> {
 }
 
 impl RelocationContext<'_> {
-    /// Refuses an object with one of our names that was not created by this run.
+    /// Refuses an object that has the name of a temporary object, but was not created by this run.
     fn require_owned(&self, object: &Value, name: &str) -> Result<(), ClusterError> {
         let owning_run = object.pointer("/metadata/labels").and_then(|labels| labels.get(HELPER_LABEL)?.as_str());
         if owning_run == Some(self.run.0.as_str()) {
@@ -192,7 +192,7 @@ impl Cluster {
             .await
     }
 
-    /// Lets the member run on its old node again. If another user has cordoned it, it is uncordoned until the member is scheduled.
+    /// Lets the member run on its old node again. If another user has cordoned the node, it is uncordoned until the member is scheduled.
     async fn allow_return(&self, context: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
         self.set_relocation_taint(context, false).await?;
         let pod =

@@ -125,7 +125,7 @@ impl Change<'_> {
         result
     }
 
-    /// Closes an undo that the point of no return has overtaken, so that `resume` continues the original run. If that fails,
+    /// Closes an undo whose run has passed its point of no return, so that `resume` continues the original run. If that fails,
     /// `undo --abandon` does the same.
     async fn close_if_too_late(&self, undo: &Plan, journals: &Journals<'_>) {
         let blocker = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await;

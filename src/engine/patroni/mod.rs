@@ -38,7 +38,7 @@ impl Engine for Patroni {
     }
 
     fn title(&self) -> &'static str {
-        // The version that follows is PostgreSQL's.
+        // Screens print the version after the title, and it is that of PostgreSQL.
         "Patroni, PostgreSQL"
     }
 

@@ -45,7 +45,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             }
         }
     }
-    // Sentinels usually report the same.
+    // Several sentinels usually cause the same objection.
     objections.dedup_by(|one, other| one.measured == other.measured);
     let rejoin_check = answers.topology.member(&request.name).and_then(rejoin_check);
     Removal {

@@ -19,7 +19,7 @@ pub(super) struct Server {
     pub(super) upstream: Option<Upstream>,
     /// Its replication ID: offsets can be compared only with the same one.
     pub(super) replication_id: String,
-    /// Its replication ID before the last promotion, and the first offset that no longer belongs to it.
+    /// `master_replid2` and `second_repl_offset`: its replication ID before the last promotion, and where that history ends.
     pub(super) previous_history: Option<(String, u64)>,
     /// Its replication offset, in bytes.
     pub(super) offset: u64,

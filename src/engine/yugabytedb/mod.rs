@@ -69,7 +69,7 @@ fn peer(pod: &Pod, universe: &Universe<'_>) -> Result<Peer, String> {
     let server = servers.as_ref().ok().and_then(|all| all.iter().find(|row| belongs_to(row, pod)));
     let master = universe.masters.iter().find(|row| belongs_to(row, pod));
     let Some(row) = server.or(master) else {
-        // Not registered: but only if both lists are known.
+        // The server counts as unregistered only if the list of tablet servers is known, too.
         return servers.map(|_| unlisted_peer(pod, universe));
     };
     let tablets = universe.tablets.as_ref().ok().filter(|_| server.is_some()).map(|number| count(*number, "tablet"));

@@ -103,7 +103,7 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
 
 /// Reasons not to reattach a volume.
 fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
-    // The PV is not pinned to its node, but on another node the same path is another directory.
+    // A hostPath PV without node affinity can be mounted on any node, but its data exists only on this one.
     (volume.volume.source == "hostPath").then(|| {
         let measured = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
         permanent_objection("hostPath", measured, "its data would stay on the old node")

@@ -44,7 +44,7 @@ pub(super) fn plan_copy(
     }
 }
 
-/// Refuses nodes for which there is no copy program.
+/// Refuses nodes with an architecture that the mover does not support.
 pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
     let mut found = Vec::new();
     for (node, side) in [(member.node, "source"), (target, "target")] {
@@ -121,7 +121,7 @@ fn steps(
     ];
     steps.push(stage_step(Stage::Copy, relocation, no_undo(undone_by_discard()), COPY_TIMEOUT));
     steps.append(&mut maintenance.before);
-    // Not earlier: a pod that restarts during the copy must be able to return to its node.
+    // Cordon only after the copy: a pod that restarts during the copy must be able to return to its node.
     if !member.node.unschedulable {
         steps.push(cordon(member, maintenance.rejoined_when.clone()));
     }

@@ -17,7 +17,7 @@ const DELETE_VOLUME_TIMEOUT: Limit = Limit::seconds(300);
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Limit = Limit::seconds(60);
 
-/// How long a node must be ready before its taint is removed, in seconds: its kubelet stops the pods that it still had by then.
+/// How long a node must be ready before its taint is removed, in seconds. Its kubelet needs this time to stop its old pods.
 const MIN_NODE_READY_SECONDS: i64 = 60;
 
 /// Plans the deletion of the volumes that a member had before its migration, and the removal of the out-of-service taint that was added

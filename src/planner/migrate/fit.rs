@@ -23,7 +23,7 @@ pub(super) fn sole_candidate<'a>(requested_node: Option<&'a Node>, candidates: &
     requested_node.filter(|requested_node| candidates.iter().all(|node| node.meta.uid == requested_node.meta.uid))
 }
 
-/// Refuses if no node could run the member, or if the scheduler could choose another one than that of `--to`.
+/// Refuses if no node could run the member, or if the scheduler could choose a node other than `--to`.
 pub(super) fn objections(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,

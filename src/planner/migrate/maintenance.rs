@@ -27,7 +27,7 @@ impl MaintenanceSteps {
         // If the member was not ready before, the undo does not wait for it.
         let healthy_after_undo = if member.row.state == PodState::Ready { healthy_when.clone() } else { Vec::new() };
         let rejoined = match before.first_mut() {
-            // The undo of the first step runs last, and waits for all members. Before that, a member may not be ready.
+            // The first step is undone last, so its undo waits for all members: they may not become ready earlier.
             Some(Step { undo: Undo::Reverse(last), .. }) => {
                 last.ensures.extend(healthy_after_undo);
                 rejoined_when
@@ -43,7 +43,7 @@ impl MaintenanceSteps {
         let mut after = self.after;
         if let Some(last) = after.last_mut() {
             last.ensures.extend(wait.ensures.iter().cloned());
-            // Except this one: a change of the replicas must be noticed immediately.
+            // Keep the check of `spec.replicas` in this step too: a change must be noticed immediately.
             wait.ensures.retain(|check| matches!(check, Check::Replicas { .. }));
             wait.ensures.extend(self.rejoined_when);
         }

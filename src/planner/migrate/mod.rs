@@ -131,7 +131,7 @@ pub fn migrate(
 enum Destination<'a> {
     /// This node, because volumes are copied to it.
     Node(&'a Node),
-    /// The scheduler chooses, because all volumes are reattached; with the node of `--to`, if it can only choose that one.
+    /// The scheduler chooses, because all volumes are reattached. Contains the node of `--to`, if given.
     SchedulerChoice(Option<&'a Node>),
 }
 
@@ -233,7 +233,7 @@ fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<
     member.reattached().map(note).collect()
 }
 
-/// For a member that is or may be the primary: it starts as one on its new node, so nobody may have promoted another member.
+/// The check that no other member was promoted, if this one is or may be the primary: it restarts as the primary.
 fn no_other_primary(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Check> {
     let pod = &member.row.pod;
     let mut others = situation.topology.members.iter().filter(|one| one.pod != *pod);

@@ -7,11 +7,11 @@ use crate::plan::{Goal, Objection, ObjectionKind, Plan};
 use crate::planner::Situation;
 use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout, without_overridden};
 
-/// Reasons in the `SAFE` column of `status` that do not matter here: the migration itself cordons the node, and has its own checks for a
+/// Blockers of `status` that do not apply to a migration: the migration itself cordons the node, and has its own checks for a
 /// member that is already down.
 const IGNORED_BLOCKERS: &[&str] = &["node", "alreadyDown"];
 
-/// Reasons that only mean that clients wait.
+/// Blockers that cause downtime but no data loss: `--allow downtime` overrides them.
 const DOWNTIME_BLOCKERS: &[&str] = &["primary", "lastCopy"];
 
 /// The properties of a migration that select its checks.
@@ -186,7 +186,7 @@ fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {
     })
 }
 
-/// The reasons in the `SAFE` column of `status` against taking the member down.
+/// Converts the member's blockers (column `SAFE` of `status`) to objections.
 fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let (blockers, kind) = match &member.row.safe {
         Safe::Yes => return Vec::new(),
@@ -208,7 +208,7 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
         };
         match blocker.code {
             code if DOWNTIME_BLOCKERS.contains(&code) => objection.allow("downtime"),
-            // With a known engine, the role must be determined: it cannot be overridden.
+            // An unknown role can be overridden only for the generic engine, which has no way to query it.
             "roleUnknown" if situation.report.head.engine.engine == "generic" => objection.allow("unknown-role"),
             _ => objection,
         }

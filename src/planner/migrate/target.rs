@@ -8,7 +8,7 @@ use crate::phrase::{agree, list};
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
-/// Chooses the target: that of `--to`, or the node with the fewest members. If nothing is copied, the scheduler chooses.
+/// Chooses the target: the node given with `--to`, or the node with the fewest members. If nothing is copied, the scheduler chooses.
 pub(super) fn choose<'a>(
     situation: &'a Situation<'a>,
     member: &MemberVolumes<'_>,

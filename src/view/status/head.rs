@@ -177,7 +177,7 @@ fn rollout(report: &Report) -> String {
     if !matches!(head.rollout, Rollout::Partitioned { .. }) {
         parts.extend(head.partition.filter(|partition| *partition > 0).map(|at| format!("partition {at}")));
     }
-    // 1 is the default.
+    // Omit the default, 1.
     parts.extend(head.max_unavailable.as_ref().filter(|max| *max != "1").map(|max| format!("maxUnavailable {max}")));
     [parts.join(", "), describe_pdbs(report)].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
 }

@@ -153,7 +153,7 @@ fn judge_master(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[Prob
     }
 }
 
-/// Whether a returning master is made a replica by sentinels or by the nodes of its cluster.
+/// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.
 fn is_managed(probed_pods: &[ProbedPod<'_>]) -> bool {
     is_cluster(probed_pods) || probed_pods.iter().any(|probed| probed.sentinel.is_some())
 }

@@ -74,7 +74,7 @@ fn objections(failover: &Failover<'_>, view: &ClusterView<'_>) -> Vec<Objection>
     let Some(entry) = master.and_then(|master| view.nodes.get(master)) else {
         return vec![permanent_objection("noReplica", format!("{name} is a master"), "only a replica can be promoted")];
     };
-    // A deleted or recreated pod matches no node.
+    // A node without a pod counts as the failed master: its pod may have been deleted or recreated.
     let is_failed_primary = view.probed_pod(entry).is_none_or(|probed| probed.name() == from);
     if !is_failed_primary || entry.failure_reporters.is_empty() {
         let measured = format!("{name} is a replica of {}, which is not failing", view.display_name(entry));

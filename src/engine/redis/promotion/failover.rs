@@ -132,7 +132,7 @@ impl<'a> Failover<'a> {
             }
         }
         objections.extend(self.check_most_advanced(self.siblings.iter().map(|(member, server)| (*member, server))));
-        // The failed master becomes a replica of the new one in the end.
+        // The failed master counts as a replica: it rejoins as one.
         objections.extend(eligibility::check_min_replicas(
             self.candidate_name(),
             &self.candidate,
@@ -176,7 +176,7 @@ impl<'a> Failover<'a> {
         let name = self.candidate_name();
         let unknown =
             |measured| Objection::new("position", ObjectionKind::Unknown, measured, "unknown counts as unsafe");
-        // 1 means no offset: the replica restarted without its data, or never had any.
+        // An offset of 0 or 1 means that the replica restarted without its data, or never had any.
         if self.candidate.offset <= 1 {
             return vec![unknown(format!("the replication offset of {name} is unknown"))];
         }
@@ -317,7 +317,7 @@ impl<'a> Failover<'a> {
     /// The old master becomes a replica as soon as it responds.
     fn demote(&self, host: &str, port: &str) -> Step {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
-        // Its DNS name is in the same Service as the candidate's.
+        // Derive its DNS name from the candidate's: both are in the same Service.
         let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
         let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
         let arguments = ["server", &format!("{from}{domain}"), port, host, port];

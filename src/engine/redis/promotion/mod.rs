@@ -53,18 +53,18 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
     }
 }
 
-/// Whether a returning master is made a replica by sentinels or by the nodes of its cluster.
+/// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.
 pub(super) fn has_failover_manager(answers: &ProbeAnswers<'_>) -> bool {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     is_cluster(&probed_pods) || probed_pods.iter().any(|probed| probed.sentinel.is_some())
 }
 
-/// Returns the hint for when more than one node of a Redis Cluster does not respond.
+/// Returns the hint for a Redis Cluster with several unresponsive nodes.
 pub(super) fn quorum_loss_hint(answers: &ProbeAnswers<'_>) -> Option<&'static str> {
     is_cluster(&ProbedPod::all(answers.pods, answers.outputs)).then_some(cluster_failover_force::TAKEOVER_HINT)
 }
 
-/// Returns the master that a replica of a Redis Cluster replicates from: there are several masters.
+/// Returns the master of a replica's shard in a Redis Cluster.
 pub(super) fn shard_primary_of(answers: &ProbeAnswers<'_>, candidate: &PodName) -> Option<PodName> {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let own = probed_pods.iter().find(|probed| probed.name() == candidate.0)?.node()?;
