@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// Words that have a better one, in lower case, and that one.
-const REPLACED: [(&str, &str); 21] = [
+const REPLACED: &[(&str, &str)] = &[
     ("whoever", "name the person or program"),
     ("anew", "again"),
     ("of before", "old, previous"),
@@ -25,6 +25,32 @@ const REPLACED: [(&str, &str); 21] = [
     ("strike off", "remove"),
     ("struck off", "removed"),
     ("hands over", "switchover, transfers"),
+    ("hand over", "switchover, transfer"),
+    ("handed over", "switched over, transferred"),
+    ("gave up", "timed out, failed over"),
+    ("let go", "remove"),
+    ("no way back", "point of no return"),
+    ("take back", "undo"),
+    ("taken back", "undone"),
+    ("stopped here", "interrupted"),
+    ("ends well", "succeeds"),
+    ("the responsibility", "override"),
+    ("did not say", "is unknown, did not report"),
+    ("gave no", "did not report"),
+    ("who leads", "the leader"),
+    ("who decides", "the voters, the quorum"),
+    ("node bound", "pinned to a node"),
+    ("whatever delivers", "Argo CD, Flux, Helm"),
+    ("none of ours", "not created by this program"),
+    ("courier", "ClusterAdmin"),
+    ("teller", "sentinel"),
+    ("hindrance", "blocker"),
+    ("vouched", "verified"),
+    ("heir", "replacement primary"),
+    ("strangers", "members without a pod, unauthenticated clients"),
+    ("unheard", "unresponsive"),
+    ("frail", "quorum at risk"),
+    ("bears", "tolerates"),
 ];
 
 /// What is searched. Recorded output and the recipes of images, whose text is the key of a cache, are not.
@@ -43,7 +69,8 @@ const SEARCHED: [&str; 12] = [
     "tests/cluster/lib",
 ];
 
-const FILES: [&str; 5] = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "Makefile", "krew-manifest.yaml"];
+const FILES: [&str; 6] =
+    ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "Makefile", "krew-manifest.yaml"];
 
 /// Lists the lines of a file or directory that contain a replaced word.
 fn search(path: &Path, found: &mut Vec<String>) {
@@ -56,7 +83,8 @@ fn search(path: &Path, found: &mut Vec<String>) {
         return;
     }
     let text = std::fs::read(path).unwrap();
-    for (number, line) in String::from_utf8_lossy(&text).lines().enumerate() {
+    // The last section of ARCHITECTURE.md lists old names on purpose.
+    for (number, line) in String::from_utf8_lossy(&text).lines().take_while(|line| *line != "## Formerly").enumerate() {
         let words: Vec<&str> =
             line.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
         let line = format!(" {} ", words.join(" ").to_lowercase());
