@@ -99,7 +99,7 @@ fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim
     let (predicate, why) = if waits_for_consumer {
         ("is pending until its pod is scheduled".to_owned(), "its volume is bound after that")
     } else {
-        (format!("is pending{reason}"), "its pod cannot start")
+        (format!("is pending{reason}"), "a pod cannot start without its volume")
     };
     let finding = ObjectFinding::new(severity, Code::ClaimPending, Kind::Claim, pvc.name.as_str(), predicate).why(why);
     Some(if waits_for_consumer {

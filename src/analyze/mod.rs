@@ -68,8 +68,8 @@ pub struct Criteria {
 pub const DEFAULT_MAX_LAG_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The node that a volume is pinned to, if it is exactly one.
-pub(crate) fn bound_node(snapshot: &Snapshot, volume: &Volume) -> Option<String> {
-    node_access::bound_node(&Index::new(snapshot), volume)
+pub(crate) fn pinned_node(snapshot: &Snapshot, volume: &Volume) -> Option<String> {
+    node_access::pinned_node(&Index::new(snapshot), volume)
 }
 
 /// The nodes that a volume is pinned to, "node node-1", if `node` is not among them.

@@ -56,7 +56,7 @@ pub(super) fn is_pinned_to_one_node(volume: &Volume) -> bool {
 
 /// The node that a PV is pinned to, if it is exactly one: its name if the node exists, else the value in the node
 /// affinity.
-pub(super) fn bound_node(index: &Index<'_>, volume: &Volume) -> Option<String> {
+pub(super) fn pinned_node(index: &Index<'_>, volume: &Volume) -> Option<String> {
     if !is_pinned_to_one_node(volume) {
         return None;
     }

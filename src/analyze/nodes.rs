@@ -43,5 +43,5 @@ fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<ObjectFinding
 /// Whether a volume of the StatefulSet is pinned to the node.
 fn pins_volume(context: &SetContext<'_>, node: &str) -> bool {
     let volumes = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter_map(|pvc| pvc.volume);
-    volumes.filter_map(|volume| node_access::bound_node(context.index, volume)).any(|pinned_to| pinned_to == node)
+    volumes.filter_map(|volume| node_access::pinned_node(context.index, volume)).any(|pinned_to| pinned_to == node)
 }

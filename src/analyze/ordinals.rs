@@ -102,7 +102,7 @@ pub(super) fn orphaned_claims(context: &SetContext<'_>) -> Vec<OrphanedClaim> {
             let volume = claim.volume.as_ref().and_then(|volume| context.index.volume(volume.as_str()));
             let usage = context.index.usage(context.namespace(), &claim.meta.name, "");
             let pvc = ClaimContext { template: Some(template), name: claim.name(), claim: Some(claim), volume, usage };
-            let node = volume.and_then(|volume| node_access::bound_node(context.index, volume)).map(NodeName::from);
+            let node = volume.and_then(|volume| node_access::pinned_node(context.index, volume)).map(NodeName::from);
             let used_by = users.first().map(|pod| pod.name());
             found.push(OrphanedClaim { ordinal: *ordinal, claim: rows::claim(context, &pvc), node, used_by });
         }

@@ -85,7 +85,7 @@ fn describe_free(free: &[String]) -> String {
 
 fn is_bound(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
     let mut volumes = ordinal.claims.iter().filter_map(|pvc| pvc.volume);
-    volumes.any(|volume| node_access::bound_node(context.index, volume).is_some())
+    volumes.any(|volume| node_access::pinned_node(context.index, volume).is_some())
 }
 
 fn report_colocated(

@@ -105,7 +105,7 @@ fn check_restart_loop(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, po
     let end = state::last_end(container);
     let ending = end.map(|end| format!(", last {}", state::describe_exit(end))).unwrap_or_default();
     let ended = end.and_then(|end| context.index.seconds_since(end.at));
-    let ago = ended.map(|seconds| format!(" {} ago", phrase::duration(seconds))).unwrap_or_default();
+    let ago = ended.map(|seconds| format!(", {} ago", phrase::duration(seconds))).unwrap_or_default();
     let times = if container.restarts == 1 { "once".to_owned() } else { format!("{} times", container.restarts) };
     let predicate = format!("is restarting repeatedly: container {} restarted {times}{ending}{ago}", container.name);
     let finding = finding(ordinal, Severity::Warning, Code::PodRestarting, predicate)

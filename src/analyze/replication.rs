@@ -264,7 +264,7 @@ impl ReplicationCheck<'_, '_> {
                     Code::MemberWithoutPod,
                     format!("has member {name}, which has no pod"),
                 )
-                .why("the database still counts it for quorum, replication slots and commit confirmations"),
+                .why("the database still counts it as a member, for example for its quorum"),
             );
         }
         let known: BTreeSet<_> = self.topology.members.iter().map(|member| &member.pod).collect();

@@ -227,6 +227,6 @@ fn zone_of(context: &SetContext<'_>, volume: &Volume) -> Option<String> {
     if let Some(label) = named {
         return (label.operator == "In" && label.values.len() == 1).then(|| label.values.first().cloned()).flatten();
     }
-    let node = node_access::bound_node(context.index, volume)?;
+    let node = node_access::pinned_node(context.index, volume)?;
     Some(context.index.node(&node)?.zone()?.to_owned())
 }

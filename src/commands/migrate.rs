@@ -42,8 +42,8 @@ pub struct Args {
     /// Delete the old volumes of a migrated member with their data, and remove the out-of-service taint from its old node
     #[arg(long, conflicts_with_all = ["from_node", "to", "strategy", "evict_timeout", "helper_image", "bwlimit", "allow"])]
     finish: bool,
-    /// Target node [default: a schedulable node with the fewest members of the StatefulSet]; if no volume is copied, the scheduler
-    /// chooses the node, and --to must be the only eligible node
+    /// Target node; if no volume is copied, the scheduler chooses, and this must be the only eligible node [default: a schedulable
+    /// node with the fewest members of the StatefulSet]
     #[arg(long, value_name = "NODE")]
     to: Option<String>,
     /// How to move the volumes

@@ -3,7 +3,7 @@
 use super::Situation;
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
 use super::promote::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts, request_of};
-use crate::analyze::bound_node;
+use crate::analyze::pinned_node;
 use crate::engine::{FailedPrimary, FailoverEffects, OldPrimary, Rejoin};
 use crate::model::{Claim, ContainerName, Known, PodName, Resource};
 use crate::phrase::{bytes, list};
@@ -93,7 +93,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
     let claims: Vec<&Claim> = set.claim_templates.iter().filter_map(|template| claim(&template.name)).collect();
     let node_of = |claim: &&Claim| {
         let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
-        bound_node(snapshot, volume)
+        pinned_node(snapshot, volume)
     };
     let mut nodes: Vec<Option<String>> = claims.iter().map(node_of).collect();
     if has_failover_manager(situation) {

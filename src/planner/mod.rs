@@ -57,7 +57,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("old-volume", "the member returns to its old volume, without the data that it has written to the new one"),
     ("on-delete", "with OnDelete, the recreated pod gets the newest revision"),
     ("operator", "an operator may react while the member is down"),
-    ("other-node", "the scheduler may choose another node than the one given with --to"),
+    ("other-node", "the scheduler may choose a node other than the one given with --to"),
     ("pdb", "a PDB can no longer be satisfied"),
     ("quorum", "the remaining members may lose their quorum if one more fails"),
     ("sentinels", "the remaining sentinels may be unable to elect a new master"),

@@ -47,8 +47,6 @@ fn a_statefulset_as_yaml() {
         maxUnavailable: null
         name: db
         namespace: shop
-        pinnedToNodes:
-          value: true
         owner: null
         partition: null
         pdbs:
@@ -56,6 +54,8 @@ fn a_statefulset_as_yaml() {
           - disruptionsAllowed: 1
             name: db
             rule: maxUnavailable 1
+        pinnedToNodes:
+          value: true
         podManagement: OrderedReady
         primaries:
           value:

@@ -101,7 +101,7 @@ fn managers_are_detected_and_reported_with_an_alternative() {
     ledger: CockroachDB operator (owner CrdbCluster ledger)
       smaller  refused; change spec.nodes of crdbcluster/ledger
     logs-es-data: ECK (owner Elasticsearch logs)
-      smaller  refused; change count of its nodeSet in elasticsearch/logs
+      smaller  refused; change the count of its nodeSet in elasticsearch/logs
     main-dc1-r1-sts: cass-operator (owner CassandraDatacenter dc1)
       smaller  refused; change spec.size of cassandradatacenter/dc1, or of the K8ssandraCluster that manages it
     metrics: Widget metrics (owner Widget metrics)

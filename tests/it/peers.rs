@@ -304,9 +304,9 @@ fn a_cluster_with_a_node_down() {
     os-3   yes     unknown   -          unknown    data-os-3   unknown (5)
 
     (1) cluster health is yellow: 4 shards unassigned
-    (2) idx[1] has its only active copy on this node
+    (2) it has the only active copy of shard idx[1]
     (3) 1 of 3 voters would remain; a quorum needs 2
-    (4) idx[2] has its only active copy on this node
+    (4) it has the only active copy of shard idx[2]
     (5) cluster role unknown (no response within 5s)
 
     WARNING  cluster health of statefulset/os is yellow: 4 of 12 shards unassigned,

@@ -347,7 +347,7 @@ fn a_statefulset_during_a_scale_down_and_a_rollout() {
     insta::assert_snapshot!(screen(&reports::busy(), AT_80), @"
     statefulset/db in shop: 3/3 ready; safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
-      commits   wait for 1 standby, 2 confirm (ANY 1 (db_1, db_2))
+      commits   wait for 1 replica, 2 confirm (ANY 1 (db_1, db_2))
       storage   fast-local, pinned to nodes; PVCs are DELETED on scale-down, kept
                 when the StatefulSet is deleted; USED shows the node's disk usage
       network   ordinals 0-2, service/db: 3/3 names resolve

@@ -39,7 +39,6 @@ const REPLACED: &[(&str, &str)] = &[
     ("gave no", "did not report"),
     ("who leads", "the leader"),
     ("who decides", "the voters, the quorum"),
-    ("node bound", "pinned to a node"),
     ("whatever delivers", "Argo CD, Flux, Helm"),
     ("none of ours", "not created by this program"),
     ("courier", "ClusterAdmin"),

@@ -160,7 +160,7 @@ fn nodes_are_down(namespace: &Namespace) {
         });
         assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
         assert!(
-            row(&report, "mq-0")["safe"].to_string().contains("log and orders would lose their quorum"),
+            row(&report, "mq-0")["safe"].to_string().contains("log and orders would lose quorum"),
             "{}",
             short(&report)
         );

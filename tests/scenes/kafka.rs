@@ -79,7 +79,7 @@ fn partitions_created_after_the_drain_are_not_deleted() {
     let output = scene
         .run(&["scale-down", "kafka", "--replicas", "3", "--delete-pvcs", "--yes", "--timeout", "5s"])
         .expect_exit(5);
-    assert!(output.contains("1 partition still on kafka-3: this arrived after the drain"), "{output:?}");
+    assert!(output.contains("1 partition still on kafka-3: this data arrived after the drain"), "{output:?}");
     assert_eq!((scene.names("pods").len(), scene.names("persistentvolumeclaims").len()), (4, 4));
 }
 

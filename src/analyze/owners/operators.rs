@@ -50,7 +50,7 @@ const OPERATORS: &[Operator] = &[
         title: "ECK",
         resource: ("elasticsearch.k8s.elastic.co", "Elasticsearch"),
         labels: Some(("elasticsearch.k8s.elastic.co/cluster-name", "elasticsearch.k8s.elastic.co/cluster-name")),
-        instead: "count of its nodeSet in {}",
+        instead: "the count of its nodeSet in {}",
         only_grows: false,
         switch: None,
     },

@@ -164,7 +164,7 @@ fn a_crash_loop_shows_the_last_exit_code_and_the_command_for_the_log() {
     let finding = cluster.finding(Code::PodRestarting);
     assert_eq!(
         finding.message,
-        "pod/db-1 is restarting repeatedly: container postgres restarted 7 times, last exit code 137 (OOMKilled) 90s \
+        "pod/db-1 is restarting repeatedly: container postgres restarted 7 times, last exit code 137 (OOMKilled), 90s \
          ago"
     );
     assert_eq!(finding.why, "the container exceeded its memory limit");

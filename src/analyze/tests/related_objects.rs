@@ -175,7 +175,7 @@ fn members_that_share_a_node_are_reported_if_another_is_free() {
     let finding = cluster.finding(Code::NodeShared);
     assert_eq!(
         finding.message,
-        "pods db-1 and db-2 share node-2, while node-3 has no member; their volumes are pinned to that node"
+        "pods db-1 and db-2 share node-2, although node-3 has no member; their volumes are pinned to that node"
     );
     assert_eq!(finding.why, "if that node fails, 2 of 3 members are down");
     assert!(!cluster.has_finding(Code::ZoneShared));
@@ -200,7 +200,7 @@ fn members_that_share_a_zone_are_reported_if_another_is_free() {
     };
     assert_eq!(
         TestCluster::with(share).finding(Code::ZoneShared).message,
-        "pods db-1 and db-2 share zone b, while zone c has no member"
+        "pods db-1 and db-2 share zone b, although zone c has no member"
     );
     let no_other = TestCluster::with(|cluster| {
         share(cluster);

@@ -151,7 +151,7 @@ fn too_few_synchronous_standbys_are_critical() {
     let finding = rule(Known::Value(1)).finding(Code::SyncStandbyMissing);
     assert_eq!(
         (finding.severity, finding.message.as_str()),
-        (Severity::Critical, "statefulset/db has 1 of 2 synchronous standbys (ANY 2 (db_1, db_2))")
+        (Severity::Critical, "statefulset/db has 1 of 2 synchronous replicas (ANY 2 (db_1, db_2))")
     );
     assert!(!rule(Known::Value(2)).has_finding(Code::SyncStandbyMissing));
     assert!(!rule(Known::unknown("not said")).has_finding(Code::SyncStandbyMissing));

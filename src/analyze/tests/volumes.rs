@@ -194,7 +194,7 @@ fn all_volumes_in_one_zone_are_reported_only_if_another_zone_has_nodes() {
     };
     assert_eq!(
         TestCluster::with(in_zone_a).finding(Code::VolumesInOneZone).message,
-        "statefulset/db has all volumes in zone a, while zones b and c have nodes, too"
+        "statefulset/db has all volumes in zone a, although zones b and c have nodes, too"
     );
     let only_zone = TestCluster::with(|cluster| {
         in_zone_a(cluster);

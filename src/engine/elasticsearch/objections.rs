@@ -82,8 +82,8 @@ fn check_copies(view: &ClusterView, blockers: &mut Blockers<'_>) {
         Known::Value(shards) => {
             let last_copies = shards.only_active_on(blockers.probed.name());
             if !last_copies.is_empty() {
-                let has = if last_copies.len() == 1 { "has its" } else { "have their" };
-                blockers.add("lastCopy", format!("{} {has} only active copy on this node", few(&last_copies)));
+                let shards = if last_copies.len() == 1 { "shard" } else { "shards" };
+                blockers.add("lastCopy", format!("it has the only active copy of {shards} {}", few(&last_copies)));
             }
         }
         Known::Unknown(why) => blockers.unknown("lastCopy", "the location of the shards is", why),

@@ -86,8 +86,7 @@ fn a_node_with_the_only_copy_of_a_shard_is_not_safe_to_stop() {
     );
     let topology = read(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", &moved)]);
     assert!(
-        blockers_of(&topology, "os-1")
-            .contains(&"lastCopy: single[0] has its only active copy on this node".to_owned())
+        blockers_of(&topology, "os-1").contains(&"lastCopy: it has the only active copy of shard single[0]".to_owned())
     );
 }
 
@@ -99,7 +98,7 @@ fn with_one_node_down_no_other_is_safe_to_stop() {
         blockers_of(&topology, "os-2"),
         [
             "health: cluster health is yellow: 4 shards unassigned",
-            "lastCopy: idx[2] has its only active copy on this node",
+            "lastCopy: it has the only active copy of shard idx[2]",
             "quorum: 1 of 3 voters would remain; a quorum needs 2",
         ]
     );

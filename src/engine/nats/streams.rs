@@ -36,7 +36,7 @@ fn objections_for(own: &Answer, all: &[&Answer]) -> Vec<(&'static str, Known<Str
     let unknown = names(&|one| one.replica_count() > 1 && count_current_replicas(one, all).is_none());
     let found = [
         single.map(|names| ("lastCopy", Known::Value(format!("it has the only replica of {names}")))),
-        without_quorum.map(|names| ("quorum", Known::Value(format!("{names} would lose their quorum")))),
+        without_quorum.map(|names| ("quorum", Known::Value(format!("{names} would lose quorum")))),
         lagging.map(|names| ("streams", Known::Value(format!("not all replicas of {names} are current")))),
         unknown.map(|names| ("streams", Known::unknown(format!("no response from the leader of {names}")))),
     ];

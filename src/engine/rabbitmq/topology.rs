@@ -70,6 +70,11 @@ fn removed_peer(pod: &Pod) -> Peer {
     }
 }
 
+/// "queue mail", "queues mail and orders".
+fn queue_names(names: &[String]) -> String {
+    format!("{} {}", if names.len() == 1 { "queue" } else { "queues" }, few(names))
+}
+
 fn objections(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     let others = || cluster.nodes().filter(|node| *node != own);
@@ -91,11 +96,11 @@ fn objections(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, Stri
         Ok(queues) => {
             let single: Vec<String> =
                 queues.iter().filter(|queue| queue.is_only_on(own)).map(Queue::display_name).collect();
-            let why = || format!("{} {} on no other node", few(&single), if single.len() == 1 { "is" } else { "are" });
+            let why = || format!("it has the only replica of {}", queue_names(&single));
             found.extend((!single.is_empty()).then(|| ("lastCopy", Known::Value(why()))));
             let critical: Vec<String> =
                 queues.iter().filter(|queue| queue.needs_for_quorum(own)).map(Queue::display_name).collect();
-            let why = || format!("{} would lose their quorum", few(&critical));
+            let why = || format!("{} would lose quorum", queue_names(&critical));
             found.extend((!critical.is_empty()).then(|| ("quorum", Known::Value(why()))));
         }
         Err(why) => {

@@ -125,8 +125,8 @@ fn unserved_slots(workload: &Workload, view: &ClusterView<'_>) -> Option<Finding
     let down = view.pods_reporting_down();
     let why = "keys are unavailable; by default, the whole cluster refuses queries in this state (CLUSTERDOWN)";
     let predicate = if served < SLOTS {
-        let missing = count((SLOTS - served) as usize, "slot");
-        format!("has {missing} of {SLOTS} not served by any master, according to {by}")
+        let missing = SLOTS - served;
+        format!("has no master for {missing} of {SLOTS} slots, according to {by}")
     } else if down.is_empty() {
         return None;
     } else {

@@ -261,7 +261,7 @@ fn cluster_problems_are_found() {
     );
     assert_eq!(blockers_of(&topology, "shard-4")[0], "nodeFails: shard-5 already marked as failing");
     let topology = scene("unserved", &SHARD[..3]);
-    let message = "statefulset/db has 1 slot of 16384 not served by any master, according to shard-0";
+    let message = "statefulset/db has no master for 1 of 16384 slots, according to shard-0";
     assert_eq!(findings_of(&topology)[0], (Severity::Critical, Code::SlotsUnserved, message));
     assert!(blockers_of(&topology, "shard-1")[0].starts_with("clusterDown: the cluster is down according to shard-0"));
     // Without a majority the cluster is down, although every slot has a master.

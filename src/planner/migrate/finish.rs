@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::MemberVolumes;
-use crate::analyze::bound_node;
+use crate::analyze::pinned_node;
 use crate::model::{Node, PodName, RETAINED_LABEL, Resource, Volume, retained_for};
 use crate::phrase::bytes;
 use crate::plan::{
@@ -100,7 +100,7 @@ fn delete_volume_step(situation: &Situation<'_>, volume: &Volume) -> Step {
 /// The node to which a volume is pinned, if it no longer exists.
 fn deleted_node(situation: &Situation<'_>, volume: &Volume) -> Option<String> {
     let snapshot = situation.snapshot;
-    let node = bound_node(snapshot, volume).filter(|_| snapshot.gap(Resource::Nodes).is_none())?;
+    let node = pinned_node(snapshot, volume).filter(|_| snapshot.gap(Resource::Nodes).is_none())?;
     snapshot.nodes.iter().all(|one| one.meta.name != node).then_some(node)
 }
 

@@ -1,6 +1,6 @@
 //! A member with its PVCs, its PVs and its node.
 
-use crate::analyze::bound_node;
+use crate::analyze::pinned_node;
 use crate::analyze::report::Row;
 use crate::model::{Attachment, Claim, Gap, Node, NodeName, PodName, Resource, Snapshot, Volume};
 use crate::plan::{Check, Objection, ObjectionKind, Pin};
@@ -71,7 +71,7 @@ impl<'a> MemberVolumes<'a> {
                     "PVC and PV must refer to each other",
                 ));
             };
-            let pinned_to = bound_node(snapshot, volume);
+            let pinned_to = pinned_node(snapshot, volume);
             volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to });
         }
         let found = Self { row, pod: Pin::of(&pod.meta), node, volumes };

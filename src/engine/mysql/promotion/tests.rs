@@ -337,7 +337,7 @@ fn unreplicated_transactions_are_counted_in_the_failed_primarys_binary_log() {
     assert_eq!((lost(&format!("before {ALL}\nlost \n")).1, lost("before \nlost \n").2), (Some(0), Some(0)));
     let (summary, transactions, _) = lost(&format!("before {source}:1-9\nlost \n"));
     assert_eq!(transactions, None);
-    assert!(summary.contains("db-1 lacks more than the last two binary log files"), "{summary}");
+    assert!(summary.contains("db-1 is more than two binary log files behind"), "{summary}");
     assert_eq!(lost("mysqlbinlog: not found").1, None);
 }
 
@@ -360,7 +360,7 @@ fn unreplicated_transactions_of_mariadb_are_counted_one_by_one() {
     );
     let (summary, transactions, _) = lost("before 0-100-9\nlost 0-100-10\n", UNCHANGED);
     assert_eq!(transactions, None);
-    assert!(summary.contains("db-1 lacks more than the last two binary log files"), "{summary}");
+    assert!(summary.contains("db-1 is more than two binary log files behind"), "{summary}");
     assert_eq!(lost("before \nlost none\n", UNCHANGED).1, None);
 }
 
