@@ -8,7 +8,7 @@ use super::codec::{Decoder, Encoder};
 use super::entry::Entry;
 use super::event::FaultKind;
 use super::fault::Fault;
-use super::order::PassKind;
+use super::request::PassKind;
 
 /// Maximum length of a frame, in bytes: well above any valid frame, low enough to protect the memory.
 pub(super) const MAX_FRAME_BYTES: u32 = 8 * 1024 * 1024;
@@ -84,12 +84,12 @@ pub(super) enum Frame<'a> {
 }
 
 const FAULTS: [FaultKind; 11] = [
-    FaultKind::Order,
+    FaultKind::Request,
     FaultKind::Version,
     FaultKind::Busy,
     FaultKind::Connection,
     FaultKind::Protocol,
-    FaultKind::NoRoom,
+    FaultKind::NoSpace,
     FaultKind::Permission,
     FaultKind::Unsupported,
     FaultKind::Changing,

@@ -51,7 +51,7 @@ pub(super) fn head(
         sessions: sessions(topology),
         service: services::summary(context),
         classes: classes(context),
-        node_bound: node_bound(context),
+        pinned_to_nodes: pinned_to_nodes(context),
         pdbs: pdbs::summaries(context),
         verdict,
     }
@@ -81,7 +81,7 @@ fn policy_name(policy: ClaimPolicy) -> String {
     }
 }
 
-/// The members that accept writes. "None" is known only when every member reported its role.
+/// The members that accept writes. An empty list requires that every member reported its role.
 fn primaries(topology: &Topology) -> Known<Vec<PodName>> {
     let writes = |member: &&Member| matches!(member.role.value(), Some(Role::Primary | Role::Peer));
     let found: Vec<PodName> = topology.members.iter().filter(writes).map(|member| member.pod.clone()).collect();
@@ -95,7 +95,7 @@ fn primaries(topology: &Topology) -> Known<Vec<PodName>> {
     not_reported(&unreported.collect::<Vec<_>>(), topology).unwrap_or(Known::Value(Vec::new()))
 }
 
-/// Why a value of all members together is unknown, if some did not report theirs.
+/// Why a total is unknown: names the members that did not report their value.
 fn not_reported<T>(unreported: &[(String, &str)], topology: &Topology) -> Option<Known<T>> {
     let (_, why) = unreported.first()?;
     // One reason for all members.
@@ -137,7 +137,7 @@ fn classes(context: &SetContext<'_>) -> Vec<String> {
     classes.into_iter().filter(|class| !class.is_empty()).collect()
 }
 
-fn node_bound(context: &SetContext<'_>) -> Known<bool> {
+fn pinned_to_nodes(context: &SetContext<'_>) -> Known<bool> {
     if let Some(gap) = context.index.gap(Resource::Volumes) {
         return Known::unknown(&gap.why);
     }
@@ -146,5 +146,5 @@ fn node_bound(context: &SetContext<'_>) -> Known<bool> {
     if volumes.peek().is_none() && !context.workload.claim_templates.is_empty() {
         return Known::unknown("no ordinal has a volume");
     }
-    Known::Value(volumes.any(node_access::is_node_bound))
+    Known::Value(volumes.any(node_access::is_pinned_to_one_node))
 }

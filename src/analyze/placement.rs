@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use super::node_access;
 use super::volumes;
 use crate::model::{Code, Resource, Severity};
@@ -26,7 +26,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         }
     }
     report_shared_nodes(context, &by_node, findings);
-    // If all volumes are pinned to one zone, that finding covers it.
+    // Volumes that are all pinned to one zone are already reported as `volumes-in-one-zone`.
     if volumes::only_zone(context).is_none() {
         report_shared_zones(context, &by_zone, findings);
     }
@@ -49,7 +49,7 @@ fn report_shared_nodes(
     for (node, members) in by_node.iter().filter(|(_, members)| members.len() > 1) {
         let bound = members.iter().any(|ordinal| is_bound(context, ordinal));
         let bound = if bound { "; their volumes are pinned to that node" } else { "" };
-        let predicate = format!("share {node}, while {} no member{bound}", describe_free(&free));
+        let predicate = format!("share {node}, although {} no member{bound}", describe_free(&free));
         report_colocated(context, Code::NodeShared, members, &predicate, "node", findings);
     }
 }
@@ -65,10 +65,10 @@ fn report_shared_zones(
         return;
     }
     for (zone, members) in by_zone.iter().filter(|(_, members)| members.len() > 1) {
-        // Members on one node have that finding already.
+        // Members that share a node are already reported as `node-shared`.
         let nodes: BTreeSet<_> = members.iter().filter_map(|ordinal| ordinal.pod?.node.as_ref()).collect();
         if nodes.len() > 1 {
-            let predicate = format!("share zone {zone}, while {} no member", describe_free(&free));
+            let predicate = format!("share zone {zone}, although {} no member", describe_free(&free));
             report_colocated(context, Code::ZoneShared, members, &predicate, "zone", findings);
         }
     }
@@ -85,7 +85,7 @@ fn describe_free(free: &[String]) -> String {
 
 fn is_bound(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
     let mut volumes = ordinal.claims.iter().filter_map(|pvc| pvc.volume);
-    volumes.any(|volume| node_access::bound_node(context.index, volume).is_some())
+    volumes.any(|volume| node_access::pinned_node(context.index, volume).is_some())
 }
 
 fn report_colocated(
@@ -99,6 +99,6 @@ fn report_colocated(
     let why = format!("if that {domain} fails, {} of {} members are down", members.len(), context.workload.replicas);
     for ordinal in members {
         let name = ordinal.name.as_str();
-        findings.add_remark(Remark::new(Severity::Warning, code, Kind::Pod, name, predicate).why(why.clone()));
+        findings.add_merged(ObjectFinding::new(Severity::Warning, code, Kind::Pod, name, predicate).why(why.clone()));
     }
 }

@@ -16,7 +16,7 @@ pub struct Report {
     /// One row per ordinal that is in range or has a pod, sorted by ordinal.
     pub rows: Vec<Row>,
     /// Orphaned PVCs: those of ordinals outside the range.
-    pub leftovers: Vec<Leftover>,
+    pub orphaned_claims: Vec<OrphanedClaim>,
     /// The findings, the most severe first.
     pub findings: Vec<Finding>,
 }
@@ -53,7 +53,7 @@ pub struct Head {
     pub rollout: Rollout,
     /// The revision of the current template.
     pub update_revision: String,
-    /// The operator, delivery tool or chart that manages the StatefulSet.
+    /// The operator, deployment tool or chart that manages the StatefulSet.
     pub owner: Option<Owner>,
     /// The database engine, and how it was recognised.
     pub engine: Recognised,
@@ -74,7 +74,7 @@ pub struct Head {
     /// The StorageClasses of its volumes.
     pub classes: Vec<String>,
     /// Whether volumes are pinned to a node.
-    pub node_bound: Known<bool>,
+    pub pinned_to_nodes: Known<bool>,
     /// The PDBs that cover its pods.
     pub pdbs: Known<Vec<PdbSummary>>,
     /// Which pods are safe to stop now: "safe to stop: db-1 or db-2, one at a time".
@@ -129,7 +129,7 @@ pub struct Owner {
     pub switch: Option<String>,
     /// Whether it reverts changes to the StatefulSet by itself.
     pub reverts: bool,
-    /// Whether it only applies a configuration (Argo CD, Flux, Helm), so that a person may override it for a while.
+    /// Whether it is a deployment tool (Argo CD, Flux, Helm) and not an operator: its refusal can be overridden.
     pub is_gitops: bool,
 }
 
@@ -257,7 +257,7 @@ pub struct RowClaim {
 /// An orphaned PVC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Leftover {
+pub struct OrphanedClaim {
     /// The ordinal it belonged to.
     pub ordinal: u32,
     /// The PVC.

@@ -1,9 +1,9 @@
-//! Runs that did not finish, and what they have left behind.
+//! Unfinished runs, and the temporary changes of abandoned runs.
 
 use std::collections::BTreeSet;
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use crate::model::{
     Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
     Taint, Topology, Volume, copy_claim_name, fence_taint, retained_for,
@@ -17,29 +17,29 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
         state = Some(run.state);
         let unfinished = format!("has an unfinished run: {}", run.summary);
-        let remark = |severity, code, predicate| Remark::new(severity, code, Kind::Set, name, predicate);
+        let finding = |severity, code, predicate| ObjectFinding::new(severity, code, Kind::Set, name, predicate);
         let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
         let stopped = |verb: &str| {
-            remark(Severity::Warning, Code::UnfinishedRun, unfinished.clone())
+            finding(Severity::Warning, Code::UnfinishedRun, unfinished.clone())
                 .why(format!("no other change can start before `resume` or `undo`; changes still in effect: {changes}"))
                 .next(context.command(&format!("stateful {verb} {name}")))
         };
-        findings.add_remark(match run.state {
+        findings.add_merged(match run.state {
             RunState::Running => {
-                remark(Severity::Note, Code::UnfinishedRun, format!("is being changed: {}", run.summary))
+                finding(Severity::Note, Code::UnfinishedRun, format!("is being changed: {}", run.summary))
             }
             RunState::NeedsResume => stopped("resume"),
             RunState::NeedsUndo => stopped("undo"),
             RunState::PrimaryEvicted => continue,
             RunState::Abandoned { .. } => {
                 let to = topology.primaries().next().map(|member| format!(" --to {}", member.pod)).unwrap_or_default();
-                remark(Severity::Warning, Code::RunLeftover, format!("may have temporary settings: {}", run.summary))
+                finding(Severity::Warning, Code::RunLeftover, format!("may have temporary settings: {}", run.summary))
                     .why("a member that restarts may get another role")
                     .next(context.command(&format!("stateful promote {name}{to}")))
             }
         });
     }
-    // Otherwise `resume` or `undo` removes them.
+    // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
     if matches!(state, None | Some(RunState::Abandoned { .. } | RunState::PrimaryEvicted)) {
         find_fences(context, topology, state, findings);
         let is_replaced = state == Some(RunState::PrimaryEvicted)
@@ -67,8 +67,9 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
         let why = format!(
             "without the taint, {fenced} could start as a second primary: create the pod manually (docs/findings.md, run-leftover)"
         );
-        findings.add_remark(
-            Remark::new(Severity::Critical, Code::RunLeftover, Kind::Pod, missing.name.as_str(), predicate).why(why),
+        findings.add_merged(
+            ObjectFinding::new(Severity::Critical, Code::RunLeftover, Kind::Pod, missing.name.as_str(), predicate)
+                .why(why),
         );
     }
 }
@@ -84,23 +85,23 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunS
             }
             let node = node.meta.name.as_str();
             let predicate = format!("accepts no pods: an abandoned failover has fenced {pod}");
-            let remark = Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
+            let finding = ObjectFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
             let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
             let risk = format!(
                 "without the taint, {pod} could start as a second primary; if it cannot rejoin, re-clone it on another node: delete its PVCs and its pod"
             );
-            findings.add_remark(match topology.primaries().next() {
-                _ if context.ordinal_of(pod).is_none() => remark.why(format!(
+            findings.add_merged(match topology.primaries().next() {
+                _ if context.ordinal_of(pod).is_none() => finding.why(format!(
                     "{pod} would start as a primary after a scale-up: delete its PVCs, then run `kubectl taint nodes {node} {key}-`"
                 )),
-                Some(primary) if !responds(pod) => remark.why(risk).next(
+                Some(primary) if !responds(pod) => finding.why(risk).next(
                     context.command(&format!("stateful promote {} --to {}", context.workload.meta.name, primary.pod)),
                 ),
-                None if !others_respond => remark.why(risk),
-                None if state != Some(RunState::Abandoned { needs_fence: false }) => remark
+                None if !others_respond => finding.why(risk),
+                None if state != Some(RunState::Abandoned { needs_fence: false }) => finding
                     .why(format!("without the taint, {pod} could start as the primary with older data than the other members"))
                     .next(context.command(&format!("stateful promote {} --failover", context.workload.meta.name))),
-                Some(_) | None => remark.next(format!("kubectl taint nodes {node} {key}-")),
+                Some(_) | None => finding.next(format!("kubectl taint nodes {node} {key}-")),
             });
         }
     }
@@ -114,8 +115,8 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             continue;
         };
         let Some(run) = copy.meta.labels.get(HELPER_LABEL).filter(|run| runs.insert(*run)) else { continue };
-        findings.add_remark(
-            Remark::new(
+        findings.add_merged(
+            ObjectFinding::new(
                 Severity::Warning,
                 Code::RunLeftover,
                 Kind::Claim,
@@ -133,11 +134,11 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
         for taint in node.taints.iter().filter(is_own) {
             let node = node.meta.name.as_str();
             let predicate = "accepts no pods: an abandoned migration has tainted it";
-            let remark = Remark::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
-            findings.add_remark(if is_replaced {
-                remark.why("without the taint, the evicted primary would start as a second one: re-clone it first")
+            let finding = ObjectFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
+            findings.add_merged(if is_replaced {
+                finding.why("without the taint, the evicted primary would start as a second one: re-clone it first")
             } else {
-                remark.next(format!("kubectl taint nodes {node} {}-", taint.key))
+                finding.next(format!("kubectl taint nodes {node} {}-", taint.key))
             });
         }
     }
@@ -146,7 +147,7 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
 /// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until `migrate --finish`.
 fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
     for ordinal in &context.ordinals {
-        // Without a bound PVC, the copy may be the volume that the member is about to use.
+        // Skip unbound PVCs: such a PVC may be about to be bound to the copy.
         let is_bound = |claim: &Claim| claim.phase == "Bound" && claim.meta.deleting.is_none();
         for pvc in ordinal.claims.iter().filter(|pvc| pvc.claim.is_some_and(is_bound)) {
             let names = [pvc.name.to_string(), copy_claim_name(pvc.name.as_str())];
@@ -158,8 +159,8 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
                     "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained}},
                     "spec": {"claimRef": {"name": pvc.name, "uid": "released"}},
                 });
-                findings.add_remark(
-                    Remark::new(
+                findings.add_merged(
+                    ObjectFinding::new(
                         Severity::Warning,
                         Code::RunLeftover,
                         Kind::Volume,

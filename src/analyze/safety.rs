@@ -13,7 +13,7 @@ use crate::model::{Known, Member, PodManagement, Role, SyncState, Topology};
 use crate::phrase;
 
 /// The inputs of the safety checks.
-pub(super) struct Judge<'s, 'a> {
+pub(super) struct SafetyCheck<'s, 'a> {
     pub(super) context: &'s SetContext<'a>,
     pub(super) topology: &'s Topology,
     pub(super) replication: &'s ReplicationState<'s>,
@@ -51,7 +51,7 @@ impl Blockers {
     }
 }
 
-impl Judge<'_, '_> {
+impl SafetyCheck<'_, '_> {
     /// Judges one ordinal while all others stay as they are.
     pub(super) fn judge(&self, ordinal: &OrdinalContext<'_>) -> (Safe, Vec<Blocker>) {
         let mut blockers = Blockers::default();
@@ -174,7 +174,7 @@ impl Judge<'_, '_> {
                 self.add_engine_blockers(ordinal, blockers);
                 self.check_sync_standbys(ordinal, blockers);
                 match self.replication.leadership {
-                    // Only the engine knows which data a peer has; a primary outside of the StatefulSet has everything.
+                    // Peers are checked by their engine. An external primary has a copy of all data.
                     Leadership::Peers | Leadership::External => {}
                     Leadership::Unknown
                     | Leadership::One(_)
@@ -188,7 +188,7 @@ impl Judge<'_, '_> {
         }
     }
 
-    /// Whether a primary is available. If not, this copy may be the next primary, and the result is `false`.
+    /// Whether a primary is available. If not, adds a blocker: this member may have to be promoted.
     fn has_available_primary(&self, blockers: &mut Blockers) -> bool {
         match &self.replication.leadership {
             Leadership::Several(_) => blockers.add_unsafe("twoPrimaries", "several primaries: each copy may be needed"),
@@ -256,7 +256,7 @@ impl Judge<'_, '_> {
         if remaining < rule.wanted as usize {
             blockers.add_unsafe(
                 "syncStandby",
-                format!("commits would hang: {remaining} of {} standbys would confirm", rule.wanted),
+                format!("commits would hang: {remaining} of {} replicas would confirm", rule.wanted),
             );
         }
     }

@@ -2,23 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Kind, Remark};
+use super::findings::{Findings, Kind, ObjectFinding};
 use crate::model::{Code, PodName, Role, Severity, Slot, Topology};
 use crate::phrase;
 
 /// An inactive slot that retains this many bytes is about to fill a volume of usual size.
 const CRITICAL_BYTES: u64 = 10 << 30;
 
-/// Slots on replicas are copies that a failover manager maintains: reported only from this size.
+/// Minimum size at which a slot on a replica is reported: a failover manager maintains such slots itself.
 const ON_REPLICA_BYTES: u64 = 1 << 30;
 
-/// Up to one WAL segment is retained without a slot, too.
+/// Size of a WAL segment. A server retains that much even without a slot.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
 /// The limit on the WAL that an inactive slot retains.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum WalRetention {
-    /// Only the size of the volume.
+    /// No limit: WAL grows until the volume is full.
     Unlimited,
     /// `max_slot_wal_keep_size`, at which the slot is invalidated.
     Limited,
@@ -36,7 +36,7 @@ impl WalRetention {
                 let spare = slots.iter().filter_map(|slot| slot.spare_bytes).min().unwrap_or_default();
                 let spare = phrase::bytes(spare);
                 format!(
-                    "after {spare} more WAL the slot is invalidated and its standby or subscriber must be re-cloned"
+                    "after {spare} more WAL the slot is invalidated and its replica or subscriber must be re-cloned"
                 )
             }
         }
@@ -48,14 +48,14 @@ pub(super) fn find(topology: &Topology, findings: &mut Findings) {
     let mut retained: BTreeMap<(&PodName, Severity, WalRetention), Vec<&Slot>> = BTreeMap::new();
     for slot in topology.slots.iter().filter(|slot| !slot.active && is_reportable(topology, slot)) {
         if slot.state.as_deref() == Some("lost") {
-            findings.add_remark(invalidated_remark(slot));
+            findings.add_merged(invalidated_finding(slot));
         } else {
             retained.entry((&slot.pod, severity(slot), WalRetention::of(slot))).or_default().push(slot);
         }
     }
     for ((pod, severity, retention), slots) in retained {
-        let remark = Remark::new(severity, Code::SlotInactive, Kind::Pod, pod.as_str(), predicate(&slots));
-        findings.add_remark(remark.why(retention.why(&slots)));
+        let finding = ObjectFinding::new(severity, Code::SlotInactive, Kind::Pod, pod.as_str(), predicate(&slots));
+        findings.add_merged(finding.why(retention.why(&slots)));
     }
 }
 
@@ -75,10 +75,10 @@ fn severity(slot: &Slot) -> Severity {
     }
 }
 
-fn invalidated_remark(slot: &Slot) -> Remark {
+fn invalidated_finding(slot: &Slot) -> ObjectFinding {
     let predicate = format!("has {} {}, which was invalidated (wal_status lost)", kind(slot), slot.name);
-    Remark::new(Severity::Warning, Code::SlotInactive, Kind::Pod, slot.pod.as_str(), predicate)
-        .why("its standby or subscriber must be re-cloned")
+    ObjectFinding::new(Severity::Warning, Code::SlotInactive, Kind::Pod, slot.pod.as_str(), predicate)
+        .why("its replica or subscriber must be re-cloned")
 }
 
 fn predicate(slots: &[&Slot]) -> String {

@@ -58,7 +58,7 @@ pub(super) const ENGINE: System = System {
     removal,
     judge: |check, answers| voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).judge(check),
     leader_transfer_hint: "run `vault operator step-down` in the active server's pod: the others elect a new one",
-    no_resync_reason: "a server with an empty volume must be joined and unsealed by hand",
+    no_resync_reason: "a server with an empty volume must be joined and unsealed manually",
     is_verified: false,
 };
 
@@ -108,11 +108,11 @@ struct Data {
 
 #[derive(Deserialize)]
 struct Config {
-    servers: Vec<Peer>,
+    servers: Vec<ListedPeer>,
 }
 
 #[derive(Deserialize)]
-struct Peer {
+struct ListedPeer {
     node_id: String,
     address: String,
     voter: bool,
@@ -207,7 +207,7 @@ fn voting_group<'a>(pods: &[&'a Pod], answers: &[Result<Answer, String>]) -> Vot
     }
 }
 
-fn voting_member(peer: &Peer) -> VotingMember {
+fn voting_member(peer: &ListedPeer) -> VotingMember {
     VotingMember {
         id: peer.node_id.clone(),
         name: one_line(&peer.node_id),

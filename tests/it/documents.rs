@@ -47,8 +47,6 @@ fn a_statefulset_as_yaml() {
         maxUnavailable: null
         name: db
         namespace: shop
-        nodeBound:
-          value: true
         owner: null
         partition: null
         pdbs:
@@ -56,6 +54,8 @@ fn a_statefulset_as_yaml() {
           - disruptionsAllowed: 1
             name: db
             rule: maxUnavailable 1
+        pinnedToNodes:
+          value: true
         podManagement: OrderedReady
         primaries:
           value:
@@ -84,7 +84,7 @@ fn a_statefulset_as_yaml() {
           value: "15.18"
         whenDeleted: Retain
         whenScaled: Retain
-      leftovers: []
+      orphanedClaims: []
       rows: []
     kind: StatusList
     takenAt: "1970-01-01T00:00:00Z"

@@ -40,7 +40,7 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
     const RISK: &str = "db-0 could become a second primary: the role of db-2 is unknown";
     let scene = postgres();
     scene.exec(|_, call| postgres_answer(call, &[]));
-    kill_at(&scene, &["promote", "db", "--to", "1", "--path", "safe", "--yes"], "db-0 is stopping");
+    kill_at(&scene, &["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes"], "db-0 is stopping");
     scene.exec(|_, call| postgres_answer(call, &[0, 2]));
     let run = |args: &[&str]| scene.run(&[args, &["db", "--yes", "--timeout", "100ms"]].concat());
 

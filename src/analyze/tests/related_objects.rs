@@ -25,8 +25,8 @@ fn a_governing_service_must_be_headless() {
 fn a_governing_service_must_select_the_pods() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.services[0].selector = labels(&[("app", "web")]));
     assert_eq!(cluster.finding(Code::ServiceSelectsNothing).message, "service/db selects no pod of the StatefulSet");
-    let by_hand = TestCluster::with(|cluster| cluster.snapshot.services[0].selector.clear());
-    assert!(!by_hand.has_finding(Code::ServiceSelectsNothing));
+    let without_selector = TestCluster::with(|cluster| cluster.snapshot.services[0].selector.clear());
+    assert!(!without_selector.has_finding(Code::ServiceSelectsNothing));
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn a_pdb_without_selector_covers_no_pod_and_an_empty_selector_every_pod() {
 fn a_blocking_pdb_shows_healthy_and_required_pods() {
     let cluster = TestCluster::with(|cluster| cluster.snapshot.pdbs = vec![mk_pdb("db", 0)]);
     let finding = cluster.finding(Code::PdbBlocks);
-    assert_eq!(finding.message, "pdb/db allows no eviction: 2 healthy, 2 required (maxUnavailable 1)");
+    assert_eq!(finding.message, "pdb/db allows no disruption: 2 healthy, 2 required (maxUnavailable 1)");
     assert_eq!(finding.why, "draining a node waits until more pods are healthy");
     let rigid = TestCluster::with(|cluster| {
         cluster.snapshot.pdbs[0] = {
@@ -175,7 +175,7 @@ fn members_that_share_a_node_are_reported_if_another_is_free() {
     let finding = cluster.finding(Code::NodeShared);
     assert_eq!(
         finding.message,
-        "pods db-1 and db-2 share node-2, while node-3 has no member; their volumes are pinned to that node"
+        "pods db-1 and db-2 share node-2, although node-3 has no member; their volumes are pinned to that node"
     );
     assert_eq!(finding.why, "if that node fails, 2 of 3 members are down");
     assert!(!cluster.has_finding(Code::ZoneShared));
@@ -200,7 +200,7 @@ fn members_that_share_a_zone_are_reported_if_another_is_free() {
     };
     assert_eq!(
         TestCluster::with(share).finding(Code::ZoneShared).message,
-        "pods db-1 and db-2 share zone b, while zone c has no member"
+        "pods db-1 and db-2 share zone b, although zone c has no member"
     );
     let no_other = TestCluster::with(|cluster| {
         share(cluster);

@@ -152,7 +152,7 @@ fn too_few_synchronous_standbys_are_critical() {
     let finding = rule(Known::Value(1)).finding(Code::SyncStandbyMissing);
     assert_eq!(
         (finding.severity, finding.message.as_str()),
-        (Severity::Critical, "statefulset/db has 1 of 2 synchronous standbys (ANY 2 (db_1, db_2))")
+        (Severity::Critical, "statefulset/db has 1 of 2 synchronous replicas (ANY 2 (db_1, db_2))")
     );
     assert!(!rule(Known::Value(2)).has_finding(Code::SyncStandbyMissing));
     assert!(!rule(Known::unknown("not said")).has_finding(Code::SyncStandbyMissing));
@@ -185,7 +185,7 @@ fn an_inactive_slot_retains_wal() {
         (limited.severity, limited.why.as_str()),
         (
             Severity::Warning,
-            "after 1Gi more WAL the slot is invalidated and its standby or subscriber must be re-cloned"
+            "after 1Gi more WAL the slot is invalidated and its replica or subscriber must be re-cloned"
         )
     );
     let lost = with(Slot { state: Some("lost".to_owned()), ..slot("db-0", false, 0) });

@@ -140,7 +140,7 @@ impl Change<'_> {
             found.last_promotion().filter(|promotion| position(promotion.plan.id.clone()) > position(id.clone()));
         if let Some(later) = later {
             return refuse(
-                format!("run {id} was planned for other roles: \"{}\" came after it", later.plan.goal),
+                format!("run {id} is out of date: \"{}\" has changed the roles since", later.plan.goal),
                 None,
             );
         }
@@ -167,7 +167,7 @@ impl Change<'_> {
         result
     }
 
-    /// Closes an undo that the point of no return has overtaken, so that `resume` continues the original run. If that fails,
+    /// Closes an undo whose run has passed its point of no return, so that `resume` continues the original run. If that fails,
     /// `undo --abandon` does the same.
     async fn close_if_too_late(&self, undo: &Plan, journals: &Journals<'_>) {
         let blocker = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await;

@@ -1,7 +1,7 @@
 //! Citus: PostgreSQL servers with a coordinator, which clients connect to, and workers, which have the shards.
 //!
 //! Every server is queried like plain PostgreSQL, and for its view of `pg_dist_node`. Changes run on the coordinator, through any
-//! server: the servers can connect to each other without passwords of ours. `tests/data/citus` was recorded from Citus 13.0.5.
+//! server: the servers can connect to each other without a password from this program. `tests/data/citus` was recorded from Citus 13.0.5.
 
 mod promotion;
 mod removal;
@@ -67,13 +67,13 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 struct NodeList {
     version: Option<String>,
     group: i32,
-    nodes: Vec<Node>,
+    nodes: Vec<CitusNode>,
     shards: BTreeMap<String, usize>,
 }
 
 /// A row of `pg_dist_node`.
 #[derive(Deserialize)]
-struct Node {
+struct CitusNode {
     nodeid: i32,
     groupid: i32,
     nodename: String,
@@ -81,7 +81,7 @@ struct Node {
     shouldhaveshards: bool,
 }
 
-impl Node {
+impl CitusNode {
     /// Whether its host name is that of a pod, which may no longer exist.
     fn is_at(&self, pod: &str) -> bool {
         self.nodename.split('.').next() == Some(pod)
@@ -131,7 +131,7 @@ impl Engine for Citus {
     }
 
     fn title(&self) -> &'static str {
-        // The version that follows is PostgreSQL's.
+        // Screens print the version after the title, and it is that of PostgreSQL.
         "Citus, PostgreSQL"
     }
 

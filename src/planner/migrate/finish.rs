@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::MemberVolumes;
-use crate::analyze::bound_node;
+use crate::analyze::pinned_node;
 use crate::model::{Node, PodName, Resource, Volume};
 use crate::phrase::bytes;
 use crate::plan::{
@@ -17,7 +17,7 @@ const DELETE_VOLUME_TIMEOUT: Limit = Limit::seconds(300);
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Limit = Limit::seconds(60);
 
-/// How long a node must be ready before its taint is removed, in seconds: its kubelet stops the pods that it still had by then.
+/// How long a node must be ready before its taint is removed, in seconds. Its kubelet needs this time to stop its old pods.
 const MIN_NODE_READY_SECONDS: i64 = 60;
 
 /// Plans the deletion of the volumes that a member had before its migration, and the removal of the out-of-service taint that was added
@@ -52,7 +52,12 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     }
     for volume in retained.iter().filter(|volume| volume.phase != "Released") {
         let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
-        found.push(Objection::new("volume", ObjectionKind::Permanent, measured, "only an unused volume is deleted"));
+        found.push(Objection::new(
+            "volume",
+            ObjectionKind::Permanent,
+            measured,
+            "only an unused volume can be deleted",
+        ));
     }
     if !found.is_empty() {
         return Err(refused(found));
@@ -93,7 +98,7 @@ fn delete_volume_step(situation: &Situation<'_>, volume: &Volume) -> Step {
 /// The node to which a volume is pinned, if it no longer exists.
 fn deleted_node(situation: &Situation<'_>, volume: &Volume) -> Option<String> {
     let snapshot = situation.snapshot;
-    let node = bound_node(snapshot, volume).filter(|_| snapshot.gap(Resource::Nodes).is_none())?;
+    let node = pinned_node(snapshot, volume).filter(|_| snapshot.gap(Resource::Nodes).is_none())?;
     snapshot.nodes.iter().all(|one| one.meta.name != node).then_some(node)
 }
 
@@ -104,7 +109,7 @@ fn tainted_nodes<'s>(situation: &'s Situation<'_>, member: &PodName) -> Vec<&'s 
 }
 
 fn nothing_to_clean_up(situation: &Situation<'_>, pod_name: &PodName) -> Objection {
-    let limit = "there must be something to clean up";
+    let limit = "--finish needs an old volume or an out-of-service taint to remove";
     if let Some(gap) = situation.snapshot.gap(Resource::Nodes) {
         let measured = format!("{pod_name} has no old volume, and nodes are unknown ({})", gap.why);
         return Objection::new("nothing", ObjectionKind::Unknown, measured, limit);
@@ -117,9 +122,8 @@ fn nothing_to_clean_up(situation: &Situation<'_>, pod_name: &PodName) -> Objecti
 /// Refuses to remove the taint of a node that has not been ready for long enough.
 fn check_node_stable(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let (name, set) = (&node.meta.name, &situation.workload.meta.name);
-    let limit = format!(
-        "it must be ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet has stopped the pods that it still had"
-    );
+    let limit =
+        format!("the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its old pods");
     let objection = |kind, measured: String| Objection::new("nodeOff", kind, measured, limit.as_str());
     if !node.is_ready() {
         return Some(

@@ -75,13 +75,13 @@ fn describe_engine(report: &Report) -> String {
 
 fn commits(head: &Head) -> String {
     let Some(rule) = &head.sync else { return String::new() };
-    let standbys = phrase::count(rule.wanted, "standby");
+    let replicas = phrase::count(rule.wanted, "replica");
     let confirming = match &rule.confirming {
         Known::Value(1) => "1 confirms".to_owned(),
         Known::Value(some) => format!("{some} confirm"),
         Known::Unknown(why) => format!("unknown how many confirm: {why}"),
     };
-    format!("wait for {standbys}, {confirming} ({})", rule.setting)
+    format!("wait for {replicas}, {confirming} ({})", rule.setting)
 }
 
 fn storage(report: &Report) -> String {
@@ -94,7 +94,7 @@ fn storage(report: &Report) -> String {
     if !head.classes.is_empty() {
         parts.push(phrase::list(&head.classes));
     }
-    match &head.node_bound {
+    match &head.pinned_to_nodes {
         Known::Value(true) => parts.push("pinned to nodes".to_owned()),
         Known::Value(false) => {}
         Known::Unknown(why) => parts.push(format!("unknown whether volumes are pinned to nodes: {why}")),
@@ -177,7 +177,7 @@ fn rollout(report: &Report) -> String {
     if !matches!(head.rollout, Rollout::Partitioned { .. }) {
         parts.extend(head.partition.filter(|partition| *partition > 0).map(|at| format!("partition {at}")));
     }
-    // 1 is the default.
+    // Omit the default, 1.
     parts.extend(head.max_unavailable.as_ref().filter(|max| *max != "1").map(|max| format!("maxUnavailable {max}")));
     [parts.join(", "), describe_pdbs(report)].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
 }
@@ -194,7 +194,10 @@ fn describe_pdbs(report: &Report) -> String {
 }
 
 fn describe_pdb(pdb: &PdbSummary) -> String {
-    format!("pdb/{} ({}) allows {}", pdb.name, pdb.rule, pdb.disruptions_allowed)
+    match pdb.disruptions_allowed {
+        0 => format!("pdb/{} allows no disruption", pdb.name),
+        allowed => format!("pdb/{} allows {}", pdb.name, phrase::count(allowed, "disruption")),
+    }
 }
 
 fn owner(owner: &Owner) -> String {
