@@ -253,8 +253,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     ) -> Result<Applied, StopReason> {
         let wait = Wait::start(self.plan, last, "the API server responds too slowly");
         let invariants = planner::invariants(self.plan, first);
-        let reads = RequiredReads::of(requires);
-        let are_read_anyway = reads.everything || reads.members;
+        let are_read_anyway = RequiredReads::of(requires).runs_probes();
         loop {
             let checks_all = self.is_stale() || are_read_anyway || invariants.is_empty();
             let checks = [requires, if checks_all { &invariants } else { &[] }].concat();
@@ -396,6 +395,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             return Ok(Applied::No);
         }
         let reads = RequiredReads::of(checks).and(applied_when.map(Check::required_reads).unwrap_or_default());
+        let can_defer_probes = reads.runs_probes() && applied_when.is_none() && !self.is_in_write_pause(index);
         let mut wait = Wait::start(self.plan, index, "reading the state of the StatefulSet");
         let mut pause = FIRST_PAUSE;
         loop {
@@ -416,16 +416,43 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),
             };
-            wait.can_be_pending = self.plan.can_wait_from == Some(index) && matches!(verdict, Verdict::NotYet { .. });
+            let is_not_yet = matches!(verdict, Verdict::NotYet { .. });
+            wait.can_be_pending = self.plan.can_wait_from == Some(index) && is_not_yet;
             match verdict {
                 Verdict::Holds => return Ok(Applied::No),
                 Verdict::Broken { why } => return Err(StopReason::Failed { step: index, why }),
                 Verdict::NotYet { why, measure } => wait.set_reason(why, measure),
                 Verdict::Unknown { why } => wait.set_reason(why, None),
             }
-            self.wait(&wait, delay).await?;
+            let unmet_without_probes =
+                observed.as_ref().ok().filter(|_| can_defer_probes && is_not_yet).and_then(|snapshot| {
+                    checks.iter().find(|check| !check.required_reads().runs_probes() && !holds(check, snapshot))
+                });
+            match unmet_without_probes {
+                Some(check) => self.wait_without_probes(&wait, check).await?,
+                None => self.wait(&wait, delay).await?,
+            }
             pause = if self.is_in_write_pause(index) { pause } else { (pause * 3 / 2).min(MAX_PAUSE) };
         }
+    }
+
+    /// Pauses until a check that needs only the API server may hold, or the other checks are no longer current. A probe may start a JVM in
+    /// every member, and the wait cannot end before this check holds.
+    async fn wait_without_probes(&mut self, wait: &Wait, check: &Check) -> Result<(), StopReason> {
+        let (target, options) = (self.target, self.options);
+        let started = Stopwatch::start();
+        while started.elapsed() < MAX_CHECK_AGE {
+            self.wait(wait, 2 * FIRST_PAUSE).await?;
+            let observed = tokio::select! {
+                observed = with_ticks(target.observe(check.required_reads()), || wait.tick(target, options)) => observed,
+                () = options.interrupt.requested() => return Err(self.interrupted(wait.step)),
+            };
+            let verdict = observed.map(|snapshot| planner::judge(slice::from_ref(check), self.plan, &snapshot));
+            if !matches!(verdict, Ok(Verdict::NotYet { .. })) {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Whether writes are paused during this step. If so, polling uses the shortest interval.

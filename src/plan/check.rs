@@ -424,6 +424,12 @@ impl RequiredReads {
         }
     }
 
+    /// Whether reading these resources runs commands in the members.
+    #[must_use]
+    pub fn runs_probes(self) -> bool {
+        self.members || self.everything
+    }
+
     /// Returns what must be read to evaluate all checks.
     #[must_use]
     pub fn of(checks: &[Check]) -> Self {
