@@ -27,7 +27,12 @@ api_start() {
     --service-cluster-ip-range="$SERVICES" --authorization-mode=Node,RBAC --allow-privileged=true \
     --kubelet-client-certificate="$pki/admin.crt" --kubelet-client-key="$pki/admin.key" --kubelet-preferred-address-types=InternalIP \
     --enable-priority-and-fairness=false --max-requests-inflight=4000 --max-mutating-requests-inflight=2000
-  wait_for 180 "the API server to be ready" control-plane/apiserver kubectl get --raw /readyz
+  wait_for 180 "the API server to be ready" control-plane/apiserver api /readyz
+}
+
+# For polling: curl takes a tenth of the CPU time of kubectl.
+api() { # PATH
+  curl -fsS --noproxy '*' --max-time 5 --cacert "$STATE/pki/ca.crt" --cert "$STATE/pki/admin.crt" --key "$STATE/pki/admin.key" "https://$HOST:6443$1"
 }
 
 controllers_start() {

@@ -2,7 +2,12 @@
 # All processes of a cluster, including containers, are in control groups below kubectl-stateful/NAME. This finds them reliably:
 # membership is inherited, needs no pid file, and remains if the parent process is killed.
 
-if [ -f /sys/fs/cgroup/cgroup.controllers ]; then HIERARCHY=/sys/fs/cgroup; else HIERARCHY=/sys/fs/cgroup/pids; fi
+# The groups also divide the CPU: equally between clusters, so that a busy database delays neither another cluster nor its own kubelet.
+if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
+  HIERARCHY=/sys/fs/cgroup ACCOUNTING=/sys/fs/cgroup SCHEDULING=/sys/fs/cgroup
+else
+  HIERARCHY=/sys/fs/cgroup/pids ACCOUNTING=/sys/fs/cgroup/cpuacct SCHEDULING=/sys/fs/cgroup/cpu
+fi
 GROUPS_ROOT=$HIERARCHY/kubectl-stateful
 
 processes_in() { # GROUP-DIR...
@@ -10,15 +15,28 @@ processes_in() { # GROUP-DIR...
 }
 running() { [ -n "$(processes_in "$GROUPS_DIR")" ]; }
 
+# Prints the CPU seconds that the cluster has used since it was started, including its containers.
+cpu_seconds() {
+  local group=$ACCOUNTING/kubectl-stateful/$NAME
+  if [ -f "$group/cpuacct.usage" ]; then
+    echo $(($(<"$group/cpuacct.usage") / 10 ** 9))
+  else
+    awk '$1 == "usage_usec" {print int($2 / 1e6)}' "$group/cpu.stat"
+  fi
+}
+
 # Starts a service if it is not running: service LEAF COMMAND...; LEAF is for example control-plane/etcd or node-1/kubelet.
 # GOGC trades memory for CPU time: most services are Go programs.
 service() {
-  local leaf=$1 group=$GROUPS_DIR/$1
+  local leaf=$1 dir
   shift
-  [ -z "$(processes_in "$group")" ] || return 0
-  mkdir -p "$group" "$STATE/log/$(dirname "$leaf")"
+  [ -z "$(processes_in "$GROUPS_DIR/$leaf")" ] || return 0
+  mkdir -p "$STATE/log/$(dirname "$leaf")"
   (
-    echo "$BASHPID" >"$group/cgroup.procs"
+    for dir in "$HIERARCHY" "$ACCOUNTING" "$SCHEDULING"; do
+      mkdir -p "$dir/kubectl-stateful/$NAME/$leaf"
+      echo "$BASHPID" >"$dir/kubectl-stateful/$NAME/$leaf/cgroup.procs"
+    done
     GOGC=400 exec setsid "$@" >"$STATE/log/$leaf.log" 2>&1 </dev/null 9>&-
   ) &
   disown
@@ -80,6 +98,6 @@ wait_for() {
       tail -n 20 "$log" >&2 || true
       die "timed out after ${seconds}s waiting for $what; see $log"
     fi
-    sleep 0.1
+    sleep 0.3
   done
 }

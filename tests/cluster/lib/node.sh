@@ -15,7 +15,7 @@ nodes_ready() { # COUNT
 }
 # Also queries the kubelet: the status in the API may be older than a restart.
 node_ready() { # N
-  kubectl wait --for=condition=Ready "node/node-$1" --timeout=0 && [ "$(kubectl get --raw "/api/v1/nodes/node-$1/proxy/healthz")" = ok ]
+  api "/api/v1/nodes/node-$1/proxy/healthz" && kubectl wait --for=condition=Ready "node/node-$1" --timeout=5s
 }
 
 node_start() { # N
@@ -24,7 +24,7 @@ node_start() { # N
   dir=$(node_dir "$n")
   node_network "$n"
   mkdir -p "$dir"/{lib,log}
-  [ -d "$dir/lib/containerd" ] || store_copy "$dir/lib/containerd"
+  store_attach "$dir/lib/containerd"
   node_configure "$n" "$dir/lib/node"
   if network_storage_wanted; then network_storage_node "$n"; fi
   # nsenter, not "ip netns exec": the latter remounts /sys and hides the control groups
@@ -91,8 +91,7 @@ node_configure() { # N DIR
   cat >"$dir/cni/10-bridge.conflist" <<Y
 {"cniVersion": "1.0.0", "name": "pods", "plugins": [
   {"type": "bridge", "bridge": "cni0", "isGateway": true, "hairpinMode": true,
-   "ipam": {"type": "host-local", "ranges": [[{"subnet": "$(node_pods "$n")"}]], "routes": [{"dst": "0.0.0.0/0"}]}},
-  {"type": "portmap", "capabilities": {"portMappings": true}}]}
+   "ipam": {"type": "host-local", "ranges": [[{"subnet": "$(node_pods "$n")"}]], "routes": [{"dst": "0.0.0.0/0"}]}}]}
 Y
   # All registries are a closed port of this node: pulling a missing image fails at once, without network access.
   mkdir -p "$dir/registries/_default"
@@ -131,20 +130,23 @@ oomScoreAdj: 0
 clusterDNS: [$HOST]
 clusterDomain: cluster.local
 resolvConf: /dev/null
-nodeStatusUpdateFrequency: 5s
+# Periodic work that no test needs.
+nodeStatusUpdateFrequency: 60s
+containerLogMonitorInterval: 1h
+evictionHard: {}
 # Shorter than any cluster in production has them, so that tests wait less: for a dead node to be noticed, for a container to be
 # restarted, for a volume to be measured.
-nodeLeaseDurationSeconds: 8
+nodeLeaseDurationSeconds: 12
 featureGates: {KubeletCrashLoopBackOffMax: true} # on by default since Kubernetes 1.35
 crashLoopBackOff: {maxContainerRestartPeriod: 1s}
-volumeStatsAggPeriod: 5s
-evictionHard: {memory.available: 50Mi, nodefs.available: 1%, imagefs.available: 1%}
+volumeStatsAggPeriod: 20s
 imageGCHighThresholdPercent: 100
 Y
   cat >"$dir/proxy.yaml" <<Y
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
 mode: nftables
+nftables: {syncPeriod: 1h}
 hostnameOverride: node-$n
 clientConnection: {kubeconfig: /var/lib/node/kubeconfig}
 clusterCIDR: $PODS

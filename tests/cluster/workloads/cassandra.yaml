@@ -42,7 +42,8 @@ spec:
         - {name: CASSANDRA_LISTEN_ADDRESS, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
         - {name: CASSANDRA_RING_DELAY_MS, value: "3000"}
         - {name: MAX_HEAP_SIZE, value: 384m}
-        - {name: JVM_EXTRA_OPTS, value: "-XX:TieredStopAtLevel=1"}
+        # By default, an idle node wakes up every 2 ms to read the clock.
+        - {name: JVM_EXTRA_OPTS, value: "-XX:TieredStopAtLevel=1 -XX:-BytecodeVerificationRemote -Dcassandra.approximate_time_precision_ms=100"}
         ports: [{name: internode, containerPort: 7000}, {name: jmx, containerPort: 7199}, {name: cql, containerPort: 9042}]
         # The native transport starts last, when the node has joined, and stops first, when it shuts down.
         readinessProbe:

@@ -100,7 +100,7 @@ spec:
         # Each check starts a process, so it is frequent only until the first success. It must not restart the server.
         startupProbe:
           exec: &accepts {command: [pg_isready, -q, -U, postgres]}
-          periodSeconds: 2
+          periodSeconds: 1
           timeoutSeconds: 3
           failureThreshold: 1000
         readinessProbe:
