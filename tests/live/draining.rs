@@ -14,9 +14,9 @@ fn scale_down(namespace: &Namespace, set: &str, flags: &[&str]) -> crate::suppor
 }
 
 fn opensearch(namespace: &Namespace, words: &[&str]) -> String {
-    let curl = ["exec", "os-0", "--", "curl", "-s", "-H", "Content-Type: application/json"];
+    let curl = ["curl", "-s", "-H", "Content-Type: application/json"];
     let words: Vec<&str> = curl.iter().chain(words).copied().collect();
-    namespace.kubectl(&words).ok()
+    namespace.exec("os-0", &words).ok()
 }
 
 /// Returns the value of a setting; an empty one resets it.
@@ -84,7 +84,6 @@ fn opensearch_shards_move_before_a_node_is_removed() {
     };
     marks(["true", "1%", "99%"]);
     namespace.refuses(
-        "os",
         &["scale-down", "os", "--by", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]],
         &["of shards must move", "low 1%, high 99%"],
     );
@@ -117,7 +116,7 @@ fn opensearch_shards_move_before_a_node_is_removed() {
 }
 
 fn cql(namespace: &Namespace, statement: &str) -> String {
-    namespace.kubectl(&["exec", "ca-0", "--", "cqlsh", "-e", statement]).ok()
+    namespace.exec("ca-0", &["cqlsh", "-e", statement]).ok()
 }
 
 /// Whether there are three nodes, each of them safe to stop.
@@ -136,7 +135,7 @@ fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
         "n=$((${n-0} + 1)); cqlsh -e \"CONSISTENCY QUORUM; INSERT INTO moved.written (n) VALUES ($n)\" && echo $n >>/tmp/acknowledged; sleep 2",
     );
     clients.until_written(3);
-    let host = || namespace.kubectl(&["exec", "ca-2", "--", "cqlsh", "-e", "SELECT host_id FROM system.local"]).ok();
+    let host = || namespace.exec("ca-2", &["cqlsh", "-e", "SELECT host_id FROM system.local"]).ok();
     let uids = || ["ca-0", "ca-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"));
     let (host_before, others_before) = (host(), uids());
     let done = migrate_member(namespace, "ca-2", &LONG_PROBE_TIMEOUT);
@@ -178,7 +177,7 @@ fn a_node_is_decommissioned(namespace: &Namespace) {
         for pod in ["ca-0", "ca-1"] {
             let script =
                 format!("sed -i 's/seeds: \"{from}.ca\"/seeds: \"{to}.ca\"/' \"$CASSANDRA_CONF/cassandra.yaml\"");
-            namespace.kubectl(&["exec", pod, "--", "sh", "-c", &script]).ok();
+            namespace.exec(pod, &["sh", "-c", &script]).ok();
         }
     };
     seeds("ca-0", "ca-2");
@@ -225,13 +224,13 @@ fn hook_annotations_drain_any_engine() {
     });
     assert_eq!(report["head"]["engine"]["by"], "hook annotations");
     namespace.stateful(&["scale-down", "web", "--by", "1", "--yes"]).ok();
-    let asked = namespace.kubectl(&["exec", "web-0", "--", "cat", "/data/asked"]).ok();
+    let asked = namespace.exec("web-0", &["cat", "/data/asked"]).ok();
     assert_eq!(asked, "web-2\nweb-2\nweb-2\n", "the hook runs until it succeeds");
     namespace.stateful(&["undo", "web", "--yes"]).ok();
     let report = namespace.until_ready("web", 3);
     assert!(row(&report, "web-2")["state"]["state"] == "ready", "{}", short(&report));
-    let left = namespace.kubectl(&["exec", "web-2", "--", "ls", "/data/leaving"]).ok();
+    let left = namespace.exec("web-2", &["ls", "/data/leaving"]).ok();
     assert_eq!(left.trim(), "/data/leaving", "the hook ran in the removed pod, and its PVC was reused");
-    assert_ne!(namespace.kubectl(&["exec", "web-0", "--", "ls", "/data/asked"]).code, 0, "the undo hook ran, too");
+    assert_ne!(namespace.exec("web-0", &["ls", "/data/asked"]).code, 0, "the undo hook ran, too");
     proves("hooks: the commands of the annotations drain a member, confirm its removal, and undo it");
 }

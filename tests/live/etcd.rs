@@ -28,7 +28,7 @@ pub(crate) fn loses_its_majority(namespace: &Namespace, set: &str, process: &str
     assert!(codes(&report).contains(&"probe-failed"), "{}", short(&report));
     assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
     namespace.screen(set);
-    namespace.refuses(set, &allowed, &[&format!("role of {second} unknown")]);
+    namespace.refuses(&allowed, &[&format!("role of {second} unknown")]);
     proves("an unresponsive member is unknown; the other two have a quorum, and neither is safe to stop");
 
     frozen.extend(freeze(namespace, &third, is_server));
@@ -36,7 +36,7 @@ pub(crate) fn loses_its_majority(namespace: &Namespace, set: &str, process: &str
     assert_eq!(finding(&report, "no-primary")["severity"], "critical", "{}", short(&report));
     assert_eq!(row(&report, &first)["shownAs"], "no leader", "{}", short(&report));
     namespace.screen(set);
-    namespace.refuses(set, &allowed, &[&format!("role of {second} unknown")]);
+    namespace.refuses(&allowed, &[&format!("role of {second} unknown")]);
     proves("without a quorum the last member has no leader; this is reported, and no pod is safe to stop");
 
     thaw(&frozen);
@@ -45,7 +45,7 @@ pub(crate) fn loses_its_majority(namespace: &Namespace, set: &str, process: &str
 }
 
 fn etcdctl(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
-    namespace.kubectl(&[&["exec", pod, "--", "etcdctl"][..], words].concat()).ok()
+    namespace.exec(pod, &[&["etcdctl"], words].concat()).ok()
 }
 
 /// Makes the last member the leader, so that its removal has to move the leader first.
@@ -58,7 +58,7 @@ fn make_the_last_one_the_leader(namespace: &Namespace) {
         let leader = rows(&report).iter().find(|row| row["shownAs"] == "leader").and_then(|row| row["pod"].as_str());
         match leader {
             Some("etcd-2") => Ok(()),
-            Some(pod) => Err(namespace.kubectl(&["exec", pod, "--", "etcdctl", "move-leader", id]).combined()),
+            Some(pod) => Err(namespace.exec(pod, &["etcdctl", "move-leader", id]).combined()),
             None => Err(short(&report)),
         }
     });
@@ -78,9 +78,9 @@ fn etcd_members_are_migrated_removed_and_added_again() {
 
 fn a_member_without_a_shell_is_migrated(namespace: &Namespace) {
     namespace.screen("etcd");
-    let no_shell = namespace.kubectl(&["exec", "etcd-0", "--", "sh", "-c", "true"]);
+    let no_shell = namespace.exec("etcd-0", &["sh", "-c", "true"]);
     assert_ne!(no_shell.code, 0, "the image must not have a shell");
-    namespace.refuses("etcd", &["promote", "etcd", "--to", "1"], &["etcd has no primary", "etcdctl move-leader ID"]);
+    namespace.refuses(&["promote", "etcd", "--to", "1"], &["etcd has no primary", "etcdctl move-leader ID"]);
     proves("status works without a shell in the image; no member is promoted");
 
     for number in 0..10 {
@@ -104,7 +104,7 @@ fn the_leader_is_removed(namespace: &Namespace) {
     make_the_last_one_the_leader(namespace);
     let down = ["scale-down", "etcd", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
-    namespace.refuses("etcd", &down, &quorum);
+    namespace.refuses(&down, &quorum);
     let planned = namespace.changes(&[&down[..], &["--allow", "quorum", "--dry-run"]].concat()).combined();
     let planned = planned.split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["move the leader from etcd-2", "(member remove ", "can rejoin only as a new member"] {
@@ -117,7 +117,7 @@ fn the_leader_is_removed(namespace: &Namespace) {
     assert!(rows(&report).iter().all(|row| row["role"]["value"] == "peer"), "{}", short(&report));
     proves("3 -> 2: the leader moved and etcd-2 was removed; two members vote, and every key exists");
 
-    namespace.refuses("etcd", &["scale-down", "etcd", "--by", "1"], &["1 member would remain"]);
+    namespace.refuses(&["scale-down", "etcd", "--by", "1"], &["1 member would remain"]);
     let back = namespace.stateful(&["undo", "etcd", "--yes"]);
     assert!(back.stderr.contains("cannot be undone"), "{back:?}");
     proves("a second member is not removed without --allow, and the removal of the first one cannot be undone");

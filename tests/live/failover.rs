@@ -92,11 +92,7 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     let namespace = Namespace::new("failover");
     let report = start(&namespace);
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
-    namespace.refuses(
-        "db",
-        &["promote", "db", "--failover"],
-        &["db-0 is the primary, and responds", "without --failover"],
-    );
+    namespace.refuses(&["promote", "db", "--failover"], &["db-0 is the primary, and responds", "without --failover"]);
     proves("no failover from a primary that responds");
 
     // Only the transactions of the test are counted.
@@ -114,7 +110,6 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
     }
     a_grown_data_loss_stops_the_failover(&namespace);
     namespace.refuses(
-        "db",
         &["promote", "db", "--to", "1"],
         &["no member is known to be the primary", "--failover", "first measures how much data would be lost"],
     );
@@ -156,6 +151,7 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
     let writer = Writer::begin(&namespace, "db-2");
     let dead = node.kill();
+    node.until_down();
     namespace.until_found("db", "volume-node-not-ready");
     refused(
         &namespace,

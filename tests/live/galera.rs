@@ -51,13 +51,13 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
     let screen = namespace.screen("ga");
     assert!(!screen.contains("not-a-secret"), "{screen}");
     for promote in [&["promote", "ga", "--to", "1"][..], &["promote", "ga", "--failover", "--to", "1"]] {
-        namespace.refuses("ga", promote, &["MariaDB Galera has no primary", "change the Service or proxy"]);
+        namespace.refuses(promote, &["MariaDB Galera has no primary", "change the Service or proxy"]);
     }
     proves("a member is not promoted, because all members accept writes");
 
     let down = ["scale-down", "ga", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
-    namespace.refuses("ga", &down, &quorum);
+    namespace.refuses(&down, &quorum);
     namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
     for pod in ["ga-0", "ga-1"] {
         assert_eq!(GALERA.sql(namespace, pod, SIZE), "2");
@@ -81,7 +81,7 @@ fn the_majority_is_lost(namespace: &Namespace) {
     });
     assert!(codes(&report).contains(&"probe-failed"), "{}", short(&report));
     assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
-    namespace.refuses("ga", &allowed, &["role of ga-1 unknown", "ga-1 does not respond"]);
+    namespace.refuses(&allowed, &["role of ga-1 unknown", "ga-1 does not respond"]);
     GALERA.sql(namespace, "ga-0", "INSERT INTO shop.kept VALUES (4)");
     proves("an unresponsive member is unknown; the other two accept writes, and neither is safe to stop");
 
@@ -93,8 +93,8 @@ fn the_majority_is_lost(namespace: &Namespace) {
     namespace.screen("ga");
     let refused = GALERA.try_sql(namespace, "ga-0", "INSERT INTO shop.kept VALUES (5)");
     assert!(refused.code != 0 && refused.stderr.contains("ERROR 1047"), "{refused:?}");
-    namespace.refuses("ga", &allowed, &["ga-0 does not accept queries", "ga-1 does not respond"]);
-    namespace.refuses("ga", &["promote", "ga", "--failover", "--to", "0"], &["only a replica can be promoted"]);
+    namespace.refuses(&allowed, &["ga-0 does not accept queries", "ga-1 does not respond"]);
+    namespace.refuses(&["promote", "ga", "--failover", "--to", "0"], &["only a replica can be promoted"]);
     proves("without a majority the last member accepts no writes; this is reported, and no pod is safe to stop");
 
     thaw(&frozen);

@@ -22,7 +22,7 @@ fn is_healthy(report: &Value) -> bool {
 #[track_caller]
 fn tool(namespace: &Namespace, pod: &str, name: &str, words: &str) -> String {
     let line = format!("/opt/kafka/bin/kafka-{name}.sh --bootstrap-server 127.0.0.1:9092 {words}");
-    namespace.kubectl(&["exec", pod, "--", "bash", "-c", &line]).ok()
+    namespace.exec(pod, &["bash", "-c", &line]).ok()
 }
 
 /// Writes messages that are acknowledged by all replicas of their partition.
@@ -71,7 +71,7 @@ fn kafka_brokers_are_migrated_drained_and_added_again() {
 
 fn a_broker_is_migrated(namespace: &Namespace) {
     let promote = ["promote", "kafka", "--to", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
-    namespace.refuses("kafka", &promote, &["has no primary", "kafka-leader-election"]);
+    namespace.refuses(&promote, &["has no primary", "kafka-leader-election"]);
     let done = migrate_member(namespace, "kafka-1", &LONG_PROBE_TIMEOUT);
     namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", is_healthy);
     has(namespace, "kafka-1", 100);
@@ -81,7 +81,7 @@ fn a_broker_is_migrated(namespace: &Namespace) {
 fn a_broker_is_drained_and_added_again(namespace: &Namespace) {
     tool(namespace, "kafka-0", "topics", "--create --topic wide --partitions 1 --replication-factor 3");
     let stuck = ["wide[0] already on all 2 brokers that would remain", "2 members would remain"];
-    namespace.refuses("kafka", &DOWN, &stuck);
+    namespace.refuses(&DOWN, &stuck);
     tool(namespace, "kafka-0", "topics", "--delete --topic wide");
     proves("a broker is not removed if its partitions cannot move, or if the quorum would be too small");
 

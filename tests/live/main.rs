@@ -41,5 +41,4 @@ mod rollout;
 mod scale_down;
 mod sequences;
 mod storage;
-mod switchovers;
 mod zookeeper;

@@ -92,11 +92,11 @@ fn create_edge_case_files(namespace: &Namespace, pod: &str) {
         truncate -s 64M sparse && printf end >>sparse && head -c 3000000 /dev/urandom >big && ln big twin && \
         ln -s nowhere dangling && mkfifo pipe && : >'a name with  spaces' && chmod 4775 big && \
         mkdir -m 2770 deep && printf x >deep/x && touch -d '2001-02-03 04:05:06.789' deep/x deep";
-    namespace.kubectl(&["exec", pod, "-c", "postgres", "--", "bash", "-ec", script]).ok();
+    namespace.exec(pod, &["bash", "-ec", script]).ok();
 }
 
 fn listing(namespace: &Namespace, pod: &str) -> String {
-    namespace.kubectl(&["exec", pod, "-c", "postgres", "--", "bash", "-ec", LISTING]).ok()
+    namespace.exec(pod, &["bash", "-ec", LISTING]).ok()
 }
 
 /// Proves that no temporary object of a migration remains.
@@ -122,7 +122,7 @@ fn impossible_migrations_are_refused(namespace: &Namespace, source: &str) {
         (&["migrate", "db-2", "--to", "nowhere"], "node/nowhere does not exist"),
         (&["migrate", "db-2", "--finish"], "db-2 has no old volume"),
     ] {
-        namespace.refuses("db", arguments, &[expected]);
+        namespace.refuses(arguments, &[expected]);
     }
     proves("the current node and an unknown node are refused as targets");
 }
@@ -237,11 +237,8 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     ));
 }
 
-#[test]
-fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied() {
-    require_mover();
-    let namespace = Namespace::new("migrate-back");
-    let report = start(&namespace);
+fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied(namespace: &Namespace) {
+    let report = start(namespace);
     let source = Node::new(&node_of(&report, "db-2"));
     let target = other_node(&source.name);
     let _uncordoned = source.uncordoned_at_end();
@@ -258,13 +255,13 @@ fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied() {
     );
     assert_eq!(namespace.field("pod/db-2", "{.status.containerStatuses[0].restartCount}"), "0");
     namespace.changes(&["undo", "db", "--yes"]);
-    assert_no_leftovers(&namespace, &source.name);
+    assert_no_leftovers(namespace, &source.name);
     proves(
         "a migration that would exceed --max-downtime stops before the member is evicted, and undo deletes the copy",
     );
 
     let moving = eventually("a migration that starts", || {
-        let mut moving = Running::begin(&namespace, &["migrate", "db-2", "--to", &target, "--yes"]);
+        let mut moving = Running::begin(namespace, &["migrate", "db-2", "--to", &target, "--yes"]);
         if moving.prints("/12 evict pod/db-2") { Ok(moving) } else { Err(moving.end().combined()) }
     });
     namespace.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1", "--wait=false"]).ok();
@@ -280,7 +277,7 @@ fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied() {
     let policy = namespace.volume_of("data-db-2");
     let policy = run("kubectl", &["get", "pv", &policy, "-o", "jsonpath={.spec.persistentVolumeReclaimPolicy}"]).ok();
     assert_eq!(policy, "Delete");
-    assert_no_leftovers(&namespace, &source.name);
+    assert_no_leftovers(namespace, &source.name);
     proves("a copy pod fails while the member is down: the member starts again on its volume, without `undo`");
 }
 
@@ -312,7 +309,8 @@ fn case(client: &FaultyClient<'_>, to: &str, (at, fault, back): Case) -> bool {
 fn a_migration_survives_faults_at_every_request_and_command() {
     require_mover();
     let namespace = Namespace::new("migrate-sweep");
-    let report = start(&namespace);
+    a_member_is_back_at_once_if_its_last_changes_cannot_be_copied(&namespace);
+    let report = wait_for_primary(&namespace, "db-0");
     create_edge_case_files(&namespace, "db-2");
     let before = listing(&namespace, "db-2");
     let first = node_of(&report, "db-2");

@@ -34,7 +34,7 @@ fn of(namespace: &Namespace) -> Move<'_> {
 
 impl Move<'_> {
     fn exec(&self, script: &str) -> String {
-        self.namespace.kubectl(&["exec", self.member, "--", "sh", "-ec", script]).ok()
+        self.namespace.exec(self.member, &["sh", "-ec", script]).ok()
     }
 
     /// Names the current volumes of the member.
@@ -132,7 +132,7 @@ fn it_does_not_start_on_the_target(of: &Move<'_>) {
     of.namespace.stateful(&["undo", "web", "--yes", "--take-over", "--abandon"]).ok();
     of.source.uncordon();
     let back = ["migrate", "web-0", "--to", &of.source.name, "--allow", "unknown-role"];
-    of.namespace.refuses("web", &back, &["web-0 is not ready", "--allow not-ready"]);
+    of.namespace.refuses(&back, &["web-0 is not ready", "--allow not-ready"]);
     of.namespace.changes(&[&back[..], &["--allow", "not-ready", "--yes"]].concat());
     of.target.uncordon();
     of.assert_on_source();
@@ -148,7 +148,7 @@ fn the_target_fails_afterwards(of: &Move<'_>) {
     of.namespace.changes(&of.words());
     let dead = of.target.kill();
     of.target.until_down();
-    of.namespace.refuses("web", &["migrate", "web-0", "--finish"], &["web-0 is not ready"]);
+    of.namespace.refuses(&["migrate", "web-0", "--finish"], &["web-0 is not ready"]);
     assert_eq!(before.each_ref().map(|volume| kept(volume)), ["Released Retain"; 2]);
     drop(dead);
     of.runs_on(&of.target);

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use crate::failover::{freeze, thaw};
 use crate::migrate::{assert_no_leftovers, node_of, other_node, require_mover};
-use crate::postgres::{start, streams};
+use crate::postgres::{start, start_from, streams};
 use crate::support::{
-    ClusterObject, CommandResult, Namespace, Node, Running, VolumeWatch, eventually, print_screen, proves, row, rows,
-    run, workload,
+    ClusterObject, CommandResult, Namespace, Node, Running, VolumeWatch, eventually, print_screen, proves, row, run,
+    workload,
 };
 
 /// How long a member that must stay down is observed: the scheduler would have placed it by then.
@@ -28,6 +28,7 @@ pub(crate) struct Move<'n> {
 impl<'n> Move<'n> {
     /// Waits until all members are healthy, and chooses the target of db-2.
     fn of(namespace: &'n Namespace) -> Self {
+        namespace.wait_for_ready_pods("db", 3);
         let report = namespace.until("db", "three healthy members", |report| {
             report["head"]["ready"] == 3 && streams(row(report, "db-2"))
         });
@@ -100,10 +101,9 @@ fn begin(namespace: &Namespace) {
 fn begin_slow_to_stop(namespace: &Namespace) {
     require_mover();
     let hook = "        lifecycle: {preStop: {exec: {command: [sleep, '8']}}}\n        readinessProbe:\n";
-    namespace.apply(&workload("postgres").replacen("        readinessProbe:\n", hook, 1));
-    namespace.until("db", "a primary and two replicas that stream", |report| {
-        rows(report).len() == 3 && rows(report)[1..].iter().all(streams)
-    });
+    let manifest =
+        workload("postgres").replace("terminationGracePeriodSeconds: 60", "terminationGracePeriodSeconds: 20");
+    start_from(namespace, &manifest.replacen("        readinessProbe:\n", hook, 1));
     fill(namespace);
 }
 
@@ -133,7 +133,6 @@ fn changes_by_other_users_during_a_copy_do_not_interrupt_the_member() {
     the_new_claim_is_deleted(&Move::of(&namespace));
     the_member_is_replaced(&Move::of(&namespace));
     the_pdb_allows_no_eviction(&Move::of(&namespace));
-    a_second_user_migrates_it(&Move::of(&namespace));
     assert_data_complete(&namespace);
     proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
 }
@@ -178,10 +177,14 @@ spec: {{policyName: {name}, validationActions: [Deny]}}
     );
 }
 
-/// Row 13: a copy pod is deleted.
+/// Rows 2 and 13: a second user migrates the same member, and a copy pod is deleted.
 fn a_copy_pod_is_deleted(of: &Move<'_>) {
     let begun = of.begin("pass 1: ", &[]);
     of.kubectl(&["delete", "pod", "kubectl-stateful-db-2-source", "--grace-period=1", "--wait=false"]);
+    let second = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
+    assert_eq!(second.code, 6, "{second:?}");
+    print_screen(&second.combined());
+    proves("2: the refusal names the user who holds the lock");
     let ended = begun.end();
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_target();
@@ -226,17 +229,6 @@ fn the_pdb_allows_no_eviction(of: &Move<'_>) {
     );
     of.assert_on_source();
     proves("14, 16: if the PDB no longer allows the eviction, all steps are undone");
-}
-
-/// Row 2: a second user migrates the same member.
-fn a_second_user_migrates_it(of: &Move<'_>) {
-    let begun = of.begin("pass 1: ", &[]);
-    let second = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
-    assert_eq!(second.code, 6, "{second:?}");
-    print_screen(&second.combined());
-    assert_eq!(begun.end().code, 0);
-    of.assert_on_target();
-    proves("2: the refusal names the user who holds the lock");
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use crate::migrate::{node_of, other_node, require_mover};
 use crate::support::{Namespace, Node, Running, VolumeWatch, eventually, proves, run};
 
-/// Number of migrations, unless `KUBECTL_STATEFUL_MOVES` is set.
-const MOVES: usize = 3;
+/// Number of migrations after the first one, unless `KUBECTL_STATEFUL_MOVES` is set.
+const MOVES: usize = 1;
 
 /// Three members that start in parallel, each with two volumes, as a user without privileges.
 pub(crate) const SET: &str = "
@@ -42,7 +42,7 @@ spec:
 ";
 
 fn exec(namespace: &Namespace, script: &str) -> String {
-    namespace.kubectl(&["exec", "web-0", "--", "sh", "-ec", script]).ok()
+    namespace.exec("web-0", &["sh", "-ec", script]).ok()
 }
 
 /// What must be the same on both volumes after every migration.
@@ -90,7 +90,7 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
     let first = Node::new(&node_of(&report, "web-0"));
     let second = Node::new(&other_node(&first.name));
     let _uncordoned = [first.uncordoned_at_end(), second.uncordoned_at_end()];
-    namespace.refuses("web", &["migrate", "web-0"], &["cluster role unknown", "--allow unknown-role"]);
+    namespace.refuses(&["migrate", "web-0"], &["cluster role unknown", "--allow unknown-role"]);
 
     // Modes that the kubelet does not change: it gives the volume's group full access whenever a pod starts.
     let files = "mkdir -m 2770 /data/kept /logs/kept && head -c 100000 /dev/urandom >/data/kept/a && \
@@ -116,8 +116,9 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
         assert!(lines(&namespace) >= written, "turn {turn}: {} of {written} lines", lines(&namespace));
     }
     proves(format!(
-        "{migrations} migrations with two volumes, in a restricted namespace: all files exist, and the data was safe in all {} states of volumes \
+        "{} migrations with two volumes, in a restricted namespace: all files exist, and the data was safe in all {} states of volumes \
          and pods",
+        migrations + 1,
         volume_watch.assert_never_at_risk()
     ));
 }

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::migrate::a_primary_is_migrated;
+use crate::mysql_semi_sync;
 use crate::support::{
     BackgroundLoops, CommandResult, Namespace, codes, finding, proves, row, rows, short, there_and_back, workload,
 };
@@ -67,8 +68,12 @@ impl Family {
 
     /// Starts the workload and waits until both replicas are up to date.
     pub(crate) fn start(self, test: &str) -> Namespace {
+        self.start_from(test, &workload(self.manifest))
+    }
+
+    fn start_from(self, test: &str, manifest: &str) -> Namespace {
         let namespace = Namespace::new(&format!("{}-{test}", self.set));
-        namespace.start(&workload(self.manifest), self.set, 3);
+        namespace.start(manifest, self.set, 3);
         namespace.until(self.set, "a primary and two replicas that receive", |report| self.is_healthy(report));
         namespace
     }
@@ -80,7 +85,7 @@ impl Family {
 
     pub(crate) fn try_sql(self, namespace: &Namespace, pod: &str, statement: &str) -> CommandResult {
         let script = format!("MYSQL_PWD=${} exec mysql -u root -BN -e \"$1\"", self.password);
-        namespace.kubectl(&["exec", pod, "-c", self.container, "--", "sh", "-c", &script, "sql", statement])
+        namespace.exec_in(pod, self.container, &["sh", "-c", &script, "sql", statement])
     }
 
     #[track_caller]
@@ -112,7 +117,9 @@ fn lag_bytes(row: &Value) -> Option<u64> {
 
 #[test]
 fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
-    let namespace = MYSQL.start("all");
+    let plugins = "--mysqlx=0 --plugin-load-add=semisync_source.so --plugin-load-add=semisync_replica.so";
+    let namespace = MYSQL.start_from("all", &workload("mysql").replace("--mysqlx=0", plugins));
+    mysql_semi_sync::commits_of_mysql_wait_for_replicas_after_a_switchover_and_none_hangs(&namespace);
     status_is_correct(MYSQL, &namespace);
     let read = |pod: &str| MYSQL.sql(&namespace, pod, "CHECKSUM TABLE shop.kept");
     a_primary_is_migrated(&namespace, "my", &read);
@@ -125,6 +132,7 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
 #[test]
 fn switchovers_and_scale_down_of_mariadb_lose_no_data() {
     let namespace = MARIADB.start("all");
+    mysql_semi_sync::commits_of_mariadb_wait_for_replicas_after_a_switchover_and_none_hangs(&namespace);
     status_is_correct(MARIADB, &namespace);
     switches_over(MARIADB, &namespace);
     scales_down_and_undoes(MARIADB, &namespace);
@@ -158,7 +166,7 @@ fn sessions_are_counted(family: Family, namespace: &Namespace, pod: &str) {
          TABLE s.s (n INT PRIMARY KEY); BEGIN; INSERT INTO s.s VALUES (1);'; sleep 300) | mysql -u root) >/dev/null 2>&1 &",
         family.password
     );
-    namespace.kubectl(&["exec", pod, "-c", family.container, "--", "sh", "-c", &script]).ok();
+    namespace.exec_in(pod, family.container, &["sh", "-c", &script]).ok();
     namespace.until(family.set, "one session idle in a transaction and one active", |report| {
         let sessions = &row(report, pod)["sessions"]["value"];
         sessions["idleInTransaction"] == 1 && sessions["active"] == 1
@@ -202,13 +210,13 @@ fn a_refused_password_is_unknown(family: Family, namespace: &Namespace, pod: &st
     let why = row(&report, pod)["role"]["unknown"].as_str().unwrap_or_else(|| panic!("{}", short(&report)));
     assert!(why.contains("ERROR 1045") && why.contains("Access denied"), "{why}");
     namespace.screen(family.set);
-    namespace.refuses(family.set, &["scale-down", family.set, "--replicas", "2"], &["role of", "unknown"]);
+    namespace.refuses(&["scale-down", family.set, "--replicas", "2"], &["role of", "unknown"]);
     let back = format!(
         "MYSQL_PWD=another exec mysql -u root -e \"{quiet} ALTER USER root@localhost IDENTIFIED BY '${}'{}\"",
         family.password,
         if family.engine == "mysql" { "; SET GLOBAL super_read_only = ON" } else { "" }
     );
-    namespace.kubectl(&["exec", pod, "-c", family.container, "--", "sh", "-c", &back]).ok();
+    namespace.exec_in(pod, family.container, &["sh", "-c", &back]).ok();
     namespace.until(family.set, "the correct password again", |report| family.is_healthy(report));
     proves(format!("if the password is rejected, the role is unknown: {why}"));
 }
@@ -223,11 +231,7 @@ fn a_disconnected_replica_reports_the_error(family: Family, namespace: &Namespac
     assert_eq!(row_of["role"]["value"], "replica", "{}", short(&report));
     assert!(row_of["lag"]["bytes"]["unknown"].is_string(), "{}", short(&report));
     namespace.screen(family.set);
-    namespace.refuses(
-        family.set,
-        &["scale-down", family.set, "--replicas", "2"],
-        &["lag of", "unknown (disconnected)"],
-    );
+    namespace.refuses(&["scale-down", family.set, "--replicas", "2"], &["lag of", "unknown (disconnected)"]);
     family.sql(namespace, pod, &family.log_in.replace("PASSWORD'", "not-a-secret-either'"));
     namespace.until(family.set, "the replica is connected again", |report| family.is_healthy(report));
     proves("a disconnected replica has unknown lag, and the error is reported");
@@ -264,12 +268,12 @@ fn two_members_accept_writes(family: Family, namespace: &Namespace) {
     assert_eq!(finding(&report, "two-primaries")["severity"], "critical");
     assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
     namespace.screen(set);
-    namespace.refuses(set, &down, &["accept writes"]);
+    namespace.refuses(&down, &["accept writes"]);
     proves("two writable members are two primaries, and no pod is safe to stop");
 
     let read_only = if family.engine == "mysql" { "super_read_only" } else { "read_only" };
     family.sql(namespace, &second, &format!("SET GLOBAL {read_only} = ON"));
-    namespace.refuses(set, &down, &[&format!("{third} is the primary")]);
+    namespace.refuses(&down, &[&format!("{third} is the primary")]);
     proves("the primary is not removed");
 }
 
@@ -308,7 +312,12 @@ pub(crate) fn switches_over(family: Family, namespace: &Namespace) {
         let done = namespace.changes(&["promote", set, "--to", to, "--expected-primary", from, "--yes"]);
         assert!(done.stderr.contains("no data loss"), "{done:?}");
         loops.until_written(20);
-        namespace.until(set, "all replicas follow the new primary", |report| has_primary(report, to));
+        // While clients write, the lag is rarely 0.
+        namespace.until(set, "all replicas follow the new primary", |report| {
+            let is_connected = |row: &&Value| row["role"]["value"] == "replica" && lag_bytes(row).is_some();
+            report["head"]["primaries"]["value"] == serde_json::json!([to])
+                && rows(report).iter().filter(is_connected).count() == 2
+        });
     }
     let read = |pod: &str| {
         namespace.until(set, "all members up to date", |report| has_primary(report, &first));
@@ -318,7 +327,7 @@ pub(crate) fn switches_over(family: Family, namespace: &Namespace) {
     proves(format!("{} switchovers of {}: {safe}", turns.len(), family.manifest));
 
     namespace.changes(&["promote", set, "--to", &second, "--yes"]);
-    namespace.kubectl(&["delete", "pod", &first]).ok();
+    namespace.recreate(&[&first]);
     namespace.until(set, "the old primary is back as a replica", |report| {
         report["head"]["ready"] == 3 && has_primary(report, &second)
     });

@@ -10,33 +10,26 @@ use crate::support::{
 };
 
 #[test]
-fn a_failed_mysql_primary_rejoins_unless_it_has_unreplicated_transactions() {
-    run_failovers(MYSQL);
+fn a_mysql_primary_whose_node_fails_rejoins_and_one_with_unreplicated_transactions_does_not() {
+    let fixture = Fixture { family: MYSQL, namespace: Namespace::new("my-over") };
+    node_of_the_primary_fails(&fixture);
+    second_primary_has_unreplicated_transactions(&fixture);
 }
 
 #[test]
-fn a_failed_mariadb_primary_rejoins_unless_it_has_unreplicated_transactions() {
-    run_failovers(MARIADB);
-}
-
-fn run_failovers(family: Family) {
-    let fixture = Fixture { family, namespace: Namespace::new(&format!("{}-over", family.set)) };
-    let reset = || {
-        fixture.namespace.changes(&["promote", family.set, "--to", "0", "--yes"]);
-        fixture.sql(&family.pod(0), "DROP DATABASE shop");
-    };
+fn an_unresponsive_mariadb_primary_rejoins_unless_it_has_unreplicated_transactions() {
+    let fixture = Fixture { family: MARIADB, namespace: Namespace::new("maria-over") };
     primary_of_two_is_unresponsive(&fixture);
-    reset();
-    node_of_the_primary_fails(&fixture);
-    reset();
-    primary_of_three_is_unresponsive(&fixture);
+    fixture.namespace.kubectl(&["scale", "statefulset/maria", "--replicas=3"]).ok();
+    fixture.namespace.wait_for_ready_pods("maria", 3);
+    second_primary_has_unreplicated_transactions(&fixture);
 }
 
 /// Fails over to the only replica, which is the only member that has the replication credentials.
 fn primary_of_two_is_unresponsive(fixture: &Fixture) {
     let (family, namespace) = (fixture.family, &fixture.namespace);
     let (set, [first, second]) = (family.set, [0, 1].map(|at| family.pod(at)));
-    namespace.apply(&workload(family.manifest).replace("replicas: 3", "replicas: 2"));
+    namespace.start(&workload(family.manifest).replace("replicas: 3", "replicas: 2"), set, 2);
     let has_roles = |primary: &str, replica: &str| {
         let (primary, replica) = (serde_json::json!([primary]), replica.to_owned());
         move |report: &Value| {
@@ -48,7 +41,7 @@ fn primary_of_two_is_unresponsive(fixture: &Fixture) {
     };
     namespace.until(set, "a primary and its replica", has_roles(&first, &second));
     fixture.sql(&first, "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY)");
-    fixture.insert(&first, 1..=3);
+    fixture.insert(&first, 1..=10);
     namespace.until(set, "the replica up to date", has_roles(&first, &second));
     freeze(namespace, &first, |name, _| name == family.server);
     let done = format!("failover {first} -> {second} done");
@@ -56,11 +49,11 @@ fn primary_of_two_is_unresponsive(fixture: &Fixture) {
         fixture.output(&["--to", "1", "--yes"], 0, &["without data loss", "are saved in its data directory", &done]);
     print_screen(&output);
     assert!(!output.contains("not-a-secret"), "{output}");
-    fixture.insert(&second, 4..=4);
+    fixture.insert(&second, 0..=0);
     namespace.until(set, "the old primary replicates", has_roles(&second, &first));
-    assert_eq!(fixture.sql(&first, "SELECT COUNT(*) FROM shop.written"), "4");
-    let kept = ["exec", &second, "-c", family.container, "--", "ls", "-A", "/var/lib/mysql"];
-    assert!(!namespace.kubectl(&kept).ok().contains("kubectl-stateful"), "the saved credentials still exist");
+    assert_eq!(fixture.sql(&first, "SELECT COUNT(*) FROM shop.written; SELECT @@GLOBAL.read_only"), "11\n1");
+    let files = namespace.exec(&second, &["ls", "-A", "/var/lib/mysql"]).ok();
+    assert!(!files.contains("kubectl-stateful"), "the saved credentials still exist");
     proves(format!("{first} of two members rejoined {second}, which saved the replication credentials until then"));
 }
 
@@ -68,7 +61,7 @@ fn primary_of_two_is_unresponsive(fixture: &Fixture) {
 fn node_of_the_primary_fails(fixture: &Fixture) {
     let (family, namespace) = (fixture.family, &fixture.namespace);
     let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
-    namespace.apply(&workload(family.manifest));
+    namespace.start(&workload(family.manifest), set, 3);
     let report = namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
     let node = Node::new(&node_of(&report, &first));
     fixture.sql(
@@ -84,6 +77,7 @@ fn node_of_the_primary_fails(fixture: &Fixture) {
     let write =
         format!("MYSQL_PWD=app mysql -h $pod.{set} -u app --connect-timeout=1 shop -e 'INSERT INTO tried VALUES ()'");
     loops.try_writes([&first, &second, &third], &write, 0.3);
+    node.until_down();
     namespace.until_found(set, "volume-node-not-ready");
     let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
     fixture.output(&all, 4, &[&format!("it is unknown whether {first} still runs there"), "--allow node-off"]);
@@ -91,7 +85,7 @@ fn node_of_the_primary_fails(fixture: &Fixture) {
     let stopped =
         fixture.output(&[&all[..], &["--allow", "node-off"]].concat(), 0, &[&waits, &format!("resume {set}")]);
     print_screen(&stopped);
-    fixture.sql(&second, "INSERT INTO shop.written VALUES (11)");
+    fixture.sql(&second, "INSERT INTO shop.written VALUES (0)");
     eventually("the row on the other replica", || {
         let count = fixture.sql(&third, "SELECT COUNT(*) FROM shop.written");
         if count == "11" { Ok(()) } else { Err(count) }
@@ -107,12 +101,12 @@ fn node_of_the_primary_fails(fixture: &Fixture) {
     });
     let done = namespace.changes(&["resume", set, "--yes"]);
     assert!(done.combined().contains(&format!("failover {first} -> {second} done")), "{done:?}");
-    namespace.until(set, "all members replicate", |report| has_primary(report, &second));
     loops.end();
+    namespace.until(set, "all members replicate", |report| has_primary(report, &second));
     let seen = loops.seen();
     assert!(seen.lines().any(|line| line == format!("{second} 0")), "{second} never accepted writes: {seen}");
     assert_eq!(find_split_brain(&seen), None);
-    assert_eq!(fixture.sql(&first, "SELECT COUNT(*) FROM shop.written"), "11");
+    assert_eq!(fixture.sql(&first, "SELECT COUNT(*) FROM shop.written; SELECT @@GLOBAL.read_only"), "11\n1");
     proves(format!(
         "the node is back: {first} was fenced and replicates; {} test writes found one writable member at a time",
         seen.lines().count()
@@ -125,17 +119,11 @@ struct Fixture {
     namespace: Namespace,
 }
 
-fn primary_of_three_is_unresponsive(fixture: &Fixture) {
+fn second_primary_has_unreplicated_transactions(fixture: &Fixture) {
     let (family, namespace) = (fixture.family, &fixture.namespace);
-    let set = family.set;
-    let [first, second, third] = [0, 1, 2].map(|at| family.pod(at));
-    let refused = [&format!("{first} is the primary, and responds")[..], "without --failover"];
-    namespace.refuses(set, &["promote", set, "--failover"], &refused);
-    fixture.sql(&first, "CREATE DATABASE shop; CREATE TABLE shop.written (n INT PRIMARY KEY)");
-    fixture.insert(&first, 1..=10);
-    namespace.until(set, "both replicas up to date", |report| family.is_healthy(report));
-    fixture.rejoins(&first, &second);
-
+    let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
+    let refused = [&format!("{second} is the primary, and responds")[..], "without --failover"];
+    namespace.refuses(&["promote", set, "--failover"], &refused);
     let report = namespace.until(set, "all replicas up to date", |report| has_primary(report, &second));
     let node = Node::new(&node_of(&report, &second));
     fixture.counts_unreplicated([&second, &first, &third]);
@@ -150,9 +138,9 @@ impl Fixture {
 
     #[track_caller]
     fn insert(&self, pod: &str, numbers: std::ops::RangeInclusive<u32>) {
-        for number in numbers {
-            self.sql(pod, &format!("INSERT INTO shop.written VALUES ({number})"));
-        }
+        let inserts: Vec<String> =
+            numbers.map(|number| format!("INSERT INTO shop.written VALUES ({number})")).collect();
+        self.sql(pod, &inserts.join("; "));
     }
 
     /// Repeats a failover until it ends with this exit code and these messages.
@@ -165,16 +153,6 @@ impl Fixture {
             let all = result.code == code && expected.iter().all(|word| output.contains(word));
             if all { Ok(output) } else { Err(result.combined()) }
         })
-    }
-
-    /// Fails over from a primary without unreplicated transactions.
-    fn rejoins(&self, first: &str, second: &str) {
-        freeze(&self.namespace, first, |name, _| name == self.family.server);
-        self.output(&["--to", "1", "--yes"], 0, &["without data loss", &format!("failover {first} -> {second} done")]);
-        self.sql(second, "INSERT INTO shop.written VALUES (0)");
-        self.namespace.until(self.family.set, "the old primary replicates", |report| has_primary(report, second));
-        assert_eq!(self.sql(first, "SELECT COUNT(*) FROM shop.written; SELECT @@GLOBAL.read_only"), "11\n1");
-        proves(format!("{first} had no unreplicated transactions: it rejoined as a replica of {second}"));
     }
 
     /// Stops a primary with seven unreplicated transactions, while one replica lacks three more, and checks how they are counted.
@@ -226,18 +204,14 @@ impl Fixture {
         let old = &format!("SELECT @@GLOBAL.{read_only}; SELECT COUNT(*) FROM shop.written");
         assert_eq!(self.sql(first, old), "1\n21", "the unreplicated rows still exist");
         if self.family.server == "mariadbd" {
-            let kept = self
-                .namespace
-                .kubectl(&["exec", second, "-c", self.family.container, "--", "cat", "/var/lib/mysql/.my.cnf"])
-                .ok();
+            let kept = self.namespace.exec_in(second, self.family.container, &["cat", "/var/lib/mysql/.my.cnf"]).ok();
             assert!(!kept.contains("read_only"), "{second} would be read-only after a restart: {kept}");
         }
         let errant = self.namespace.until_found(set, "errant-transactions");
         print_screen(&errant["findings"].to_string());
         let message = finding(&errant, "errant-transactions")["message"].to_string();
         assert!(message.contains(&format!("{first} does not replicate")), "{message}");
-        self.namespace.kubectl(&["delete", "pod", first]).ok();
-        self.namespace.until(set, "ready after another restart", |report| report["head"]["ready"] == 3);
+        self.namespace.recreate(&[first]);
         assert_eq!(self.sql(first, old), "1\n21");
         proves(format!(
             "{second} is the primary with all received transactions, {third} replicates from it; {first} is read-only and keeps its \

@@ -29,7 +29,7 @@ fn a_member_is_removed_and_added_again(namespace: &Namespace) {
 
     let down = ["scale-down", "gr", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
-    namespace.refuses("gr", &down, &quorum);
+    namespace.refuses(&down, &quorum);
     namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
     assert_eq!(online(namespace, "gr-0"), "2");
     namespace.changes(&["undo", "gr", "--yes"]);

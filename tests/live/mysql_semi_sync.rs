@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::mysql::{Family, MARIADB, MYSQL, has_primary};
-use crate::support::{Namespace, codes, proves, short, there_and_back, workload};
+use crate::support::{Namespace, codes, proves, short, there_and_back};
 
 /// Timeout of a commit without acknowledgement, in seconds: longer than any wait in this test.
 const TIMEOUT_S: u64 = 600;
@@ -20,50 +20,56 @@ struct SemiSyncVariables {
     start_receiver: &'static str,
 }
 
-#[test]
-fn commits_of_mysql_wait_for_replicas_after_a_switchover_and_none_hangs() {
-    let (binlog, plugins) =
-        ("--mysqlx=0", "--plugin-load-add=semisync_source.so --plugin-load-add=semisync_replica.so");
-    let manifest = workload("mysql").replace(binlog, &format!("{binlog} {plugins}"));
+pub(crate) fn commits_of_mysql_wait_for_replicas_after_a_switchover_and_none_hangs(namespace: &Namespace) {
     let words = SemiSyncVariables {
         set: "SET PERSIST",
         source: "rpl_semi_sync_source",
         replica: "rpl_semi_sync_replica",
         start_receiver: "START REPLICA IO_THREAD",
     };
-    let namespace = stays_semi_synchronous(MYSQL, &manifest, &words);
-    MYSQL.sql(&namespace, "my-1", "SET PERSIST rpl_semi_sync_source_wait_for_replica_count = 2");
-    MYSQL.sql(&namespace, "my-2", "SET PERSIST rpl_semi_sync_replica_enabled = OFF");
+    stays_semi_synchronous(MYSQL, namespace, &words);
+    MYSQL.sql(namespace, "my-1", "SET PERSIST rpl_semi_sync_source_wait_for_replica_count = 2");
+    MYSQL.sql(namespace, "my-2", "SET PERSIST rpl_semi_sync_replica_enabled = OFF");
     let expected = ["1 of 2 required replicas would acknowledge commits of my-1", "commits must not block"];
-    namespace.refuses("my", &["promote", "my", "--to", "1"], &expected);
+    namespace.refuses(&["promote", "my", "--to", "1"], &expected);
     proves("a candidate that requires more acknowledgements than it would get is refused");
+    disable(MYSQL, namespace, &words);
 }
 
-#[test]
-fn commits_of_mariadb_wait_for_replicas_after_a_switchover_and_none_hangs() {
+pub(crate) fn commits_of_mariadb_wait_for_replicas_after_a_switchover_and_none_hangs(namespace: &Namespace) {
     let words = SemiSyncVariables {
         set: "SET GLOBAL",
         source: "rpl_semi_sync_master",
         replica: "rpl_semi_sync_slave",
         start_receiver: "START SLAVE IO_THREAD",
     };
-    stays_semi_synchronous(MARIADB, &workload("mariadb"), &words);
+    stays_semi_synchronous(MARIADB, namespace, &words);
+    disable(MARIADB, namespace, &words);
+}
+
+/// Makes replication asynchronous again.
+fn disable(family: Family, namespace: &Namespace, words: &SemiSyncVariables) {
+    let SemiSyncVariables { set, source, replica, start_receiver: _ } = words;
+    for ordinal in 0..3 {
+        let statements = format!("{set} {source}_enabled = OFF; {set} {replica}_enabled = OFF");
+        family.sql(namespace, &family.pod(ordinal), &statements);
+    }
+    namespace.until(family.set, "asynchronous replication", |report| {
+        family.is_healthy(report) && report["head"]["sync"].is_null()
+    });
 }
 
 /// Enables waiting on the primary only and acknowledgements on the replicas only, and switches the primary there and back.
-fn stays_semi_synchronous(family: Family, manifest: &str, words: &SemiSyncVariables) -> Namespace {
+fn stays_semi_synchronous(family: Family, namespace: &Namespace, words: &SemiSyncVariables) {
     let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
-    let namespace = Namespace::new(&format!("{set}-semi"));
-    namespace.apply(manifest);
-    namespace.until(set, "a primary and two replicas", |report| family.is_healthy(report));
     let SemiSyncVariables { set: set_to, source, replica, start_receiver } = words;
     let waits = format!("{set_to} {source}_timeout = {TIMEOUT_S}000; {set_to} {source}_enabled = ON");
-    family.sql(&namespace, &first, &waits);
+    family.sql(namespace, &first, &waits);
     for pod in [&second, &third] {
         let confirms = format!("{set_to} {replica}_enabled = ON; {}; {start_receiver}", family.stop_receiver);
-        family.sql(&namespace, pod, &confirms);
+        family.sql(namespace, pod, &confirms);
         // If waiting were enabled here by mistake, a commit would hang as well.
-        family.sql(&namespace, pod, &format!("{set_to} {source}_timeout = {TIMEOUT_S}000"));
+        family.sql(namespace, pod, &format!("{set_to} {source}_timeout = {TIMEOUT_S}000"));
     }
     let rule = |report: &serde_json::Value| {
         let sync = &report["head"]["sync"];
@@ -72,14 +78,14 @@ fn stays_semi_synchronous(family: Family, manifest: &str, words: &SemiSyncVariab
     let report = namespace.until(set, "commits that two replicas acknowledge", rule);
     assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
     namespace.screen(set);
-    family.sql(&namespace, &first, "CREATE DATABASE shop; CREATE TABLE shop.kept (n INT PRIMARY KEY)");
+    family.sql(namespace, &first, "CREATE DATABASE semi; CREATE TABLE semi.kept (n INT PRIMARY KEY)");
 
     let turns = there_and_back(&first, &second, 2);
     for (number, (_, to)) in turns.iter().enumerate() {
         let done = namespace.changes(&["promote", set, "--to", to, "--yes"]);
         assert!(done.combined().contains(&format!("commits on {to} wait for 1 of 2 replicas")), "{done:?}");
         let began = Instant::now();
-        family.sql(&namespace, to, &format!("INSERT INTO shop.kept VALUES ({number})"));
+        family.sql(namespace, to, &format!("INSERT INTO semi.kept VALUES ({number})"));
         assert!(began.elapsed() < CONFIRMED, "a commit took {:?}", began.elapsed());
         // A replica with waiting enabled would not apply this.
         let report = namespace
@@ -87,7 +93,7 @@ fn stays_semi_synchronous(family: Family, manifest: &str, words: &SemiSyncVariab
         assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
         let count = (number + 1).to_string();
         for pod in [&first, &second, &third] {
-            assert_eq!(family.sql(&namespace, pod, "SELECT COUNT(*) FROM shop.kept"), count, "{pod}");
+            assert_eq!(family.sql(namespace, pod, "SELECT COUNT(*) FROM semi.kept"), count, "{pod}");
         }
     }
     proves(format!(
@@ -95,5 +101,4 @@ fn stays_semi_synchronous(family: Family, manifest: &str, words: &SemiSyncVariab
         family.manifest,
         turns.len()
     ));
-    namespace
 }

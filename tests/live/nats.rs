@@ -22,7 +22,7 @@ fn has_servers(report: &serde_json::Value, servers: usize) -> bool {
 
 #[track_caller]
 fn request(namespace: &Namespace, subject: &str, text: &str) -> String {
-    namespace.kubectl(&["exec", "nats-0", "--", "sh", "-c", REQUEST, "sh", subject, text]).ok()
+    namespace.exec("nats-0", &["sh", "-c", REQUEST, "sh", subject, text]).ok()
 }
 
 /// Creates or updates a stream.
@@ -69,7 +69,7 @@ fn nats_servers_are_migrated_removed_and_added_again() {
 
 fn a_server_is_migrated(namespace: &Namespace) {
     let promote = ["promote", "nats", "--to", "1"];
-    namespace.refuses("nats", &promote, &["NATS has no primary", "nats server cluster step-down"]);
+    namespace.refuses(&promote, &["NATS has no primary", "nats server cluster step-down"]);
     set(namespace, "CREATE", "ORDERS", r#""num_replicas":3"#);
     write(namespace, "ORDERS");
     let done = migrate_member(namespace, "nats-1", &[]);
@@ -99,7 +99,7 @@ fn a_server_is_drained_and_removed(namespace: &Namespace) {
     );
 
     let again = ["scale-down", "nats", "--by", "1", "--allow", "quorum"];
-    namespace.refuses("nats", &again, &["2 servers would remain", "streams with more replicas: ORDERS"]);
+    namespace.refuses(&again, &["2 servers would remain", "streams with more replicas: ORDERS"]);
     proves("a second server is not removed, because a stream has as many replicas as there are servers");
 }
 

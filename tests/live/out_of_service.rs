@@ -87,7 +87,7 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
         acknowledged.len()
     ));
 
-    namespace.refuses("db", &["migrate", "db-2", "--finish"], &["is NotReady"]);
+    namespace.refuses(&["migrate", "db-2", "--finish"], &["is NotReady"]);
     drop(dead);
     in_service_again(&namespace, &source, &gone);
     assert_eq!(node_of(&namespace.until_ready("db", 3), "db-2"), node_of(&report, "db-2"), "it stays where it is");
@@ -97,7 +97,7 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
 /// The taint needs a time without heartbeat, and the name of the node as confirmation.
 fn is_confirmed_by_name(namespace: &Namespace, source: &Node) {
     let recent = ["the last heartbeat of ", "a node counts as off after 60 s without heartbeat"];
-    namespace.refuses("db", &MOVE, &recent);
+    namespace.refuses(&MOVE, &recent);
     assert_eq!(out_of_service_taint(source), "");
     proves("a node with a recent heartbeat does not get the out-of-service taint");
     source.backdate_heartbeat();
@@ -162,7 +162,7 @@ fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
     namespace.apply(&manifest.replace(claim, &format!("        storageClassName: network\n{claim}")));
     let source = Node::new(&node_of(&namespace.until_ready("box", 1), "box-0"));
     let _in_service = source.in_service_at_end();
-    namespace.kubectl(&["exec", "box-0", "--", "sh", "-c", "echo kept >/data/mark && sync"]).ok();
+    namespace.exec("box-0", &["sh", "-c", "echo kept >/data/mark && sync"]).ok();
     let user = user_with_role(&namespace, "mover", str::to_owned);
     let account = format!("{}:mover", namespace.name);
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/rbac.md")).expect("docs/rbac.md");
@@ -204,6 +204,6 @@ fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
     }
     let report = namespace.until_ready("box", 1);
     assert_ne!(node_of(&report, "box-0"), source.name);
-    assert_eq!(namespace.kubectl(&["exec", "box-0", "--", "cat", "/data/mark"]).ok(), "kept\n");
+    assert_eq!(namespace.exec("box-0", &["cat", "/data/mark"]).ok(), "kept\n");
     proves("the Roles of docs/rbac.md are sufficient, and the data exists");
 }

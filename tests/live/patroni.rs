@@ -24,7 +24,7 @@ fn leader(report: &Value) -> String {
 /// Runs a statement on one member as the superuser.
 pub(crate) fn sql(namespace: &Namespace, pod: &str, statement: &str) -> String {
     let script = format!("PGPASSWORD=$PATRONI_SUPERUSER_PASSWORD psql -h 127.0.0.1 -U postgres -XAtqc \"{statement}\"");
-    namespace.kubectl(&["exec", pod, "--", "sh", "-c", &script]).ok()
+    namespace.exec(pod, &["sh", "-c", &script]).ok()
 }
 
 /// Starts a cluster whose REST API requires credentials for changes, and whose kubelet does not restart an unresponsive leader.
@@ -50,7 +50,7 @@ pub(crate) fn members(namespace: &Namespace) -> (String, [String; 2]) {
 }
 
 pub(crate) fn patronictl(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
-    namespace.kubectl(&[&["exec", pod, "--", "patronictl"], words].concat()).ok()
+    namespace.exec(pod, &[&["patronictl"], words].concat()).ok()
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn listed(namespace: &Namespace) -> String {
 fn a_member_is_removed_and_added_again(namespace: &Namespace) {
     let down = ["scale-down", "pat", "--replicas", "2", "--yes"];
     if members(namespace).0 == "pat-2" {
-        namespace.refuses("pat", &down[..4], &["pat-2 is the primary"]);
+        namespace.refuses(&down[..4], &["pat-2 is the primary"]);
         namespace.changes(&["promote", "pat", "--to", "0", "--yes"]);
     }
     let count = |pod: &str| sql(namespace, pod, "SELECT count(*), sum(n) FROM t");
@@ -205,7 +205,7 @@ fn unsuitable_candidates_are_refused(namespace: &Namespace) {
     sql(namespace, &second, "SELECT pg_wal_replay_pause()");
     sql(namespace, &first, "INSERT INTO t SELECT generate_series(1, 600000)");
     let behind = [&format!("{second} is"), "behind", "--max-lag", &format!("replay is paused on {second}")];
-    namespace.refuses("pat", &to(pod), &[&behind[..], &["Patroni is paused", "patronictl resume"]].concat());
+    namespace.refuses(&to(pod), &[&behind[..], &["Patroni is paused", "patronictl resume"]].concat());
     proves(
         "a candidate with paused replay and high lag is refused, and so is every switchover while Patroni is paused",
     );
@@ -216,7 +216,7 @@ fn unsuitable_candidates_are_refused(namespace: &Namespace) {
         ["switchover", "pat", "--leader", &first, "--candidate", &third, "--scheduled", "2099-01-01T00:00", "--force"];
     patronictl(&words);
     let scheduled = format!("a Patroni switchover to {third} is scheduled for 2099");
-    namespace.refuses("pat", &to(pod), &[&scheduled, "patronictl flush"]);
+    namespace.refuses(&to(pod), &[&scheduled, "patronictl flush"]);
     patronictl(&["flush", "pat", "switchover", "--force"]);
     proves("a scheduled switchover is not replaced");
 
@@ -226,7 +226,7 @@ fn unsuitable_candidates_are_refused(namespace: &Namespace) {
     });
     let sync = rows(&synchronous).iter().find(|row| row["sync"] == "sync").expect("one")["pod"].clone();
     let other = ["pat-0", "pat-1", "pat-2"].into_iter().find(|pod| *pod != first && sync != *pod).expect("another");
-    namespace.refuses("pat", &to(other), &[&format!("commits wait for {}", sync.as_str().expect("a name"))]);
+    namespace.refuses(&to(other), &[&format!("commits wait for {}", sync.as_str().expect("a name"))]);
     namespace.changes(&["promote", "pat", "--yes"]);
     wait_for_primary(namespace, sync.as_str().expect("a name"));
     proves("in synchronous mode only the synchronous standby can be promoted");

@@ -20,7 +20,7 @@ fn wait_for_output(namespace: &Namespace, arguments: &[&str], code: i32, expecte
 pub(crate) fn the_leader_fails_while_patroni_is_paused(namespace: &Namespace) {
     let (first, others) = members(namespace);
     let patronictl = |pod: &str, words: &[&str]| patronictl(namespace, pod, words);
-    namespace.refuses("pat", &FAILOVER, &[&format!("{first} is the primary, and responds"), "without --failover"]);
+    namespace.refuses(&FAILOVER, &[&format!("{first} is the primary, and responds"), "without --failover"]);
     patronictl(&first, &["pause", "--wait"]);
     sql(namespace, &first, "ALTER SYSTEM SET autovacuum = off");
     sql(namespace, &first, "SELECT pg_reload_conf()");

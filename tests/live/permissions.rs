@@ -1,6 +1,5 @@
 //! A service account with exactly the Roles of docs/rbac.md.
 
-use crate::postgres::postgres;
 use crate::support::{Namespace, eventually, proves};
 
 /// Binds the Roles of `status` and of changes in docs/rbac.md to a new service account, and returns its user name.
@@ -22,10 +21,9 @@ pub(crate) fn user_with_role(namespace: &Namespace, name: &str, change: impl Fn(
     format!("system:serviceaccount:{account}")
 }
 
-#[test]
-fn the_documented_roles_are_sufficient_for_scale_down_and_undo() {
-    let namespace = postgres("down-role");
-    let user = user_with_role(&namespace, "full", str::to_owned);
+pub(crate) fn the_documented_roles_are_sufficient_for_scale_down_and_undo(namespace: &Namespace) {
+    let runs = namespace.journaled_plans().len();
+    let user = user_with_role(namespace, "full", str::to_owned);
     let down = |more: &[&str]| {
         let words = [&["scale-down", "db", "--replicas=2", "--yes", "--as", &user], more].concat();
         eventually("a result other than a refusal", || {
@@ -37,7 +35,7 @@ fn the_documented_roles_are_sufficient_for_scale_down_and_undo() {
     assert_eq!((done.code, namespace.replicas("db")), (0, 2), "{done:?}");
     assert!(namespace.events("db", "Changed").contains(&format!("by {user}@")));
     namespace.stateful(&["undo", "db", "--yes", "--as", &user]).ok();
-    assert_eq!((namespace.replicas("db"), namespace.journaled_plans().len()), (3, 2));
+    assert_eq!((namespace.replicas("db"), namespace.journaled_plans().len()), (3, runs + 2));
     let refused = down(&["--delete-pvcs"]);
     assert_eq!(refused.code, 7, "{refused:?}");
     assert!(refused.stderr.contains("missing permission to delete persistentvolumeclaims"), "{refused:?}");

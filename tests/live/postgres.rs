@@ -7,14 +7,13 @@ use serde_json::Value;
 use crate::support::{Namespace, codes, command, eventually, finding, proves, row, rows, run, short, workload};
 
 /// Starts the demo's PostgreSQL and waits until both replicas stream.
-pub(crate) fn postgres(test: &str) -> Namespace {
-    let namespace = Namespace::new(test);
-    start(&namespace);
-    namespace
+pub(crate) fn start(namespace: &Namespace) -> Value {
+    start_from(namespace, &workload("postgres"))
 }
 
-pub(crate) fn start(namespace: &Namespace) -> Value {
-    namespace.start(&workload("postgres"), "db", 3);
+/// The same with a changed manifest.
+pub(crate) fn start_from(namespace: &Namespace, manifest: &str) -> Value {
+    namespace.start(manifest, "db", 3);
     namespace.until("db", "a primary and two replicas that stream", |report| {
         rows(report).len() == 3 && rows(report)[1..].iter().all(streams)
     })
@@ -29,12 +28,13 @@ pub(crate) fn cascade(namespace: &Namespace, standby: &str, through: &str) {
          replace(current_setting('primary_conninfo'), 'db-0.db', '{through}.db')) \\gexec\" \
          | psql -U postgres -Xq -v ON_ERROR_STOP=1"
     );
-    namespace.kubectl(&["exec", standby, "-c", "postgres", "--", "sh", "-c", &script]).ok();
+    namespace.exec(standby, &["sh", "-c", &script]).ok();
     namespace.sql(standby, "SELECT pg_reload_conf()");
 }
 
+/// Whether a replica is up to date, except for the commits of clients between the probes of two members.
 pub(crate) fn streams(row: &Value) -> bool {
-    row["role"]["value"] == "replica" && lag_bytes(row) == Some(0)
+    row["role"]["value"] == "replica" && lag_bytes(row).is_some_and(|lag| lag < 16 << 10)
 }
 
 fn lag_bytes(row: &Value) -> Option<u64> {
@@ -49,7 +49,8 @@ const DOWN: [&str; 4] = ["scale-down", "db", "--replicas", "2"];
 
 #[test]
 fn problems_of_postgresql_are_reported_and_prevent_a_scale_down() {
-    let namespace = postgres("pg");
+    let namespace = Namespace::new("pg");
+    start(&namespace);
     role_lag_and_safety_of_healthy_members_are_correct(&namespace);
     sessions_are_counted_by_state(&namespace);
     paused_replay_is_reported_as_lag(&namespace);
@@ -116,7 +117,7 @@ fn paused_replay_is_reported_as_lag(namespace: &Namespace) {
     });
     proves(format!("PostgreSQL itself measures the lag of db-1: {}", row(&lag, "db-1")["lag"]["bytes"]["value"]));
 
-    namespace.refuses("db", &DOWN, &["db-1 is ", " behind", "--max-lag"]);
+    namespace.refuses(&DOWN, &["db-1 is ", " behind", "--max-lag"]);
 
     namespace.sql("db-1", "SELECT pg_wal_replay_resume()");
     namespace.until("db", "db-1 caught up", |report| {
@@ -209,7 +210,7 @@ fn hanging_commits_are_critical(namespace: &Namespace) {
     });
     let holds = row(&report, "db-2")["safe"]["blockers"].to_string();
     assert!(holds.contains("syncStandby"), "{}", short(&report));
-    namespace.refuses("db", &DOWN, &["1 synchronous replica would remain", "FIRST 2"]);
+    namespace.refuses(&DOWN, &["1 synchronous replica would remain", "FIRST 2"]);
     wait_for("");
     proves("hanging commits are critical, and the last standby that acknowledges commits is not safe to stop");
 }
@@ -223,7 +224,7 @@ fn two_primaries_are_critical(namespace: &Namespace) {
     assert!(screen.contains("TWO PRIMARIES") && screen.contains("timeline 2"), "{screen}");
     let list = namespace.stateful(&["status", "--probe"]).ok();
     assert!(list.contains("2 primaries") && list.contains("db-0,db-2"), "{list}");
-    namespace.refuses("db", &DOWN, &["db-0 and db-2 accept writes"]);
+    namespace.refuses(&DOWN, &["db-0 and db-2 accept writes"]);
     proves("two primaries are reported with their timelines, and neither is safe to stop");
 }
 
@@ -249,7 +250,7 @@ fn a_disconnected_replica_has_unknown_lag(namespace: &Namespace) {
 
 fn a_replica_with_replicas_is_not_removed(namespace: &Namespace) {
     cascade(namespace, "db-1", "db-2");
-    namespace.refuses("db", &DOWN, &["db-2 has replicas: db-1"]);
+    namespace.refuses(&DOWN, &["db-2 has replicas: db-1"]);
     proves("a member that another one replicates from is not removed");
 }
 

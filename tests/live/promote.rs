@@ -9,8 +9,11 @@ use std::thread::{self, JoinHandle};
 use serde_json::Value;
 
 use crate::permissions::user_with_role;
-use crate::postgres::{Session, start, streams};
-use crate::support::{Namespace, Running, command, eventually, print_screen, proves, row, rows, workload};
+use crate::postgres::{Session, start, start_from, streams};
+use crate::promote_request;
+use crate::support::{
+    BackgroundLoops, Namespace, Running, command, eventually, print_screen, proves, row, rows, there_and_back, workload,
+};
 
 /// Writes numbers through a Service and directly to every member, from inside a running pod, and records which ones were
 /// acknowledged.
@@ -101,6 +104,7 @@ pub(crate) fn assert_nothing_lost(namespace: &Namespace, primary: &str, acknowle
 /// Waits until one member is the primary and the others stream from it.
 #[track_caller]
 pub(crate) fn wait_for_primary(namespace: &Namespace, primary: &str) -> Value {
+    namespace.wait_for_ready_pods("db", 3);
     namespace.until("db", &format!("{primary} is the primary, the others stream"), |report| {
         rows(report).len() == 3
             && report["head"]["ready"] == 3
@@ -151,7 +155,7 @@ fn assert_manual_endpoints(namespace: &Namespace, primary: &str) {
             format!("PGPASSWORD=$POSTGRES_PASSWORD psql -XAtqh {service} -U postgres -c 'SELECT inet_server_addr()'");
         // kube-proxy updates its rules a moment later.
         eventually("the primary behind a Service", || {
-            let result = namespace.kubectl(&["exec", "db-2", "-c", "postgres", "--", "bash", "-c", &script]);
+            let result = namespace.exec("db-2", &["bash", "-c", &script]);
             if result.stdout.trim() == address { Ok(()) } else { Err(result.combined()) }
         });
     }
@@ -163,11 +167,7 @@ fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     start(&namespace);
     namespace.apply(&MANUAL_ENDPOINTS.replace("ADDRESS", &namespace.field("pod/db-0", "{.status.podIP}")));
     assert_manual_endpoints(&namespace, "db-0");
-    namespace.refuses(
-        "db",
-        &["promote", "db", "--expected-primary", "1"],
-        &["db-0 is the primary", "--expected-primary"],
-    );
+    namespace.refuses(&["promote", "db", "--expected-primary", "1"], &["db-0 is the primary", "--expected-primary"]);
     let there = namespace.stateful(&["promote", "db", "--to", "0"]);
     assert!(there.code == 0 && there.stderr.contains("db-0 is already the primary"), "{there:?}");
     let dry = namespace.changes(&["promote", "db", "--to", "db-1", "--dry-run", "-o", "json"]);
@@ -197,9 +197,7 @@ fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     let slots = |pod| namespace.sql(pod, "SELECT slot_name FROM pg_replication_slots ORDER BY 1").replace('\n', " ");
     assert_eq!((slots("db-0").trim(), slots("db-1").trim()), ("db_1 db_2", ""));
     let read_only = namespace.sql("db-1", "SHOW default_transaction_read_only");
-    let left = namespace
-        .kubectl(&["exec", "db-1", "-c", "postgres", "--", "sh", "-c", "ls $PGDATA | grep -c kubectl || true"])
-        .ok();
+    let left = namespace.exec("db-1", &["sh", "-c", "ls $PGDATA | grep -c kubectl || true"]).ok();
     assert_eq!((read_only.trim(), left.trim()), ("off", "0"));
     proves("no slot, setting or file of the switchover remains on the old primary");
     for pod in ["db-1", "db-2"] {
@@ -218,44 +216,54 @@ fn a_switchover_there_and_back_loses_no_acknowledged_write() {
     proves("a completed switchover cannot be undone, and history lists both");
 }
 
+/// Starts clients that write through the Service, and test writes on every member, from inside a pod that is not restarted. `pause` is in
+/// seconds.
+pub(crate) fn watch(namespace: &Namespace, pause: f32) -> BackgroundLoops<'_> {
+    namespace.sql("db-0", "CREATE TABLE written (n bigint PRIMARY KEY); CREATE TABLE tried (pod text)");
+    let loops = BackgroundLoops { namespace, pod: "db-2", container: "postgres" };
+    let psql = "PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=1 psql -d postgres -U postgres -XAtq";
+    loops.write(&format!("{psql} -h db-rw"), "INSERT INTO written VALUES ($n) RETURNING n;");
+    loops.try_writes_of_postgres(["db-0", "db-1", "db-2"], psql, "db", pause);
+    loops.until_written(20);
+    loops
+}
+
 #[test]
-fn switchovers_of_postgresql_15_lose_no_write() {
+fn switchovers_of_postgresql_15_lose_no_write_and_have_one_primary_at_a_time() {
     let namespace = Namespace::new("promote-15");
-    namespace.apply(&workload("postgres").replace("postgres:17", "postgres:15"));
-    let report = wait_for_primary(&namespace, "db-0");
+    let report = start_from(&namespace, &workload("postgres").replace("postgres:17", "postgres:15"));
     let version = report["head"]["version"]["value"].as_str().unwrap_or_default();
     assert!(version.starts_with("15."), "{version}");
-    let writer = Writer::begin(&namespace, "db-2");
-    for (from, to) in [("db-0", "db-1"), ("db-1", "db-0")] {
+    let loops = watch(&namespace, 0.05);
+    let turns = there_and_back("db-0", "db-1", 2);
+    for (from, to) in turns.iter().copied() {
         namespace.changes(&["promote", "db", "--to", to, "--expected-primary", from, "--yes"]);
-        wait_for_primary(&namespace, to);
         assert_eq!(service_target(&namespace), to);
-        writer.until_more();
+        loops.until_written(5);
+        namespace.recreate(&[from]);
+        wait_for_primary(&namespace, to);
     }
-    let acknowledged = writer.end();
-    assert_nothing_lost(&namespace, "db-0", &acknowledged);
+    let safe = loops.end_without_loss("db-1", &["db-0"], &|pod| namespace.sql(pod, "SELECT n FROM written"));
     proves(format!(
-        "PostgreSQL {version}: {} acknowledged writes are all there after two switchovers",
-        acknowledged.len()
+        "PostgreSQL {version}: {} switchovers, each with a new pod of the old primary: {safe}",
+        turns.len()
     ));
 }
 
-/// PostgreSQL behind an unknown start-up script.
-fn behind_script(script: &str) -> String {
-    let command = format!(
-        "command: [bash, -c, '{script} exec docker-entrypoint.sh \"$@\"', postgres]\n        args: [-c, shared"
-    );
-    let text = workload("postgres").replace("args: [-c, shared", &command);
-    assert!(text.contains("exec docker-entrypoint.sh"), "{text}");
-    text
-}
-
 #[test]
-fn the_first_switchover_of_an_unknown_start_up_script_waits_for_the_restart() {
+fn a_switchover_behind_an_unknown_start_up_script_waits_for_the_restart() {
+    let script = "if [ -e $PGDATA/trap ]; then rm -f $PGDATA/standby.signal; fi; exec docker-entrypoint.sh \"$@\"";
+    let command = format!("command: [bash, -c, '{script}', postgres]\n        args: [-c, shared");
+    let manifest = workload("postgres").replace("args: [-c, shared", &command);
+    assert!(manifest.contains(script), "{manifest}");
     let namespace = Namespace::new("promote-safe");
-    namespace.apply(&behind_script(""));
-    wait_for_primary(&namespace, "db-0");
+    start_from(&namespace, &manifest);
     let writer = Writer::begin(&namespace, "db-2");
+    namespace.exec("db-0", &["sh", "-c", "touch $PGDATA/trap"]).ok();
+    no_member_is_promoted_if_the_old_primary_does_not_restart_as_a_standby(&namespace);
+    writer.until_more();
+    namespace.exec("db-0", &["sh", "-c", "rm $PGDATA/trap"]).ok();
+
     let done = namespace.changes(&["promote", "db", "--to", "1", "--yes"]);
     assert!(done.stderr.contains("not yet verified"), "{done:?}");
     wait_for_primary(&namespace, "db-1");
@@ -267,24 +275,17 @@ fn the_first_switchover_of_an_unknown_start_up_script_waits_for_the_restart() {
     proves("the next switchover does not wait");
 }
 
-#[test]
-fn no_member_is_promoted_if_the_old_primary_does_not_restart_as_a_standby() {
-    let namespace = Namespace::new("promote-trap");
-    namespace.apply(&behind_script("if [ $HOSTNAME = db-0 ]; then rm -f $PGDATA/standby.signal; fi;"));
-    wait_for_primary(&namespace, "db-0");
-    let writer = Writer::begin(&namespace, "db-2");
+fn no_member_is_promoted_if_the_old_primary_does_not_restart_as_a_standby(namespace: &Namespace) {
     let stopped = eventually("a run that stops", || {
         let result = namespace.stateful(&["promote", "db", "--to", "1", "--yes"]);
         if result.code == 5 { Ok(result) } else { Err(result.combined()) }
     });
     print_screen(&stopped.combined());
     assert!(stopped.stderr.contains("accepts writes again: the container removes standby.signal"), "{stopped:?}");
-    assert_eq!(service_target(&namespace), "db-0");
-    wait_for_primary(&namespace, "db-0");
-    writer.until_more();
+    assert_eq!(service_target(namespace), "db-0");
+    wait_for_primary(namespace, "db-0");
     proves("db-0 restarted as the primary, and no other member was promoted");
     assert!(stopped.stderr.contains("all steps were undone"), "{stopped:?}");
-    assert_nothing_lost(&namespace, "db-0", &writer.end());
     let slots = namespace.sql("db-1", "SELECT count(*) FROM pg_replication_slots");
     assert_eq!(slots.trim(), "0");
     proves("the other steps are undone at once");
@@ -306,6 +307,9 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
     writer.until_more();
     proves("killed while db-0 is configured to restart as a standby: undo keeps db-0 as the primary");
 
+    promote_request::undo_discards_a_promotion_that_was_requested_but_has_not_happened(&namespace);
+    writer.until_more();
+
     begun("4/9 shut down PostgreSQL on db-0");
     namespace.changes(&["resume", "db", "--take-over", "--yes"]);
     wait_for_primary(&namespace, "db-1");
@@ -315,20 +319,17 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
     proves("killed during the switchover: resume ends with db-1 as the only primary, without data loss");
 }
 
-#[test]
-fn unsuitable_candidates_are_refused_with_the_reason() {
-    let namespace = Namespace::new("promote-no");
-    start(&namespace);
+fn unsuitable_candidates_are_refused_with_the_reason(namespace: &Namespace) {
     let to = |pod: &'static str| ["promote", "db", "--to", pod];
     namespace.sql("db-1", "SELECT pg_wal_replay_pause()");
-    namespace.refuses("db", &to("1"), &["replay is paused on db-1", "pg_wal_replay_resume()"]);
+    namespace.refuses(&to("1"), &["replay is paused on db-1", "pg_wal_replay_resume()"]);
     namespace.sql("db-0", "CREATE TABLE t AS SELECT generate_series(1, 300000) AS n");
-    namespace.refuses("db", &to("1"), &["db-1 is", "behind", "--max-lag"]);
+    namespace.refuses(&to("1"), &["db-1 is", "behind", "--max-lag"]);
     let best = namespace.changes(&["promote", "db", "--dry-run"]);
     assert!(best.stderr.contains("> db-2") && best.stderr.contains("no: db-1 is"), "{best:?}");
     proves("a candidate with paused replay and high lag is refused, and another one is proposed");
     namespace.sql("db-1", "SELECT pg_wal_replay_resume()");
-    wait_for_primary(&namespace, "db-0");
+    wait_for_primary(namespace, "db-0");
 
     namespace.sql("db-0", "ALTER SYSTEM SET synchronous_standby_names = '\"db-1\"'");
     namespace.sql("db-0", "SELECT pg_reload_conf()");
@@ -341,7 +342,7 @@ fn unsuitable_candidates_are_refused_with_the_reason() {
 
     namespace.sql("db-1", "ALTER SYSTEM SET recovery_min_apply_delay = '10min'");
     namespace.sql("db-1", "SELECT pg_reload_conf()");
-    namespace.refuses("db", &to("1"), &["recovery_min_apply_delay"]);
+    namespace.refuses(&to("1"), &["recovery_min_apply_delay"]);
     namespace.sql("db-1", "ALTER SYSTEM RESET recovery_min_apply_delay");
     namespace.sql("db-1", "SELECT pg_reload_conf()");
     proves("a delayed standby is refused");
@@ -351,20 +352,9 @@ fn unsuitable_candidates_are_refused_with_the_reason() {
 fn restart(namespace: &Namespace, pod: &str) {
     let before = namespace.sql(pod, "SELECT pg_postmaster_start_time()");
     // The connection may break before the command returns.
-    namespace.kubectl(&["exec", pod, "-c", "postgres", "--", "sh", "-c", "kill -INT 1"]);
+    namespace.exec(pod, &["sh", "-c", "kill -INT 1"]);
     eventually("another start", || {
-        let now = namespace.kubectl(&[
-            "exec",
-            pod,
-            "-c",
-            "postgres",
-            "--",
-            "psql",
-            "-U",
-            "postgres",
-            "-XAtqc",
-            "SELECT pg_postmaster_start_time()",
-        ]);
+        let now = namespace.exec(pod, &["psql", "-U", "postgres", "-XAtqc", "SELECT pg_postmaster_start_time()"]);
         if now.code == 0 && now.stdout != before { Ok(()) } else { Err(now.combined()) }
     });
 }
@@ -382,15 +372,16 @@ fn leave_unarchived(namespace: &Namespace) {
         if archived.trim().is_empty() { Err("none".to_owned()) } else { Ok(()) }
     });
     alter(namespace, "db-0", "archive_command = '/bin/false'");
-    for _ in 0..20 {
-        namespace.sql("db-0", "SELECT txid_current(); SELECT pg_switch_wal()");
-    }
+    let switch = ["-c", "SELECT txid_current(); SELECT pg_switch_wal()"].repeat(20);
+    namespace.exec("db-0", &[&["psql", "-U", "postgres"], &switch[..]].concat()).ok();
 }
 
 #[test]
-fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that_it_ends() {
+fn unsafe_switchovers_are_refused_and_a_plan_lists_the_transactions_that_it_ends() {
     let namespace = Namespace::new("promote-nasty");
     start(&namespace);
+    promote_request::a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediately(&namespace);
+    unsuitable_candidates_are_refused_with_the_reason(&namespace);
     let set = |pod: &str, words: &str| alter(&namespace, pod, words);
     set("db-0", "archive_mode = 'on'");
     set("db-0", "archive_command = '/bin/true'");
@@ -413,7 +404,6 @@ fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that
 
     set("db-0", "synchronous_standby_names = '2 (\"db-1\", elsewhere)'");
     namespace.refuses(
-        "db",
         &["promote", "db", "--to", "1"],
         &["elsewhere", "commits would hang (synchronous standbys required: 2)"],
     );
@@ -430,11 +420,8 @@ fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that
     let _idle = Session::open(&namespace, "db-0", "BEGIN; INSERT INTO unfinished VALUES (1);");
     let _long = Session::open(&namespace, "db-0", "BEGIN; INSERT INTO unfinished VALUES (2); SELECT pg_sleep(300);");
     leave_unarchived(&namespace);
-    namespace.refuses(
-        "db",
-        &["promote", "db", "--to", "1"],
-        &["WAL files are waiting to be archived on db-0", "--allow archive"],
-    );
+    namespace
+        .refuses(&["promote", "db", "--to", "1"], &["WAL files are waiting to be archived on db-0", "--allow archive"]);
     proves("a switchover while WAL files wait for a failing archiver is refused, with their number");
     eventually("a transaction that is old", || {
         let output = namespace.stateful(&["promote", "db", "--to", "1", "--allow", "archive", "--dry-run"]).combined();
@@ -456,6 +443,6 @@ fn a_switchover_is_refused_if_commits_would_hang_and_lists_the_transactions_that
     set("db-1", "max_connections = 150");
     restart(&namespace, "db-1");
     let settings = ["max_connections is 100 on db-0 and 150 on db-1", "raise max_connections on db-0"];
-    namespace.refuses("db", &["promote", "db", "--to", "0"], &settings);
+    namespace.refuses(&["promote", "db", "--to", "0"], &settings);
     proves("a candidate with fewer connections than its primary is refused");
 }

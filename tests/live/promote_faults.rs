@@ -4,14 +4,13 @@ use std::time::Instant;
 
 use crate::failover::{freeze, numbers, thaw};
 use crate::postgres::start;
-use crate::promote::{assert_nothing_lost, wait_for_primary};
+use crate::promote::{assert_nothing_lost, wait_for_primary, watch};
 use crate::support::{
     Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, cases, eventually,
     find_split_brain, print_screen, proves, row, truncate,
 };
-use crate::switchovers::watch;
 
-/// Number of cases, unless `KUBECTL_STATEFUL_CASES` is set: each takes one or two switchovers and a new pod.
+/// Number of cases, unless `KUBECTL_STATEFUL_CASES` is set: each takes one or two switchovers.
 const CASES: usize = 4;
 
 /// The same for failovers. Each also takes a helper pod, and nothing else may run.
@@ -89,16 +88,10 @@ fn a_switchover_survives_faults_at_every_request_and_command() {
     let requests = client.proxy.seen();
     let (all, chosen) = cases(requests, &FAULTS, CASES);
     let (mut result, mut happened) = (0, 0);
-    let mut from = "db-0".to_owned();
     let mut primary = client.primary();
     for chosen in chosen {
-        // A new pod has no restart back-off.
-        if primary != from {
-            namespace.kubectl(&["delete", "pod", &from, "--wait=true"]).ok();
-        }
         wait_for_primary(&namespace, &primary);
-        from = primary;
-        happened += usize::from(case(&client, &from, Kind::Switchover, chosen));
+        happened += usize::from(case(&client, &primary, Kind::Switchover, chosen));
         result += 1;
         primary = client.primary();
         loops.until_written(3);

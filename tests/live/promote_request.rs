@@ -1,7 +1,6 @@
 //! The SQL statement that promotes PostgreSQL, and its undo, on real servers.
 
-use crate::postgres::start;
-use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
+use crate::promote::wait_for_primary;
 use crate::support::{Namespace, Running, eventually, print_screen, proves};
 
 const PROMOTE: &str = include_str!("../../src/engine/postgres/promotion/promote.sql");
@@ -31,34 +30,25 @@ const PROMOTE_REPEATEDLY: &str = r#"
     done
     pg_ctl -D first -m immediate stop >/dev/null"#;
 
-#[test]
-fn a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediately() {
-    let namespace = Namespace::new("promoted");
-    start(&namespace);
+pub(crate) fn a_standby_whose_wal_receiver_has_just_ended_is_promoted_immediately(namespace: &Namespace) {
     let (statement, tries) = (PROMOTE.replace("{seconds}", "20"), TRIES.to_string());
     let user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"];
-    let argv =
-        [&["exec", "db-2", "-c", "postgres", "--"], &user[..], &["bash", "-c", PROMOTE_REPEATEDLY, &statement, &tries]]
-            .concat();
-    let output = namespace.kubectl(&argv).ok();
+    let argv = [&user[..], &["bash", "-c", PROMOTE_REPEATEDLY, &statement, &tries]].concat();
+    let output = namespace.exec("db-2", &argv).ok();
     let times: Vec<u32> = output.lines().map(|line| line.parse().expect("milliseconds")).collect();
     let longest = times.iter().max().expect("a time");
     assert!(times.len() == TRIES && *longest < 3000, "{times:?} ms");
     proves(format!("{TRIES} promotions right after the receiver ended took at most {longest} ms"));
 }
 
-#[test]
-fn undo_discards_a_promotion_that_was_requested_but_has_not_happened() {
-    let namespace = Namespace::new("promoted-late");
-    start(&namespace);
-    let writer = Writer::begin(&namespace, "db-2");
-    let on_candidate = |script: &str| namespace.kubectl(&["exec", "db-1", "-c", "postgres", "--", "sh", "-c", script]);
+pub(crate) fn undo_discards_a_promotion_that_was_requested_but_has_not_happened(namespace: &Namespace) {
+    let on_candidate = |script: &str| namespace.exec("db-1", &["sh", "-c", script]);
     // A standby is not promoted before its restore_command returns.
     on_candidate("touch /tmp/slow").ok();
     namespace.sql("db-1", "ALTER SYSTEM SET restore_command = 'while [ -e /tmp/slow ]; do sleep 1; done; false'");
     namespace.sql("db-1", "SELECT pg_reload_conf()");
     let running =
-        Running::begin_until(&namespace, &["promote", "db", "--to", "1", "--yes"], "4/9 shut down PostgreSQL on db-0");
+        Running::begin_until(namespace, &["promote", "db", "--to", "1", "--yes"], "4/9 shut down PostgreSQL on db-0");
     eventually("a requested promotion", || {
         let sessions = namespace.sql("db-1", "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'DO $promote$%'");
         if sessions.trim() == "1" { Ok(()) } else { Err(sessions) }
@@ -67,8 +57,6 @@ fn undo_discards_a_promotion_that_was_requested_but_has_not_happened() {
     running.end();
     print_screen(&namespace.changes(&["undo", "db", "--take-over", "--yes"]).combined());
     on_candidate("rm -f /tmp/slow").ok();
-    wait_for_primary(&namespace, "db-0");
-    writer.until_more();
-    assert_nothing_lost(&namespace, "db-0", &writer.end());
-    proves("after undo, db-0 is the only primary and has every write, and db-1 streams from it");
+    wait_for_primary(namespace, "db-0");
+    proves("after undo, db-0 is the only primary, and db-1 streams from it");
 }

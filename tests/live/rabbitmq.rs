@@ -6,7 +6,7 @@ use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
 use crate::support::{BackgroundLoops, Namespace, Running, codes, eventually, proves, row, rows, short, workload};
 
-/// Each query starts an Erlang VM, and the machine is busy.
+/// The first query in each pod starts an Erlang VM, and the machine is busy.
 const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
 
 const DOWN: [&str; 6] = ["scale-down", "mq", "--replicas", "2", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
@@ -18,7 +18,7 @@ fn is_healthy(report: &Value) -> bool {
 }
 
 fn in_pod(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
-    namespace.kubectl(&[&["exec", pod, "--"], words].concat()).ok()
+    namespace.exec(pod, words).ok()
 }
 
 /// Starts three nodes, with a quorum queue and a stream that have a replica on each of them.
@@ -90,9 +90,9 @@ fn rabbitmq_nodes_are_migrated_drained_and_added_again() {
 
 fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     let promote = ["promote", "mq", "--to", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
-    namespace.refuses("mq", &promote, &["has no primary", "rabbitmq-queues rebalance all"]);
+    namespace.refuses(&promote, &["has no primary", "rabbitmq-queues rebalance all"]);
     in_pod(namespace, "mq-2", &["queue", "declare", "lone", "classic"]);
-    namespace.refuses("mq", &DOWN, &["lone would be lost", "log and orders would have fewer than 3 replicas"]);
+    namespace.refuses(&DOWN, &["lone would be lost", "log and orders would have fewer than 3 replicas"]);
     in_pod(namespace, "mq-0", &["rabbitmqctl", "delete_queue", "lone"]);
     proves("a node with the only replica of a queue is not removed, nor one of three replicas without --allow");
 
@@ -129,7 +129,7 @@ fn a_node_is_in_maintenance_mode(namespace: &Namespace) {
         row(report, "mq-1")["shownAs"] == "maintenance mode" && row(report, "mq-2")["safe"]["answer"] == "no"
     });
     assert!(codes(&report).contains(&"member-not-serving"), "{}", short(&report));
-    namespace.refuses("mq", &DOWN, &["rabbit@mq-1.mq in maintenance mode"]);
+    namespace.refuses(&DOWN, &["rabbit@mq-1.mq in maintenance mode"]);
     in_pod(namespace, "mq-1", &["rabbitmq-upgrade", "revive"]);
     namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);
     proves("while one node is in maintenance mode, no other node is removed");
@@ -169,7 +169,7 @@ fn nodes_are_down(namespace: &Namespace) {
         if running == 2 {
             put(namespace, "mq-0", "orders", 200..300);
         }
-        namespace.refuses("mq", &DOWN, &["role of mq-2 unknown"]);
+        namespace.refuses(&DOWN, &["role of mq-2 unknown"]);
     }
     proves("queues are available with one node down, but not with two: no pod is safe to stop in either case");
 

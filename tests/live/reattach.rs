@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::migrate::node_of;
 use crate::permissions::user_with_role;
-use crate::postgres::streams;
+use crate::postgres::{start_from, streams};
 use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
 use crate::support::{
     ClusterObject, Namespace, Node, Running, eventually, print_screen, proves, row, rows, run, workload,
@@ -17,8 +17,7 @@ pub(crate) fn start(namespace: &Namespace) -> Value {
     let local = "storageClassName: local-path";
     let manifest = workload("postgres");
     assert!(manifest.contains(local), "{manifest}");
-    namespace.apply(&manifest.replace(local, "storageClassName: network"));
-    wait_for_primary(namespace, "db-0")
+    start_from(namespace, &manifest.replace(local, "storageClassName: network"))
 }
 
 /// Names the nodes that a volume is attached to.
@@ -59,7 +58,7 @@ fn a_replica_is_migrated_while_clients_write(namespace: &Namespace) {
         (&["migrate", "db-2", "--strategy", "copy"], &["is not pinned to a node"]),
         (&["migrate", "db-2", "--finish"], &["its volumes are reattached"]),
     ] {
-        namespace.refuses("db", arguments, expected);
+        namespace.refuses(arguments, expected);
     }
     proves("options that make no sense for network volumes are refused");
 
@@ -137,7 +136,7 @@ fn an_interrupted_migration_is_resumed_on_the_only_schedulable_node(namespace: &
 
     uncordon(&nodes);
     run("kubectl", &["cordon", other, &source]).ok();
-    namespace.refuses("db", &["migrate", "db-2"], &["cordoned"]);
+    namespace.refuses(&["migrate", "db-2"], &["cordoned"]);
     uncordon(&nodes);
     proves("without a schedulable node, the migration is refused");
 }

@@ -10,7 +10,7 @@ use crate::support::{Namespace, Node, eventually, finding, print_screen, proves,
 const KEYS: &str = "1000";
 
 fn start(namespace: &Namespace) -> Value {
-    namespace.apply(&workload("redis"));
+    namespace.start(&workload("redis"), "redis", 3);
     namespace.until("redis", "a master and two replicas that follow", healthy("redis"));
     redis_cli(namespace, "redis-0", &format!("EVAL \"for i=1,{KEYS} do redis.call('SET', 'key'..i, i) end\" 0"));
     namespace.until("redis", "all replicas up to date", |report| {
@@ -38,7 +38,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     let report = start(&namespace);
     let source = Node::new(&node_of(&report, "redis-2"));
     let _uncordoned = source.uncordoned_at_end();
-    namespace.refuses("redis", &["migrate", "redis-0", "--strategy", "rebuild"], &["redis-0 is the master"]);
+    namespace.refuses(&["migrate", "redis-0", "--strategy", "rebuild"], &["redis-0 is the master"]);
     let old = namespace.volume_of("data-redis-2");
     let policy = state_of(&old);
     let rebuild = ["migrate", "redis-2", "--strategy", "rebuild", "--yes"];
@@ -124,9 +124,10 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     let dead = source.kill();
     let moving = ["migrate", "redis-2", "--probe-timeout", "3s", "--yes"];
     let rebuild = [&moving[..], &["--strategy", "rebuild", "--allow", "node-off"]].concat();
+    source.until_down();
     namespace.until_found("redis", "volume-node-not-ready");
     source.backdate_heartbeat();
-    namespace.refuses("redis", &moving[..4], &["is pinned to it", "bring"]);
+    namespace.refuses(&moving[..4], &["is pinned to it", "bring"]);
     let done = namespace.changes(&rebuild);
     print_screen(&done.combined());
     let report = namespace.until("redis", "redis-2 replicates on another node", healthy("redis"));

@@ -13,7 +13,7 @@ use crate::support::{
 #[track_caller]
 pub(crate) fn redis_cli(namespace: &Namespace, pod: &str, words: &str) -> String {
     let script = format!("REDISCLI_AUTH=${{REDIS_PASSWORD-}} redis-cli {words}");
-    namespace.kubectl(&["exec", pod, "-c", "redis", "--", "sh", "-c", &script]).ok().trim_end().to_owned()
+    namespace.exec_in(pod, "redis", &["sh", "-c", &script]).ok().trim_end().to_owned()
 }
 
 /// Whether a replica is up to date, except for messages of sentinels, which are replicated as well.
@@ -72,7 +72,7 @@ impl Writers {
     /// Returns the numbers that a member has.
     pub(crate) fn read(&self, namespace: &Namespace, pod: &str) -> String {
         let read = format!("{} SMEMBERS {}", self.client, self.key);
-        namespace.kubectl(&["exec", pod, "-c", self.container, "--", "sh", "-c", &read]).ok()
+        namespace.exec_in(pod, self.container, &["sh", "-c", &read]).ok()
     }
 }
 
@@ -148,7 +148,7 @@ fn status_is_correct(namespace: &Namespace) {
     let report = namespace.until("redis", "enough replicas", |report| !codes(report).contains(&"min-replicas-unmet"));
     assert!(row(&report, "redis-2")["safe"].to_string().contains("minReplicas"), "{}", short(&report));
     let left = "writes would be refused: 1 of 2 required replicas would remain";
-    namespace.refuses("redis", &DOWN, &[left]);
+    namespace.refuses(&DOWN, &[left]);
     redis_cli(namespace, "redis-0", "CONFIG SET min-replicas-to-write 0");
     proves(
         "if Redis refuses writes because of missing replicas, this is critical, and required replicas are not safe to stop",
@@ -196,7 +196,7 @@ fn switches_over(namespace: &Namespace) {
 
     namespace.changes(&["promote", "redis", "--to", "0", "--yes"]);
     for restarted in ["redis-1", "redis-0"] {
-        namespace.kubectl(&["delete", "pod", restarted]).ok();
+        namespace.recreate(&[restarted]);
         namespace.until("redis", "the same master after a restart", healthy("redis"));
     }
     proves("both keep their roles after a restart");
@@ -205,12 +205,12 @@ fn switches_over(namespace: &Namespace) {
 fn unsuitable_candidates_are_refused(namespace: &Namespace) {
     let promote = ["promote", "redis", "--to", "1"];
     redis_cli(namespace, "redis-1", "CONFIG SET min-replicas-to-write 3");
-    namespace.refuses("redis", &promote, &["redis-1 requires 3 replicas for writes"]);
+    namespace.refuses(&promote, &["redis-1 requires 3 replicas for writes"]);
     redis_cli(namespace, "redis-1", "CONFIG SET min-replicas-to-write 0");
     redis_cli(namespace, "redis-1", "REPLICAOF redis-2.redis 6379");
-    namespace.refuses("redis", &promote, &["redis-1 replicates from redis-2.redis, not from redis-0"]);
+    namespace.refuses(&promote, &["redis-1 replicates from redis-2.redis, not from redis-0"]);
     redis_cli(namespace, "redis-1", "REPLICAOF nowhere.invalid 6379");
-    namespace.refuses("redis", &promote, &["lag of redis-1 unknown"]);
+    namespace.refuses(&promote, &["lag of redis-1 unknown"]);
     redis_cli(namespace, "redis-1", "REPLICAOF redis-0.redis 6379");
     namespace.until("redis", "redis-1 replicates again", healthy("redis"));
     proves(
@@ -241,7 +241,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
         redis_cli(namespace, pod, "REPLICAOF redis-2.redis 6379");
     }
     let first = "first make a member with a lower ordinal than redis-2 the primary";
-    namespace.refuses("redis", &DOWN, &["redis-2 is the primary", first]);
+    namespace.refuses(&DOWN, &["redis-2 is the primary", first]);
     proves("a master is not removed");
 
     redis_cli(namespace, "redis-1", "REPLICAOF redis-0.redis 6379");
@@ -249,7 +249,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     redis_cli(namespace, "redis-0", "REPLICAOF NO ONE");
     redis_cli(namespace, "redis-1", "REPLICAOF redis-2.redis 6379");
     redis_cli(namespace, "redis-2", "REPLICAOF redis-0.redis 6379");
-    namespace.refuses("redis", &DOWN, &["redis-2 has replicas: redis-1"]);
+    namespace.refuses(&DOWN, &["redis-2 has replicas: redis-1"]);
     proves("a replica that has replicas is not removed");
 }
 
@@ -259,7 +259,7 @@ fn two_masters_and_a_rejected_password_are_found(namespace: &Namespace) {
     assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
     let screen = namespace.screen("redis");
     assert!(screen.contains("TWO PRIMARIES"), "{screen}");
-    namespace.refuses("redis", &DOWN, &["redis-0 and redis-2 accept writes"]);
+    namespace.refuses(&DOWN, &["redis-0 and redis-2 accept writes"]);
     proves("two masters are critical, and neither is safe to stop");
 
     redis_cli(namespace, "redis-1", "CONFIG SET requirepass another-one");

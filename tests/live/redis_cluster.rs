@@ -9,7 +9,7 @@ use crate::support::{Namespace, codes, proves, row, rows, short, workload};
 const WRITERS: Writers = Writers { container: "valkey", client: "valkey-cli", key: "{bar}" };
 
 fn valkey(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
-    namespace.kubectl(&[&["exec", pod, "--", "valkey-cli"], words].concat()).ok().trim_end().to_owned()
+    namespace.exec(pod, &[&["valkey-cli"], words].concat()).ok().trim_end().to_owned()
 }
 
 /// Whether the first three nodes are masters with a replica each.
@@ -28,7 +28,7 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
         report["head"]["ready"] == 6 && rows(report).iter().all(|row| row["role"]["value"] == "detached")
     });
     assert!(codes(&report).contains(&"member-not-serving"), "{}", short(&report));
-    namespace.kubectl(&["exec", "shard-0", "--", "sh", "/scripts/create.sh"]).ok();
+    namespace.exec("shard-0", &["sh", "/scripts/create.sh"]).ok();
     let report = namespace.until("shard", "three masters with a replica each", is_healthy);
     assert_eq!(report["head"]["engine"]["title"], "Valkey");
     assert_eq!(report["head"]["cluster"], "cluster ok, 3 masters and 3 replicas, all slots served");
@@ -69,7 +69,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     }
     let keys = || ["shard-0", "shard-1", "shard-2"].map(|pod| valkey(namespace, pod, &["DBSIZE"]));
     let before = keys();
-    namespace.refuses("shard", &["scale-down", "shard", "--replicas", "5"], &["would have no replica"]);
+    namespace.refuses(&["scale-down", "shard", "--replicas", "5"], &["would have no replica"]);
     namespace.changes(&["scale-down", "shard", "--replicas", "5", "--allow", "no-replica", "--yes"]);
     for pod in ["shard-0", "shard-1", "shard-2", "shard-3", "shard-4"] {
         assert!(valkey(namespace, pod, &["CLUSTER", "INFO"]).contains("cluster_known_nodes:5"), "{pod}");
@@ -96,6 +96,6 @@ fn a_master_with_slots_is_not_removed(namespace: &Namespace) {
     assert!(share.contains("slots"), "{share}");
     let slots = share.split(' ').next().expect("a number");
     let expected = [&format!("shard-5 is the master of {slots} slots with"), "redis-cli --cluster reshard"];
-    namespace.refuses("shard", &["scale-down", "shard", "--replicas", "5", "--allow", "no-replica"], &expected);
+    namespace.refuses(&["scale-down", "shard", "--replicas", "5", "--allow", "no-replica"], &expected);
     proves("a master with slots is not removed, and the number of slots is reported");
 }

@@ -30,11 +30,11 @@ fn wait_for_master(namespace: &Namespace, what: &str) {
 #[test]
 fn an_unresponsive_redis_master_rejoins_as_a_replica() {
     let namespace = Namespace::new("redis-over");
-    namespace.apply(&workload("redis"));
+    namespace.start(&workload("redis"), "redis", 3);
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
     let failover = ["promote", "redis", "--failover"];
-    namespace.refuses("redis", &failover, &["redis-0 is the primary, and responds", "without --failover"]);
+    namespace.refuses(&failover, &["redis-0 is the primary, and responds", "without --failover"]);
     redis_cli(&namespace, "redis-0", "SET kept 1");
     assert_eq!(redis_cli(&namespace, "redis-0", "WAIT 2 5000"), "2");
     // redis-1 gets one write more than redis-2, and no replica gets the last one. With a wrong password a replica cannot connect again.
@@ -93,7 +93,7 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
         assert_eq!(redis_cli(&namespace, pod, "EXISTS kept copied after"), "3", "{pod}");
         assert_eq!(redis_cli(&namespace, pod, "EXISTS lost"), "0", "{pod}");
     }
-    namespace.kubectl(&["delete", "pod", "redis-0", "redis-1"]).ok();
+    namespace.recreate(&["redis-0", "redis-1"]);
     wait_for_master(&namespace, "the same roles after restarts");
     proves("redis-1 is the master with all replicated data, redis-2 and redis-0 are its replicas, also after restarts");
 }
@@ -101,7 +101,7 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
 #[test]
 fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
     let namespace = Namespace::new("redis-off");
-    namespace.apply(&workload("redis"));
+    namespace.start(&workload("redis"), "redis", 3);
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
     for pod in ["redis-0", "redis-1", "redis-2"] {
@@ -114,6 +114,7 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
     let write = "line=$(REDISCLI_AUTH=$REDIS_PASSWORD timeout 1 redis-cli -h $pod.redis SET tried 1)";
     let tried = format!("{{ {write}; case $line in OK) ;; READONLY*) echo read-only; false ;; *) false ;; esac; }}");
     loops.try_writes(["redis-0", "redis-1", "redis-2"], &tried, 0.3);
+    node.until_down();
     namespace.until_found("redis", "volume-node-not-ready");
     let all = ["--to", "1", "--yes", "--accept-loss", "any", "--probe-timeout", "3s"];
     assert_exits(&namespace, "redis", &all, 4, &["it is unknown whether redis-0 still runs there", "--allow node-off"]);
@@ -151,7 +152,7 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
 #[test]
 fn a_redis_master_without_a_persistent_configuration_becomes_a_replica_when_it_responds() {
     let namespace = Namespace::new("redis-turn");
-    namespace.apply(&workload("redis").replace("redis.conf", "/tmp/redis.conf"));
+    namespace.start(&workload("redis").replace("redis.conf", "/tmp/redis.conf"), "redis", 3);
     let report = namespace.until("redis", "a master and two replicas", healthy("redis"));
     let node = Node::new(row(&report, "redis-0")["node"].as_str().expect("node"));
     redis_cli(&namespace, "redis-0", "SET kept 1");
@@ -189,16 +190,14 @@ fn a_redis_master_without_a_persistent_configuration_becomes_a_replica_when_it_r
 #[test]
 fn a_failover_works_when_too_few_sentinels_agree() {
     let namespace = Namespace::new("sentinel-over");
-    namespace.apply(&workload("redis-sentinel"));
+    namespace.start(&workload("redis-sentinel"), "node", 3);
     namespace.until("node", "a master, two replicas and three sentinels", |report| {
         healthy("node")(report) && report["head"]["cluster"] == "3 sentinels for mymaster, quorum 2"
     });
     let nodes = ["node-0", "node-1", "node-2"];
     for pod in nodes {
         let quorum = ["SENTINEL", "SET", "mymaster", "quorum", "4"];
-        namespace
-            .kubectl(&[&["exec", pod, "-c", "sentinel", "--", "redis-cli", "-p", "26379"], &quorum[..]].concat())
-            .ok();
+        namespace.exec_in(pod, "sentinel", &[&["redis-cli", "-p", "26379"], &quorum[..]].concat()).ok();
         redis_cli(&namespace, pod, "CONFIG SET repl-ping-replica-period 1 repl-timeout 10");
     }
     redis_cli(&namespace, "node-0", "SET kept 1");
@@ -231,9 +230,8 @@ fn a_failover_works_when_too_few_sentinels_agree() {
 #[test]
 fn a_failover_works_when_the_cluster_does_not_promote_a_replica() {
     let namespace = Namespace::new("shard-over");
-    namespace.apply(&workload("redis-cluster"));
-    namespace.until("shard", "six nodes", |report| report["head"]["ready"] == 6);
-    namespace.kubectl(&["exec", "shard-0", "--", "sh", "/scripts/create.sh"]).ok();
+    namespace.start(&workload("redis-cluster"), "shard", 6);
+    namespace.exec("shard-0", &["sh", "/scripts/create.sh"]).ok();
     let follows = |row: &&serde_json::Value| row["role"]["value"] == "replica" && row["lag"]["bytes"]["value"].is_u64();
     let is_complete =
         |report: &serde_json::Value| rows(report).len() == 6 && rows(report).iter().filter(follows).count() == 3;
@@ -243,9 +241,8 @@ fn a_failover_works_when_the_cluster_does_not_promote_a_replica() {
         replica["pod"].as_str().expect("a name").to_owned()
     };
     let (second, other) = (of("replica of shard-0"), of("replica of shard-1"));
-    let valkey = |pod: &str, words: &[&str]| {
-        namespace.kubectl(&[&["exec", pod, "--", "valkey-cli"], words].concat()).ok().trim_end().to_owned()
-    };
+    let valkey =
+        |pod: &str, words: &[&str]| namespace.exec(pod, &[&["valkey-cli"], words].concat()).ok().trim_end().to_owned();
     valkey(&second, &["CONFIG", "SET", "cluster-replica-no-failover", "yes", "repl-timeout", "10"]);
     valkey("shard-0", &["CONFIG", "SET", "repl-ping-replica-period", "1"]);
     // The key's slot, 5061, belongs to shard-0.

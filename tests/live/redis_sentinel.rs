@@ -7,9 +7,7 @@ use crate::support::{Namespace, codes, eventually, proves, there_and_back, workl
 
 /// Returns a field of the master, as the sentinel of a pod reports it.
 fn sentinel(namespace: &Namespace, pod: &str, field: &str) -> String {
-    let all = namespace
-        .kubectl(&["exec", pod, "-c", "sentinel", "--", "redis-cli", "-p", "26379", "SENTINEL", "MASTER", "mymaster"])
-        .ok();
+    let all = namespace.exec_in(pod, "sentinel", &["redis-cli", "-p", "26379", "SENTINEL", "MASTER", "mymaster"]).ok();
     let mut lines = all.lines().skip_while(|line| *line != field);
     lines.nth(1).unwrap_or_else(|| panic!("no {field} in {all}")).to_owned()
 }
@@ -43,7 +41,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     proves("3 -> 2: both sentinels no longer list node-2, and still list each other and the replica");
 
     let down = ["scale-down", "node", "--replicas", "1", "--allow", "no-replica"];
-    namespace.refuses("node", &down, &["1 sentinel of 2 would remain", "the quorum of 2"]);
+    namespace.refuses(&down, &["1 sentinel of 2 would remain", "the quorum of 2"]);
     proves("a sentinel that is needed for the quorum is not removed");
 
     namespace.changes(&["undo", "node", "--yes"]);
@@ -58,7 +56,7 @@ fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
 
 fn switches_over(namespace: &Namespace) {
     redis_cli(namespace, "node-1", "CONFIG SET replica-priority 0");
-    namespace.refuses("node", &["promote", "node", "--to", "1"], &["replica-priority of node-1 is 0"]);
+    namespace.refuses(&["promote", "node", "--to", "1"], &["replica-priority of node-1 is 0"]);
     redis_cli(namespace, "node-1", "CONFIG SET replica-priority 100");
     let members = ["node-0", "node-1", "node-2"];
     let master =

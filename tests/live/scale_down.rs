@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::permissions::the_documented_roles_are_sufficient_for_scale_down_and_undo;
 use crate::postgres::{cascade, start, streams};
 use crate::support::{Namespace, codes, eventually, finding, print_screen, proves, row, run_suggestion, short};
 
@@ -28,6 +29,7 @@ fn scale_down_of_postgresql_keeps_every_row_and_can_be_undone() {
     let namespace = Namespace::new("down-pg");
     start(&namespace);
     a_plan_is_shown_applied_and_undone(&namespace);
+    the_documented_roles_are_sufficient_for_scale_down_and_undo(&namespace);
     the_slots_of_a_cascading_standby_are_dropped(&namespace);
     the_suggested_command_deletes_an_orphaned_pvc(&namespace);
 }
@@ -39,7 +41,7 @@ fn a_plan_is_shown_applied_and_undone(namespace: &Namespace) {
     let there = namespace.stateful(&["scale-down", "db", "--replicas", "3"]);
     assert!(there.code == 0 && there.stderr.contains("already has 3 replicas"), "{there:?}");
     let mismatch = ["scale-down", "db", "--replicas", "2", "--current-replicas", "4"];
-    namespace.refuses("db", &mismatch, &["the StatefulSet has 3 replicas, not 4 (--current-replicas)"]);
+    namespace.refuses(&mismatch, &["the StatefulSet has 3 replicas, not 4 (--current-replicas)"]);
     let up = namespace.stateful(&["scale-down", "db", "--replicas", "4"]);
     assert!(up.code == 2 && up.stderr.contains("scale up with `kubectl scale`"), "{up:?}");
     proves("nothing is changed if the number of replicas is already right, or is not the expected one");

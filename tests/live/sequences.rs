@@ -72,7 +72,7 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     db.kill_at("migrate db-2", "the old pvc/data-db-2 is terminating");
     db.wait_for_members();
     db.kubectl("scale statefulset db --replicas 2");
-    db.namespace.refuses("db", &["undo", "db"], &["db-2 may have written data on", "--allow old-volume"]);
+    db.namespace.refuses(&["undo", "db"], &["db-2 may have written data on", "--allow old-volume"]);
     db.kubectl("scale statefulset db --replicas 3");
     db.run("resume db");
     db.assert_healthy("migration killed at the swap, the member runs and is scaled away: no undo, resume");
@@ -87,7 +87,7 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     assert_eq!(db.assert_healthy("killed after the promotion, the new master's pod is deleted, resume"), "redis-2");
 
     db.kubectl("scale statefulset redis --replicas 2");
-    db.namespace.refuses("redis", &["promote", "redis"], &["which is not a member", "--replicas 3"]);
+    db.namespace.refuses(&["promote", "redis"], &["which is not a member", "--replicas 3"]);
     db.kubectl("scale statefulset redis --replicas 3");
     db.assert_healthy("the master is scaled away and back");
     manifest_is_applied_during_a_switchover(&db);

@@ -8,7 +8,7 @@ fn a_terminating_claim_is_reported_with_the_command_that_keeps_its_data() {
     namespace.apply(&plain_set("q", 1, ""));
     let report = namespace.until_ready("q", 1);
     let volume = row(&report, "q-0")["claims"][0]["volume"].as_str().expect("a volume").to_owned();
-    namespace.kubectl(&["exec", "q-0", "--", "sh", "-c", "echo precious > /data/file"]).ok();
+    namespace.exec("q-0", &["sh", "-c", "echo precious > /data/file"]).ok();
     namespace.kubectl(&["delete", "pvc", "data-q-0", "--wait=false"]).ok();
     let report = namespace.until_found("q", "pvc-terminating");
     assert_eq!(row(&report, "q-0")["claims"][0]["phase"], "Terminating");

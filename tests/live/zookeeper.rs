@@ -5,7 +5,7 @@ use crate::migrate::migrate_member;
 use crate::support::{Namespace, codes, proves, row, short, workload};
 
 fn client(namespace: &Namespace, pod: &str, words: &[&str]) -> String {
-    namespace.kubectl(&[&["exec", pod, "--", "zkCli.sh"][..], words].concat()).ok()
+    namespace.exec(pod, &[&["zkCli.sh"], words].concat()).ok()
 }
 
 #[test]
@@ -15,7 +15,7 @@ fn zookeeper_servers_are_migrated_removed_and_added_again() {
     let report = namespace.until("zk", "three voting servers", is_healthy);
     assert_eq!(codes(&report), [] as [&str; 0], "{}", short(&report));
     namespace.screen("zk");
-    namespace.refuses("zk", &["promote", "zk", "--to", "1"], &["ZooKeeper has no primary"]);
+    namespace.refuses(&["promote", "zk", "--to", "1"], &["ZooKeeper has no primary"]);
     client(&namespace, "zk-1", &["create", "/shop", "kept"]);
     let done = migrate_member(&namespace, "zk-1", &[]);
     namespace.until("zk", "three voting servers", is_healthy);
@@ -24,14 +24,14 @@ fn zookeeper_servers_are_migrated_removed_and_added_again() {
 
     let down = ["scale-down", "zk", "--replicas", "2"];
     let quorum = ["2 members would remain", "at least 3 members must remain to survive the loss of one"];
-    namespace.refuses("zk", &down, &quorum);
+    namespace.refuses(&down, &quorum);
     namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
     assert!(client(&namespace, "zk-0", &["get", "/shop"]).contains("kept"));
     let agreed = client(&namespace, "zk-0", &["config"]);
     assert!(agreed.contains("zk-1.zk") && !agreed.contains("zk-2.zk"), "{agreed}");
     proves("3 -> 2: the configuration lists two servers, and the data exists");
 
-    namespace.refuses("zk", &["scale-down", "zk", "--by", "1", "--allow", "quorum"], &["needs at least 2 voters"]);
+    namespace.refuses(&["scale-down", "zk", "--by", "1", "--allow", "quorum"], &["needs at least 2 voters"]);
     client(&namespace, "zk-0", &["create", "/meanwhile", "kept"]);
     namespace.changes(&["undo", "zk", "--yes"]);
     let report = namespace.until("zk", "three voting servers", is_healthy);

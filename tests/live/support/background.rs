@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Namespace, eventually};
+use super::{Namespace, WAIT_TIMEOUT};
 
 /// A container in which loops run until a file exists.
 pub(crate) struct BackgroundLoops<'a> {
@@ -12,14 +12,15 @@ pub(crate) struct BackgroundLoops<'a> {
 }
 
 impl BackgroundLoops<'_> {
+    #[track_caller]
     pub(super) fn run(&self, script: &str) -> String {
-        self.namespace.kubectl(&["exec", self.pod, "-c", self.container, "--", "bash", "-c", script]).ok()
+        self.namespace.exec_in(self.pod, self.container, &["bash", "-c", script]).ok()
     }
 
-    /// Starts to run a script in a loop.
+    /// Starts to run a script in a loop. `read -t SECONDS -u 8` pauses without starting a process.
     pub(crate) fn begin(&self, script: &str) {
         self.run(&format!(
-            "(touch /tmp/loop-$BASHPID; while [ ! -e /tmp/end ]; do {script}; done; rm /tmp/loop-$BASHPID) >/dev/null 2>&1 &"
+            "(exec 8<> <(:); touch /tmp/loop-$BASHPID; while [ ! -e /tmp/end ]; do {script}; done; rm /tmp/loop-$BASHPID) >/dev/null 2>&1 &"
         ));
     }
 
@@ -27,7 +28,7 @@ impl BackgroundLoops<'_> {
     /// number in each statement. `cases` handle a line of output `$line`, and write to the file. If they set the file's `.again`, a new client starts.
     fn send(&self, client: &str, statement: &str, pause: f32, cases: &str, file: &str) {
         self.begin(&format!(
-            "while [ ! -e /tmp/end ] && [ ! -e /tmp/{file}.again ]; do n=${{EPOCHREALTIME/./}}; echo \"{statement}\"; sleep {pause}; done \
+            "while [ ! -e /tmp/end ] && [ ! -e /tmp/{file}.again ]; do n=${{EPOCHREALTIME/./}}; echo \"{statement}\"; read -t {pause} -u 8; done \
              | {client} 2>&1 | while read -r line; do case $line in {cases} esac; done >>/tmp/{file}; rm -f /tmp/{file}.again; sleep {pause}"
         ));
     }
@@ -81,11 +82,12 @@ impl BackgroundLoops<'_> {
     /// Waits until clients have written this number of rows more.
     #[track_caller]
     pub(crate) fn until_written(&self, more: usize) {
-        let before = self.acknowledged().len();
-        eventually("clients write", || {
-            let now = self.acknowledged().len();
-            if now >= before + more { Ok(()) } else { Err(format!("{now} acknowledged, {before} before")) }
-        });
+        self.run(&format!(
+            "touch /tmp/acknowledged; before=$(wc -l </tmp/acknowledged); \
+             until (($(wc -l </tmp/acknowledged) >= before + {more})); do \
+             ((SECONDS < {})) || {{ echo 'clients do not write' >&2; exit 1; }}; sleep 0.3; done",
+            WAIT_TIMEOUT.as_secs()
+        ));
     }
 
     /// Stops all loops. The next ones need the end of these, unless one of them waits for a dead server.

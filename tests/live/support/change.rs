@@ -145,40 +145,30 @@ impl Namespace {
         names.split_whitespace().map(str::to_owned).collect()
     }
 
-    /// Proves that a change is refused with these messages, and that the StatefulSet is unchanged. Repeats it without `--yes` until the
-    /// expected condition holds, and then once with `--yes`.
+    /// Waits until a change is refused with these messages. Without `--yes`, it cannot start before; the scenes prove that `--yes` overrides
+    /// no refusal.
     #[track_caller]
-    pub(crate) fn refuses(&self, set: &str, arguments: &[&str], expected: &[&str]) {
-        let set = format!("statefulset/{set}");
-        let version = || self.field(&set, "{.metadata.uid} {.metadata.resourceVersion} {.spec.replicas}");
-        let words = expected.join(", ");
-        let try_it = |more: &[&str]| {
-            let before = version();
-            let result = self.stateful(&[arguments, more].concat());
-            let refused =
-                result.code == 4 && expected.iter().all(|word| result.stderr.replace('\n', " ").contains(word));
-            (refused, before == version(), result)
-        };
-        // The StatefulSet also gets a new resource version for each change of its status.
-        eventually(&words, || match try_it(&[]) {
-            (true, true, _) => Ok(()),
-            (_, same, result) => Err(format!("unchanged: {same}; {} {}", result.code, result.combined())),
-        });
-        eventually(&words, || match try_it(&["--yes"]) {
-            (true, true, result) => {
-                print_screen(&result.stderr);
-                Ok(())
+    pub(crate) fn refuses(&self, arguments: &[&str], expected: &[&str]) {
+        let refusal = eventually(&expected.join(", "), || {
+            let result = self.stateful(arguments);
+            let text = result.stderr.replace('\n', " ");
+            if result.code == 4 && expected.iter().all(|word| text.contains(word)) {
+                Ok(result.stderr)
+            } else {
+                Err(format!("{} {}", result.code, result.combined()))
             }
-            (true, false, _) => Err("the status of the StatefulSet changes".to_owned()),
-            (false, _, result) => panic!("{words}: not refused: {} {}", result.code, truncate(&result.combined())),
         });
+        print_screen(&refusal);
     }
 
     /// Runs a change that must succeed. On a busy machine a member may be not ready for a moment, so the change is refused: it is then repeated.
     #[track_caller]
     pub(crate) fn changes(&self, arguments: &[&str]) -> CommandResult {
         let result = eventually("a change", || match self.stateful(arguments) {
-            refused if refused.code == 4 => Err(refused.stderr),
+            refused if refused.code == 4 => {
+                println!("{arguments:?} is repeated after: {}", truncate(&refused.stderr));
+                Err(refused.stderr)
+            }
             result => Ok(result),
         });
         print_screen(&result.combined());

@@ -84,7 +84,7 @@ impl Database {
             .replace("'appendonly yes'", "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'");
         database.namespace.start(&manifest, set, 3);
         database.wait_for_primary();
-        database.namespace.kubectl(&["exec", &format!("{set}-0"), "-c", name, "--", "sh", "-c", setup]).ok();
+        database.namespace.exec_in(&format!("{set}-0"), name, &["sh", "-c", setup]).ok();
         database.kubectl("wait pod/client --for=condition=Ready");
         database.client().begin(&format!(
             "for pod in {set}-{{0,1,2}}; do n=${{EPOCHREALTIME/./}}; \
@@ -174,6 +174,7 @@ impl Database {
     /// Waits until three members are ready and respond.
     #[track_caller]
     pub(crate) fn wait_for_members(&self) -> Value {
+        self.namespace.wait_for_ready_pods(self.engine.set, 3);
         self.namespace.until(self.engine.set, "three members that respond", |report| {
             report["head"]["ready"] == 3 && rows(report).iter().all(|row| row["role"]["value"].is_string())
         })
@@ -199,6 +200,7 @@ impl Database {
 
     #[track_caller]
     fn wait_for_primary(&self) -> String {
+        self.namespace.wait_for_ready_pods(self.engine.set, 3);
         let report = self.namespace.until(self.engine.set, "a primary with two connected replicas", |report| {
             let replicates = |row: &&Value| row["role"]["value"] == "replica" && row["lag"]["bytes"]["value"].is_u64();
             report["head"]["ready"] == 3

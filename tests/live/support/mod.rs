@@ -5,6 +5,7 @@ mod cases;
 mod change;
 mod cluster;
 mod database;
+mod exec;
 mod faulty_client;
 mod proxy;
 mod report;
@@ -33,8 +34,14 @@ pub(crate) use volume_watch::VolumeWatch;
 /// Timeout of every wait, also on a busy machine.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(240);
 
+/// A longer wait is printed, to show where a test spends its time.
+const LONG_WAIT: Duration = Duration::from_secs(20);
+
 /// The minimum pause between two checks.
-const PAUSE: Duration = Duration::from_millis(500);
+const PAUSE: Duration = Duration::from_millis(300);
+
+/// The pause between two checks after which it grows no more.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// The start of the first test of this process.
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
@@ -116,19 +123,24 @@ pub(crate) fn run(program: &str, arguments: &[&str]) -> CommandResult {
     CommandResult::of(&output.unwrap_or_else(|error| panic!("{program}: {error}")))
 }
 
-/// Repeats `check` until it succeeds, and fails with its last error after the timeout. Checks use at most a third of the time, so that they do
-/// not slow down a busy machine.
+/// Repeats `check` until it succeeds, and fails with its last error after the timeout. A report takes 0.4 s of CPU time, so the pause grows with
+/// the duration of the check and of the wait.
 #[track_caller]
 pub(crate) fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, String>) -> T {
     let began = Instant::now();
     loop {
         let checked = Instant::now();
         match check() {
-            Ok(found) => return found,
+            Ok(found) => {
+                if began.elapsed() > LONG_WAIT {
+                    println!("waited {} s: {what}", began.elapsed().as_secs());
+                }
+                return found;
+            }
             Err(seen) if began.elapsed() > WAIT_TIMEOUT => {
                 panic!("{what}: not within {WAIT_TIMEOUT:?}; last seen: {}", truncate(&seen));
             }
-            Err(_) => std::thread::sleep(PAUSE.max(checked.elapsed() * 2)),
+            Err(_) => std::thread::sleep((checked.elapsed() * 2 + began.elapsed() / 5).clamp(PAUSE, MAX_PAUSE)),
         }
     }
 }
@@ -168,9 +180,27 @@ impl Namespace {
     #[track_caller]
     pub(crate) fn start(&self, manifest: &str, set: &str, members: u32) {
         self.apply(manifest);
+        self.wait_for_ready_pods(set, members);
+    }
+
+    /// Waits until the StatefulSet has this number of ready pods, without probes.
+    #[track_caller]
+    pub(crate) fn wait_for_ready_pods(&self, set: &str, members: u32) {
         let ready = format!("--for=jsonpath={{.status.readyReplicas}}={members}");
         let timeout = format!("--timeout={}s", 2 * WAIT_TIMEOUT.as_secs());
         self.kubectl(&["wait", &format!("statefulset/{set}"), &ready, &timeout]).ok();
+    }
+
+    /// Deletes pods, and waits until the StatefulSet has replaced them.
+    #[track_caller]
+    pub(crate) fn recreate(&self, pods: &[&str]) {
+        self.kubectl(&[&["delete", "pod"], pods].concat()).ok();
+        let timeout = format!("--timeout={}s", WAIT_TIMEOUT.as_secs());
+        for pod in pods {
+            for condition in ["--for=create", "--for=condition=Ready"] {
+                self.kubectl(&["wait", &format!("pod/{pod}"), condition, &timeout]).ok();
+            }
+        }
     }
 
     /// Applies a JSON merge patch.
@@ -179,11 +209,9 @@ impl Namespace {
         self.kubectl(&["patch", object, "--type=merge", "-p", patch]).ok();
     }
 
-    /// Runs the program through kubectl, as users do.
+    /// Runs the program. kubectl would take more CPU time to start than the plugin takes to run; [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
-        let arguments: Vec<&str> =
-            ["stateful"].into_iter().chain(arguments.iter().copied()).chain(["-n", &self.name]).collect();
-        run("kubectl", &arguments)
+        run("kubectl-stateful", &[arguments, &["-n", &self.name]].concat())
     }
 
     /// Returns the report for one StatefulSet.
@@ -194,8 +222,7 @@ impl Namespace {
 
     fn try_report(&self, set: &str, flags: &[&str]) -> Result<Value, String> {
         let arguments: Vec<&str> = ["status", set, "-o", "json"].into_iter().chain(flags.iter().copied()).collect();
-        // Reports are polled, and kubectl needs more CPU time to start than the plugin needs to run.
-        let result = run("kubectl-stateful", &[&arguments[..], &["-n", &self.name]].concat());
+        let result = self.stateful(&arguments);
         let json: Result<Value, _> = serde_json::from_str(&result.stdout);
         json.map(|list| list["items"][0].clone()).map_err(|error| format!("{error}: {}", result.combined()))
     }
@@ -224,6 +251,7 @@ impl Namespace {
     /// Waits until this number of members is ready.
     #[track_caller]
     pub(crate) fn until_ready(&self, set: &str, members: u32) -> Value {
+        self.wait_for_ready_pods(set, members);
         self.until(set, "members that are ready", |report| report["head"]["ready"] == members)
     }
 
@@ -238,7 +266,7 @@ impl Namespace {
     /// Runs SQL in a pod.
     #[track_caller]
     pub(crate) fn sql(&self, pod: &str, statement: &str) -> String {
-        self.kubectl(&["exec", pod, "-c", "postgres", "--", "psql", "-U", "postgres", "-XAtqc", statement]).ok()
+        self.exec(pod, &["psql", "-U", "postgres", "-XAtqc", statement]).ok()
     }
 }
 
