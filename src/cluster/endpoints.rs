@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::write::RequestMode;
 use super::{Address, Cluster, ClusterError};
 use crate::model::{AddressList, AddressListKind, Namespace};
-use crate::plan::{EndpointTarget, Pin};
+use crate::plan::{EndpointTarget, ObjectRef};
 
 impl Cluster {
     /// Replaces the first listed address of `from` by that of `to`.
@@ -24,7 +24,8 @@ impl Cluster {
             AddressListKind::EndpointSlice => ("/apis/discovery.k8s.io/v1", "endpointslices"),
         };
         let address = Address::new(root, namespace, resource, Some(&list.name));
-        let found = self.read_pinned(&address, &Pin { name: list.name.clone(), uid: list.uid.clone() }).await?;
+        let found =
+            self.read_same_object(&address, &ObjectRef { name: list.name.clone(), uid: list.uid.clone() }).await?;
         // Replacing `to` by itself makes a repetition harmless.
         let changes = from.iter().chain([&to]).find_map(|from| replace_address_patch(&found, list.kind, from, to));
         let changes =
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     fn target(pod: &str, address: &str) -> EndpointTarget {
-        let pod = Pin { name: pod.to_owned(), uid: format!("uid-{pod}").as_str().into() };
+        let pod = ObjectRef { name: pod.to_owned(), uid: format!("uid-{pod}").as_str().into() };
         EndpointTarget { pod, address: address.to_owned(), node: "node-9".into() }
     }
 

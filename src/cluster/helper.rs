@@ -57,7 +57,7 @@ impl Cluster {
         }
         for claim in &helper.claims {
             let address = Address::new("/api/v1", &workload.namespace, "persistentvolumeclaims", Some(&claim.name));
-            self.read_pinned(&address, claim).await?;
+            self.read_same_object(&address, claim).await?;
         }
         let set = self.read_statefulset(workload).await?;
         let pod = manifest(&set, helper, run).map_err(ClusterError::Malformed)?;
@@ -159,7 +159,7 @@ fn manifest(set: &Value, helper: &HelperPod, run: &RunId) -> Result<Value, Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Pin, Process};
+    use crate::plan::{ObjectRef, Process};
 
     #[test]
     fn a_failed_helper_pod_is_created_again_and_a_succeeded_one_is_not() {
@@ -176,8 +176,8 @@ mod tests {
         );
     }
 
-    fn pin(name: &str) -> Pin {
-        Pin { name: name.to_owned(), uid: format!("{name}-uid").into() }
+    fn object_ref(name: &str) -> ObjectRef {
+        ObjectRef { name: name.to_owned(), uid: format!("{name}-uid").into() }
     }
 
     #[test]
@@ -208,12 +208,12 @@ mod tests {
         let helper = HelperPod {
             name: "kubectl-stateful-db-0".to_owned(),
             member: "db-0".into(),
-            claims: vec![pin("data-db-0")],
-            node: pin("n1"),
+            claims: vec![object_ref("data-db-0")],
+            node: object_ref("n1"),
             container: "postgres".into(),
             description: String::new(),
             argv: vec!["sh".to_owned(), "-c".to_owned(), "true".to_owned()],
-            input: Process { pod: pin("db-1"), container: "postgres".into(), argv: Vec::new() },
+            input: Process { pod: object_ref("db-1"), container: "postgres".into(), argv: Vec::new() },
             port: None,
         };
         let pod = manifest(&set, &helper, &RunId("20261121-093015-001".to_owned())).expect("a pod");

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Address, Cluster, ClusterError, RequestMode};
 use crate::model::{Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, PodName};
-use crate::plan::Pin;
+use crate::plan::ObjectRef;
 
 /// The value that the Kubernetes documentation uses for the taint.
 const VALUE: &str = "nodeshutdown";
@@ -13,13 +13,13 @@ impl Cluster {
     /// Adds or removes a `NoSchedule` taint, if the node has the planned uid.
     pub(crate) async fn set_taint(
         &self,
-        node: &Pin,
+        node: &ObjectRef,
         (key, value): (&str, &str),
         add: bool,
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::cluster_scoped("nodes", Some(&node.name));
-        let found = match self.read_pinned(&address, node).await {
+        let found = match self.read_same_object(&address, node).await {
             // The taint was deleted with its node.
             Err(ClusterError::NotFound(_)) if !add => return Ok(()),
             found => found?,
@@ -44,13 +44,13 @@ impl Cluster {
     /// [`ClusterError::Conflict`] if the node is ready, or another user or controller added the taint or changed the node.
     pub(crate) async fn set_out_of_service(
         &self,
-        node: &Pin,
+        node: &ObjectRef,
         add: bool,
         (namespace, member): (&Namespace, &PodName),
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::cluster_scoped("nodes", Some(&node.name));
-        let found = self.read_pinned(&address, node).await?;
+        let found = self.read_same_object(&address, node).await?;
         let taints = found.pointer("/spec/taints").and_then(Value::as_array).cloned().unwrap_or_default();
         let is_out_of_service = |taint: &Value| taint["key"] == OUT_OF_SERVICE_TAINT && taint["effect"] == "NoExecute";
         let has_taint = taints.iter().any(is_out_of_service);

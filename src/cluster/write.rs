@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::list::json_items;
 use super::{Cluster, ClusterError, JSON};
 use crate::model::Namespace;
-use crate::plan::{Permission, Pin, WorkloadRef};
+use crate::plan::{ObjectRef, Permission, WorkloadRef};
 
 /// The field manager, as recorded in `managedFields`.
 const MANAGER: &str = "kubectl-stateful";
@@ -100,7 +100,7 @@ impl Cluster {
     pub(crate) async fn delete_claim(
         &self,
         namespace: &Namespace,
-        claim: &Pin,
+        claim: &ObjectRef,
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "persistentvolumeclaims", Some(&claim.name));
@@ -111,7 +111,7 @@ impl Cluster {
     pub(crate) async fn delete_pod(
         &self,
         namespace: &Namespace,
-        pod: &Pin,
+        pod: &ObjectRef,
         grace_seconds: u32,
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
@@ -124,7 +124,7 @@ impl Cluster {
     pub(crate) async fn evict(
         &self,
         namespace: &Namespace,
-        pod: &Pin,
+        pod: &ObjectRef,
         mode: RequestMode,
     ) -> Result<bool, ClusterError> {
         let name = format!("{}/eviction", pod.name);
@@ -152,13 +152,13 @@ impl Cluster {
     pub(crate) async fn set_selector(
         &self,
         namespace: &Namespace,
-        service: &Pin,
+        service: &ObjectRef,
         key: &str,
         (from, to): (&str, &str),
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "services", Some(&service.name));
-        let object = self.read_pinned(&address, service).await?;
+        let object = self.read_same_object(&address, service).await?;
         let set = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
         let member = object["spec"]["selector"][key].as_str().filter(|found| set(found) == set(from));
         let entry = MapEntry { path: ["spec", "selector"], key, from: member.or(Some(from)), to: Some(to) };
@@ -172,13 +172,13 @@ impl Cluster {
     pub(crate) async fn set_label(
         &self,
         namespace: &Namespace,
-        pod: &Pin,
+        pod: &ObjectRef,
         key: &str,
         (from, to): (Option<&str>, Option<&str>),
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let address = Address::new("/api/v1", namespace, "pods", Some(&pod.name));
-        let object = self.read_pinned(&address, pod).await?;
+        let object = self.read_same_object(&address, pod).await?;
         self.change_map_entry(&address, &object, &MapEntry { path: ["metadata", "labels"], key, from, to }, mode).await
     }
 
@@ -186,9 +186,9 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if another user or controller changed it in the meantime, or has cordoned it already.
-    pub(crate) async fn cordon(&self, node: &Pin, cordoned: bool, mode: RequestMode) -> Result<(), ClusterError> {
+    pub(crate) async fn cordon(&self, node: &ObjectRef, cordoned: bool, mode: RequestMode) -> Result<(), ClusterError> {
         let address = Address::cluster_scoped("nodes", Some(&node.name));
-        let found = self.read_pinned(&address, node).await?;
+        let found = self.read_same_object(&address, node).await?;
         let is_cordoned = found.pointer("/spec/unschedulable").and_then(Value::as_bool).unwrap_or(false);
         match (is_cordoned, cordoned) {
             // This run would later uncordon a node that somebody else wants to be cordoned.
@@ -291,10 +291,17 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClusterError::NotFound`] if it was deleted and recreated.
-    pub(super) async fn read_pinned(&self, address: &Address, pin: &Pin) -> Result<Value, ClusterError> {
+    pub(super) async fn read_same_object(
+        &self,
+        address: &Address,
+        object_ref: &ObjectRef,
+    ) -> Result<Value, ClusterError> {
         let object = self.read_object(address).await?;
-        if object.pointer("/metadata/uid").and_then(Value::as_str) != Some(pin.uid.as_str()) {
-            return Err(ClusterError::NotFound(format!("{}/{} was deleted and recreated", address.resource, pin.name)));
+        if object.pointer("/metadata/uid").and_then(Value::as_str) != Some(object_ref.uid.as_str()) {
+            return Err(ClusterError::NotFound(format!(
+                "{}/{} was deleted and recreated",
+                address.resource, object_ref.name
+            )));
         }
         Ok(object)
     }
@@ -304,9 +311,12 @@ impl Cluster {
     /// # Errors
     /// [`ClusterError::NotFound`] if it was deleted and recreated.
     pub(super) async fn read_statefulset(&self, workload: &WorkloadRef) -> Result<Value, ClusterError> {
-        let pin = Pin { name: workload.name.to_string(), uid: workload.uid.clone() };
-        self.read_pinned(&Address::new("/apis/apps/v1", &workload.namespace, "statefulsets", Some(&pin.name)), &pin)
-            .await
+        let object_ref = ObjectRef { name: workload.name.to_string(), uid: workload.uid.clone() };
+        self.read_same_object(
+            &Address::new("/apis/apps/v1", &workload.namespace, "statefulsets", Some(&object_ref.name)),
+            &object_ref,
+        )
+        .await
     }
 
     /// Reads one object, or a list.

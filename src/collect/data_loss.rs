@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::model::{PodName, Probe, ProbeOutput, Snapshot};
-use crate::plan::Pin;
+use crate::plan::ObjectRef;
 
 /// Timeout for reading the WAL or binary log of a server that does not respond.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the probe in the pod of a failed primary, and adds its output to the snapshot of its StatefulSet.
-pub async fn measure_data_loss(cluster: &Cluster, snapshot: &mut Snapshot, pod: Pin, probe: &Probe) {
+pub async fn measure_data_loss(cluster: &Cluster, snapshot: &mut Snapshot, pod: ObjectRef, probe: &Probe) {
     let namespace = snapshot.workloads.first().map(|workload| workload.meta.namespace.clone()).unwrap_or_default();
     let name = PodName(pod.name);
     let answer = cluster.exec(&namespace, &name, probe, TIMEOUT).await;

@@ -19,7 +19,9 @@ use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, StopRe
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
 use crate::phrase;
-use crate::plan::{Approved, Confirmation, Consent, Effect, Event, Limit, Permission, Plan, RunId, Undo, WorkloadRef};
+use crate::plan::{
+    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RunId, Timeout, Undo, WorkloadRef,
+};
 use crate::planner;
 use crate::ui::Written;
 use crate::view::{json, plan};
@@ -81,7 +83,7 @@ pub struct Change<'a> {
     /// `--unverified`: whether operations are allowed that were never tested on a real cluster of the engine.
     pub unverified: bool,
     /// The timeout of queries between steps, if it is not the default.
-    pub probe_timeout: Option<Limit>,
+    pub probe_timeout: Option<Timeout>,
 }
 
 /// The ID of a run is the time at which its plan was made.

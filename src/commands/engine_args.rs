@@ -8,7 +8,7 @@ use crate::cluster::parse_duration;
 use crate::collect::Probing;
 use crate::execute::PROBE_TIMEOUT;
 use crate::model::WorkloadName;
-use crate::plan::Limit;
+use crate::plan::Timeout;
 
 /// Which engine is queried, in which container and with which timeout.
 #[derive(Clone, Debug, clap::Args)]
@@ -32,8 +32,8 @@ impl EngineArgs {
     }
 
     /// The timeout of queries between steps, if it is longer than the default.
-    pub(super) fn probe_timeout(&self) -> Option<Limit> {
-        (self.probe_timeout > PROBE_TIMEOUT).then(|| Limit::seconds(self.probe_timeout.as_secs()))
+    pub(super) fn probe_timeout(&self) -> Option<Timeout> {
+        (self.probe_timeout > PROBE_TIMEOUT).then(|| Timeout::seconds(self.probe_timeout.as_secs()))
     }
 
     /// The criteria of the analysis.

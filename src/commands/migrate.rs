@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::change::{Change, run_id};
-use super::plan_input::{PlanArgs, PlanInput, find_workload, step_limit};
+use super::plan_input::{PlanArgs, PlanInput, find_workload, to_timeout};
 use super::{Context, promote};
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
@@ -156,7 +156,7 @@ async fn migrate_member(
         allowed: args.allow.clone(),
         interactive: !args.plan.change.skips_confirmation(),
         max_downtime_seconds: args.max_downtime.as_secs().max(1),
-        evict_timeout: args.evict_timeout.map(step_limit),
+        evict_timeout: args.evict_timeout.map(to_timeout),
         image: args.helper_image.clone(),
         bytes_per_second: args.bwlimit.map(|size| size.0),
         verify_all: args.verify == Verify::Full,

@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, Scope};
 use crate::collect::{Keep, Probing, ReadRequest, probe_members, read_cluster, read_part};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Snapshot, Uid, Workload, WorkloadName};
-use crate::plan::{Limit, RequiredReads};
+use crate::plan::{RequiredReads, Timeout};
 use crate::planner::Situation;
 
 /// The flags of every command that makes a plan.
@@ -35,8 +35,8 @@ impl PlanArgs {
 }
 
 /// The timeout of a step that the user sets: at least one second.
-pub(super) fn step_limit(time: Duration) -> Limit {
-    Limit::seconds(time.as_secs().max(1))
+pub(super) fn to_timeout(time: Duration) -> Timeout {
+    Timeout::seconds(time.as_secs().max(1))
 }
 
 /// The input for planning a change: one StatefulSet with all related objects.

@@ -6,7 +6,7 @@ use super::Context;
 use super::change::{Change, run_id};
 use super::journal_args::journal_failure;
 use super::namespace_args::parse_single_name;
-use super::plan_input::{PlanArgs, PlanInput, find_workload, step_limit};
+use super::plan_input::{PlanArgs, PlanInput, find_workload, to_timeout};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
@@ -14,7 +14,7 @@ use crate::engine::SwitchoverPath;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::StoredRuns;
 use crate::model::{NodeName, PodName, Snapshot, Workload, parse_ordinal};
-use crate::plan::{Effect, Limit, Plan, Step, WorkloadRef};
+use crate::plan::{Effect, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
     AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, repair,
 };
@@ -101,7 +101,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let input = args.plan.engine.plan_input(name);
     if args.failover {
         // Every check waits this long for the failed primary, while clients cannot write.
-        change.probe_timeout = Some(Limit::seconds(input.probe_timeout.as_secs().max(1)));
+        change.probe_timeout = Some(Timeout::seconds(input.probe_timeout.as_secs().max(1)));
     }
     let criteria = args.plan.engine.criteria(args.max_lag.0);
     let workload = find_workload(name, context, &cluster).await?;
@@ -119,7 +119,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             None if args.plan.change.skips_confirmation() => AcceptedLoss::Bytes(0),
             None => AcceptedLoss::Confirm,
         }),
-        step_timeout: args.step_timeout.map(step_limit),
+        step_timeout: args.step_timeout.map(to_timeout),
     };
     let command = PromoteCommand { change: &change, input: &input, criteria: &criteria, request: &request };
     let requested = args.to.as_deref().map(|word| parse_member(&workload, word)).transpose()?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Context;
 use super::change::{Change, run_id};
 use super::namespace_args::parse_single_name;
-use super::plan_input::{PlanArgs, PlanInput, find_workload, step_limit};
+use super::plan_input::{PlanArgs, PlanInput, find_workload, to_timeout};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
@@ -93,7 +93,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         to_zero: args.to_zero,
         delete_pvcs: args.delete_pvcs,
         allowed: args.allow.clone(),
-        step_timeout: args.step_timeout.map(step_limit),
+        step_timeout: args.step_timeout.map(to_timeout),
     };
     let build_plan =
         async || build_plan(&change, &input, &criteria, &request, &input.read(context, &cluster, &criteria).await?);

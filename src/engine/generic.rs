@@ -3,7 +3,7 @@
 
 use super::{Engine, ProbeAnswers, Removal, RemovalRequest, answer, hooks};
 use crate::model::{ContainerName, Known, Lag, Member, Pod, Probe, ProbeOutput, Role, Topology, Workload};
-use crate::plan::{AppliedWhen, Check, Effect, Limit, Objection, ObjectionKind, Pin, Step, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, When};
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: Generic = Generic;
@@ -86,7 +86,7 @@ const ROLE_ID: &str = "hook-role";
 const LAG_ID: &str = "hook-lag";
 
 /// The timeout of a hook that drains a member.
-const DRAIN_TIMEOUT: Limit = Limit::seconds(60 * 60);
+const DRAIN_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
 
 /// Parses the output of the role hook.
 fn role_from_hook(outputs: &[&ProbeOutput], pod: &Pod) -> Known<Role> {
@@ -120,21 +120,21 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     let declared = [&before, &removed, &undo_hook];
     let invalid: Vec<&String> = declared.into_iter().flatten().filter_map(|command| command.as_ref().err()).collect();
     if let Some(why) = invalid.first() {
-        let limit = "a hook must be a command as a JSON array: [\"sh\", \"-c\", \"...\"]";
+        let rule = "a hook must be a command as a JSON array: [\"sh\", \"-c\", \"...\"]";
         return Removal {
-            objections: vec![Objection::new("hook", ObjectionKind::Permanent, (*why).clone(), limit)],
+            objections: vec![Objection::new("hook", ObjectionKind::Permanent, (*why).clone(), rule)],
             ..Removal::default()
         };
     }
     let pod = answers.pods.iter().find(|pod| pod.meta.name == name);
-    let exec_target = pod.map(|pod| Pin::of(&pod.meta)).zip(request.container.clone());
+    let exec_target = pod.map(|pod| ObjectRef::of(&pod.meta)).zip(request.container.clone());
     let container_unknown =
         before.is_some() && exec_target.is_none() || removed.is_some() && request.any_remaining_pod().is_none();
     if container_unknown {
         let measured = "it is unknown in which container to run the hook";
-        let limit = "set annotation kubectl-stateful.io/container, or pass --container";
+        let rule = "set annotation kubectl-stateful.io/container, or pass --container";
         return Removal {
-            objections: vec![Objection::new("hook", ObjectionKind::Unknown, measured, limit)],
+            objections: vec![Objection::new("hook", ObjectionKind::Unknown, measured, rule)],
             ..Removal::default()
         };
     }
@@ -166,7 +166,7 @@ fn step(request: &RemovalRequest<'_>, effect: Effect, undo: Undo) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
         undo,
-        limit: DRAIN_TIMEOUT,
+        timeout: DRAIN_TIMEOUT,
     }
 }
 

@@ -2,13 +2,13 @@
 
 use super::ProbeAnswers;
 use crate::model::{ContainerName, Known, Pod, PodName, Workload, is_at};
-use crate::plan::{Check, Effect, Limit, Objection, ObjectionKind, Pin, Process, Step};
+use crate::plan::{Check, Effect, ObjectRef, Objection, ObjectionKind, Process, Step, Timeout};
 
 /// A member's server and its address.
 #[derive(Clone, Debug)]
 pub struct MemberServer {
     /// The pod.
-    pub pod: Pin,
+    pub pod: ObjectRef,
     /// The container in which to run commands.
     pub container: ContainerName,
     /// The host name for other members; `None` if it has none now.
@@ -82,9 +82,9 @@ pub struct FailedPrimary {
     /// The name of its server's container.
     pub container: ContainerName,
     /// Its PVCs.
-    pub claims: Vec<Pin>,
+    pub claims: Vec<ObjectRef>,
     /// The node to which its volumes are pinned, or on which it runs.
-    pub node: Pin,
+    pub node: ObjectRef,
     /// Whether this node is ready. If not, it is unknown whether the pod has stopped.
     pub node_ready: bool,
 }
@@ -120,7 +120,7 @@ pub struct Rejoin {
     /// The port of that command's pod to which the helper pod connects, if any.
     pub port: Option<u16>,
     /// The timeout.
-    pub limit: Limit,
+    pub timeout: Timeout,
     /// Why it cannot be undone.
     pub why: String,
     /// The checks that must pass once the member's pod is running again.
@@ -232,8 +232,8 @@ impl PromotionRequest<'_> {
             OldPrimary::Healthy(member) => Ok(member),
             OldPrimary::Failed(failed) => {
                 let measured = format!("{} does not respond", failed.pod);
-                let limit = "a switchover needs a primary that responds";
-                Err(Objection::new("noPrimary", ObjectionKind::Unknown, measured, limit))
+                let rule = "a switchover needs a primary that responds";
+                Err(Objection::new("noPrimary", ObjectionKind::Unknown, measured, rule))
             }
         }
     }
@@ -302,8 +302,8 @@ pub struct Promotion {
 impl Promotion {
     /// Builds the result of an engine that cannot promote; `why` and `hint` are sentences.
     #[must_use]
-    pub fn none(why: impl Into<String>, limit: impl Into<String>, hint: Option<&str>) -> Self {
-        let objection = Objection::new("noPromotion", ObjectionKind::Permanent, why, limit);
+    pub fn none(why: impl Into<String>, rule: impl Into<String>, hint: Option<&str>) -> Self {
+        let objection = Objection::new("noPromotion", ObjectionKind::Permanent, why, rule);
         let objection = match hint {
             Some(description) => objection.hint(description),
             None => objection,

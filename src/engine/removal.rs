@@ -2,7 +2,7 @@
 
 use crate::model::{self, ContainerName, Known, Pod, PodName, ProbeOutput, Topology, Workload};
 use crate::phrase::count;
-use crate::plan::{Check, Measure, Objection, ObjectionKind, Pin, Step, Verdict};
+use crate::plan::{Check, Measure, ObjectRef, Objection, ObjectionKind, Step, Verdict};
 
 /// The output of the probes, as text and parsed.
 pub struct ProbeAnswers<'a> {
@@ -41,12 +41,9 @@ pub struct RemovalRequest<'a> {
 impl RemovalRequest<'_> {
     /// Refuses the removal because the member's state in the cluster is unknown; `code` is for scripts.
     #[must_use]
-    pub fn refuse_unknown(&self, code: &'static str, why: &str, limit: &str) -> Removal {
+    pub fn refuse_unknown(&self, code: &'static str, why: &str, rule: &str) -> Removal {
         let measured = format!("the state of {} in the cluster is unknown ({why})", self.name);
-        Removal {
-            objections: vec![Objection::new(code, ObjectionKind::Unknown, measured, limit)],
-            ..Removal::default()
-        }
+        Removal { objections: vec![Objection::new(code, ObjectionKind::Unknown, measured, rule)], ..Removal::default() }
     }
 
     /// Whether a pod remains. Several may be removed, one after another.
@@ -57,15 +54,15 @@ impl RemovalRequest<'_> {
 
     /// Returns any remaining pod in which a command can run.
     #[must_use]
-    pub fn any_remaining_pod(&self) -> Option<(Pin, ContainerName)> {
+    pub fn any_remaining_pod(&self) -> Option<(ObjectRef, ContainerName)> {
         self.remaining.iter().find_map(|(pod, _)| self.exec_target(&pod.name()))
     }
 
     /// Returns a remaining pod with its container, if a command can run in it.
     #[must_use]
-    pub fn exec_target(&self, pod: &PodName) -> Option<(Pin, ContainerName)> {
+    pub fn exec_target(&self, pod: &PodName) -> Option<(ObjectRef, ContainerName)> {
         let (pod, container) = self.remaining.iter().find(|(one, _)| one.meta.name == pod.0)?;
-        Some((Pin::of(&pod.meta), container.clone()?))
+        Some((ObjectRef::of(&pod.meta), container.clone()?))
     }
 }
 
@@ -94,23 +91,23 @@ pub struct Removal {
 
 /// The reason why a member cannot start with empty volumes.
 pub(super) fn no_resync(measured: impl Into<String>) -> Objection {
-    let limit = "a member can start with empty volumes only if the other members have all its data and resync it";
-    Objection::new("resync", ObjectionKind::Permanent, measured, limit)
+    let rule = "a member can start with empty volumes only if the other members have all its data and resync it";
+    Objection::new("resync", ObjectionKind::Permanent, measured, rule)
 }
 
 /// The reason not to remove a member that is in no cluster with the others, but not empty either.
 pub(super) fn other_cluster(name: &PodName) -> Objection {
     let measured = format!("{name} is not in the cluster of the remaining members, but serves data of its own");
-    let limit = "its data would be lost: no other member has it";
-    Objection::new("lastCopy", ObjectionKind::Permanent, measured, limit)
+    let rule = "its data would be lost: no other member has it";
+    Objection::new("lastCopy", ObjectionKind::Permanent, measured, rule)
 }
 
 /// The reason not to remove the last pod of a StatefulSet from a cluster that continues in other StatefulSets.
 pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
     request.remaining.is_empty().then(|| {
         let measured = format!("no pod of {} would remain", request.workload.display());
-        let limit = "a member is removed from its cluster by commands in another pod of its StatefulSet";
-        Objection::new("lastPod", ObjectionKind::Permanent, measured, limit)
+        let rule = "a member is removed from its cluster by commands in another pod of its StatefulSet";
+        Objection::new("lastPod", ObjectionKind::Permanent, measured, rule)
             .hint("remove the member from its cluster manually, then scale to zero with `kubectl scale`")
     })
 }
@@ -119,13 +116,13 @@ pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
 pub(super) fn current_objections<'a>(
     answers: &'a ProbeAnswers<'_>,
     request: &'a RemovalRequest<'_>,
-    limit: &'a str,
+    rule: &'a str,
     applies: fn(&model::MemberBlocker) -> bool,
 ) -> impl Iterator<Item = Objection> + 'a {
     let blockers = answers.topology.objections.iter().filter(|one| one.pod == request.name);
     blockers.filter(move |one| applies(one)).map(move |one| match &one.why {
-        Known::Value(why) => Objection::new(one.code, ObjectionKind::Transient, why, limit),
-        Known::Unknown(why) => Objection::new(one.code, ObjectionKind::Unknown, why, limit),
+        Known::Value(why) => Objection::new(one.code, ObjectionKind::Transient, why, rule),
+        Known::Unknown(why) => Objection::new(one.code, ObjectionKind::Unknown, why, rule),
     })
 }
 

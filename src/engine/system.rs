@@ -97,13 +97,13 @@ pub(super) fn manual_removal(
     remaining_data: Known<Option<String>>,
     hint: &str,
 ) -> Removal {
-    let limit = "a member must be removed from its cluster before its pod is deleted";
+    let rule = "a member must be removed from its cluster before its pod is deleted";
     let objection = match remaining_data {
         Known::Value(None) => return Removal::default(),
-        Known::Value(Some(what)) => Objection::new("stillMember", ObjectionKind::Permanent, what, limit),
+        Known::Value(Some(what)) => Objection::new("stillMember", ObjectionKind::Permanent, what, rule),
         Known::Unknown(why) => {
             let measured = format!("it is unknown whether {} is still part of its cluster ({why})", request.name);
-            Objection::new("stillMember", ObjectionKind::Unknown, measured, limit)
+            Objection::new("stillMember", ObjectionKind::Unknown, measured, rule)
         }
     };
     Removal { objections: vec![objection.hint(hint)], ..Removal::default() }

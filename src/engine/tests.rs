@@ -159,9 +159,9 @@ pub(super) fn why(verdict: Verdict) -> String {
     }
 }
 
-/// The reasons not to remove a member: `code: measured (limit)`.
+/// The reasons not to remove a member: `code: measured (rule)`.
 pub(super) fn objection_texts(removal: &Removal) -> Vec<String> {
-    let describe = |one: &Objection| format!("{}: {} ({})", one.code, one.measured, one.limit);
+    let describe = |one: &Objection| format!("{}: {} ({})", one.code, one.measured, one.rule);
     removal.objections.iter().map(describe).collect()
 }
 

@@ -287,7 +287,7 @@ impl<'a> VotingGroup<'a> {
 
     /// The reasons not to remove a member: the remaining voters need a quorum among themselves.
     pub(super) fn removal_objections(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
-        let limit = "a majority of the remaining voters must be up";
+        let rule = "a majority of the remaining voters must be up";
         let own =
             self.report(&request.name).map_or_else(|| Known::unknown("pod not found"), |own| self.membership(own));
         match own {
@@ -296,20 +296,20 @@ impl<'a> VotingGroup<'a> {
             Known::Value(Membership::OtherCluster) => return vec![other_cluster(&request.name)],
             Known::Unknown(why) => {
                 let measured = format!("the vote of {} is unknown ({why})", request.name);
-                return vec![Objection::new("quorum", ObjectionKind::Unknown, measured, limit)];
+                return vec![Objection::new("quorum", ObjectionKind::Unknown, measured, rule)];
             }
         }
         let remaining = self.remaining_voters(request);
         if remaining.is_empty() {
-            let limit = "the last voter cannot be removed: all data would be lost";
-            return vec![Objection::new("quorum", ObjectionKind::Permanent, "no voter would remain", limit)];
+            let rule = "the last voter cannot be removed: all data would be lost";
+            return vec![Objection::new("quorum", ObjectionKind::Permanent, "no voter would remain", rule)];
         }
         if let Some(objection) = last_pod(request) {
             return vec![objection];
         }
         let quorum_loss = self.quorum_loss(&remaining, remaining.len()).map(|why| match why {
-            Known::Value(why) => Objection::new("quorum", ObjectionKind::Transient, why, limit),
-            Known::Unknown(why) => Objection::new("quorum", ObjectionKind::Unknown, why, limit),
+            Known::Value(why) => Objection::new("quorum", ObjectionKind::Transient, why, rule),
+            Known::Unknown(why) => Objection::new("quorum", ObjectionKind::Unknown, why, rule),
         });
         quorum_loss.into_iter().chain(quorum_at_risk(remaining.len())).collect()
     }

@@ -12,8 +12,8 @@ use crate::cluster::{
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::model::{ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
 use crate::plan::{
-    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Limit, Measure, Pin, Plan, Process, Relocation,
-    RequiredReads, RunId, Stage,
+    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Measure, ObjectRef, Plan, Process, Relocation,
+    RequiredReads, RunId, Stage, Timeout,
 };
 use crate::planner;
 
@@ -50,7 +50,7 @@ impl<'a> LiveCluster<'a> {
             scope: Scope::One(self.plan.workload.namespace.clone()),
             names: vec![self.plan.workload.name.clone()],
             labels: None,
-            probe: Probing::Within(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Limit::duration)),
+            probe: Probing::Within(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration)),
             usage: true,
             attachments: reads.attachments,
             container: self.plan.container.clone(),
@@ -130,19 +130,19 @@ impl<'a> LiveCluster<'a> {
 
     async fn label(
         &self,
-        pod: &Pin,
+        pod: &ObjectRef,
         key: &str,
         (from, to): (Option<&str>, Option<&str>),
         mode: RequestMode,
     ) -> Result<(), SendError> {
         let new = self.recreated_pod(pod).await?;
         // A new pod has only the labels of its template.
-        let (pin, from) = match &new {
-            Some(new) => (Pin::of(&new.meta), new.meta.labels.get(key).map(String::as_str)),
+        let (pod_ref, from) = match &new {
+            Some(new) => (ObjectRef::of(&new.meta), new.meta.labels.get(key).map(String::as_str)),
             None => (pod.clone(), from),
         };
         let namespace = &self.plan.workload.namespace;
-        self.cluster.set_label(namespace, &pin, key, (from, to), mode).await.map_err(SendError::from)
+        self.cluster.set_label(namespace, &pod_ref, key, (from, to), mode).await.map_err(SendError::from)
     }
 
     /// A recreated pod has another address.
@@ -151,8 +151,8 @@ impl<'a> LiveCluster<'a> {
         EndpointTarget::of(&pod).ok_or_else(|| SendError::RetryLater(format!("{} has no address yet", pod.meta.name)))
     }
 
-    async fn evict(&self, pod: &Pin, mode: RequestMode) -> Result<(), SendError> {
-        let pod = self.recreated_pod(pod).await?.map_or_else(|| pod.clone(), |new| Pin::of(&new.meta));
+    async fn evict(&self, pod: &ObjectRef, mode: RequestMode) -> Result<(), SendError> {
+        let pod = self.recreated_pod(pod).await?.map_or_else(|| pod.clone(), |new| ObjectRef::of(&new.meta));
         match self.cluster.evict(&self.plan.workload.namespace, &pod, mode).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(SendError::RetryLater("a PDB does not allow the eviction now".to_owned())),
@@ -161,13 +161,13 @@ impl<'a> LiveCluster<'a> {
     }
 
     /// Runs a command in the pod recorded in the plan, and returns its output.
-    async fn run(&self, pod: &Pin, container: &ContainerName, argv: &[String]) -> Result<String, SendError> {
+    async fn run(&self, pod: &ObjectRef, container: &ContainerName, argv: &[String]) -> Result<String, SendError> {
         self.ensure_same_member(pod).await?;
         self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await
     }
 
     /// Runs one polling attempt. External programs report only an exit code, so any non-zero code means retry.
-    async fn poll(&self, pod: &Pin, container: &ContainerName, argv: &[String]) -> Result<(), SendError> {
+    async fn poll(&self, pod: &ObjectRef, container: &ContainerName, argv: &[String]) -> Result<(), SendError> {
         self.ensure_same_member(pod).await?;
         match self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await {
             Err(SendError::Refused(why)) if Script::of(argv).is_none() => Err(SendError::RetryLater(why)),
@@ -301,12 +301,12 @@ impl<'a> LiveCluster<'a> {
     }
 
     /// Fails if the pod was recreated with different volumes since planning.
-    async fn ensure_same_member(&self, pod: &Pin) -> Result<(), SendError> {
+    async fn ensure_same_member(&self, pod: &ObjectRef) -> Result<(), SendError> {
         self.recreated_pod(pod).await.map(|_| ())
     }
 
     /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned one still exists.
-    async fn recreated_pod(&self, pod: &Pin) -> Result<Option<Pod>, SendError> {
+    async fn recreated_pod(&self, pod: &ObjectRef) -> Result<Option<Pod>, SendError> {
         let namespace = &self.plan.workload.namespace;
         if self.cluster.pod_uid(namespace, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
             return Ok(None);

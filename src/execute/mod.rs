@@ -35,7 +35,7 @@ pub use target::{ExecutionTarget, SendError};
 use crate::cluster::Stopwatch;
 use crate::journal::{Journal, JournalError};
 use crate::plan::{
-    Approved, Check, Effect, Event, JournalEvent, Limit, Plan, Progress, RequiredReads, Run, Step, Verdict, When,
+    Approved, Check, Effect, Event, JournalEvent, Plan, Progress, RequiredReads, Run, Step, Timeout, Verdict, When,
 };
 use crate::planner;
 use wait::{Wait, with_ticks};
@@ -409,7 +409,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let delay =
                 if self.is_in_write_pause(index) { pause } else { pause.max(started.elapsed().min(MAX_BACKOFF)) };
             let holds = |check, snapshot| planner::judge(slice::from_ref(check), self.plan, snapshot) == Verdict::Holds;
-            let max_age = MAX_READ_AGE + 2 * self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Limit::duration);
+            let max_age = MAX_READ_AGE + 2 * self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
             let verdict = match &observed {
                 Ok(_) if started.elapsed() > max_age => Verdict::unknown("reading the state took too long"),
                 Ok(snapshot) if applied_when.is_some_and(|check| holds(check, snapshot)) => return Ok(Applied::Yes),

@@ -30,7 +30,7 @@ impl Wait {
     pub(super) fn start(plan: &Plan, step: usize, why: &str) -> Self {
         // Writing the `Finished` event counts as part of the last step.
         let step = step.min(plan.steps.len().saturating_sub(1));
-        let timeout = plan.steps.get(step).map(|step| step.limit.duration()).unwrap_or_default();
+        let timeout = plan.steps.get(step).map(|step| step.timeout.duration()).unwrap_or_default();
         Self { can_be_pending: false, step, why: why.to_owned(), timeout, started: Instant::now(), progress: None }
     }
 
@@ -51,19 +51,19 @@ impl Wait {
 
     /// Builds the progress event for this wait.
     pub(super) fn event(&self, why: String) -> Event {
-        let (step, since, limit, progress) = (self.step, self.started.elapsed(), self.timeout, self.progress);
-        Event::Waiting { step, why, since, limit, progress }
+        let (step, since, timeout, progress) = (self.step, self.started.elapsed(), self.timeout, self.progress);
+        Event::Waiting { step, why, since, timeout, progress }
     }
 
     /// Reports that the wait continues, and which server does not respond.
     pub(super) fn tick<T: ExecutionTarget>(&self, target: &T, options: &ExecutionOptions<'_>) {
         if let Some((activity, measure)) = target.current_activity() {
-            let (step, since, limit) = (self.step, self.started.elapsed(), self.timeout);
+            let (step, since, timeout) = (self.step, self.started.elapsed(), self.timeout);
             let progress = measure.map(|Measure { remaining, total }| {
                 let total = total.unwrap_or(remaining);
                 Amount { done: total.saturating_sub(remaining), total }
             });
-            return (options.report)(Event::Waiting { step, why: activity, since, limit, progress });
+            return (options.report)(Event::Waiting { step, why: activity, since, timeout, progress });
         }
         let unresponsive =
             target.unresponsive_server().map(|unresponsive| format!("; {unresponsive}")).unwrap_or_default();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Pin, Relocation};
+use super::{ObjectRef, Relocation};
 use crate::model::{AddressList, NodeName, PodName};
 
 /// A condition that a step requires or waits for.
@@ -53,7 +53,7 @@ pub enum Check {
     /// The failed primary has no more unreplicated transactions than the plan announced.
     DataLossAtMost {
         /// Its pod. Once that is deleted, nothing can be measured.
-        pod: Pin,
+        pod: ObjectRef,
         /// The announced number.
         transactions: u64,
     },
@@ -77,7 +77,7 @@ pub enum Check {
     /// The pod with this uid no longer exists; a new one may have its name.
     PodGone {
         /// The pod.
-        pod: Pin,
+        pod: ObjectRef,
     },
     /// It is safe to remove the pod of the highest ordinal. Evaluates all safety checks again.
     SafeToRemove {
@@ -87,17 +87,17 @@ pub enum Check {
     /// A PVC is deleted.
     ClaimGone {
         /// The PVC.
-        claim: Pin,
+        claim: ObjectRef,
     },
     /// A PV is deleted.
     VolumeGone {
         /// The PV.
-        volume: Pin,
+        volume: ObjectRef,
     },
     /// A PV still exists.
     VolumeKept {
         /// The PV.
-        volume: Pin,
+        volume: ObjectRef,
     },
     /// A member other than this one is the primary, so this one only has replicated data.
     OtherPrimary {
@@ -116,7 +116,7 @@ pub enum Check {
     /// A Service selects pods by this label.
     Selects {
         /// The Service.
-        service: Pin,
+        service: ObjectRef,
         /// The label in its selector.
         key: String,
         /// The value.
@@ -136,7 +136,7 @@ pub enum Check {
     /// A pod has a label with this value, or does not have the label.
     Labelled {
         /// The pod.
-        pod: Pin,
+        pod: ObjectRef,
         /// The label.
         key: String,
         /// The value; `None` if the label must not exist.
@@ -165,14 +165,14 @@ pub enum Check {
     /// A member is ready on another node, with its volumes attached there.
     Reattached {
         /// Its pod before the migration.
-        pod: Pin,
+        pod: ObjectRef,
         /// The source node.
-        from: Pin,
+        from: ObjectRef,
         /// The target node; `None` if any other node will do.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         to: Option<NodeName>,
         /// The PVs that a CSI driver had attached to the source node.
-        volumes: Vec<Pin>,
+        volumes: Vec<ObjectRef>,
     },
     /// A member is scheduled on a node with new volumes: from now on it may write to them.
     ScheduledOn {
@@ -181,7 +181,7 @@ pub enum Check {
         /// The node.
         to: NodeName,
         /// Its PVCs before the migration.
-        claims: Vec<Pin>,
+        claims: Vec<ObjectRef>,
     },
     /// A member is ready on a node with new volumes.
     RunsOn {
@@ -190,31 +190,31 @@ pub enum Check {
         /// The node.
         to: NodeName,
         /// Its PVCs before the migration.
-        claims: Vec<Pin>,
+        claims: Vec<ObjectRef>,
     },
     /// A node is cordoned, or is not.
     Cordoned {
         /// The node.
-        node: Pin,
+        node: ObjectRef,
         /// Whether it must be cordoned.
         cordoned: bool,
     },
     /// A node is `Ready`.
     NodeReady {
         /// The node.
-        node: Pin,
+        node: ObjectRef,
     },
     /// A node has sent no heartbeat since then: its kubelet has not renewed its lease.
     NodeUnreachable {
         /// The node.
-        node: Pin,
+        node: ObjectRef,
         /// The time of the last heartbeat.
         since: Timestamp,
     },
     /// A node has the out-of-service taint, or does not.
     OutOfService {
         /// The node.
-        node: Pin,
+        node: ObjectRef,
         /// Whether it must have the taint.
         tainted: bool,
     },
@@ -223,7 +223,7 @@ pub enum Check {
         /// The member.
         member: PodName,
         /// The terminating pod; `None` if there was none.
-        terminating: Option<Pin>,
+        terminating: Option<ObjectRef>,
         /// A node on which a new pod of it is accepted, because its volumes can only be there.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         allowed_node: Option<NodeName>,

@@ -60,32 +60,32 @@ fn diff_goal(before: &Goal, now: &Goal) -> Option<Difference> {
 
 /// Returns the objects that have the same name in both plans, and different uids.
 fn replaced_objects(before: &Plan, now: &Plan) -> Vec<String> {
-    let (before, now) = (pins(before), pins(now));
+    let (before, now) = (uids_by_name(before), uids_by_name(now));
     let has_other_uid = |(name, uid): &(&String, &String)| now.get(*name).is_some_and(|other| other != *uid);
     before.iter().filter(has_other_uid).map(|(name, _)| name.clone()).collect()
 }
 
 /// Collects all objects in the steps of a plan with their uids: `pod/db-2`.
-fn pins(plan: &Plan) -> BTreeMap<String, String> {
-    let mut pins = BTreeMap::new();
+fn uids_by_name(plan: &Plan) -> BTreeMap<String, String> {
+    let mut uids = BTreeMap::new();
     for step in &plan.steps {
-        collect(&serde_json::to_value(step).unwrap_or_default(), &mut pins);
+        collect(&serde_json::to_value(step).unwrap_or_default(), &mut uids);
     }
-    pins
+    uids
 }
 
-fn collect(value: &Value, pins: &mut BTreeMap<String, String>) {
+fn collect(value: &Value, uids: &mut BTreeMap<String, String>) {
     match value {
         Value::Object(fields) => {
             for (kind, inner) in fields {
                 let text = |key: &str| inner.get(key).and_then(Value::as_str);
                 match (text("name"), text("uid")) {
-                    (Some(name), Some(uid)) => _ = pins.insert(format!("{}/{name}", resource(kind)), uid.to_owned()),
-                    _ => collect(inner, pins),
+                    (Some(name), Some(uid)) => _ = uids.insert(format!("{}/{name}", resource(kind)), uid.to_owned()),
+                    _ => collect(inner, uids),
                 }
             }
         }
-        Value::Array(items) => items.iter().for_each(|item| collect(item, pins)),
+        Value::Array(items) => items.iter().for_each(|item| collect(item, uids)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
@@ -137,8 +137,8 @@ fn describe_step_changes(old: &Step, new: &Step) -> Vec<String> {
         changes.extend(new.difference(&old).map(|check| format!("now {verb} {check}")));
         changes.extend(old.difference(&new).map(|check| format!("no longer {verb} {check}")));
     }
-    if old.limit != new.limit {
-        let seconds = |step: &Step| step.limit.duration().as_secs();
+    if old.timeout != new.timeout {
+        let seconds = |step: &Step| step.timeout.duration().as_secs();
         changes.push(format!("timeout {}s, not {}s", seconds(new), seconds(old)));
     }
     if describe_undo(old) != describe_undo(new) {
@@ -171,7 +171,7 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::plan::{AppliedWhen, Effect, FORMAT, Limit, Pin, RunId, When, WorkloadRef};
+    use crate::plan::{AppliedWhen, Effect, FORMAT, ObjectRef, RunId, Timeout, When, WorkloadRef};
 
     fn step(from: u32, pod: &str, uid: &str) -> Step {
         Step {
@@ -179,9 +179,9 @@ mod tests {
             requires: vec![Check::Replicas { are: from }],
             effect: Effect::SetReplicas { from, to: from - 1 },
             applied_when: AppliedWhen::Idempotent,
-            ensures: vec![Check::PodGone { pod: Pin { name: pod.to_owned(), uid: uid.into() } }],
+            ensures: vec![Check::PodGone { pod: ObjectRef { name: pod.to_owned(), uid: uid.into() } }],
             undo: Undo::NotNeeded { why: "a test".to_owned() },
-            limit: Limit::seconds(60),
+            timeout: Timeout::seconds(60),
         }
     }
 
@@ -245,7 +245,7 @@ mod tests {
         let before = plan(3, vec![step(3, "db-2", "a")], &[]);
         let mut other = step(3, "db-2", "a");
         other.ensures.push(Check::Ready { ordinals: 2 });
-        other.limit = Limit::seconds(90);
+        other.timeout = Timeout::seconds(90);
         let now = plan(3, vec![other], &[]);
         let step = "Changed: step \"scale from 3 to 2 replicas\"";
         let expected = format!("{step}: now waits until 2 pods are ready, timeout 90s, not 60s");

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Pin, Relocation, Stage};
+use super::{Check, ObjectRef, Relocation, Stage};
 use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
 /// One change to the cluster. Objects are identified by uid, so that a new object of the same name is never changed.
@@ -19,7 +19,7 @@ pub enum Effect {
     /// Runs a command in a container until it ends.
     Command {
         /// The pod.
-        pod: Pin,
+        pod: ObjectRef,
         /// The container.
         container: ContainerName,
         /// The text shown in the plan: "drop the replication slot".
@@ -30,7 +30,7 @@ pub enum Effect {
     /// Repeats a command in a container while it reports `again`, or, without a script, until it succeeds.
     Poll {
         /// The pod.
-        pod: Pin,
+        pod: ObjectRef,
         /// The container.
         container: ContainerName,
         /// The text shown in the plan.
@@ -73,7 +73,7 @@ pub enum Effect {
     /// Changes a label in a Service's selector, if it still has the old value.
     SetServiceSelector {
         /// The Service.
-        service: Pin,
+        service: ObjectRef,
         /// The label in the selector.
         key: String,
         /// The old value.
@@ -95,7 +95,7 @@ pub enum Effect {
     /// Changes a label of a pod, if it still has the old value.
     Label {
         /// The pod.
-        pod: Pin,
+        pod: ObjectRef,
         /// The label.
         key: String,
         /// The old value; `None` if the label does not exist.
@@ -113,12 +113,12 @@ pub enum Effect {
     /// Deletes a PVC, and with most reclaim policies its data.
     DeleteClaim {
         /// The PVC.
-        claim: Pin,
+        claim: ObjectRef,
     },
     /// Deletes an unused PV and its data.
     DeleteVolume {
         /// The PV.
-        volume: Pin,
+        volume: ObjectRef,
         /// Whether its node no longer exists. Its provisioner may then never delete the data, so the PV object is deleted as well.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         orphaned: bool,
@@ -126,14 +126,14 @@ pub enum Effect {
     /// Cordons or uncordons a node.
     Cordon {
         /// The node.
-        node: Pin,
+        node: ObjectRef,
         /// Whether to cordon it.
         cordoned: bool,
     },
     /// Adds or removes the taint that keeps a failed primary from starting on the node of its volumes.
     Fence {
         /// The node.
-        node: Pin,
+        node: ObjectRef,
         /// The failed primary.
         member: PodName,
         /// Whether to add the taint.
@@ -143,7 +143,7 @@ pub enum Effect {
     /// detaches their volumes without its kubelet.
     OutOfService {
         /// The node.
-        node: Pin,
+        node: ObjectRef,
         /// Whether to add the taint.
         tainted: bool,
         /// The member that is moved off the node.
@@ -152,14 +152,14 @@ pub enum Effect {
     /// Deletes a pod. The StatefulSet controller creates it again.
     DeletePod {
         /// The pod.
-        pod: Pin,
+        pod: ObjectRef,
         /// The grace period in seconds; never 0, which would force the deletion while the containers may still run.
         grace_seconds: u32,
     },
     /// Evicts a pod, which respects PDBs. The StatefulSet controller creates it again.
     Evict {
         /// The pod.
-        pod: Pin,
+        pod: ObjectRef,
     },
     /// One stage of a migration that copies or rebuilds volumes.
     Relocate {
@@ -193,9 +193,9 @@ pub struct HelperPod {
     /// The member whose volumes it mounts.
     pub member: PodName,
     /// The member's PVCs.
-    pub claims: Vec<Pin>,
+    pub claims: Vec<ObjectRef>,
     /// The node on which its volumes can be mounted.
-    pub node: Pin,
+    pub node: ObjectRef,
     /// The container in the StatefulSet's template whose image and environment it uses.
     pub container: ContainerName,
     /// The text shown in the plan.
@@ -216,7 +216,7 @@ pub const HELPER_INPUT: &str = "/dev/shm/kubectl-stateful";
 #[serde(rename_all = "camelCase")]
 pub struct EndpointTarget {
     /// The pod.
-    pub pod: Pin,
+    pub pod: ObjectRef,
     /// Its address.
     pub address: String,
     /// Its node.
@@ -227,7 +227,7 @@ impl EndpointTarget {
     /// The address of a pod; `None` if it has none yet.
     #[must_use]
     pub fn of(pod: &Pod) -> Option<Self> {
-        Some(Self { pod: Pin::of(&pod.meta), address: pod.ip.clone()?, node: pod.node.clone()? })
+        Some(Self { pod: ObjectRef::of(&pod.meta), address: pod.ip.clone()?, node: pod.node.clone()? })
     }
 }
 
@@ -236,7 +236,7 @@ impl EndpointTarget {
 #[serde(rename_all = "camelCase")]
 pub struct Process {
     /// The pod.
-    pub pod: Pin,
+    pub pod: ObjectRef,
     /// The container.
     pub container: ContainerName,
     /// The command and its arguments; secrets are expanded inside the container.

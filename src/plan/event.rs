@@ -23,8 +23,8 @@ pub enum Event {
         #[serde(serialize_with = "seconds")]
         since: Duration,
         /// The timeout, in whole seconds.
-        #[serde(serialize_with = "seconds")]
-        limit: Duration,
+        #[serde(serialize_with = "seconds", rename = "limit")]
+        timeout: Duration,
         /// The progress, if it can be measured.
         #[serde(skip_serializing_if = "Option::is_none")]
         progress: Option<Amount>,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Plan = Step, Step, ...          a value: shown, compared, stored and executed as it is
-//! Step = requires -> effect -> ensures, with an undo and a limit
+//! Step = requires -> effect -> ensures, with an undo and a timeout
 //! Run  = Plan + Entries           the content of the journal: the progress of a plan
 //! ```
 //!
@@ -29,7 +29,7 @@ pub use event::{Amount, Event};
 pub use objection::{Objection, ObjectionKind};
 pub use relocation::{RelocatedClaim, Relocation, RelocationNode, Stage};
 pub use run::{JournalEntry, JournalEvent, Progress, Run, RunStatus, Unreadable};
-pub use step::{Limit, Reversal, Step, Undo, When};
+pub use step::{Reversal, Step, Timeout, Undo, When};
 pub use verdict::{Measure, Verdict};
 
 use crate::model::{Meta, Namespace, NodeName, PodName, Uid, Workload, WorkloadName};
@@ -53,14 +53,14 @@ impl std::fmt::Display for RunId {
 
 /// A reference to one object: names can be reused, uids cannot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Pin {
+pub struct ObjectRef {
     /// The object's name, for people.
     pub name: String,
     /// The object's uid.
     pub uid: Uid,
 }
 
-impl Pin {
+impl ObjectRef {
     /// Refers to an object.
     #[must_use]
     pub fn of(meta: &Meta) -> Self {
@@ -193,7 +193,7 @@ pub struct Plan {
     pub container: Option<String>,
     /// The timeout of a probe during a step, if it is longer than the default (`--probe-timeout`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub probe_timeout: Option<Limit>,
+    pub probe_timeout: Option<Timeout>,
     /// The maximum lag of an up-to-date replica, in bytes (`--max-lag`).
     pub max_lag_bytes: u64,
     /// The overrides that were given with `--allow`.
@@ -214,7 +214,7 @@ pub struct Plan {
     pub can_wait_from: Option<usize>,
     /// The PVCs of the members. They identify a member whose pod was replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub claims: Vec<Pin>,
+    pub claims: Vec<ObjectRef>,
     /// The steps.
     pub steps: Vec<Step>,
 }

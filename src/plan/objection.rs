@@ -1,4 +1,4 @@
-//! A reason to refuse an operation, with the measured value and the limit.
+//! A reason to refuse an operation, with the measured value and the rule.
 
 use serde::Serialize;
 
@@ -24,8 +24,9 @@ pub struct Objection {
     pub kind: ObjectionKind,
     /// The measured value, shown as `reason` in a refusal.
     pub measured: String,
-    /// The limit or rule that it violates, shown as `rule`.
-    pub limit: String,
+    /// The rule that it violates.
+    #[serde(rename = "limit")]
+    pub rule: String,
     /// How to resolve it: a sentence, or a command in backticks.
     pub hint: Option<String>,
     /// The value of `--allow` that overrides it; `None` if it cannot be overridden.
@@ -34,8 +35,8 @@ pub struct Objection {
 
 impl Objection {
     /// Creates an objection that cannot be overridden.
-    pub fn new(code: &'static str, kind: ObjectionKind, measured: impl Into<String>, limit: impl Into<String>) -> Self {
-        Self { code, kind, measured: measured.into(), limit: limit.into(), hint: None, allow: None }
+    pub fn new(code: &'static str, kind: ObjectionKind, measured: impl Into<String>, rule: impl Into<String>) -> Self {
+        Self { code, kind, measured: measured.into(), rule: rule.into(), hint: None, allow: None }
     }
 
     /// Adds a hint on how to resolve the objection.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Permission, Pin};
+use super::{ObjectRef, Permission};
 use crate::model::{ContainerName, PodName, copy_claim_name};
 
 /// The migration of a member and its volumes to another node.
@@ -39,7 +39,7 @@ pub struct Relocation {
 #[serde(rename_all = "camelCase")]
 pub struct RelocationNode {
     /// The node.
-    pub node: Pin,
+    pub node: ObjectRef,
     /// The value of its label `kubernetes.io/arch`: `amd64`.
     pub architecture: String,
 }
@@ -51,9 +51,9 @@ pub struct RelocatedClaim {
     /// The name of the claim template, which is also the volume's name in the pod.
     pub template: String,
     /// The old PVC.
-    pub claim: Pin,
+    pub claim: ObjectRef,
     /// The old PV.
-    pub volume: Pin,
+    pub volume: ObjectRef,
     /// The original reclaim policy of the PV: `Delete`.
     pub policy: String,
     /// The size that the new volume needs, in bytes.

@@ -23,13 +23,14 @@ pub struct Step {
     /// How it is undone.
     pub undo: Undo,
     /// The timeout of each of the two waits.
-    pub limit: Limit,
+    #[serde(rename = "limit")] // the key in stored journals and in `-o json`
+    pub timeout: Timeout,
 }
 
 impl Step {
     /// Creates a step that is done when `done` holds. The same check tells a later run that the effect was applied.
     #[must_use]
-    pub fn observed(effect: Effect, done: Check, undo: Undo, limit: Limit) -> Self {
+    pub fn observed(effect: Effect, done: Check, undo: Undo, timeout: Timeout) -> Self {
         Self {
             when: When::Always,
             requires: Vec::new(),
@@ -37,7 +38,7 @@ impl Step {
             applied_when: AppliedWhen::Observed(done.clone()),
             ensures: vec![done],
             undo,
-            limit,
+            timeout,
         }
     }
 }
@@ -55,11 +56,11 @@ pub enum When {
 /// A timeout, in seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Limit {
+pub struct Timeout {
     seconds: u64,
 }
 
-impl Limit {
+impl Timeout {
     /// Creates a timeout.
     #[must_use]
     pub const fn seconds(seconds: u64) -> Self {
@@ -131,6 +132,14 @@ impl Step {
         let (Undo::Reverse(reversal) | Undo::PointOfNoReturn { by: reversal, .. }) = &self.undo else { return None };
         let Reversal { effect, applied_when, ensures } = *reversal.clone();
         let undo = Undo::by(self.effect.clone(), self.applied_when.clone(), self.ensures.clone());
-        Some(Self { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, limit: self.limit })
+        Some(Self {
+            when: When::Always,
+            requires: Vec::new(),
+            effect,
+            applied_when,
+            ensures,
+            undo,
+            timeout: self.timeout,
+        })
     }
 }

@@ -7,11 +7,12 @@ use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, routes_wri
 use crate::engine::MemberServer;
 use crate::model::{AddressList, Endpoint, Pod, PodName, Resource, Service, Snapshot};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EndpointTarget, Goal, Limit, Objection, ObjectionKind, Pin, Plan, Step, Undo, When,
+    AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout, Undo,
+    When,
 };
 
 /// Timeout for a change of a label or selector, which is one request.
-const REQUEST_TIMEOUT: Limit = Limit::seconds(30);
+const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 
 /// Words in the name of a Service that suggest a connection pooler.
 const POOLERS: &[&str] =
@@ -288,11 +289,12 @@ fn replace_endpoint_step(snapshot: &Snapshot, service: &Service, from: &Pod, to:
 }
 
 fn update_selector_step(service: &Service, from: &Pod, to: &Pod) -> Step {
-    let pin = Pin::of(&service.meta);
+    let service_ref = ObjectRef::of(&service.meta);
     let key = POD_NAME_LABEL.to_owned();
-    let points_to = |pod: &Pod| Check::Selects { service: pin.clone(), key: key.clone(), value: pod.meta.name.clone() };
+    let points_to =
+        |pod: &Pod| Check::Selects { service: service_ref.clone(), key: key.clone(), value: pod.meta.name.clone() };
     let effect = |from: &Pod, to: &Pod| Effect::SetServiceSelector {
-        service: pin.clone(),
+        service: service_ref.clone(),
         key: key.clone(),
         from: from.meta.name.clone(),
         to: to.meta.name.clone(),
@@ -304,9 +306,9 @@ fn update_selector_step(service: &Service, from: &Pod, to: &Pod) -> Step {
 fn swap_label_steps(key: &str, from: &Pod, to: &Pod) -> [Step; 2] {
     let value = |pod: &Pod| pod.meta.labels.get(key).cloned();
     let change = |pod: &Pod, before: Option<String>, after: Option<String>| {
-        let pin = Pin::of(&pod.meta);
-        let has_label = |value: Option<String>| Check::Labelled { pod: pin.clone(), key: key.to_owned(), value };
-        let effect = |from, to| Effect::Label { pod: pin.clone(), key: key.to_owned(), from, to };
+        let pod_ref = ObjectRef::of(&pod.meta);
+        let has_label = |value: Option<String>| Check::Labelled { pod: pod_ref.clone(), key: key.to_owned(), value };
+        let effect = |from, to| Effect::Label { pod: pod_ref.clone(), key: key.to_owned(), from, to };
         reversible_step(
             effect(before.clone(), after.clone()),
             has_label(after.clone()),
@@ -325,6 +327,6 @@ fn reversible_step(effect: Effect, applied: Check, undo_effect: Effect, undone: 
         applied_when: AppliedWhen::Observed(applied),
         ensures: Vec::new(),
         undo: Undo::by(undo_effect, AppliedWhen::Observed(undone), Vec::new()),
-        limit: REQUEST_TIMEOUT,
+        timeout: REQUEST_TIMEOUT,
     }
 }

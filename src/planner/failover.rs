@@ -8,18 +8,18 @@ use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
 use crate::model::{Claim, ContainerName, Known, PodManagement, PodName, Resource, fence_taint};
 use crate::phrase::{bytes, list};
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, HelperPod, Limit, Objection, ObjectionKind, Pin, Plan, Step, Undo,
-    Verdict, When,
+    AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout,
+    Undo, Verdict, When,
 };
 
 /// Timeout of one request.
-const REQUEST_TIMEOUT: Limit = Limit::seconds(30);
+const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 
 /// Time that a kubelet may need to stop a pod that is deleted with [`GRACE_SECONDS`].
-const POD_STOP_TIMEOUT: Limit = Limit::seconds(120);
+const POD_STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// How long to wait for the node of the failed primary. It may be off for days; the run can be resumed then.
-const NODE_RETURN_TIMEOUT: Limit = Limit::seconds(10);
+const NODE_RETURN_TIMEOUT: Timeout = Timeout::seconds(10);
 
 /// Grace period, in seconds, of a server that does not respond.
 const GRACE_SECONDS: u32 = 1;
@@ -29,8 +29,8 @@ pub(super) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPri
     if !situation.engine.supports_failover() {
         let title = situation.engine.title();
         let measured = format!("failover of {title} is not supported");
-        let limit = "the failed primary must not be able to return as a second primary";
-        return Err(Objection::new("noFailover", ObjectionKind::Permanent, measured, limit));
+        let rule = "the failed primary must not be able to return as a second primary";
+        return Err(Objection::new("noFailover", ObjectionKind::Permanent, measured, rule));
     }
     if let Some(primary) = situation.topology.primaries().next() {
         return Err(Objection::new(
@@ -80,8 +80,8 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
     for (resource, noun) in [(Resource::Claims, "PVCs"), (Resource::Volumes, "PVs"), (Resource::Nodes, "nodes")] {
         if let Some(gap) = snapshot.gap(resource) {
             let measured = format!("{noun} are unknown ({})", gap.why);
-            let limit = "the node of the failed primary's volumes must be known to fence it";
-            return Err(Objection::new("notRead", ObjectionKind::Unknown, measured, limit));
+            let rule = "the node of the failed primary's volumes must be known to fence it";
+            return Err(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
         }
     }
     let set = situation.workload;
@@ -122,8 +122,8 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
     };
     if set.template.scheduling.tolerates_everything() && !has_failover_manager(situation) {
         let measured = format!("{name} tolerates all taints");
-        let limit = "a taint must keep the failed primary from returning as a second primary";
-        return Err(Objection::new("notFenceable", ObjectionKind::Permanent, measured, limit).hint(manually));
+        let rule = "a taint must keep the failed primary from returning as a second primary";
+        return Err(Objection::new("notFenceable", ObjectionKind::Permanent, measured, rule).hint(manually));
     }
     let server = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| member_server(situation, name).ok());
     let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
@@ -135,8 +135,8 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
         pod: name.clone(),
         server: running,
         container: container.unwrap_or_default(),
-        claims: claims.iter().map(|claim| Pin::of(&claim.meta)).collect(),
-        node: Pin::of(&node.meta),
+        claims: claims.iter().map(|claim| ObjectRef::of(&claim.meta)).collect(),
+        node: ObjectRef::of(&node.meta),
         node_ready: node.is_ready(),
     })
 }
@@ -157,8 +157,8 @@ fn is_fenced(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
 }
 
 /// The pod of the failed primary, if it may be running.
-fn scheduled_pod(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Pin> {
-    situation.pod(&failed.pod).filter(|pod| pod.node.is_some()).map(|pod| Pin::of(&pod.meta))
+fn scheduled_pod(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<ObjectRef> {
+    situation.pod(&failed.pod).filter(|pod| pod.node.is_some()).map(|pod| ObjectRef::of(&pod.meta))
 }
 
 fn database_container(situation: &Situation<'_>, pod: &PodName) -> Option<ContainerName> {
@@ -231,8 +231,8 @@ pub(super) fn check_data_loss(parts: &PlanParts, request: &Promote) -> Vec<Objec
         ),
     }
     if !failed.node_ready && accepted != AcceptedLoss::Confirm {
-        let limit = "the node must be off: a primary that still runs accepts writes from connected clients";
-        found.push(node_off_unconfirmed(&failed.node.name, from.as_str(), limit));
+        let rule = "the node must be off: a primary that still runs accepts writes from connected clients";
+        found.push(node_off_unconfirmed(&failed.node.name, from.as_str(), rule));
     }
     found
 }
@@ -246,7 +246,7 @@ impl PlanParts {
 }
 
 /// Compares a new measurement of the data loss with the announced one.
-pub(super) fn is_loss_at_most(situation: &Situation<'_>, plan: &Plan, pod: &Pin, announced: u64) -> Verdict {
+pub(super) fn is_loss_at_most(situation: &Situation<'_>, plan: &Plan, pod: &ObjectRef, announced: u64) -> Verdict {
     if matches!(situation.snapshot.pod(&pod.uid), Known::Value(None)) {
         return Verdict::broken(format!("pod/{} was deleted before its data loss could be measured again", pod.name));
     }
@@ -295,15 +295,15 @@ pub(super) fn fence(
     // The undo of this run must not remove the fence of an earlier one.
     let taint = (!has_failover_manager(situation) && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
     let delete_step = situation.pod(&failed.pod).map(|pod| {
-        let pin = Pin::of(&pod.meta);
-        let gone = Check::PodGone { pod: pin.clone() };
+        let pod_ref = ObjectRef::of(&pod.meta);
+        let gone = Check::PodGone { pod: pod_ref.clone() };
         // Until it is stopped, the failed primary may accept writes for a moment.
-        let loss_unchanged = max_loss.map(|transactions| Check::DataLossAtMost { pod: pin.clone(), transactions });
+        let loss_unchanged = max_loss.map(|transactions| Check::DataLossAtMost { pod: pod_ref.clone(), transactions });
         Step {
             // A step that is skipped checks nothing.
             when: if loss_unchanged.is_some() { When::Always } else { When::UnlessApplied },
             requires: loss_unchanged.into_iter().collect(),
-            effect: Effect::DeletePod { pod: pin, grace_seconds: GRACE_SECONDS },
+            effect: Effect::DeletePod { pod: pod_ref, grace_seconds: GRACE_SECONDS },
             // Repeating it is harmless: the uid protects a new pod of the same name.
             applied_when: AppliedWhen::Observed(gone.clone()),
             // A node that is off cannot confirm it. It is enough that Services no longer send clients to the pod.
@@ -312,7 +312,7 @@ pub(super) fn fence(
                 || Undo::NotNeeded { why: "the StatefulSet creates it again".to_owned() },
                 |why| Undo::Impossible { why },
             ),
-            limit: POD_STOP_TIMEOUT,
+            timeout: POD_STOP_TIMEOUT,
         }
     });
     taint.into_iter().chain(delete_step).collect()
@@ -327,7 +327,7 @@ fn set_fence(failed: &FailedPrimary, fenced: bool) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
         undo: Undo::by(effect(!fenced), AppliedWhen::Idempotent, Vec::new()),
-        limit: REQUEST_TIMEOUT,
+        timeout: REQUEST_TIMEOUT,
     }
 }
 
@@ -353,7 +353,7 @@ fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: S
     let mut steps = vec![set_fence(failed, false), demote];
     if let Some(step) = steps.first_mut().filter(|_| !failed.node_ready) {
         step.requires.extend(node_checks(situation, failed));
-        step.limit = NODE_RETURN_TIMEOUT;
+        step.timeout = NODE_RETURN_TIMEOUT;
     }
     steps
 }
@@ -362,16 +362,16 @@ fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: S
 fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: Rejoin) -> Vec<Step> {
     let helper = failed.helper_pod_name();
     let gone = Check::HelperPodGone { helper: helper.clone() };
-    let delete_step = |requires: Vec<Check>, limit| Step {
+    let delete_step = |requires: Vec<Check>, timeout| Step {
         when: When::Always,
         requires,
         effect: Effect::DeleteHelperPod { helper: helper.clone(), member: failed.pod.clone() },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![gone.clone()],
         undo: Undo::NotNeeded { why: "the helper pod is no longer needed".to_owned() },
-        limit,
+        timeout,
     };
-    let Rejoin { description, argv, input, port, limit, why, rejoined_when, after } = rejoin;
+    let Rejoin { description, argv, input, port, timeout, why, rejoined_when, after } = rejoin;
     let run_helper = Step {
         when: When::Always,
         requires: vec![fenced_check(situation, failed)],
@@ -389,7 +389,7 @@ fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![Check::HelperPodSucceeded { helper: helper.clone() }],
         undo: Undo::Impossible { why },
-        limit,
+        timeout,
     };
     let mut steps = Vec::new();
     // With a ready node, the fencing already waited until the pod had stopped.
@@ -400,7 +400,7 @@ fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin
         steps.push(delete_step(requires, NODE_RETURN_TIMEOUT));
     }
     steps.extend([run_helper, delete_step(Vec::new(), POD_STOP_TIMEOUT)]);
-    steps.push(Step { ensures: rejoined_when, limit: POD_STOP_TIMEOUT, ..set_fence(failed, false) });
+    steps.push(Step { ensures: rejoined_when, timeout: POD_STOP_TIMEOUT, ..set_fence(failed, false) });
     steps.extend(after);
     steps
 }
@@ -460,7 +460,7 @@ mod tests {
             server: None,
             container: "postgres".into(),
             claims: Vec::new(),
-            node: Pin::of(&cluster.node(0).meta),
+            node: ObjectRef::of(&cluster.node(0).meta),
             node_ready: true,
         };
         let situation = Situation::new(&cluster.snapshot, &set.meta.uid, None, &criteria).expect("the set");

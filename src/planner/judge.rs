@@ -7,18 +7,20 @@ use crate::model::{
     AddressList, Claim, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource,
     Snapshot,
 };
-use crate::plan::{Check, Measure, Objection, ObjectionKind, Pin, Plan, RelocatedClaim, Relocation, RunId, Verdict};
+use crate::plan::{
+    Check, Measure, ObjectRef, Objection, ObjectionKind, Plan, RelocatedClaim, Relocation, RunId, Verdict,
+};
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
 #[must_use]
-pub fn current_pod<'s>(plan: &Plan, snapshot: &'s Snapshot, planned: &Pin) -> Known<Option<&'s Pod>> {
+pub fn current_pod<'s>(plan: &Plan, snapshot: &'s Snapshot, planned: &ObjectRef) -> Known<Option<&'s Pod>> {
     let situation = Situation::new(snapshot, &plan.workload.uid, None, &criteria(plan));
     situation.map_or(Known::Value(None), |situation| situation.member(plan, planned))
 }
 
 /// Returns the probe that measures the data loss of a failover again, and the pod to run it in.
 #[must_use]
-pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(Pin, Probe)> {
+pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(ObjectRef, Probe)> {
     let situation = situation_of(plan, snapshot)?;
     let (to, request) = promote::request_of(plan)?;
     promote::measure_data_loss(&situation, to, &request)
@@ -185,9 +187,9 @@ fn pods_exist(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
     missing.map_or(Verdict::Holds, |name| Verdict::not_yet(format!("pod {name} not found")))
 }
 
-fn is_pod_deleted(situation: &Situation<'_>, pin: &Pin) -> Verdict {
-    judge_deleted(situation.snapshot.pod(&pin.uid), |pod| {
-        Verdict::not_yet(format!("pod/{} {}", pin.name, deletion_progress(situation, pod)))
+fn is_pod_deleted(situation: &Situation<'_>, pod_ref: &ObjectRef) -> Verdict {
+    judge_deleted(situation.snapshot.pod(&pod_ref.uid), |pod| {
+        Verdict::not_yet(format!("pod/{} {}", pod_ref.name, deletion_progress(situation, pod)))
     })
 }
 
@@ -222,17 +224,17 @@ fn describe_node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     }
 }
 
-fn service_selects(situation: &Situation<'_>, pin: &Pin, key: &str, value: &str) -> Verdict {
+fn service_selects(situation: &Situation<'_>, service_ref: &ObjectRef, key: &str, value: &str) -> Verdict {
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
         return Verdict::unknown(gap.to_string());
     }
-    let Some(service) = situation.snapshot.services.iter().find(|service| service.meta.uid == pin.uid) else {
-        return Verdict::broken(format!("service/{} was deleted or recreated", pin.name));
+    let Some(service) = situation.snapshot.services.iter().find(|service| service.meta.uid == service_ref.uid) else {
+        return Verdict::broken(format!("service/{} was deleted or recreated", service_ref.name));
     };
     match service.selector.get(key) {
         Some(found) if found == value => Verdict::Holds,
-        Some(found) => Verdict::not_yet(format!("service/{} selects {found}", pin.name)),
-        None => Verdict::broken(format!("the selector of service/{} no longer has {key}", pin.name)),
+        Some(found) => Verdict::not_yet(format!("service/{} selects {found}", service_ref.name)),
+        None => Verdict::broken(format!("the selector of service/{} no longer has {key}", service_ref.name)),
     }
 }
 
@@ -256,26 +258,30 @@ fn service_points_to(
     }
 }
 
-fn has_label(pod: Known<Option<&Pod>>, pin: &Pin, key: &str, value: Option<&str>) -> Verdict {
+fn has_label(pod: Known<Option<&Pod>>, pod_ref: &ObjectRef, key: &str, value: Option<&str>) -> Verdict {
     let pod = match pod {
         Known::Unknown(why) => return Verdict::unknown(why),
-        Known::Value(None) => return Verdict::broken(format!("pod/{} was deleted or recreated", pin.name)),
+        Known::Value(None) => return Verdict::broken(format!("pod/{} was deleted or recreated", pod_ref.name)),
         Known::Value(Some(pod)) => pod,
     };
     match pod.meta.labels.get(key).map(String::as_str) {
         found if found == value => Verdict::Holds,
-        Some(found) => Verdict::not_yet(format!("{} has label {key}={found}", pin.name)),
-        None => Verdict::not_yet(format!("{} has no label {key}", pin.name)),
+        Some(found) => Verdict::not_yet(format!("{} has label {key}={found}", pod_ref.name)),
+        None => Verdict::not_yet(format!("{} has no label {key}", pod_ref.name)),
     }
 }
 
 /// Evaluates a condition of a node; `problem` returns what is wrong.
-fn judge_node(situation: &Situation<'_>, pin: &Pin, problem: impl Fn(&Node) -> Option<&'static str>) -> Verdict {
-    let name = &pin.name;
+fn judge_node(
+    situation: &Situation<'_>,
+    node_ref: &ObjectRef,
+    problem: impl Fn(&Node) -> Option<&'static str>,
+) -> Verdict {
+    let name = &node_ref.name;
     if let Some(gap) = situation.snapshot.gap(Resource::Nodes) {
         return Verdict::unknown(gap.to_string());
     }
-    match situation.snapshot.nodes.iter().find(|node| node.meta.uid == pin.uid) {
+    match situation.snapshot.nodes.iter().find(|node| node.meta.uid == node_ref.uid) {
         None => Verdict::not_yet(format!("node/{name} no longer exists")),
         Some(node) => {
             problem(node).map_or(Verdict::Holds, |problem| Verdict::not_yet(format!("node/{name} {problem}")))
@@ -287,10 +293,10 @@ fn judge_node(situation: &Situation<'_>, pin: &Pin, problem: impl Fn(&Node) -> O
 fn is_not_scheduled(
     situation: &Situation<'_>,
     member: &PodName,
-    terminating: Option<&Pin>,
+    terminating: Option<&ObjectRef>,
     allowed_node: Option<&NodeName>,
 ) -> Verdict {
-    let is_old_pod = |pod: &Pod| terminating.is_some_and(|pin| pin.uid == pod.meta.uid);
+    let is_old_pod = |pod: &Pod| terminating.is_some_and(|pod_ref| pod_ref.uid == pod.meta.uid);
     judge_deleted(situation.snapshot.found(Resource::Pods, situation.pod(member)), |pod| match &pod.node {
         Some(node) if allowed_node != Some(node) && !is_old_pod(pod) => {
             Verdict::broken(format!("{member} was scheduled on {node}: it may have written data there"))
@@ -319,18 +325,20 @@ fn are_new_volumes_unused(snapshot: &Snapshot, plan: &Plan, relocation: &Relocat
 }
 
 /// Whether a member is scheduled on a node with new volumes.
-fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: &NodeName, before: &[Pin]) -> Verdict {
+fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: &NodeName, before: &[ObjectRef]) -> Verdict {
     for resource in [Resource::Pods, Resource::Claims] {
         if let Some(gap) = situation.snapshot.gap(resource) {
             return Verdict::unknown(gap.to_string());
         }
     }
     let namespace = &situation.workload.meta.namespace;
-    for pin in before {
-        let has_name = |claim: &&Claim| claim.meta.namespace == *namespace && claim.meta.name == pin.name;
+    for claim_ref in before {
+        let has_name = |claim: &&Claim| claim.meta.namespace == *namespace && claim.meta.name == claim_ref.name;
         match situation.snapshot.claims.iter().find(has_name) {
-            Some(claim) if claim.meta.uid != pin.uid && claim.phase == "Bound" => {}
-            Some(_) | None => return Verdict::not_yet(format!("pvc/{} is not bound to its new volume yet", pin.name)),
+            Some(claim) if claim.meta.uid != claim_ref.uid && claim.phase == "Bound" => {}
+            Some(_) | None => {
+                return Verdict::not_yet(format!("pvc/{} is not bound to its new volume yet", claim_ref.name));
+            }
         }
     }
     match situation.pod(name) {
@@ -400,10 +408,10 @@ fn is_not_replaced(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     Verdict::broken(format!("{why}: {pod} would start as a second primary"))
 }
 
-fn is_volume_deleted(snapshot: &Snapshot, pin: &Pin) -> Verdict {
-    judge_deleted(snapshot.volume(&pin.uid), |volume| match volume.phase.as_str() {
-        "Failed" => Verdict::broken(format!("pv/{} cannot be deleted: {}", pin.name, volume.message)),
-        _ => Verdict::not_yet(format!("pv/{} is being deleted", pin.name)),
+fn is_volume_deleted(snapshot: &Snapshot, volume_ref: &ObjectRef) -> Verdict {
+    judge_deleted(snapshot.volume(&volume_ref.uid), |volume| match volume.phase.as_str() {
+        "Failed" => Verdict::broken(format!("pv/{} cannot be deleted: {}", volume_ref.name, volume.message)),
+        _ => Verdict::not_yet(format!("pv/{} is being deleted", volume_ref.name)),
     })
 }
 
@@ -417,20 +425,20 @@ fn has_other_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     }
 }
 
-fn is_volume_kept(snapshot: &Snapshot, pin: &Pin) -> Verdict {
-    match snapshot.volume(&pin.uid) {
+fn is_volume_kept(snapshot: &Snapshot, volume_ref: &ObjectRef) -> Verdict {
+    match snapshot.volume(&volume_ref.uid) {
         Known::Unknown(why) => Verdict::unknown(why),
         Known::Value(Some(one)) if one.meta.deleting.is_none() => Verdict::Holds,
-        Known::Value(_) => Verdict::broken(format!("pv/{} was deleted, with its data", pin.name)),
+        Known::Value(_) => Verdict::broken(format!("pv/{} was deleted, with its data", volume_ref.name)),
     }
 }
 
-fn is_claim_deleted(snapshot: &Snapshot, pin: &Pin) -> Verdict {
-    judge_deleted(snapshot.claim(&pin.uid), |claim| {
+fn is_claim_deleted(snapshot: &Snapshot, claim_ref: &ObjectRef) -> Verdict {
+    judge_deleted(snapshot.claim(&claim_ref.uid), |claim| {
         let state = if claim.meta.deleting.is_some() { "is terminating" } else { "still exists" };
         let finalizers = claim.meta.finalizers.join(", ");
         let finalizer_note = if finalizers.is_empty() { String::new() } else { format!(" (finalizer {finalizers})") };
-        Verdict::not_yet(format!("pvc/{} {state}{finalizer_note}", pin.name))
+        Verdict::not_yet(format!("pvc/{} {state}{finalizer_note}", claim_ref.name))
     })
 }
 
@@ -453,7 +461,7 @@ fn judge_objections(objections: &[Objection]) -> Verdict {
 
 fn to_verdict(objection: &Objection) -> Verdict {
     match objection.kind {
-        ObjectionKind::Permanent => Verdict::broken(format!("{} ({})", objection.measured, objection.limit)),
+        ObjectionKind::Permanent => Verdict::broken(format!("{} ({})", objection.measured, objection.rule)),
         ObjectionKind::Unknown => Verdict::unknown(objection.measured.clone()),
         ObjectionKind::Transient => Verdict::not_yet(objection.measured.clone()),
     }

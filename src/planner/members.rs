@@ -80,7 +80,7 @@ impl Members<'_, '_> {
         if !self.has_roles() && self.situation.report.head.engine.engine == "generic" {
             return Vec::new();
         }
-        let limit = "a member with an unknown role may have the newest data";
+        let rule = "a member with an unknown role may have the newest data";
         let unknown = |row: &&Row| row.role.value().is_none();
         let why = |row: &Row| row.role.why().unwrap_or_default().to_owned();
         let remaining = self.situation.remaining(self.replicas).filter(unknown).map(|row| {
@@ -88,7 +88,7 @@ impl Members<'_, '_> {
                 "roleUnknown",
                 ObjectionKind::Unknown,
                 format!("role of {} unknown ({})", row.pod, why(row)),
-                limit,
+                rule,
             )
         });
         let removed = self.situation.removed(self.replicas).filter(unknown).map(|row| {
@@ -96,7 +96,7 @@ impl Members<'_, '_> {
                 "roleUnknown",
                 ObjectionKind::Unknown,
                 format!("role of {} unknown ({})", row.pod, why(row)),
-                limit,
+                rule,
             )
             .allow("unknown-role")
         });
@@ -170,9 +170,9 @@ impl Members<'_, '_> {
             Some(Known::Unknown(why)) => (ObjectionKind::Unknown, format!("lag of {} unknown ({why})", row.pod)),
             None => (ObjectionKind::Unknown, format!("lag of {} unknown", row.pod)),
         };
-        let limit =
+        let rule =
             format!("a remaining replica must be at most {} behind (--max-lag)", bytes(self.situation.max_lag_bytes));
-        Some(Objection::new("lag", kind, measured, limit).allow("lag"))
+        Some(Objection::new("lag", kind, measured, rule).allow("lag"))
     }
 
     /// Commits must not hang: enough synchronous replicas must remain.
@@ -203,7 +203,7 @@ pub(super) fn check_free_space(
     removal: &Removal,
     replicas: u32,
 ) -> Vec<Objection> {
-    let limit = |to_move: &str| format!("every remaining member must have space for {to_move}");
+    let rule = |to_move: &str| format!("every remaining member must have space for {to_move}");
     let row = situation.report.rows.iter().find(|row| row.pod == *pod && !row.claims.is_empty());
     let used = || row?.claims.iter().map(|claim| claim.used_bytes.value().copied()).sum::<Option<u64>>();
     let to_move = match (&removal.bytes_to_move, used()) {
@@ -216,7 +216,7 @@ pub(super) fn check_free_space(
                     "free-space",
                     ObjectionKind::Unknown,
                     why.clone(),
-                    limit("the data of the removed member"),
+                    rule("the data of the removed member"),
                 )
                 .allow("free-space"),
             ];
@@ -228,7 +228,7 @@ pub(super) fn check_free_space(
             (Known::Unknown(why), _) => {
                 let measured = format!("usage of pvc/{} is unknown ({why})", claim.name);
                 return Some(
-                    Objection::new("free-space", ObjectionKind::Unknown, measured, limit(&bytes(to_move)))
+                    Objection::new("free-space", ObjectionKind::Unknown, measured, rule(&bytes(to_move)))
                         .allow("free-space"),
                 );
             }
@@ -236,7 +236,7 @@ pub(super) fn check_free_space(
         };
         (free < to_move).then(|| {
             let measured = format!("pvc/{} has {} free", claim.name, bytes(free));
-            Objection::new("free-space", ObjectionKind::Permanent, measured, limit(&bytes(to_move))).allow("free-space")
+            Objection::new("free-space", ObjectionKind::Permanent, measured, rule(&bytes(to_move))).allow("free-space")
         })
     };
     situation.remaining(replicas).flat_map(|row| &row.claims).filter_map(judge).collect()

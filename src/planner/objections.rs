@@ -81,17 +81,17 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     Some(if owner.is_gitops { objection.allow("gitops") } else { objection })
 }
 
-/// Refuses if an autoscaler scales the StatefulSet; `limit` is the rule that this breaks.
-pub(super) fn check_autoscalers(situation: &Situation<'_>, limit: &str) -> Vec<Objection> {
+/// Refuses if an autoscaler scales the StatefulSet; `rule` is the rule that this violates.
+pub(super) fn check_autoscalers(situation: &Situation<'_>, rule: &str) -> Vec<Objection> {
     if let Some(gap) = situation.snapshot.gap(Resource::Autoscalers) {
         let measured = format!("autoscalers are unknown ({})", gap.why);
-        return vec![Objection::new("autoscaler", ObjectionKind::Unknown, measured, limit).allow("autoscaler")];
+        return vec![Objection::new("autoscaler", ObjectionKind::Unknown, measured, rule).allow("autoscaler")];
     }
     let found = situation.report.findings.iter().filter(|finding| finding.code == Code::AutoscalerPresent);
     found
         .map(|finding| {
             let edit = || format!("kubectl edit {} -n {}", finding.subject, situation.workload.meta.namespace);
-            Objection::new("autoscaler", ObjectionKind::Permanent, finding.message.clone(), limit)
+            Objection::new("autoscaler", ObjectionKind::Permanent, finding.message.clone(), rule)
                 .hint(format!("pause it first: `{}`", finding.next.clone().unwrap_or_else(edit)))
                 .allow("autoscaler")
         })
@@ -134,7 +134,7 @@ fn check_partition(situation: &Situation<'_>) -> Option<Objection> {
 
 /// The remaining members must be ready, and no other pod may be terminating.
 fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
-    let limit = "all remaining members must be ready";
+    let rule = "all remaining members must be ready";
     let not_ready = situation.remaining(replicas).filter_map(|row| {
         let why = match &row.state {
             PodState::Ready => return None,
@@ -144,7 +144,7 @@ fn check_pods(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             PodState::Terminating => "terminating".to_owned(),
             PodState::Missing => "pod not found".to_owned(),
         };
-        Some(Objection::new("notReady", ObjectionKind::Transient, format!("{} is not ready: {why}", row.pod), limit))
+        Some(Objection::new("notReady", ObjectionKind::Transient, format!("{} is not ready: {why}", row.pod), rule))
     });
     let others = situation.report.rows.iter().filter(|row| !situation.remaining(replicas).any(|one| one == *row));
     let being_removed = others.filter_map(|row| {
@@ -214,9 +214,9 @@ pub(super) fn node_off_confirmation(node: &str) -> Confirmation {
 }
 
 /// Refuses because the node was not confirmed to be off, and there is no prompt.
-pub(super) fn node_off_unconfirmed(node: &str, pod: &str, limit: &str) -> Objection {
+pub(super) fn node_off_unconfirmed(node: &str, pod: &str, rule: &str) -> Objection {
     let measured = format!("node/{node} is NotReady: it is unknown whether {pod} still runs there");
-    Objection::new("nodeOff", ObjectionKind::Unknown, measured, limit)
+    Objection::new("nodeOff", ObjectionKind::Unknown, measured, rule)
         .hint("power it off, and confirm this with --allow node-off")
         .allow("node-off")
 }

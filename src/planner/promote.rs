@@ -16,7 +16,7 @@ use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
 use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState};
 use crate::phrase::list;
-use crate::plan::{Check, Goal, Limit, Objection, ObjectionKind, Pin, Plan, RunId, WritePause};
+use crate::plan::{Check, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Timeout, WritePause};
 
 /// A request for a promotion.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub struct Promote {
     /// The order of the steps (`--wait-for-restart`).
     pub path: SwitchoverPath,
     /// The timeout of each step, if set.
-    pub step_timeout: Option<Limit>,
+    pub step_timeout: Option<Timeout>,
     /// Whether to test a write at the end (`--verify-write`).
     pub verify_write: bool,
     /// The accepted data loss of a failover (`--failover`); `None` for a switchover.
@@ -139,7 +139,7 @@ pub fn promote(
 
 /// Returns the probe that measures the unreplicated data of a failed primary, and the pod to run it in.
 #[must_use]
-pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Option<(Pin, Probe)> {
+pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Option<(ObjectRef, Probe)> {
     let engine_request = promotion_request(situation, to, request).ok()?;
     let OldPrimary::Failed(FailedPrimary { server: Some(server), .. }) = &engine_request.old_primary else {
         return None;
@@ -214,7 +214,7 @@ fn assemble_plan(
         step.requires.push(Check::SafeToPromote { pod: to.clone() });
     }
     for step in &mut steps {
-        step.limit = request.step_timeout.unwrap_or(step.limit);
+        step.timeout = request.step_timeout.unwrap_or(step.timeout);
     }
     let goal = Goal::Promote { from: Some(from), to: to.clone(), failover: failed_primary.is_some() };
     Plan {
@@ -375,7 +375,7 @@ pub(super) fn member_server(situation: &Situation<'_>, name: &PodName) -> Result
     };
     let pod = pod.ok_or_else(missing)?;
     let container = situation.container(pod).ok_or_else(missing)?;
-    Ok(MemberServer { pod: Pin::of(&pod.meta), container, host: row.and_then(|row| row.dns.clone()) })
+    Ok(MemberServer { pod: ObjectRef::of(&pod.meta), container, host: row.and_then(|row| row.dns.clone()) })
 }
 
 /// The checks of the StatefulSet that do not depend on its roles.
@@ -467,8 +467,8 @@ fn check_rollout(situation: &Situation<'_>) -> Option<Objection> {
         Rollout::InProgress { updated } => format!("a rollout is in progress ({updated} pods have the new revision)"),
         Rollout::Stuck { pod, .. } => format!("a rollout is stuck at {pod}"),
     };
-    let limit = "pods must not be replaced during a promotion";
-    Some(Objection::new("rollout", ObjectionKind::Transient, measured, limit).hint("finish the rollout first"))
+    let rule = "pods must not be replaced during a promotion";
+    Some(Objection::new("rollout", ObjectionKind::Transient, measured, rule).hint("finish the rollout first"))
 }
 
 fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {

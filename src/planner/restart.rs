@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::Situation;
 use crate::model::{ContainerName, Known, Phase, Pod};
-use crate::plan::{AppliedWhen, Check, Effect, Limit, Step, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When};
 
 /// The back-off before each restart, in seconds. The first restart is immediate.
 const BACKOFF_SECONDS: [u64; 6] = [10, 20, 40, 80, 160, 300];
@@ -40,7 +40,7 @@ pub(super) fn next_restart_backoff(pod: &Pod, container: &ContainerName, now: Ti
 const SAFE_RESTART_ANNOTATION: &str = "kubectl-stateful.io/restarts-as-replica";
 
 /// Timeout for setting the annotation, which is one request.
-const ANNOTATE_TIMEOUT: Limit = Limit::seconds(30);
+const ANNOTATE_TIMEOUT: Timeout = Timeout::seconds(30);
 
 /// Whether pods of this revision have restarted as replicas before.
 pub(super) fn is_safe_restart_recorded(situation: &Situation<'_>) -> bool {
@@ -65,7 +65,7 @@ pub(super) fn record_safe_restart(situation: &Situation<'_>, now: Timestamp) -> 
         applied_when: AppliedWhen::Observed(annotated),
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: "the annotation remains valid".to_owned() },
-        limit: ANNOTATE_TIMEOUT,
+        timeout: ANNOTATE_TIMEOUT,
     }
 }
 

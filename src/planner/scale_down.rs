@@ -9,7 +9,7 @@ use crate::engine::{Removal, RemovalRequest};
 use crate::model::PodName;
 use crate::phrase::{bytes, count};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Limit, Objection, ObjectionKind, Pin, Plan, RunId, Step, Undo, When,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, When,
 };
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
@@ -19,7 +19,7 @@ const SLACK_SECONDS: u64 = 300;
 const DEFAULT_GRACE_SECONDS: u64 = 30;
 
 /// Timeout for deleting a PVC, which is protected until no pod uses it.
-const DELETE_CLAIM_TIMEOUT: Limit = Limit::seconds(120);
+const DELETE_CLAIM_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// A request for a scale-down.
 #[derive(Clone, Debug)]
@@ -33,7 +33,7 @@ pub struct ScaleDown {
     /// The overrides (`--allow`).
     pub allowed: Vec<String>,
     /// The timeout of each step, if set.
-    pub step_timeout: Option<Limit>,
+    pub step_timeout: Option<Timeout>,
 }
 
 /// Plans a scale-down.
@@ -72,9 +72,9 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
         found.extend(check_retention_policy(situation));
     }
     if request.to == 0 && !request.to_zero {
-        let limit = "scaling to zero must be requested explicitly";
+        let rule = "scaling to zero must be requested explicitly";
         found.push(
-            Objection::new("toZero", ObjectionKind::Permanent, "no replica would remain", limit).hint("pass --to-zero"),
+            Objection::new("toZero", ObjectionKind::Permanent, "no replica would remain", rule).hint("pass --to-zero"),
         );
     }
     for row in situation.removed(request.to) {
@@ -101,7 +101,7 @@ pub(super) fn removal(situation: &Situation<'_>, pod: &PodName, replicas: u32) -
 /// The steps to remove one ordinal: the engine's preparation, the scale-down, the engine's cleanup, the PVCs.
 fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, removal: Removal, to: u32) -> Vec<Step> {
     let Removal { before, still_empty, removed_when, rejoined_when, after, stale_volume_reason, .. } = removal;
-    let pod = situation.pod(&row.pod).map(|pod| Pin::of(&pod.meta));
+    let pod = situation.pod(&row.pod).map(|pod| ObjectRef::of(&pod.meta));
     let mut steps = before;
     let undo = match stale_volume_reason {
         Some(why) => Undo::Impossible { why },
@@ -118,9 +118,9 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     if request.delete_pvcs {
         steps.extend(row.claims.iter().filter_map(|claim| delete_claim_step(situation, claim, safe.clone())));
     }
-    if let Some(limit) = request.step_timeout {
+    if let Some(timeout) = request.step_timeout {
         for step in &mut steps {
-            step.limit = limit;
+            step.timeout = timeout;
         }
     }
     steps
@@ -140,7 +140,7 @@ fn undo_by_scaling_up(to: u32, rejoined_when: Vec<Check>) -> Undo {
 fn scale_step(
     situation: &Situation<'_>,
     row: &Row,
-    pod: Option<Pin>,
+    pod: Option<ObjectRef>,
     removed_when: Vec<Check>,
     undo: Undo,
     to: u32,
@@ -157,7 +157,7 @@ fn scale_step(
         applied_when: AppliedWhen::Observed(Check::Replicas { are: to }),
         ensures: ensures.collect(),
         undo,
-        limit: Limit::seconds(grace + SLACK_SECONDS),
+        timeout: Timeout::seconds(grace + SLACK_SECONDS),
     }
 }
 
@@ -168,16 +168,16 @@ fn delete_claim_step(situation: &Situation<'_>, claim: &RowClaim, requires: Vec<
         .claims
         .iter()
         .find(|one| one.meta.namespace == *namespace && one.meta.name == claim.name.0)?;
-    let pin = Pin::of(&found.meta);
-    let gone = Check::ClaimGone { claim: pin.clone() };
+    let claim_ref = ObjectRef::of(&found.meta);
+    let gone = Check::ClaimGone { claim: claim_ref.clone() };
     Some(Step {
         when: When::Always,
         requires,
-        effect: Effect::DeleteClaim { claim: pin },
+        effect: Effect::DeleteClaim { claim: claim_ref },
         applied_when: AppliedWhen::Observed(gone.clone()),
         ensures: vec![gone],
         undo: Undo::Impossible { why: format!("the data of pvc/{} is deleted", claim.name) },
-        limit: DELETE_CLAIM_TIMEOUT,
+        timeout: DELETE_CLAIM_TIMEOUT,
     })
 }
 

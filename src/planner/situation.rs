@@ -9,7 +9,7 @@ use crate::model::{
     Claim, ClaimName, ContainerName, Known, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Snapshot,
     Topology, Uid, Volume, Workload, retained_for,
 };
-use crate::plan::{FORMAT, Goal, Pin, Plan, RunId, WorkloadRef};
+use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 
 /// One StatefulSet, with everything that plans and checks are based on.
 pub struct Situation<'a> {
@@ -57,7 +57,7 @@ impl<'a> Situation<'a> {
             confirmations: Vec::new(),
             write_pause: None,
             can_wait_from: None,
-            claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| Pin::of(&claim.meta)).collect(),
+            claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| ObjectRef::of(&claim.meta)).collect(),
             steps: Vec::new(),
         }
     }
@@ -118,7 +118,7 @@ impl<'a> Situation<'a> {
 
     /// Finds the pod of a planned member: the planned pod, or one that replaced it, if that has the volumes of the plan. Another pod with
     /// the same name may have other data.
-    pub(super) fn member(&self, plan: &Plan, planned: &Pin) -> Known<Option<&'a Pod>> {
+    pub(super) fn member(&self, plan: &Plan, planned: &ObjectRef) -> Known<Option<&'a Pod>> {
         let is_planned = |name: &ClaimName| {
             let claim = self
                 .snapshot

@@ -4,10 +4,10 @@ use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
 use crate::model::{NodeName, PodName};
-use crate::plan::{Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Run, RunId, Step, Undo, When};
+use crate::plan::{Check, Effect, FORMAT, Goal, Plan, Progress, Run, RunId, Step, Timeout, Undo, When};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
-const MIN_STEP_TIMEOUT: Limit = Limit::seconds(10 * 60);
+const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 
 /// Plans the undo of a run. A step whose effect may have been sent counts as done: its undo checks whether there is anything to revert.
 #[must_use]
@@ -35,7 +35,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
             requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(run)).collect(),
             ensures: unless_scaled_down(&run.plan, &reversed.ensures),
-            limit: step.limit.max(MIN_STEP_TIMEOUT),
+            timeout: step.timeout.max(MIN_STEP_TIMEOUT),
             ..reversed
         }));
     }

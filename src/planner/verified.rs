@@ -21,8 +21,8 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
     }
     let title = engine.title();
     let measured = format!("this operation was never tested on a real cluster of {title}");
-    let limit = "untested operations need --unverified";
-    let objection = Objection::new("unverified", ObjectionKind::Permanent, measured, limit)
+    let rule = "untested operations need --unverified";
+    let objection = Objection::new("unverified", ObjectionKind::Permanent, measured, rule)
         .hint("review the plan with `--unverified --dry-run`, try it on a test cluster, then pass --unverified");
     let Plan { goal, workload, .. } = plan;
     let operation = format!("statefulset/{} in {}, {goal}", workload.name, workload.namespace);

@@ -12,9 +12,9 @@ pub fn line(event: &Event, plan: &Plan) -> String {
     };
     match event {
         Event::Started { step: at } => step(*at),
-        Event::Waiting { step: at, why, since, limit, progress: _ } => {
-            let (since, limit) = (phrase::duration(since.as_secs()), phrase::duration(limit.as_secs()));
-            format!("{}, {since} of {limit}: {why}", step(*at))
+        Event::Waiting { step: at, why, since, timeout, progress: _ } => {
+            let (since, timeout) = (phrase::duration(since.as_secs()), phrase::duration(timeout.as_secs()));
+            format!("{}, {since} of {timeout}: {why}", step(*at))
         }
         Event::Done { step: at, took } => {
             let took = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);

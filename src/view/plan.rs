@@ -137,11 +137,11 @@ fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
         let descriptions: Vec<String> = checks.iter().map(ToString::to_string).collect();
         descriptions.join("; ")
     };
-    let limit = phrase::duration(step.limit.duration().as_secs());
+    let timeout = phrase::duration(step.timeout.duration().as_secs());
     let done_when = if step.ensures.is_empty() { effect_result(step) } else { Some(describe(&step.ensures)) };
     let end = match done_when {
-        Some(done_when) => ("done when  ", format!("{done_when} (timeout {limit})")),
-        None => ("timeout    ", limit),
+        Some(done_when) => ("done when  ", format!("{done_when} (timeout {timeout})")),
+        None => ("timeout    ", timeout),
     };
     let lines = [("requires   ", describe(&step.requires)), end, ("undo       ", undo(&step.undo))];
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
@@ -183,13 +183,13 @@ pub fn notes(plan: &Plan, screen: &Screen) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{AppliedWhen, Check, Limit};
+    use crate::plan::{AppliedWhen, Check, Timeout};
 
     #[test]
     fn a_step_shows_its_checks_or_else_its_result_or_else_only_its_timeout() {
         let done = Check::Replicas { are: 2 };
         let undo = Undo::NotNeeded { why: "a test".to_owned() };
-        let mut step = Step::observed(Effect::SetReplicas { from: 3, to: 2 }, done, undo, Limit::seconds(30));
+        let mut step = Step::observed(Effect::SetReplicas { from: 3, to: 2 }, done, undo, Timeout::seconds(30));
         let second_line = |step: &Step| {
             let mut out = String::new();
             draw_step(&mut out, 0, step, &Screen::PLAIN);

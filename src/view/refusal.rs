@@ -13,7 +13,7 @@ pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
         let allow = objection.allow.map(|word| format!("override with --allow {word}"));
         let lines = [
             ("  reason    ", Some(&objection.measured)),
-            ("  rule      ", Some(&objection.limit)),
+            ("  rule      ", Some(&objection.rule)),
             ("  fix       ", objection.hint.as_ref()),
             ("  or        ", allow.as_ref()),
         ];

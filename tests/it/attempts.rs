@@ -3,7 +3,7 @@
 use kubectl_stateful::execute::{Interrupt, StopReason};
 use kubectl_stateful::journal::JournalError;
 use kubectl_stateful::plan::{
-    AppliedWhen, Check, Event, JournalEntry, JournalEvent, Limit, Pin, Plan, RunStatus, Step,
+    AppliedWhen, Check, Event, JournalEntry, JournalEvent, ObjectRef, Plan, RunStatus, Step, Timeout,
 };
 
 use crate::crashes::{End, FROM, annotate_step, plan, run_process, stored_run};
@@ -50,7 +50,7 @@ async fn nothing_is_sent_again_after_another_process_has_taken_over() {
 
 #[tokio::test(start_paused = true)]
 async fn an_effect_is_not_repeated_while_it_is_unknown_whether_it_was_applied() {
-    let gone = Check::PodGone { pod: Pin { name: "web-9".to_owned(), uid: "gone".into() } };
+    let gone = Check::PodGone { pod: ObjectRef { name: "web-9".to_owned(), uid: "gone".into() } };
     let the_plan = plan_with(vec![Step { applied_when: AppliedWhen::Observed(gone), ..annotate_step("a") }]);
     let cluster = FakeCluster::new(FROM);
     let entry =
@@ -70,7 +70,7 @@ async fn an_effect_is_not_repeated_while_it_is_unknown_whether_it_was_applied() 
 #[tokio::test(start_paused = true)]
 async fn a_run_that_waits_for_a_node_after_its_purpose_is_reached_is_pending() {
     let never = Check::Annotated { key: "node".to_owned(), value: "back".to_owned() };
-    let late = Step { requires: vec![never], limit: Limit::seconds(60), ..annotate_step("b") };
+    let late = Step { requires: vec![never], timeout: Timeout::seconds(60), ..annotate_step("b") };
     let cluster = FakeCluster::new(FROM);
     let the_plan = Plan { can_wait_from: Some(1), ..plan_with(vec![annotate_step("a"), late]) };
     let end = run_process(&cluster, &the_plan, &Interrupt::default(), &|_| ()).await;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::execute::{ExecutionOptions, Interrupt, StopReason, execute};
 use kubectl_stateful::plan::{
-    AppliedWhen, Check, Consent, Effect, Event, JournalEntry, JournalEvent, Limit, Plan, Progress, Run, RunId,
-    RunStatus, Step, Undo, When, WritePause,
+    AppliedWhen, Check, Consent, Effect, Event, JournalEntry, JournalEvent, Plan, Progress, Run, RunId, RunStatus,
+    Step, Timeout, Undo, When, WritePause,
 };
 use kubectl_stateful::planner::{ScaleDown, Situation, scale_down, undo};
 
@@ -127,7 +127,7 @@ pub(crate) fn annotate_step(key: &str) -> Step {
         applied_when: AppliedWhen::Observed(Check::Annotated { key, value }),
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: "it is a note".to_owned() },
-        limit: Limit::seconds(60),
+        timeout: Timeout::seconds(60),
     }
 }
 

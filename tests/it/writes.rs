@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use kube::client::Body;
 use kubectl_stateful::cluster::{Cluster, RequestMode};
 use kubectl_stateful::execute::{LiveCluster, SendError};
-use kubectl_stateful::plan::{Effect, FORMAT, Goal, Pin, Plan, RunId, WorkloadRef};
+use kubectl_stateful::plan::{Effect, FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 use serde_json::{Value, json};
 use tower_test::mock;
 
@@ -131,7 +131,7 @@ async fn a_conflict_with_a_concurrent_change_can_be_retried() {
 
 #[tokio::test]
 async fn a_pvc_is_deleted_by_uid_and_may_not_exist() {
-    let claim = Pin { name: "data-db-2".to_owned(), uid: "c-1".into() };
+    let claim = ObjectRef { name: "data-db-2".to_owned(), uid: "c-1".into() };
     let delete = || Effect::DeleteClaim { claim: claim.clone() };
     let (sent, requests) =
         send(delete(), RequestMode::Apply, |_| (200, json!({"kind": "Status", "status": "Success"}))).await;
@@ -158,7 +158,11 @@ fn node(ready: &str, taints: &Value) -> (u16, Value) {
 }
 
 fn out_of_service(tainted: bool) -> Effect {
-    Effect::OutOfService { node: Pin { name: "node-3".to_owned(), uid: "n-1".into() }, tainted, member: "db-2".into() }
+    Effect::OutOfService {
+        node: ObjectRef { name: "node-3".to_owned(), uid: "n-1".into() },
+        tainted,
+        member: "db-2".into(),
+    }
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use kubectl_stateful::engine::{
     RemovalRequest, SwitchoverPath,
 };
 use kubectl_stateful::model::{Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role};
-use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, Pin, Step, Undo, Verdict};
+use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Step, Undo, Verdict};
 
 use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
 use super::set::{StatefulSet, TIMEOUT, eventually};
@@ -71,7 +71,7 @@ impl StatefulSet {
     fn server(&self, ordinal: usize) -> MemberServer {
         let model = &self.models[ordinal];
         let host = Some(self.fixture.host(ordinal));
-        MemberServer { pod: Pin::of(&model.meta), container: model.containers[0].name.clone(), host }
+        MemberServer { pod: ObjectRef::of(&model.meta), container: model.containers[0].name.clone(), host }
     }
 
     /// Waits until a member has a role.
@@ -98,7 +98,7 @@ impl StatefulSet {
             container: server.container.clone(),
             server: Some(server),
             claims: Vec::new(),
-            node: Pin { name: "node".to_owned(), uid: "node".into() },
+            node: ObjectRef { name: "node".to_owned(), uid: "node".into() },
             node_ready: true,
         };
         self.plan_promotion(from, to, OldPrimary::Failed(failed), SwitchoverPath::Auto)
@@ -210,8 +210,8 @@ impl StatefulSet {
         }
     }
 
-    fn pod(&self, pin: &Pin) -> &Pod {
-        &self.pods[self.models.iter().position(|model| model.meta.name == pin.name).unwrap()]
+    fn pod(&self, pod_ref: &ObjectRef) -> &Pod {
+        &self.pods[self.models.iter().position(|model| model.meta.name == pod_ref.name).unwrap()]
     }
 
     /// Plans the removal of the last member, and runs its steps.

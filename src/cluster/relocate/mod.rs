@@ -13,7 +13,7 @@ use pods::{Side, manifest};
 
 use super::{Address, Cluster, ClusterError, RequestMode};
 use crate::model::{HELPER_LABEL, RELOCATION_TAINT};
-use crate::plan::{Pin, Relocation, RunId, Stage, WorkloadRef};
+use crate::plan::{ObjectRef, Relocation, RunId, Stage, WorkloadRef};
 
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]
@@ -207,7 +207,7 @@ impl Cluster {
             || pod.filter(|pod| !is_terminating(pod)).is_some_and(|pod| pod.pointer("/spec/nodeName").is_some());
         let node = &context.relocation.source.node;
         let address = Address::cluster_scoped("nodes", Some(&node.name));
-        let found = self.read_pinned(&address, node).await?;
+        let found = self.read_same_object(&address, node).await?;
         let cordoned = found.pointer("/spec/unschedulable").and_then(Value::as_bool).unwrap_or(false);
         if cordoned != scheduled {
             self.cordon(node, scheduled, RequestMode::Apply).await?;
@@ -278,7 +278,7 @@ impl Cluster {
         }
         let uid = pod.and_then(|pod| pod.pointer("/metadata/uid")?.as_str()).unwrap_or_default();
         let terminating = pod.is_some_and(|pod| pod.pointer("/metadata/deletionTimestamp").is_some());
-        let pod = Pin { name: context.relocation.member.to_string(), uid: uid.into() };
+        let pod = ObjectRef { name: context.relocation.member.to_string(), uid: uid.into() };
         if !terminating && !self.evict(&context.workload.namespace, &pod, RequestMode::Apply).await? {
             return Ok(StageProgress::Waiting(format!("a PDB does not allow the eviction of {} now", pod.name)));
         }

@@ -173,11 +173,11 @@ fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{Pin, RelocatedClaim, RelocationNode};
+    use crate::plan::{ObjectRef, RelocatedClaim, RelocationNode};
 
     fn relocation() -> Relocation {
-        let pin = |name: &str| Pin { name: name.to_owned(), uid: format!("{name}-uid").into() };
-        let node = |name: &str| RelocationNode { node: pin(name), architecture: "amd64".to_owned() };
+        let object_ref = |name: &str| ObjectRef { name: name.to_owned(), uid: format!("{name}-uid").into() };
+        let node = |name: &str| RelocationNode { node: object_ref(name), architecture: "amd64".to_owned() };
         Relocation {
             member: "db-2".into(),
             source: node("n1"),
@@ -186,8 +186,8 @@ mod tests {
             image: None,
             claims: vec![RelocatedClaim {
                 template: "data".to_owned(),
-                claim: pin("data-db-2"),
-                volume: pin("pv-1"),
+                claim: object_ref("data-db-2"),
+                volume: object_ref("pv-1"),
                 policy: "Delete".to_owned(),
                 bytes: 1 << 30,
             }],

@@ -8,12 +8,12 @@ use super::volumes::{CLAIM_ANNOTATION, COPIED_ANNOTATION, SELECTED_NODE, saved_c
 use super::{RelocationContext, StageProgress};
 use crate::cluster::{Address, Cluster, ClusterError};
 use crate::model::{HELPER_LABEL, RETAINED_LABEL, retained_for};
-use crate::plan::{Pin, RelocatedClaim};
+use crate::plan::{ObjectRef, RelocatedClaim};
 
 impl Cluster {
     /// Sets the reclaim policy of a PV, if it has the planned uid.
-    pub(super) async fn set_reclaim_policy(&self, volume: &Pin, policy: &str) -> Result<(), ClusterError> {
-        let found = self.read_pinned(&volume_address(&volume.name), volume).await?;
+    pub(super) async fn set_reclaim_policy(&self, volume: &ObjectRef, policy: &str) -> Result<(), ClusterError> {
+        let found = self.read_same_object(&volume_address(&volume.name), volume).await?;
         self.patch_reclaim_policy(&found, policy).await
     }
 
@@ -35,7 +35,7 @@ impl Cluster {
         context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
     ) -> Result<(), ClusterError> {
-        let volume = self.read_pinned(&volume_address(&relocated.volume.name), &relocated.volume).await?;
+        let volume = self.read_same_object(&volume_address(&relocated.volume.name), &relocated.volume).await?;
         if self.is_in_use(context, relocated, &volume).await? {
             return self.patch_reclaim_policy(&volume, &relocated.policy).await;
         }
@@ -176,7 +176,7 @@ impl Cluster {
         }
         if !deletes {
             let uid = text(&volume, "/metadata/uid").to_owned().into();
-            self.set_reclaim_policy(&Pin { name: name.to_owned(), uid }, "Delete").await?;
+            self.set_reclaim_policy(&ObjectRef { name: name.to_owned(), uid }, "Delete").await?;
         }
         self.delete_object(
             &Self::claim_address(context, Some(&relocated.copy_claim_name())),
@@ -191,25 +191,30 @@ impl Cluster {
     ///
     /// # Errors
     /// If the volume is in use, or another PV refers to the same data.
-    pub(crate) async fn delete_volume(&self, pin: &Pin, orphaned: bool) -> Result<(), ClusterError> {
+    pub(crate) async fn delete_volume(&self, volume_ref: &ObjectRef, orphaned: bool) -> Result<(), ClusterError> {
         let Some(volume) =
-            self.read_volume(&pin.name).await?.filter(|pv| text(pv, "/metadata/uid") == pin.uid.as_str())
+            self.read_volume(&volume_ref.name).await?.filter(|pv| text(pv, "/metadata/uid") == volume_ref.uid.as_str())
         else {
             return Ok(());
         };
         if text(&volume, "/status/phase") != "Released" {
-            return Err(ClusterError::Conflict(format!("pv/{} is no longer Released", pin.name)));
+            return Err(ClusterError::Conflict(format!("pv/{} is no longer Released", volume_ref.name)));
         }
         let others = self.list_all(&Address::cluster_scoped("persistentvolumes", None)).await?;
         let data = storage_identity(&volume);
-        let duplicate =
-            others.iter().find(|pv| text(pv, "/metadata/uid") != pin.uid.as_str() && storage_identity(pv) == data);
+        let duplicate = others
+            .iter()
+            .find(|pv| text(pv, "/metadata/uid") != volume_ref.uid.as_str() && storage_identity(pv) == data);
         if let Some(duplicate) = duplicate {
             let name = text(duplicate, "/metadata/name");
-            return Err(ClusterError::Conflict(format!("pv/{} is kept: pv/{name} has the same data", pin.name)));
+            return Err(ClusterError::Conflict(format!("pv/{} is kept: pv/{name} has the same data", volume_ref.name)));
         }
-        self.set_reclaim_policy(pin, "Delete").await?;
-        if orphaned { self.delete_object(&volume_address(&pin.name), pin.uid.as_str()).await } else { Ok(()) }
+        self.set_reclaim_policy(volume_ref, "Delete").await?;
+        if orphaned {
+            self.delete_object(&volume_address(&volume_ref.name), volume_ref.uid.as_str()).await
+        } else {
+            Ok(())
+        }
     }
 }
 

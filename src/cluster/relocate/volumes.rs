@@ -111,7 +111,7 @@ impl Cluster {
         relocated: &RelocatedClaim,
     ) -> Result<Option<String>, ClusterError> {
         let old =
-            self.read_pinned(&Self::claim_address(context, Some(&relocated.claim.name)), &relocated.claim).await?;
+            self.read_same_object(&Self::claim_address(context, Some(&relocated.claim.name)), &relocated.claim).await?;
         if let Some(found) = self.read_claim(context, &relocated.copy_claim_name()).await? {
             context.require_owned(&found, &relocated.copy_claim_name())?;
             return Ok(provisioning_status(&found));
@@ -156,7 +156,7 @@ impl Cluster {
             )));
         }
         let old =
-            self.read_pinned(&Self::claim_address(context, Some(&relocated.claim.name)), &relocated.claim).await?;
+            self.read_same_object(&Self::claim_address(context, Some(&relocated.claim.name)), &relocated.claim).await?;
         let patch = json!({
             "metadata": {
                 "resourceVersion": volume.pointer("/metadata/resourceVersion"),
@@ -268,7 +268,7 @@ impl Cluster {
         context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
     ) -> Result<StageProgress, ClusterError> {
-        let old = self.read_pinned(&volume_address(&relocated.volume.name), &relocated.volume).await?;
+        let old = self.read_same_object(&volume_address(&relocated.volume.name), &relocated.volume).await?;
         let new = self
             .new_volume(context, relocated)
             .await?

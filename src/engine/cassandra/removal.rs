@@ -10,11 +10,11 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::Known;
 use crate::phrase::{count, few};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
 
 /// Streaming the data of a large node takes hours; anything longer needs attention.
-const STREAM_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const STREAM_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -26,8 +26,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let stale_volume_reason = Some("a decommissioned node does not start again on its old volume".to_owned());
     if probed.netstats.value().is_some_and(Netstats::is_drained) {
         let measured = format!("{} is drained (nodetool drain)", request.name);
-        let limit = "only a running node can be decommissioned";
-        let drained = Objection::new("drained", ObjectionKind::Permanent, measured, limit);
+        let rule = "only a running node can be decommissioned";
+        let drained = Objection::new("drained", ObjectionKind::Permanent, measured, rule);
         let hint = format!("restart it first: `kubectl delete pod {}`", request.name);
         return Removal { objections: vec![drained.hint(hint)], ..Removal::default() };
     }
@@ -64,7 +64,7 @@ fn decommission_step(probed: &ProbedPod<'_>, container: crate::model::ContainerN
         when: When::Always,
         requires: vec![Check::SafeToRemove { pod: probed.pod.name() }],
         effect: Effect::Command {
-            pod: Pin::of(&probed.pod.meta),
+            pod: ObjectRef::of(&probed.pod.meta),
             container,
             description: format!("decommission {name} (nodetool decommission)"),
             argv: nodetool::decommission(),
@@ -72,7 +72,7 @@ fn decommission_step(probed: &ProbedPod<'_>, container: crate::model::ContainerN
         applied_when: AppliedWhen::Observed(Check::Engine(started)),
         ensures: vec![removed_check(name, id)],
         undo: Undo::Impossible { why: "it can rejoin only as a new, empty node".to_owned() },
-        limit: STREAM_TIMEOUT,
+        timeout: STREAM_TIMEOUT,
     })
 }
 
@@ -176,20 +176,20 @@ fn check_cleanups(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Vec<
     let others = probed_pods.iter().filter(|other| other.pod.meta.name != probed.pod.meta.name);
     let judge = |other: &ProbedPod<'_>| {
         let name = &other.pod.meta.name;
-        let limit = "no cleanup may run: it deletes data that a leaving node streams";
+        let rule = "no cleanup may run: it deletes data that a leaving node streams";
         match &other.compactions {
             Known::Value(compactions) if compactions.cleanup_running => Some(Objection::new(
                 "cleanup",
                 ObjectionKind::Transient,
                 format!("nodetool cleanup is running on {name}"),
-                limit,
+                rule,
             )),
             Known::Value(_) => None,
             Known::Unknown(why) => Some(Objection::new(
                 "cleanup",
                 ObjectionKind::Unknown,
                 format!("the compactions of {name} are unknown ({why})"),
-                limit,
+                rule,
             )),
         }
     };

@@ -3,10 +3,10 @@
 use super::{CHANGE_SCRIPT, NodeList, on_coordinator, quote_literal};
 use crate::engine::script::change_argv;
 use crate::engine::{Engine, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
-use crate::plan::{Check, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo};
+use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo};
 
 /// Timeout for a change of `pg_dist_node`, which waits for locks.
-const METADATA_TIMEOUT: Limit = Limit::seconds(180);
+const METADATA_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Plans the promotion of a standby to the primary of its group.
 pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
@@ -19,8 +19,8 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
         Ok(_) => {}
         Err(why) => {
             let measured = format!("entry of {} in pg_dist_node is unknown ({why})", request.candidate.pod.name);
-            let limit = "the coordinator must find the new primary in pg_dist_node";
-            promotion.objections.push(Objection::new("listed", ObjectionKind::Unknown, measured, limit));
+            let rule = "the coordinator must find the new primary in pg_dist_node";
+            promotion.objections.push(Objection::new("listed", ObjectionKind::Unknown, measured, rule));
         }
     }
     promotion

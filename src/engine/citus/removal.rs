@@ -6,22 +6,24 @@ use crate::engine::removal::none_remaining;
 use crate::engine::script::change_argv;
 use crate::engine::{Engine, ProbeAnswers, Removal, RemovalRequest, postgres};
 use crate::model::{ContainerName, Known, Pod, Role};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict};
+use crate::plan::{
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict,
+};
 
 /// Timeout for moving all shards: large ones take hours.
-const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// Timeout for a change of `pg_dist_node`, which waits for locks.
-const METADATA_TIMEOUT: Limit = Limit::seconds(180);
+const METADATA_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Plans the removal of a server.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let name = request.name.as_str();
-    let limit = "a server must be removed from pg_dist_node before its pod is deleted";
+    let rule = "a server must be removed from pg_dist_node before its pod is deleted";
     let refused = |objection| Removal { objections: vec![objection], ..Removal::default() };
     let unknown = |why: &str| {
         let measured = format!("it is unknown whether {name} is in pg_dist_node ({why})");
-        refused(Objection::new("listed", ObjectionKind::Unknown, measured, limit))
+        refused(Objection::new("listed", ObjectionKind::Unknown, measured, rule))
     };
     let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == name) else { return unknown("pod not found") };
     let local = match NodeList::read(answers.outputs, pod) {
@@ -52,7 +54,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     if is_replica {
         let address = format!("'{}', {}", one_line(&node.nodename), node.nodeport);
         let objection =
-            Objection::new("listed", ObjectionKind::Permanent, format!("{name} is in pg_dist_node, for reads"), limit);
+            Objection::new("listed", ObjectionKind::Permanent, format!("{name} is in pg_dist_node, for reads"), rule);
         return refused(objection.hint(format!("run `SELECT citus_remove_node({address})` on the coordinator")));
     }
     let is_removed =
@@ -65,10 +67,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Objection::new("lastCopy", ObjectionKind::Permanent, measured, "the shards must move to another worker").hint(hint)
     });
     let objections = objection.into_iter().collect();
-    let Some((pin, container)) = request.any_remaining_pod() else {
+    let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let admin = ClusterAdmin { pod: pin, container, name, node };
+    let admin = ClusterAdmin { pod: pod_ref, container, name, node };
     Removal {
         objections,
         before: vec![admin.drain(), admin.remove_node()],
@@ -80,7 +82,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 
 /// Runs statements on the coordinator, through a remaining server.
 struct ClusterAdmin<'a> {
-    pod: Pin,
+    pod: ObjectRef,
     container: ContainerName,
     name: &'a str,
     node: &'a CitusNode,

@@ -10,13 +10,15 @@ use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known, Pod};
 use crate::phrase::count;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict};
+use crate::plan::{
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict,
+};
 
 /// Moving the ranges of a large node takes hours.
-const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// Decommissioning a node without ranges completes at once.
-const DECOMMISSION_TIMEOUT: Limit = Limit::seconds(180);
+const DECOMMISSION_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Minimum number of replicas of a range, each on its own node.
 const MIN_REPLICAS: usize = 3;
@@ -40,10 +42,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
     let Some(id) = node.number("id") else { return unknown("it has no node ID") };
     let objections = objections(answers, request, &nodes, node);
-    let Some((pin, container)) = request.any_remaining_pod() else {
+    let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let admin = ClusterAdmin { pod: pin, container, id: id.to_string(), name: &pod.meta.name };
+    let admin = ClusterAdmin { pod: pod_ref, container, id: id.to_string(), name: &pod.meta.name };
     let bytes = node.get("live_bytes").and_then(|bytes| bytes.parse().ok());
     Removal {
         objections,
@@ -81,12 +83,12 @@ fn objections(
     let active = |node: &&ListedNode<'_>| node.is_live() && node.membership() == Some("active");
     let remaining = nodes.iter().filter(active).filter(|node| !is_being_removed(node)).count();
     if remaining < MIN_REPLICAS {
-        let limit = format!("every range needs {MIN_REPLICAS} replicas, each on its own node");
+        let rule = format!("every range needs {MIN_REPLICAS} replicas, each on its own node");
         found.push(Objection::new(
             "copies",
             ObjectionKind::Permanent,
             format!("{} would remain", count(remaining, "node")),
-            limit,
+            rule,
         ));
     }
     let own = node.get("id");
@@ -108,7 +110,7 @@ fn objections(
 
 /// Sends commands through a remaining node.
 struct ClusterAdmin<'a> {
-    pod: Pin,
+    pod: ObjectRef,
     container: ContainerName,
     id: String,
     name: &'a str,

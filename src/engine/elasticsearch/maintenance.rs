@@ -59,8 +59,8 @@ pub(super) fn prepare_maintenance(answers: &ProbeAnswers<'_>, request: &RemovalR
 fn check_transient_override(settings: &Settings) -> Option<Objection> {
     settings.transient.contains_key(ENABLE).then(|| {
         let measured = format!("{ENABLE} is set as a transient setting");
-        let limit = "a transient setting overrides the one that is set while the node is down";
-        Objection::new("allocation", ObjectionKind::Permanent, measured, limit)
+        let rule = "a transient setting overrides the one that is set while the node is down";
+        Objection::new("allocation", ObjectionKind::Permanent, measured, rule)
             .hint("remove the transient setting first")
     })
 }
@@ -86,7 +86,7 @@ fn restore(enable: Effect, before: &Value) -> Step {
         applied_when: AppliedWhen::Observed(is_enabled.clone()),
         ensures: vec![is_enabled, cluster_green()],
         undo: Undo::NotNeeded { why: "it is only needed while the node is down".to_owned() },
-        limit: DRAIN_TIMEOUT,
+        timeout: DRAIN_TIMEOUT,
     }
 }
 

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::engine::answer::{self, one_line};
 use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
-use crate::plan::{Effect, Pin};
+use crate::plan::{Effect, ObjectRef};
 
 /// ID of the probe.
 const ID: &str = "elasticsearch";
@@ -28,7 +28,7 @@ pub(super) fn probe(container: &ContainerName) -> Probe {
 }
 
 /// Sends a change to a node: method, path and body.
-pub(super) fn change((pod, container): (Pin, ContainerName), description: String, request: [&str; 3]) -> Effect {
+pub(super) fn change((pod, container): (ObjectRef, ContainerName), description: String, request: [&str; 3]) -> Effect {
     Effect::Command { pod, container, description, argv: change_argv(CHANGE, &request) }
 }
 

@@ -11,7 +11,8 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known};
 use crate::phrase::count;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Measure, Objection, ObjectionKind, Pin, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, Measure, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo,
+    Verdict, When,
 };
 
 /// Names of the nodes that are excluded from shard allocation.
@@ -21,10 +22,10 @@ const EXCLUDE: &str = "cluster.routing.allocation.exclude._name";
 pub(super) const ENABLE: &str = "cluster.routing.allocation.enable";
 
 /// Moving the shards of a large node takes hours.
-pub(super) const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+pub(super) const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// Changes of settings and votes apply at once; the master reports them within 30 seconds.
-const SETTING_TIMEOUT: Limit = Limit::seconds(120);
+const SETTING_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -106,8 +107,8 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
         })
         .collect();
     if masters == 0 {
-        let limit = "at least one master-eligible node must remain";
-        found.push(Objection::new("master", ObjectionKind::Permanent, "no master-eligible node would remain", limit));
+        let rule = "at least one master-eligible node must remain";
+        found.push(Objection::new("master", ObjectionKind::Permanent, "no master-eligible node would remain", rule));
     }
     let removes_master = rows.iter().any(|row| removed.contains(&row.name.as_str()) && row.roles.contains('m'));
     found.extend(removes_master.then(|| quorum_at_risk(masters)).flatten());
@@ -128,9 +129,9 @@ fn check_settings(node: &str, view: &ClusterView) -> Vec<Objection> {
     found.extend(check_allocation_enabled(settings));
     if settings.transient.contains_key(EXCLUDE) {
         let measured = format!("{EXCLUDE} is set as a transient setting");
-        let limit = "a transient setting overrides the exclusion that a removal sets";
+        let rule = "a transient setting overrides the exclusion that a removal sets";
         found.push(
-            Objection::new("exclusion", ObjectionKind::Permanent, measured, limit)
+            Objection::new("exclusion", ObjectionKind::Permanent, measured, rule)
                 .hint("remove the transient setting first"),
         );
     }
@@ -170,7 +171,7 @@ fn other_excluded_nodes<'s>(settings: &'s Settings, node: &str) -> Vec<&'s str> 
 
 /// Sends changes through a remaining node.
 struct ClusterAdmin<'a> {
-    pod: Pin,
+    pod: ObjectRef,
     container: ContainerName,
     node: &'a str,
     /// Other nodes that are excluded from shard allocation.
@@ -215,7 +216,7 @@ impl ClusterAdmin<'_> {
                 AppliedWhen::Observed(is_included.clone()),
                 vec![is_included],
             ),
-            limit: DRAIN_TIMEOUT,
+            timeout: DRAIN_TIMEOUT,
         }
     }
 
@@ -256,7 +257,7 @@ impl ClusterAdmin<'_> {
             applied_when: AppliedWhen::Observed(is_included.clone()),
             ensures: vec![is_included, self.check("green", "is removed and cluster health is green")],
             undo: Undo::NotNeeded { why: "it is only needed for the removal".to_owned() },
-            limit: SETTING_TIMEOUT,
+            timeout: SETTING_TIMEOUT,
         }
     }
 

@@ -5,7 +5,7 @@ use crate::engine::tests::{
 };
 use crate::engine::{Engine, Maintenance, recognise};
 use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{Check, Effect, Pin, Step, Undo, Verdict};
+use crate::plan::{Check, Effect, ObjectRef, Step, Undo, Verdict};
 
 fn pods() -> [Pod; 3] {
     ["os-1", "os-2", "os-3"].map(pod)
@@ -408,7 +408,7 @@ fn a_change_is_done_only_if_the_server_confirms_it() {
     use crate::engine::tests::programs::run;
     use crate::model::Outcome;
     let change = |response: &str| {
-        let exec_target = (Pin { name: "os-1".to_owned(), uid: "os-1".into() }, "main".into());
+        let exec_target = (ObjectRef { name: "os-1".to_owned(), uid: "os-1".into() }, "main".into());
         let effect = node::change(exec_target, String::new(), ["PUT", "/_cluster/settings", "{}"]);
         let Effect::Command { argv, .. } = effect else { panic!("{effect}") };
         let server = format!("case $* in *:9200/) echo '{{\"name\":\"os-1\"}}' ;; *) {response} ;; esac");

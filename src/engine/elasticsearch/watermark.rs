@@ -16,8 +16,8 @@ pub(super) fn objection(node: &str, removed: &[&str], view: &ClusterView) -> Opt
     match judge(node, removed, view) {
         Ok(found) => found,
         Err(why) => {
-            let limit = "the remaining nodes must have space below their high disk watermark";
-            Some(Objection::new("watermark", ObjectionKind::Unknown, why, limit).allow("free-space"))
+            let rule = "the remaining nodes must have space below their high disk watermark";
+            Some(Objection::new("watermark", ObjectionKind::Unknown, why, rule).allow("free-space"))
         }
     }
 }
@@ -48,8 +48,8 @@ fn judge(node: &str, removed: &[&str], view: &ClusterView) -> Result<Option<Obje
     per_node.sort_unstable();
     Ok((total_available < to_move).then(|| {
         let measured = format!("{} of shards must move; free space: {}", bytes(to_move), few(&per_node));
-        let limit = format!("the remaining nodes must have space below their disk watermarks ({description})");
-        Objection::new("watermark", ObjectionKind::Permanent, measured, limit)
+        let rule = format!("the remaining nodes must have space below their disk watermarks ({description})");
+        Objection::new("watermark", ObjectionKind::Permanent, measured, rule)
             .hint("free disk space on the remaining nodes or expand their volumes first")
             .allow("free-space")
     }))

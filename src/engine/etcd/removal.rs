@@ -8,10 +8,10 @@ use super::topology::{ProbedPod, voting_group};
 use crate::engine::voting_group::{RaftRole, VotingGroup, VotingMember};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Pod, is_at};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Pin, Step, Undo, Verdict, When};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Timeout, Undo, Verdict, When};
 
 /// After a membership change, etcd refuses to remove another member for some seconds.
-const TIMEOUT: Limit = Limit::seconds(60);
+const TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// How a removed member rejoins. Its ID is derived from its initial configuration, so an empty volume alone does not change it.
 pub(super) const REJOIN_HINT: &str = "a removed member can rejoin only as a new member with an empty volume (`etcdctl member \
@@ -58,7 +58,7 @@ fn transfer_leadership(group: &VotingGroup<'_>, request: &RemovalRequest<'_>, po
         when: When::UnlessApplied,
         requires: vec![Check::SafeToRemove { pod: pod.name() }],
         effect: Effect::Command {
-            pod: Pin::of(&pod.meta),
+            pod: ObjectRef::of(&pod.meta),
             description: format!("move the leader from {from} to {to} (move-leader)"),
             argv: client::change(request.workload, &container, &["move-leader", next.id.as_deref()?]),
             container,
@@ -66,7 +66,7 @@ fn transfer_leadership(group: &VotingGroup<'_>, request: &RemovalRequest<'_>, po
         applied_when: AppliedWhen::Observed(Check::Engine(not_leader.clone())),
         ensures: vec![Check::Engine(not_leader)],
         undo: Undo::NotNeeded { why: "clients do not depend on the leader".to_owned() },
-        limit: TIMEOUT,
+        timeout: TIMEOUT,
     })
 }
 
@@ -85,7 +85,7 @@ fn remove_member(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMember)
         applied_when: AppliedWhen::Observed(removed_check(pod, &member.id)),
         ensures: vec![removed_check(pod, &member.id)],
         undo: Undo::Impossible { why: "it can rejoin only as a new, empty member".to_owned() },
-        limit: TIMEOUT,
+        timeout: TIMEOUT,
     })
 }
 

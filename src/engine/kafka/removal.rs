@@ -11,14 +11,15 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known};
 use crate::phrase::{count, few};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Process, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Process, Step, Timeout, Undo,
+    Verdict, When,
 };
 
 /// Moving large partitions takes hours.
-const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// For a while after an election, commands are still sent to the previous leader.
-const TIMEOUT: Limit = Limit::seconds(5 * 60);
+const TIMEOUT: Timeout = Timeout::seconds(5 * 60);
 
 /// Maximum length of a reassignment in bytes: it is passed as one command-line argument.
 const MAX_PLAN_BYTES: usize = 100_000;
@@ -29,11 +30,8 @@ const SCRIPT: &str = concat!(include_str!("tool.sh"), include_str!("change.sh"))
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let refused = |why: &str| {
-        let limit = "the cluster state must be known";
-        Removal {
-            objections: vec![Objection::new("cluster", ObjectionKind::Unknown, why, limit)],
-            ..Removal::default()
-        }
+        let rule = "the cluster state must be known";
+        Removal { objections: vec![Objection::new("cluster", ObjectionKind::Unknown, why, rule)], ..Removal::default() }
     };
     let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0).and_then(ProbedPod::id);
     let Some(own) = own else { return refused(&format!("the broker ID of {} is unknown", request.name)) };
@@ -101,19 +99,19 @@ fn under_replicated(partitions: &[Partition<'_>], is_up: &impl Fn(u32) -> bool) 
 }
 
 fn too_few_brokers(unmovable: &[String], left: usize) -> Objection {
-    let limit = "each replica of a partition needs its own broker";
+    let rule = "each replica of a partition needs its own broker";
     Objection::new(
         "copies",
         ObjectionKind::Permanent,
         format!("{} already on all {} that would remain", few(unmovable), count(left, "broker")),
-        limit,
+        rule,
     )
     .hint("reduce the number of replicas first: `kafka-reassign-partitions` with a shorter replica list")
 }
 
 fn too_many_partitions(number: usize) -> Objection {
-    let limit = "the reassignment must fit into one command";
-    Objection::new("partitions", ObjectionKind::Permanent, format!("{} to move", count(number, "partition")), limit)
+    let rule = "the reassignment must fit into one command";
+    Objection::new("partitions", ObjectionKind::Permanent, format!("{} to move", count(number, "partition")), rule)
         .hint("move most of them first with `kafka-reassign-partitions`")
 }
 
@@ -125,9 +123,9 @@ fn controller_objections(
     is_up: &impl Fn(u32) -> bool,
 ) -> Vec<Objection> {
     if own.is_static() {
-        let limit = "removing a controller needs a dynamic quorum (kraft.version 1)";
+        let rule = "removing a controller needs a dynamic quorum (kraft.version 1)";
         let measured = "the controller quorum is static (controller.quorum.voters)";
-        let fixed = Objection::new("voters", ObjectionKind::Permanent, measured, limit);
+        let fixed = Objection::new("voters", ObjectionKind::Permanent, measured, rule);
         return vec![fixed.hint(
             "remove it from controller.quorum.voters on every server and restart them, or run brokers and controllers \
              in separate StatefulSets",
@@ -143,7 +141,7 @@ fn controller_objections(
 
 /// Sends changes through a remaining broker.
 struct ClusterAdmin<'a> {
-    pod: Pin,
+    pod: ObjectRef,
     container: ContainerName,
     id: u32,
     request: &'a RemovalRequest<'a>,
@@ -191,7 +189,7 @@ impl ClusterAdmin<'_> {
             applied_when: AppliedWhen::Observed(empty.clone()),
             ensures: vec![empty],
             undo: Undo::by(move_back, AppliedWhen::Idempotent, vec![resynced]),
-            limit: DRAIN_TIMEOUT,
+            timeout: DRAIN_TIMEOUT,
         }
     }
 
@@ -232,7 +230,7 @@ impl ClusterAdmin<'_> {
             applied_when: AppliedWhen::Idempotent,
             ensures: vec![self.is_empty()],
             undo: Undo::NotNeeded { why: "it registers itself when it starts".to_owned() },
-            limit: TIMEOUT,
+            timeout: TIMEOUT,
         }
     }
 }

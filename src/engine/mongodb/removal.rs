@@ -10,10 +10,10 @@ use crate::engine::voting_group::{is_majority, quorum_at_risk};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::Pod;
 use crate::phrase::count;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo, Verdict};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict};
 
 /// A majority commits a new configuration within seconds, unless the primary changes meanwhile.
-const TIMEOUT: Limit = Limit::seconds(180);
+const TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -48,12 +48,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         answers.pods.iter().any(|pod| !request.remains(pod) && belongs_to(member.host, pod, answers))
     };
     let objections = check_votes(members.iter().filter(|member| member.votes && !is_being_removed(member)));
-    let Some((pin, container)) = request.any_remaining_pod() else {
+    let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
     let name = request.name.as_str();
     let reconfigure = |description: String, command: &str| Effect::Poll {
-        pod: pin.clone(),
+        pod: pod_ref.clone(),
         container: container.clone(),
         description,
         argv: change_argv(SCRIPT, &[command, &status.set, own.host, &own.settings.to_string()]),

@@ -101,13 +101,13 @@ fn galera_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request
 
 /// Unhealthy members may recover, so their blockers are transient; being the last copy is permanent.
 fn to_objection(objection: model::MemberBlocker) -> Objection {
-    let limit = "the remaining members must be healthy and have quorum";
+    let rule = "the remaining members must be healthy and have quorum";
     match objection.why {
         Known::Value(why) if objection.code == "lastCopy" => {
-            Objection::new(objection.code, ObjectionKind::Permanent, why, limit)
+            Objection::new(objection.code, ObjectionKind::Permanent, why, rule)
         }
-        Known::Value(why) => Objection::new(objection.code, ObjectionKind::Transient, why, limit),
-        Known::Unknown(why) => Objection::new(objection.code, ObjectionKind::Unknown, why, limit),
+        Known::Value(why) => Objection::new(objection.code, ObjectionKind::Transient, why, rule),
+        Known::Unknown(why) => Objection::new(objection.code, ObjectionKind::Unknown, why, rule),
     }
 }
 

@@ -11,14 +11,14 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{self, ContainerName, Pod};
 use crate::phrase::{count, few};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
 
 /// Moving large streams takes hours.
-const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// The meta group applies changes at once, unless it has to elect a leader first.
-const META_GROUP_TIMEOUT: Limit = Limit::seconds(60);
+const META_GROUP_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -43,10 +43,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some(member) = group.member_of(pod) else {
         // Without a meta group its streams exist only here.
         let has_streams = answer.streams.iter().flatten().next().is_some();
-        let limit = "another server must be able to take over the streams";
+        let rule = "another server must be able to take over the streams";
         objections.extend(
             has_streams
-                .then(|| Objection::new("lastCopy", ObjectionKind::Permanent, "its streams would be lost", limit)),
+                .then(|| Objection::new("lastCopy", ObjectionKind::Permanent, "its streams would be lost", rule)),
         );
         return Removal { objections, ..Removal::default() };
     };
@@ -71,14 +71,14 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 fn unknown(why: &str) -> Removal {
-    let limit = "the cluster state must be known";
-    Removal { objections: vec![Objection::new("quorum", ObjectionKind::Unknown, why, limit)], ..Removal::default() }
+    let rule = "the cluster state must be known";
+    Removal { objections: vec![Objection::new("quorum", ObjectionKind::Unknown, why, rule)], ..Removal::default() }
 }
 
 fn no_system_account() -> Objection {
     let measured = "login to the system account with the server's configuration failed";
-    let limit = "only the system account can move the streams of all accounts and remove a server";
-    Objection::new("systemAccount", ObjectionKind::Permanent, measured, limit).hint(
+    let rule = "only the system account can move the streams of all accounts and remove a server";
+    Objection::new("systemAccount", ObjectionKind::Permanent, measured, rule).hint(
         "add a user with a password to the account in system_account, or to $SYS (accounts: {$SYS: {users: [{user: \
          admin, password: ...}]}}), and reload the configuration",
     )
@@ -94,8 +94,8 @@ fn too_few_servers(probed_pods: &[ProbedPod<'_>], remaining: usize) -> Option<Ob
     over_replicated.dedup();
     (remaining > 0 && !over_replicated.is_empty()).then(|| {
         let measured = format!("{} would remain", count(remaining, "server"));
-        let limit = format!("each replica needs its own server; streams with more replicas: {}", few(&over_replicated));
-        Objection::new("copies", ObjectionKind::Permanent, measured, limit)
+        let rule = format!("each replica needs its own server; streams with more replicas: {}", few(&over_replicated));
+        Objection::new("copies", ObjectionKind::Permanent, measured, rule)
             .hint(format!("lower the number of replicas first: `nats stream edit STREAM --replicas {remaining}`"))
     })
 }
@@ -119,7 +119,7 @@ impl RemovedServer<'_> {
 
     /// Sends a request as the system account; `already_done_code` is the error code that means "done already".
     fn request(
-        (pod, container): &(Pin, ContainerName),
+        (pod, container): &(ObjectRef, ContainerName),
         description: String,
         subject: &str,
         text: &str,
@@ -129,7 +129,7 @@ impl RemovedServer<'_> {
         Effect::Poll { pod: pod.clone(), container: container.clone(), description, argv }
     }
 
-    fn step_down(&self, exec_target: &(Pin, ContainerName)) -> Step {
+    fn step_down(&self, exec_target: &(ObjectRef, ContainerName)) -> Step {
         let not_leader = self.check("not-leader", "the meta leader is not");
         let description =
             format!("move the JetStream meta leader from {} to another server (step-down)", self.pod.meta.name);
@@ -140,7 +140,7 @@ impl RemovedServer<'_> {
             applied_when: AppliedWhen::Observed(not_leader.clone()),
             ensures: vec![not_leader],
             undo: Undo::NotNeeded { why: "clients do not depend on the meta leader".to_owned() },
-            limit: META_GROUP_TIMEOUT,
+            timeout: META_GROUP_TIMEOUT,
         }
     }
 
@@ -151,7 +151,7 @@ impl RemovedServer<'_> {
             when: When::Always,
             requires: vec![Check::SafeToRemove { pod: self.pod.name() }],
             effect: Effect::Poll {
-                pod: Pin::of(&self.pod.meta),
+                pod: ObjectRef::of(&self.pod.meta),
                 container,
                 description: format!("move the streams of {} to other servers", self.pod.meta.name),
                 argv: change(&["empty", self.name]),
@@ -159,11 +159,11 @@ impl RemovedServer<'_> {
             applied_when: AppliedWhen::Observed(empty.clone()),
             ensures: vec![empty],
             undo: Undo::NotNeeded { why: "the streams keep their number of replicas".to_owned() },
-            limit: DRAIN_TIMEOUT,
+            timeout: DRAIN_TIMEOUT,
         }
     }
 
-    fn remove_peer(&self, exec_target: &(Pin, ContainerName)) -> Step {
+    fn remove_peer(&self, exec_target: &(ObjectRef, ContainerName)) -> Step {
         let removed = self.check("removed", "the meta group no longer lists");
         let description = format!("remove {} from the JetStream meta group (peer-remove)", self.pod.meta.name);
         let body = serde_json::json!({"peer": self.name, "peer_id": self.member.id}).to_string();
@@ -179,7 +179,7 @@ impl RemovedServer<'_> {
                       only after the other servers have restarted"
                     .to_owned(),
             },
-            limit: META_GROUP_TIMEOUT,
+            timeout: META_GROUP_TIMEOUT,
         }
     }
 }

@@ -4,11 +4,11 @@ use super::probe::sql_argv;
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
 
 /// Timeout until the slot of a removed standby is inactive: `wal_sender_timeout` is 60 s by default.
-const SLOT_TIMEOUT: Limit = Limit::seconds(90);
+const SLOT_TIMEOUT: Timeout = Timeout::seconds(90);
 
 /// Plans the removal of a standby.
 pub(in crate::engine) fn removal(topology: &Topology, request: &RemovalRequest<'_>) -> Removal {
@@ -100,7 +100,7 @@ fn drop_slot(upstream: &PodName, name: &str, request: &RemovalRequest<'_>) -> Op
         applied_when: AppliedWhen::Observed(dropped.clone()),
         ensures: vec![dropped],
         undo: Undo::by(create, AppliedWhen::Observed(exists.clone()), vec![exists]),
-        limit: SLOT_TIMEOUT,
+        timeout: SLOT_TIMEOUT,
     })
 }
 

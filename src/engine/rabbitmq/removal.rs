@@ -12,14 +12,14 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{self, ContainerName};
 use crate::phrase::few;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
 
 /// Large queues take long to replicate.
-const REPLICATION_TIMEOUT: Limit = Limit::seconds(60 * 60);
+const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
 
 /// A node transfers the leaders of its queues one after the other.
-const TIMEOUT: Limit = Limit::seconds(10 * 60);
+const TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 
 /// With fewer replicas a queue does not survive the loss of a node.
 const MIN_SAFE_REPLICAS: usize = 3;
@@ -58,10 +58,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let applies = |one: &model::MemberBlocker| !matches!(one.code, "quorum" | "lastCopy") || one.why.value().is_none();
     let current = current_objections(answers, request, "the cluster must be healthy before a node is removed", applies);
     let objections = current.chain(check_replicas(node, &remaining_nodes, queues)).collect();
-    let Some((pin, container)) = request.any_remaining_pod() else {
+    let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let admin = ClusterAdmin { pod: pin, container, node, name: request.name.as_str() };
+    let admin = ClusterAdmin { pod: pod_ref, container, node, name: request.name.as_str() };
     let (shrink, after) = (admin.shrink(queues), vec![admin.forget()]);
     if !cluster.is_running(node) {
         let undo = Undo::Impossible { why: format!("{} is not running", request.name) };
@@ -119,16 +119,16 @@ fn check_replicas(node: &str, remaining_nodes: &[&String], queues: &[Queue]) -> 
     if !lost.is_empty() {
         let hint = "add replicas of quorum queues on another node with `rabbitmq-queues grow NODE all`; a classic \
                        queue exists on one node only: let clients consume its messages, then delete it";
-        let limit = "every queue must have a replica on a remaining node";
+        let rule = "every queue must have a replica on a remaining node";
         let objection =
-            Objection::new("lastCopy", ObjectionKind::Permanent, format!("{} would be lost", few(&lost)), limit);
+            Objection::new("lastCopy", ObjectionKind::Permanent, format!("{} would be lost", few(&lost)), rule);
         found.push(objection.hint(hint));
     }
     if !without_quorum.is_empty() {
         let measured =
             format!("{} would have no majority of online replicas on the remaining nodes", few(&without_quorum));
-        let limit = "every queue must keep its quorum without the node";
-        found.push(Objection::new("quorum", ObjectionKind::Transient, measured, limit));
+        let rule = "every queue must keep its quorum without the node";
+        found.push(Objection::new("quorum", ObjectionKind::Transient, measured, rule));
     }
     if !under_replicated.is_empty() {
         let measured = format!("{} would have fewer than {MIN_SAFE_REPLICAS} replicas", few(&under_replicated));
@@ -151,7 +151,7 @@ fn check_replicas(node: &str, remaining_nodes: &[&String], queues: &[Queue]) -> 
 
 /// Sends changes through a remaining node.
 struct ClusterAdmin<'a> {
-    pod: Pin,
+    pod: ObjectRef,
     container: ContainerName,
     node: &'a str,
     name: &'a str,

@@ -9,11 +9,11 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::Known;
 use crate::phrase::{count, few};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
 
 /// The other nodes forget it one after another. A forgotten node is banned for a minute before it can be added again.
-const REMOVAL_TIMEOUT: Limit = Limit::seconds(180);
+const REMOVAL_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// With fewer masters there is no majority after the failure of one.
 const MIN_MASTERS: usize = 3;
@@ -58,8 +58,8 @@ pub(super) fn removal(
 
 /// Returns the blockers for stopping the node, which apply to its removal, too. Its slots are handled in `check_no_slots`.
 fn blocker_objections(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
-    let limit = "the cluster must be healthy, and every master must keep a replica";
-    let current = current_objections(answers, request, limit, |one| one.code != "primary");
+    let rule = "the cluster must be healthy, and every master must keep a replica";
+    let current = current_objections(answers, request, rule, |one| one.code != "primary");
     let refined = current.map(|objection| match objection.code {
         "lastCopy" => Objection { kind: ObjectionKind::Permanent, ..objection }.allow("no-replica"),
         "slotsMoving" => objection
@@ -100,8 +100,8 @@ fn check_min_masters(myself: &ListedNode, view: &ClusterView<'_>) -> Option<Obje
     let left = view.serving_masters().filter(|entry| entry.node.id != myself.id).count();
     (myself.master.is_none() && left < MIN_MASTERS).then(|| {
         let measured = format!("{} with slots would remain", count(left, "master"));
-        let limit = format!("at least {MIN_MASTERS} masters must remain to agree on a failure");
-        Objection::new("masters", ObjectionKind::Permanent, measured, limit).allow("few-masters")
+        let rule = format!("at least {MIN_MASTERS} masters must remain to agree on a failure");
+        Objection::new("masters", ObjectionKind::Permanent, measured, rule).allow("few-masters")
     })
 }
 
@@ -128,7 +128,7 @@ fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &L
         when: When::Always,
         requires: vec![Check::SafeToRemove { pod: probed.pod.name() }],
         effect: Effect::Command {
-            pod: Pin::of(&probed.pod.meta),
+            pod: ObjectRef::of(&probed.pod.meta),
             container: request.container.clone()?,
             description: format!(
                 "remove {name} from the cluster and delete its data (CLUSTER FORGET, RESET, FLUSHALL)"
@@ -138,7 +138,7 @@ fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &L
         applied_when: AppliedWhen::Observed(left.clone()),
         ensures: vec![left],
         undo: Undo::by(rejoin, AppliedWhen::Observed(joined.clone()), vec![joined]),
-        limit: REMOVAL_TIMEOUT,
+        timeout: REMOVAL_TIMEOUT,
     })
 }
 

@@ -10,11 +10,11 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology, is_at};
 use crate::phrase::count;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
 
 /// A sentinel finds replicas through the master every 10 s, and other sentinels through their hello messages every 2 s.
-const RESET_TIMEOUT: Limit = Limit::seconds(180);
+const RESET_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Returns the objections against removing a member, and the steps for it.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -89,11 +89,11 @@ pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Opt
 fn check_min_replicas(probed_pods: &[ProbedPod<'_>], removed_pods: &[&ProbedPod<'_>]) -> Option<Objection> {
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let [ProbedPod { server: Ok(master), .. }] = masters.as_slice() else { return None };
-    let limit = "the master must keep enough replicas to accept writes";
+    let rule = "the master must keep enough replicas to accept writes";
     Some(match min_replicas_violation(master, removed_pods)? {
-        Known::Value(why) => Objection::new("minReplicas", ObjectionKind::Permanent, why, limit)
+        Known::Value(why) => Objection::new("minReplicas", ObjectionKind::Permanent, why, rule)
             .hint("lower min-replicas-to-write first, or keep more replicas"),
-        Known::Unknown(why) => Objection::new("minReplicas", ObjectionKind::Unknown, why, limit),
+        Known::Unknown(why) => Objection::new("minReplicas", ObjectionKind::Unknown, why, rule),
     })
 }
 
@@ -119,10 +119,9 @@ fn check_sentinel_quorum(
     let left = known - removed_count;
     if removed_count > 0 && (left < monitored.quorum as usize || !is_majority(left, known)) {
         let measured = format!("{} of {known} would remain", count(left, "sentinel"));
-        let limit = format!("a failover needs a majority of the sentinels, and the quorum of {}", monitored.quorum);
+        let rule = format!("a failover needs a majority of the sentinels, and the quorum of {}", monitored.quorum);
         let hint = format!("lower the quorum (`SENTINEL SET {} quorum N`), or keep more sentinels", monitored.name);
-        found
-            .push(Objection::new("sentinels", ObjectionKind::Permanent, measured, limit).hint(hint).allow("sentinels"));
+        found.push(Objection::new("sentinels", ObjectionKind::Permanent, measured, rule).hint(hint).allow("sentinels"));
     }
     found
 }
@@ -146,7 +145,7 @@ fn reset_sentinel(
         when: When::Always,
         requires: Vec::new(),
         effect: Effect::Command {
-            pod: Pin::of(&probed.pod.meta),
+            pod: ObjectRef::of(&probed.pod.meta),
             container,
             description: format!("make the sentinel of {pod} forget {} (SENTINEL RESET {name})", removed.name()),
             argv: script_argv(include_str!("reset-sentinel.sh"), &["sentinel", name]),
@@ -154,7 +153,7 @@ fn reset_sentinel(
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![Check::Engine(EngineCheck::new("forgotten", &params, description))],
         undo: Undo::NotNeeded { why: "sentinels find a returning replica by themselves".to_owned() },
-        limit: RESET_TIMEOUT,
+        timeout: RESET_TIMEOUT,
     })
 }
 

@@ -12,10 +12,10 @@ use crate::engine::removal::{holds_if, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::phrase::{count, few};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo, Verdict};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict};
 
 /// Copying large tables takes hours.
-const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// With fewer replicas a shard does not survive the loss of a server.
 const MIN_SAFE_REPLICAS: usize = 3;
@@ -40,8 +40,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Ok(tables) => tables,
         Err(why) => {
             let measured = format!("the tables on {pod} are unknown ({why})");
-            let limit = "every table must have a replica on another server";
-            let objection = Objection::new("copies", ObjectionKind::Unknown, measured, limit);
+            let rule = "every table must have a replica on another server";
+            let objection = Objection::new("copies", ObjectionKind::Unknown, measured, rule);
             return Removal { objections: vec![objection], ..Removal::default() };
         }
     };
@@ -50,8 +50,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let hosted = tables.tables_on(server);
     if hosted.is_empty() && tables.server(pod).is_none() {
         let measured = format!("no server in the cluster has the name or host name {pod}");
-        let limit = "its replicas must be known";
-        let objection = Objection::new("copies", ObjectionKind::Unknown, measured, limit);
+        let rule = "its replicas must be known";
+        let objection = Objection::new("copies", ObjectionKind::Unknown, measured, rule);
         return Removal { objections: vec![objection], ..Removal::default() };
     }
     let check = |code, description: &str| {
@@ -68,11 +68,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         remaining.filter_map(|pod| tables.server(&pod.meta.name)).map(|server| server.name.as_str()).collect();
     let moves = plan_moves(&tables.config, server, &targets);
     let objections = objections(&tables, &moves, &hosted);
-    let Some((pin, container)) = request.any_remaining_pod() else {
+    let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
     let reconfigure = |description: String, shards: fn(&Move<'_>) -> Vec<ShardConfig>| Effect::Command {
-        pod: pin.clone(),
+        pod: pod_ref.clone(),
         container: container.clone(),
         description,
         argv: change_argv(SCRIPT, &[&update_query(&moves, shards)]),

@@ -3,10 +3,10 @@
 use super::{VotingGroup, VotingMember};
 use crate::engine::{Removal, RemovalRequest};
 use crate::phrase::count;
-use crate::plan::{Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Step, Undo, Verdict, When};
+use crate::plan::{Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When};
 
 /// Removing a member whose pod is deleted takes no time.
-const TIMEOUT: Limit = Limit::seconds(60);
+const TIMEOUT: Timeout = Timeout::seconds(60);
 
 impl VotingGroup<'_> {
     /// Plans the removal. `remove_member` makes the command, which runs in another member's pod; `command_name` is its name.
@@ -20,8 +20,8 @@ impl VotingGroup<'_> {
         let mut objections = self.removal_objections(request);
         let left = self.remaining_voters(request).len();
         objections.extend((left < 2).then(|| {
-            let limit = "at least two servers must remain: a single one cannot remove the other";
-            Objection::new("voters", ObjectionKind::Permanent, format!("{} would remain", count(left, "server")), limit)
+            let rule = "at least two servers must remain: a single one cannot remove the other";
+            Objection::new("voters", ObjectionKind::Permanent, format!("{} would remain", count(left, "server")), rule)
         }));
         let member = self.report(&request.name).and_then(|own| self.member_of(own.pod));
         let after = member.zip(request.any_remaining_pod()).map(|(member, (pod, container))| {

@@ -8,14 +8,14 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known, Pod};
 use crate::phrase::count;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
 
 /// Moving the tablets of a large server takes hours.
-const DRAIN_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// The masters report a server as dead after one minute.
-const SETTING_TIMEOUT: Limit = Limit::seconds(180);
+const SETTING_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -38,10 +38,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some(own) = servers.iter().find(|row| belongs_to(row, pod)) else { return unknown("no master lists it") };
     let mut objections = objections(answers, request, &universe, own);
     objections.extend(last_pod(request));
-    let Some((pin, container)) = request.any_remaining_pod() else {
+    let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
-    let admin = ClusterAdmin { pod: pin, container, server: own.address, name: request.name.as_str() };
+    let admin = ClusterAdmin { pod: pod_ref, container, server: own.address, name: request.name.as_str() };
     Removal {
         objections,
         before: vec![admin.drain()],
@@ -102,7 +102,7 @@ fn objections(
 
 /// Sends changes through a remaining server.
 struct ClusterAdmin<'a> {
-    pod: Pin,
+    pod: ObjectRef,
     container: ContainerName,
     server: &'a str,
     name: &'a str,
@@ -143,7 +143,7 @@ impl ClusterAdmin<'_> {
                 AppliedWhen::Observed(not_blacklisted.clone()),
                 vec![not_blacklisted],
             ),
-            limit: DRAIN_TIMEOUT,
+            timeout: DRAIN_TIMEOUT,
         }
     }
 
@@ -157,7 +157,7 @@ impl ClusterAdmin<'_> {
             applied_when: AppliedWhen::Observed(not_blacklisted.clone()),
             ensures: vec![not_blacklisted],
             undo: Undo::NotNeeded { why: "it is only needed for the removal".to_owned() },
-            limit: SETTING_TIMEOUT,
+            timeout: SETTING_TIMEOUT,
         }
     }
 }

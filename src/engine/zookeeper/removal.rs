@@ -8,11 +8,11 @@ use crate::engine::voting_group::VotingMember;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Pod};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Limit, Objection, ObjectionKind, Pin, Step, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
 
 /// A new configuration waits until a majority of its servers is in sync, and a leader that is removed is replaced first.
-const TIMEOUT: Limit = Limit::seconds(120);
+const TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// ZooKeeper refuses to reconfigure to fewer voters.
 const MIN_VOTERS: usize = 2;
@@ -31,8 +31,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     objections.extend((!servers.iter().all(|server| server.reconfig_enabled)).then(reconfig_disabled));
     let voters = group.remaining_voters(request).len();
     objections.extend((0 < voters && voters < MIN_VOTERS && member.is_voter).then(|| {
-        let limit = format!("ZooKeeper needs at least {MIN_VOTERS} voters to reconfigure");
-        Objection::new("voters", ObjectionKind::Permanent, format!("{voters} voter would remain"), limit)
+        let rule = format!("ZooKeeper needs at least {MIN_VOTERS} voters to reconfigure");
+        Objection::new("voters", ObjectionKind::Permanent, format!("{voters} voter would remain"), rule)
     }));
     let address = servers.iter().find_map(|server| server.listed.as_ref().ok()?.get(&member.id));
     let step = request
@@ -42,8 +42,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 }
 
 fn reconfig_disabled() -> Objection {
-    let limit = "removing a server needs dynamic reconfiguration (reconfigEnabled=true)";
-    Objection::new("reconfig", ObjectionKind::Permanent, "the server list cannot change at runtime", limit).hint(
+    let rule = "removing a server needs dynamic reconfiguration (reconfigEnabled=true)";
+    Objection::new("reconfig", ObjectionKind::Permanent, "the server list cannot change at runtime", rule).hint(
         "remove it from the server list of every server and restart them with the smaller ensemble (ZOO_SERVERS, or \
          the chart's value), or set reconfigEnabled=true first",
     )
@@ -62,14 +62,14 @@ fn membership_check(code: &str, pod: &Pod, member: &VotingMember) -> Check {
 /// Removes the server through a remaining one. If it is the leader, the response is lost when it steps down; the command is then
 /// repeated and changes nothing.
 fn remove_server(
-    (pin, container): (Pin, ContainerName),
+    (pod_ref, container): (ObjectRef, ContainerName),
     pod: &Pod,
     member: &VotingMember,
     address: Option<&str>,
 ) -> Step {
     let name = &pod.meta.name;
     let reconfigure = |description: String, change: &str, argument: &str| Effect::Poll {
-        pod: pin.clone(),
+        pod: pod_ref.clone(),
         container: container.clone(),
         description,
         argv: change_argv(SCRIPT, &["reconfig", change, argument]),
@@ -97,7 +97,7 @@ fn remove_server(
         ensures: vec![unlisted],
         undo: reversal
             .unwrap_or_else(|| Undo::Impossible { why: "its address for the other servers is unknown".to_owned() }),
-        limit: TIMEOUT,
+        timeout: TIMEOUT,
     }
 }
 

@@ -20,8 +20,8 @@ pub(super) fn objections(
     found
 }
 
-fn permanent_objection(code: &'static str, measured: String, limit: &str) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, limit)
+fn permanent_objection(code: &'static str, measured: String, rule: &str) -> Objection {
+    Objection::new(code, ObjectionKind::Permanent, measured, rule)
 }
 
 fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
@@ -69,8 +69,8 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
         ));
     }
     if claim.access_modes.iter().any(|mode| mode == "ReadWriteOncePod") {
-        let limit = "a second pod must read the volume while the member runs";
-        found.push(permanent_objection("accessMode", format!("pvc/{name} is ReadWriteOncePod"), limit));
+        let rule = "a second pod must read the volume while the member runs";
+        found.push(permanent_objection("accessMode", format!("pvc/{name} is ReadWriteOncePod"), rule));
     }
     if let Some(condition) = claim.conditions.iter().find(|condition| condition.status == "True") {
         found.push(permanent_objection(

@@ -7,19 +7,19 @@ use super::{
 use crate::model::{Node, NodeName};
 use crate::phrase::bytes;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Limit, Objection, ObjectionKind, Pin, RelocatedClaim, Relocation, RelocationNode,
-    Reversal, Stage, Step, Undo, When, WritePause,
+    AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, RelocatedClaim, Relocation, RelocationNode,
+    Reversal, Stage, Step, Timeout, Undo, When, WritePause,
 };
 use crate::planner::Situation;
 
 /// Timeout of a few requests.
-pub(super) const API_STAGE_TIMEOUT: Limit = Limit::seconds(60);
+pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Time to provision a volume and to start the copy pods: a node may have to pull the image first.
-pub(super) const PREPARE_TIMEOUT: Limit = Limit::seconds(600);
+pub(super) const PREPARE_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Timeout of the copy while the member runs.
-const COPY_TIMEOUT: Limit = Limit::seconds(7 * 24 * 60 * 60);
+const COPY_TIMEOUT: Timeout = Timeout::seconds(7 * 24 * 60 * 60);
 
 /// Plans the migration of a member with at least one volume that is copied; the others are reattached.
 pub(super) fn plan_copy(
@@ -79,8 +79,8 @@ pub(super) fn build_relocation(
             [volume.claim.requested_bytes, volume.volume.capacity_bytes, template.and_then(|one| one.size_bytes)];
         RelocatedClaim {
             template: volume.template.to_owned(),
-            claim: Pin::of(&volume.claim.meta),
-            volume: Pin::of(&volume.volume.meta),
+            claim: ObjectRef::of(&volume.claim.meta),
+            volume: ObjectRef::of(&volume.volume.meta),
             policy: volume.volume.reclaim_policy.clone(),
             bytes: sizes.into_iter().flatten().max().unwrap_or_default(),
         }
@@ -101,7 +101,7 @@ pub(super) fn build_relocation(
 
 fn relocation_node(node: &Node) -> RelocationNode {
     let architecture = node.meta.labels.get("kubernetes.io/arch").cloned().unwrap_or_default();
-    RelocationNode { node: Pin::of(&node.meta), architecture }
+    RelocationNode { node: ObjectRef::of(&node.meta), architecture }
 }
 
 /// Makes the steps, and marks those during which the member is down.
@@ -141,7 +141,7 @@ fn steps(
         Stage::Finish,
         relocation,
         no_undo(undone_by_discard()),
-        Limit::seconds(pod_stop_seconds(situation)),
+        Timeout::seconds(pod_stop_seconds(situation)),
     ));
     steps.push(stage_step(Stage::Reserve, relocation, no_undo(undone_by_discard()), API_STAGE_TIMEOUT));
     steps.push(swap_step(relocation));
@@ -177,7 +177,7 @@ pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
 }
 
 /// Builds the step for a stage. Stages detect their own progress, so they are idempotent.
-pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, limit: Limit) -> Step {
+pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, timeout: Timeout) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
@@ -185,7 +185,7 @@ pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, limi
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
         undo,
-        limit,
+        timeout,
     }
 }
 
@@ -197,7 +197,7 @@ fn swap_step(relocation: &Relocation) -> Step {
     step.ensures.push(Check::ScheduledOn {
         pod: member.clone(),
         to: NodeName(target.clone()),
-        claims: claim_pins(relocation),
+        claims: claim_refs(relocation),
     });
     let by = Reversal {
         effect: relocate(Stage::SwapBack, relocation),
@@ -217,7 +217,7 @@ fn wait_ready_step(
 ) -> Step {
     let (pod_name, to) = (&relocation.member, NodeName(relocation.target.node.name.clone()));
     let reattached = member.reattached().next().map(|_| member.reattached_check(situation, Some(to.clone())));
-    let moved = Check::RunsOn { pod: pod_name.clone(), to: to.clone(), claims: claim_pins(relocation) };
+    let moved = Check::RunsOn { pod: pod_name.clone(), to: to.clone(), claims: claim_refs(relocation) };
     Step {
         when: When::Always,
         requires: Vec::new(),
@@ -225,11 +225,11 @@ fn wait_ready_step(
         applied_when: AppliedWhen::Idempotent,
         ensures: reattached.into_iter().chain([moved]).chain(healthy_when.iter().cloned()).collect(),
         undo: Undo::NotNeeded { why: format!("{pod_name} stays on {to}") },
-        limit: START_TIMEOUT,
+        timeout: START_TIMEOUT,
     }
 }
 
-fn claim_pins(relocation: &Relocation) -> Vec<Pin> {
+fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
     relocation.claims.iter().map(|one| one.claim.clone()).collect()
 }
 

@@ -7,15 +7,15 @@ use crate::analyze::pinned_node;
 use crate::model::{Node, PodName, Resource, Volume};
 use crate::phrase::bytes;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Limit, Objection, ObjectionKind, Pin, Plan, RunId, Step, Undo, When,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, When,
 };
 use crate::planner::{Refusal, Situation};
 
 /// Time that a provisioner may need to delete a volume.
-const DELETE_VOLUME_TIMEOUT: Limit = Limit::seconds(300);
+const DELETE_VOLUME_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// Timeout of one request.
-const REQUEST_TIMEOUT: Limit = Limit::seconds(60);
+const REQUEST_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// How long a node must be ready before its taint is removed, in seconds. Its kubelet needs this time to stop its old pods.
 const MIN_NODE_READY_SECONDS: i64 = 60;
@@ -47,8 +47,8 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     let row = situation.report.rows.iter().find(|row| row.pod == *member);
     // A member that was removed has no row.
     if row.is_some_and(|row| row.state != crate::analyze::report::PodState::Ready) {
-        let limit = "the member must be ready with its new volumes";
-        found.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), limit));
+        let rule = "the member must be ready with its new volumes";
+        found.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), rule));
     }
     for volume in retained.iter().filter(|volume| volume.phase != "Released") {
         let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
@@ -82,16 +82,16 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
 }
 
 fn delete_volume_step(situation: &Situation<'_>, volume: &Volume) -> Step {
-    let pin = Pin::of(&volume.meta);
-    let gone = Check::VolumeGone { volume: pin.clone() };
+    let volume_ref = ObjectRef::of(&volume.meta);
+    let gone = Check::VolumeGone { volume: volume_ref.clone() };
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: Effect::DeleteVolume { volume: pin, orphaned: deleted_node(situation, volume).is_some() },
+        effect: Effect::DeleteVolume { volume: volume_ref, orphaned: deleted_node(situation, volume).is_some() },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![gone],
         undo: Undo::Impossible { why: format!("the data on pv/{} is deleted", volume.meta.name) },
-        limit: DELETE_VOLUME_TIMEOUT,
+        timeout: DELETE_VOLUME_TIMEOUT,
     }
 }
 
@@ -109,22 +109,22 @@ fn tainted_nodes<'s>(situation: &'s Situation<'_>, member: &PodName) -> Vec<&'s 
 }
 
 fn nothing_to_clean_up(situation: &Situation<'_>, pod_name: &PodName) -> Objection {
-    let limit = "--finish needs an old volume or an out-of-service taint to remove";
+    let rule = "--finish needs an old volume or an out-of-service taint to remove";
     if let Some(gap) = situation.snapshot.gap(Resource::Nodes) {
         let measured = format!("{pod_name} has no old volume, and nodes are unknown ({})", gap.why);
-        return Objection::new("nothing", ObjectionKind::Unknown, measured, limit);
+        return Objection::new("nothing", ObjectionKind::Unknown, measured, rule);
     }
     let all_reattach = MemberVolumes::of(situation, pod_name).is_ok_and(|member| member.all_reattach());
     let why = if all_reattach { ": its volumes are reattached, not copied" } else { "" };
-    Objection::new("nothing", ObjectionKind::Permanent, format!("{pod_name} has no old volume{why}"), limit)
+    Objection::new("nothing", ObjectionKind::Permanent, format!("{pod_name} has no old volume{why}"), rule)
 }
 
 /// Refuses to remove the taint of a node that has not been ready for long enough.
 fn check_node_stable(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let (name, set) = (&node.meta.name, &situation.workload.meta.name);
-    let limit =
+    let rule =
         format!("the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its old pods");
-    let objection = |kind, measured: String| Objection::new("nodeOff", kind, measured, limit.as_str());
+    let objection = |kind, measured: String| Objection::new("nodeOff", kind, measured, rule.as_str());
     if !node.is_ready() {
         return Some(
             objection(ObjectionKind::Transient, format!("node/{name} is NotReady"))
@@ -144,7 +144,7 @@ fn check_node_stable(situation: &Situation<'_>, node: &Node) -> Option<Objection
 
 /// Removes the taint of a node that is back.
 fn remove_taint_step(node: &Node, member: &PodName) -> Step {
-    let node = Pin::of(&node.meta);
+    let node = ObjectRef::of(&node.meta);
     let untainted = Check::OutOfService { node: node.clone(), tainted: false };
     Step {
         when: When::Always,
@@ -153,6 +153,6 @@ fn remove_taint_step(node: &Node, member: &PodName) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![untainted],
         undo: Undo::NotNeeded { why: format!("node/{} is back", node.name) },
-        limit: REQUEST_TIMEOUT,
+        timeout: REQUEST_TIMEOUT,
     }
 }

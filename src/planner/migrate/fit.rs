@@ -46,9 +46,9 @@ pub(super) fn objections(
         .collect();
     if !others.is_empty() {
         let measured = format!("{} could also run {}", name_list(&others), member.row.pod);
-        let limit = format!("the scheduler chooses the node, so {name} must be the only eligible one");
+        let rule = format!("the scheduler chooses the node, so {name} must be the only eligible one");
         found.push(
-            Objection::new("otherNode", ObjectionKind::Permanent, measured, limit)
+            Objection::new("otherNode", ObjectionKind::Permanent, measured, rule)
                 .hint("cordon the others during the migration, or omit --to")
                 .allow("other-node"),
         );

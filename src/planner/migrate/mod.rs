@@ -24,7 +24,7 @@ use super::objections::{node_off_unconfirmed, without_overridden};
 use super::{Refusal, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, PodName, Role};
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, Goal, Limit, Pin, Plan, RunId, Step, Undo, When, WritePause,
+    AppliedWhen, Check, Confirmation, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When, WritePause,
 };
 
 pub use finish::finish;
@@ -40,7 +40,7 @@ use volumes::{MemberVolume, MemberVolumes};
 const START_SECONDS: u64 = 600;
 
 /// [`START_SECONDS`] as a step timeout.
-const START_TIMEOUT: Limit = Limit::seconds(START_SECONDS);
+const START_TIMEOUT: Timeout = Timeout::seconds(START_SECONDS);
 
 /// The default grace period of a pod, in seconds.
 const DEFAULT_GRACE_SECONDS: u64 = 30;
@@ -62,7 +62,7 @@ pub struct Migrate {
     /// The maximum downtime for copying the last changes, in seconds.
     pub max_downtime_seconds: u64,
     /// How long to retry an eviction that a PDB refuses.
-    pub evict_timeout: Option<Limit>,
+    pub evict_timeout: Option<Timeout>,
     /// The image of the copy pods; `None` for that of the member.
     pub image: Option<String>,
     /// The bandwidth limit, in bytes per second.
@@ -113,9 +113,9 @@ pub fn migrate(
         }
     };
     if !confirmations.is_empty() && !request.interactive {
-        let limit = "the node must be off: a pod that still runs would write to a detached volume";
+        let rule = "the node must be off: a pod that still runs would write to a detached volume";
         let unconfirmed = without_overridden(
-            vec![node_off_unconfirmed(&member.node.meta.name, pod_name.as_str(), limit)],
+            vec![node_off_unconfirmed(&member.node.meta.name, pod_name.as_str(), rule)],
             &request.allowed,
         );
         if !unconfirmed.is_empty() {
@@ -146,7 +146,7 @@ struct MoveSteps {
 }
 
 fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
-    let node = Pin::of(&member.node.meta);
+    let node = ObjectRef::of(&member.node.meta);
     let is = |cordoned| Check::Cordoned { node: node.clone(), cordoned };
     let effect = |cordoned| Effect::Cordon { node: node.clone(), cordoned };
     Step {
@@ -156,7 +156,7 @@ fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
         applied_when: AppliedWhen::Observed(is(true)),
         ensures: Vec::new(),
         undo: Undo::by(effect(false), AppliedWhen::Observed(is(false)), healthy_when),
-        limit: START_TIMEOUT,
+        timeout: START_TIMEOUT,
     }
 }
 
@@ -188,7 +188,7 @@ fn evict(
         // The next step waits for the deletion, with a timeout of its own.
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: undo_note.to_owned() },
-        limit: request.evict_timeout.unwrap_or_else(|| Limit::seconds(pod_stop_seconds(situation))),
+        timeout: request.evict_timeout.unwrap_or_else(|| Timeout::seconds(pod_stop_seconds(situation))),
     }
 }
 

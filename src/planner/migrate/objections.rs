@@ -110,13 +110,13 @@ fn check_update_strategy(situation: &Situation<'_>) -> Option<Objection> {
         UpdateStrategy::Other(name) => name.as_str(),
     };
     let revision_unknown = situation.report.head.update_revision.is_empty();
-    let limit = if revision_unknown {
+    let rule = if revision_unknown {
         "its current revision must be known"
     } else {
         "the pod must return with the same revision"
     };
     Some(
-        Objection::new("onDelete", ObjectionKind::Permanent, format!("the update strategy is {other}"), limit)
+        Objection::new("onDelete", ObjectionKind::Permanent, format!("the update strategy is {other}"), rule)
             .hint("check that there is no newer revision: a pod that is created again gets the newest one")
             .allow("on-delete"),
     )
@@ -129,7 +129,7 @@ fn check_tolerations(situation: &Situation<'_>, to: Destination<'_>, move_kind: 
     if move_kind.node_off {
         return None;
     }
-    let (tolerates, measured, limit) = match to {
+    let (tolerates, measured, rule) = match to {
         Destination::Node(_) => (
             scheduling.tolerates_everything(),
             "its pods tolerate all taints",
@@ -141,7 +141,7 @@ fn check_tolerations(situation: &Situation<'_>, to: Destination<'_>, move_kind: 
             "the cordon must keep the member off its old node",
         ),
     };
-    tolerates.then(|| Objection::new("tolerations", ObjectionKind::Permanent, measured, limit))
+    tolerates.then(|| Objection::new("tolerations", ObjectionKind::Permanent, measured, rule))
 }
 
 fn check_host_paths(situation: &Situation<'_>) -> Vec<Objection> {

@@ -6,12 +6,12 @@ use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, ephemeral_volume_not
 use crate::analyze::report::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
 use crate::phrase::{agree, list};
-use crate::plan::{AppliedWhen, Check, Effect, Limit, Pin, Step, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
 
 /// Timeout of one request.
-const REQUEST_TIMEOUT: Limit = Limit::seconds(60);
+const REQUEST_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Plans the migration of a member off a node that is off; all its volumes are reattached.
 pub(super) fn plan_out_of_service(
@@ -67,7 +67,7 @@ pub(super) fn plan_out_of_service(
 
 /// Adds the out-of-service taint, if the node has sent no heartbeat since the plan was made.
 pub(super) fn add_taint_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Option<NodeName>) -> Step {
-    let (node, pod_name) = (Pin::of(&member.node.meta), member.row.pod.clone());
+    let (node, pod_name) = (ObjectRef::of(&member.node.meta), member.row.pod.clone());
     let is = |out| Check::OutOfService { node: node.clone(), tainted: out };
     let effect = |out| Effect::OutOfService { node: node.clone(), tainted: out, member: pod_name.clone() };
     let safe_to_move = Check::SafeToMove { pod: pod_name.clone(), to };
@@ -83,7 +83,7 @@ pub(super) fn add_taint_step(situation: &Situation<'_>, member: &MemberVolumes<'
         applied_when: AppliedWhen::Observed(is(true)),
         ensures: vec![is(true)],
         undo: Undo::by(effect(false), AppliedWhen::Observed(is(false)), vec![is(false)]),
-        limit: REQUEST_TIMEOUT,
+        timeout: REQUEST_TIMEOUT,
     }
 }
 

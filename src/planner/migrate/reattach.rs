@@ -6,7 +6,7 @@ use super::{
 };
 use crate::model::Node;
 use crate::phrase::list;
-use crate::plan::{AppliedWhen, Check, Effect, Limit, Step, Undo, When, WritePause};
+use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When, WritePause};
 use crate::planner::Situation;
 
 /// Time that a driver may need to detach and attach volumes, in seconds.
@@ -79,6 +79,6 @@ pub(super) fn wait_reattached_step(
         applied_when: AppliedWhen::Idempotent,
         ensures: [reattached, replicas].into_iter().chain(healthy_when).collect(),
         undo: Undo::NotNeeded { why: format!("{pod_name} stays on its new node") },
-        limit: Limit::seconds(pod_stop_seconds(situation) + ATTACH_SECONDS + START_SECONDS),
+        timeout: Timeout::seconds(pod_stop_seconds(situation) + ATTACH_SECONDS + START_SECONDS),
     }
 }

@@ -1,17 +1,17 @@
 //! Whether a member runs on another node, with its volumes reattached there.
 
 use crate::model::{NodeName, Phase, Pod, PodName, Resource, Snapshot};
-use crate::plan::{Pin, Verdict};
+use crate::plan::{ObjectRef, Verdict};
 use crate::planner::Situation;
 use crate::planner::judge::deletion_progress;
 
 /// Whether a member runs on another node than `from`, with these volumes attached only there.
 pub(in crate::planner) fn is_reattached(
     situation: &Situation<'_>,
-    before: &Pin,
-    from: &Pin,
+    before: &ObjectRef,
+    from: &ObjectRef,
     to: Option<&NodeName>,
-    volumes: &[Pin],
+    volumes: &[ObjectRef],
 ) -> Verdict {
     let snapshot = situation.snapshot;
     if let Some(gap) = snapshot.gap(Resource::Pods) {
@@ -44,7 +44,7 @@ pub(in crate::planner) fn is_reattached(
 }
 
 /// Whether a volume is detached from one node and attached to another.
-fn is_attachment_moved(snapshot: &Snapshot, volume: &Pin, from: &Pin, to: &NodeName) -> Verdict {
+fn is_attachment_moved(snapshot: &Snapshot, volume: &ObjectRef, from: &ObjectRef, to: &NodeName) -> Verdict {
     let attachment_on = |node: &str| {
         let mut attachments =
             snapshot.attachments.iter().filter(|one| one.volume.as_ref().is_some_and(|it| it.0 == volume.name));

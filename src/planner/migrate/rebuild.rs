@@ -8,7 +8,7 @@ use super::{
 };
 use crate::model::{Code, Node, NodeName};
 use crate::phrase::list;
-use crate::plan::{AppliedWhen, Check, Limit, Objection, ObjectionKind, Relocation, Stage, Step, Undo, WritePause};
+use crate::plan::{AppliedWhen, Check, Objection, ObjectionKind, Relocation, Stage, Step, Timeout, Undo, WritePause};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
 
@@ -16,7 +16,7 @@ use crate::planner::objections::node_off_confirmation;
 const POD_GC_SECONDS: u64 = 120;
 
 /// Timeout of the resync.
-const RESYNC_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const RESYNC_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// Reasons not to start a member with empty volumes.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
@@ -24,8 +24,8 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     let mut found: Vec<Objection> = resynced.err().into_iter().collect();
     let misrouted = situation.report.findings.iter().filter(|one| one.code == Code::WritesToReplica);
     found.extend(misrouted.map(|one| {
-        let limit = "clients must not write to an empty member";
-        Objection::new("writes", ObjectionKind::Permanent, one.message.clone(), limit)
+        let rule = "clients must not write to an empty member";
+        Objection::new("writes", ObjectionKind::Permanent, one.message.clone(), rule)
     }));
     found
 }
@@ -109,9 +109,9 @@ fn evict_step(
 
 /// Reserves the empty volumes for the member's PVCs, once its pod is deleted.
 fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Step {
-    let limit = Limit::seconds(pod_stop_seconds(situation) + POD_GC_SECONDS);
+    let timeout = Timeout::seconds(pod_stop_seconds(situation) + POD_GC_SECONDS);
     let mut step =
-        stage_step(Stage::Reserve, relocation, no_undo("the undo of an earlier step deletes the new volumes"), limit);
+        stage_step(Stage::Reserve, relocation, no_undo("the undo of an earlier step deletes the new volumes"), timeout);
     let (pod, name) = (member.pod.clone(), relocation.member.clone());
     step.requires = if member.node.is_ready() {
         // The eviction stops the current pod, which may be newer than the plan.

@@ -122,7 +122,7 @@ pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
     } else {
         format!(", and {} {}", list(&pinned), agree(pinned.len(), "is pinned to it"))
     };
-    let limit = "volumes are copied on their node, and only its kubelet can confirm that a pod has stopped";
-    Objection::new("source", ObjectionKind::Transient, format!("node/{name} is NotReady{pinned_note}"), limit)
+    let rule = "volumes are copied on their node, and only its kubelet can confirm that a pod has stopped";
+    Objection::new("source", ObjectionKind::Transient, format!("node/{name} is NotReady{pinned_note}"), rule)
         .hint(format!("bring {name} back, or use --strategy rebuild if the member can resync from the others"))
 }

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::MemberVolumes;
 use crate::model::{Node, OUT_OF_SERVICE_TAINT, Resource, Taint};
-use crate::plan::{Objection, ObjectionKind, Pin, Verdict};
+use crate::plan::{ObjectRef, Objection, ObjectionKind, Verdict};
 use crate::planner::Situation;
 
 /// How long a node must have sent no heartbeat before it counts as off, in seconds. Its kubelet renews its lease every 10 s; after 40 to
@@ -32,12 +32,12 @@ pub(super) fn unreachable_seconds(situation: &Situation<'_>, since: Timestamp) -
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let mut found = Vec::new();
     if situation.workload.template.scheduling.tolerates(&taint()) {
-        let limit = "the taint must delete the pod";
+        let rule = "the taint must delete the pod";
         found.push(Objection::new(
             "tolerations",
             ObjectionKind::Permanent,
             format!("its pods tolerate {OUT_OF_SERVICE_TAINT}"),
-            limit,
+            rule,
         ));
     }
     // The node already has the taint.
@@ -47,8 +47,8 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     found.extend(check_node_off(situation, member.node));
     if let Some(gap) = situation.snapshot.gap(Resource::StrandedPods) {
         let measured = format!("the pods on {} are unknown ({})", member.node.meta.name, gap.why);
-        let limit = "all pods that the taint deletes must be known";
-        found.push(Objection::new("notRead", ObjectionKind::Unknown, measured, limit));
+        let rule = "all pods that the taint deletes must be known";
+        found.push(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
     }
     found
 }
@@ -56,26 +56,26 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
 /// Reasons why a node may still be running.
 fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let name = &node.meta.name;
-    let objection = |kind, measured: String, limit: &str| Some(Objection::new("source", kind, measured, limit));
-    let limit = "volumes are only detached by force if the node is off";
+    let objection = |kind, measured: String, rule: &str| Some(Objection::new("source", kind, measured, rule));
+    let rule = "volumes are only detached by force if the node is off";
     let readiness = node.readiness().filter(|ready| ready.status != "Unknown");
     if let Some(ready) = readiness {
         let measured = format!("the kubelet of {name} reports that it is not ready ({})", ready.reason);
-        return objection(ObjectionKind::Transient, measured, limit)
+        return objection(ObjectionKind::Transient, measured, rule)
             .map(|one| one.hint(format!("fix {name}, or power it off: `kubectl describe node {name}`")));
     }
     if let Some(gap) = situation.snapshot.gap(Resource::Heartbeats) {
         return objection(
             ObjectionKind::Unknown,
             format!("the last heartbeat of {name} is unknown ({})", gap.why),
-            limit,
+            rule,
         );
     }
     let Some(since) = last_heartbeat(situation, node) else {
         return objection(
             ObjectionKind::Unknown,
             format!("the last heartbeat of {name} is unknown (it has no lease)"),
-            limit,
+            rule,
         );
     };
     let seconds = unreachable_seconds(situation, since);
@@ -83,21 +83,21 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
         return None;
     }
     let measured = format!("the last heartbeat of {name} was {} s ago", seconds.max(0));
-    let limit = format!("a node counts as off after {UNREACHABLE_SECONDS} s without heartbeat");
+    let rule = format!("a node counts as off after {UNREACHABLE_SECONDS} s without heartbeat");
     let hint = format!("power it off, and try again in {} s", UNREACHABLE_SECONDS - seconds.max(0));
-    objection(ObjectionKind::Transient, measured, &limit).map(|one| one.hint(hint))
+    objection(ObjectionKind::Transient, measured, &rule).map(|one| one.hint(hint))
 }
 
 /// Whether a node has sent no heartbeat since the plan was made. The times are only compared for equality, so clocks do not matter.
-pub(in crate::planner) fn is_unreachable(situation: &Situation<'_>, pin: &Pin, since: Timestamp) -> Verdict {
+pub(in crate::planner) fn is_unreachable(situation: &Situation<'_>, node_ref: &ObjectRef, since: Timestamp) -> Verdict {
     let snapshot = situation.snapshot;
-    let name = &pin.name;
+    let name = &node_ref.name;
     for resource in [Resource::Nodes, Resource::Heartbeats] {
         if let Some(gap) = snapshot.gap(resource) {
             return Verdict::unknown(format!("the last heartbeat of {name} is unknown ({})", gap.why));
         }
     }
-    let Some(node) = snapshot.nodes.iter().find(|node| node.meta.uid == pin.uid) else {
+    let Some(node) = snapshot.nodes.iter().find(|node| node.meta.uid == node_ref.uid) else {
         return Verdict::broken(format!("node/{name} no longer exists"));
     };
     if node.is_ready() {

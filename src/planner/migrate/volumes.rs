@@ -3,7 +3,7 @@
 use crate::analyze::pinned_node;
 use crate::analyze::report::Row;
 use crate::model::{Attachment, Claim, Gap, Node, NodeName, PodName, Resource, Snapshot, Volume};
-use crate::plan::{Check, Objection, ObjectionKind, Pin};
+use crate::plan::{Check, ObjectRef, Objection, ObjectionKind};
 use crate::planner::Situation;
 
 /// The resources that every migration needs to know.
@@ -15,7 +15,7 @@ const NEEDED_TO_REATTACH: [Resource; 2] = [Resource::Attachments, Resource::CsiN
 /// A member with its volumes and its node.
 pub(super) struct MemberVolumes<'a> {
     pub(super) row: &'a Row,
-    pub(super) pod: Pin,
+    pub(super) pod: ObjectRef,
     pub(super) node: &'a Node,
     pub(super) volumes: Vec<MemberVolume<'a>>,
 }
@@ -74,7 +74,7 @@ impl<'a> MemberVolumes<'a> {
             let pinned_to = pinned_node(snapshot, volume);
             volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to });
         }
-        let found = Self { row, pod: Pin::of(&pod.meta), node, volumes };
+        let found = Self { row, pod: ObjectRef::of(&pod.meta), node, volumes };
         if found.reattached().next().is_some() {
             require_resources(snapshot, &NEEDED_TO_REATTACH)?;
         }
@@ -112,9 +112,9 @@ impl<'a> MemberVolumes<'a> {
         let attached = self.reattached().filter(|volume| self.attachment(situation, volume).is_some());
         Check::Reattached {
             pod: self.pod.clone(),
-            from: Pin::of(&self.node.meta),
+            from: ObjectRef::of(&self.node.meta),
             to,
-            volumes: attached.map(|member_volume| Pin::of(&member_volume.volume.meta)).collect(),
+            volumes: attached.map(|member_volume| ObjectRef::of(&member_volume.volume.meta)).collect(),
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{Promote, check_roles_known, common_objections, member_server, unexpe
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::PodName;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Limit, Objection, ObjectionKind, Plan, Run, RunId, Step, Undo, When,
+    AppliedWhen, Check, Effect, Goal, Objection, ObjectionKind, Plan, Run, RunId, Step, Timeout, Undo, When,
 };
 use crate::planner::clients::repair_routing;
 use crate::planner::objections::without_overridden;
@@ -48,8 +48,8 @@ pub fn repair(
         if situation.is_primary(to) {
             return unexpected_primary(to, expected);
         }
-        let limit = format!("the expected primary is {expected} (--expected-primary)");
-        Objection::new("expectedPrimary", ObjectionKind::Permanent, "no member is the primary", limit)
+        let rule = format!("the expected primary is {expected} (--expected-primary)");
+        Objection::new("expectedPrimary", ObjectionKind::Permanent, "no member is the primary", rule)
     }));
     let objections = without_overridden(objections, &request.allowed);
     if !objections.is_empty() {
@@ -59,7 +59,7 @@ pub fn repair(
         });
     }
     for (index, step) in steps.iter_mut().enumerate() {
-        step.limit = request.step_timeout.unwrap_or(step.limit);
+        step.timeout = request.step_timeout.unwrap_or(step.timeout);
         if index < promotions {
             step.requires.push(Check::Exist { pods: other_members(situation, to).cloned().collect() });
         } else {
@@ -153,7 +153,7 @@ fn common_steps(
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![Check::Ready { ordinals: situation.workload.replicas }],
         undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
-        limit: Limit::seconds(60),
+        timeout: Timeout::seconds(60),
     };
     let after = run.changes().filter(is_preparation).filter_map(Step::reversed).chain([confirm]).collect();
     Some(Promotion { objections, after, ..Promotion::default() })

@@ -23,9 +23,9 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 pub(super) fn permanent_objection(
     code: &'static str,
     measured: impl Into<String>,
-    limit: impl Into<String>,
+    rule: impl Into<String>,
 ) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, limit)
+    Objection::new(code, ObjectionKind::Permanent, measured, rule)
 }
 
 /// Returns all members with their servers.
@@ -36,18 +36,14 @@ fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c Memb
 
 /// GTIDs are required everywhere: a position in the old primary's binary log means nothing in another one.
 pub(super) fn check_gtids<'c>(members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone) -> Vec<Objection> {
-    let limit = "a replica can change its source only with GTIDs";
+    let rule = "a replica can change its source only with GTIDs";
     let without = members.clone().filter(|(_, server)| server.executed_gtids().is_none());
     let by_position = members.filter(|(_, server)| server.channels.iter().any(|channel| !channel.by_gtid));
     let without = without
-        .map(|(member, _)| permanent_objection("gtid", format!("GTIDs are not enabled on {}", member.pod.name), limit));
+        .map(|(member, _)| permanent_objection("gtid", format!("GTIDs are not enabled on {}", member.pod.name), rule));
     let by_position = by_position.map(|(member, _)| {
-        permanent_objection(
-            "gtid",
-            format!("{} replicates by binary log position, not by GTID", member.pod.name),
-            limit,
-        )
-        .hint("set `SOURCE_AUTO_POSITION = 1` on MySQL, `MASTER_USE_GTID = slave_pos` on MariaDB")
+        permanent_objection("gtid", format!("{} replicates by binary log position, not by GTID", member.pod.name), rule)
+            .hint("set `SOURCE_AUTO_POSITION = 1` on MySQL, `MASTER_USE_GTID = slave_pos` on MariaDB")
     });
     without.chain(by_position).collect()
 }
@@ -87,8 +83,8 @@ fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
             }
             [channel] if !channel.is_receiving() || !channel.is_applying() => {
                 let measured = format!("{name} does not replicate ({})", channel.state());
-                let limit = "every replica must receive and apply transactions";
-                objections.push(Objection::new("notReplicating", ObjectionKind::Transient, measured, limit));
+                let rule = "every replica must receive and apply transactions";
+                objections.push(Objection::new("notReplicating", ObjectionKind::Transient, measured, rule));
             }
             [_] => {}
             channels => {

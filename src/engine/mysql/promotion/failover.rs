@@ -19,13 +19,13 @@ use crate::engine::{
 };
 use crate::model::{Known, Probe};
 use crate::phrase::count;
-use crate::plan::{Limit, Objection, ObjectionKind, Step};
+use crate::plan::{Objection, ObjectionKind, Step, Timeout};
 
 /// Identifies the answer about unreplicated transactions.
 const DATA_LOSS_PROBE: &str = "mysql-remains";
 
 /// Timeout for starting a helper pod and writing one small file.
-const HELPER_POD_TIMEOUT: Limit = Limit::seconds(300);
+const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// The remaining members.
 struct Failover<'a> {
@@ -339,7 +339,7 @@ pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<
         argv: steps::start_read_only(server),
         input: steps::describe(to),
         port: None,
-        limit: HELPER_POD_TIMEOUT,
+        timeout: HELPER_POD_TIMEOUT,
         why: format!("{from} must not be writable while {} is the primary", to.pod.name),
         rejoined_when: vec![steps::fenced(from)],
         after,

@@ -36,9 +36,9 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = Vec::new();
     if source.is_none() {
         let measured = format!("{to} has no rpl_semi_sync_source_enabled: the plugin is not installed");
-        let limit = format!("semi-synchronous replication is enabled on {from} and must stay enabled");
+        let rule = format!("semi-synchronous replication is enabled on {from} and must stay enabled");
         objections.push(
-            permanent_objection("semiSync", measured, limit).hint("install it as on the primary (`INSTALL PLUGIN`)"),
+            permanent_objection("semiSync", measured, rule).hint("install it as on the primary (`INSTALL PLUGIN`)"),
         );
     }
     let (required, available) = ack_counts(switchover);

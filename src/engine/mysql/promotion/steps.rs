@@ -10,20 +10,20 @@ use crate::engine::mysql::server::Server;
 use crate::engine::script::change_argv;
 use crate::engine::{FailedPrimary, MemberServer, Promotion};
 use crate::plan::{
-    AppliedWhen, Check, Effect, HELPER_INPUT, Limit, Objection, ObjectionKind, Process, Reversal, Step, Undo, When,
+    AppliedWhen, Check, Effect, HELPER_INPUT, Objection, ObjectionKind, Process, Reversal, Step, Timeout, Undo, When,
 };
 
 /// Timeout of a command that changes roles.
-const COMMAND_TIMEOUT: Limit = Limit::seconds(60);
+const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout for a replica to connect to its new source.
-const REPLICATION_TIMEOUT: Limit = Limit::seconds(120);
+const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// How long Group Replication waits for running transactions, in seconds.
 const GROUP_TIMEOUT_SECONDS: u32 = 30;
 
-fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, limit: Limit) -> Step {
-    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, limit }
+fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, timeout: Timeout) -> Step {
+    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
 }
 
 fn name(member: &MemberServer) -> &str {
@@ -307,7 +307,7 @@ pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &Mem
         applied_when: AppliedWhen::Observed(rejoined.clone()),
         ensures: vec![rejoined],
         undo: Undo::NotNeeded { why: "replicas always replicate from the current primary".to_owned() },
-        limit: REPLICATION_TIMEOUT,
+        timeout: REPLICATION_TIMEOUT,
     }
 }
 

@@ -7,10 +7,10 @@ use crate::engine::{
     SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{Effect, EngineCheck, Pin, Step, Undo, Verdict, When};
+use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo, Verdict, When};
 
 fn member_server(name: &str) -> MemberServer {
-    let pod = Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
+    let pod = ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
     MemberServer { pod, container: "main".into(), host: Some(format!("{name}.db")) }
 }
 
@@ -210,7 +210,7 @@ fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
         server: runs.then(|| member_server("db-0")),
         container: "main".into(),
         claims: Vec::new(),
-        node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
+        node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
         node_ready,
     })
 }
@@ -429,7 +429,7 @@ fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_sa
         server: None,
         container: "main".into(),
         claims: Vec::new(),
-        node: Pin { name: "node-3".to_owned(), uid: "n3".into() },
+        node: ObjectRef { name: "node-3".to_owned(), uid: "n3".into() },
         node_ready: true,
     };
     let (pods, outputs, workload) =

@@ -22,29 +22,29 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections
 }
 
-fn permanent_objection(code: &'static str, measured: impl Into<String>, limit: impl Into<String>) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, limit)
+fn permanent_objection(code: &'static str, measured: impl Into<String>, rule: impl Into<String>) -> Objection {
+    Objection::new(code, ObjectionKind::Permanent, measured, rule)
 }
 
-fn transient_objection(code: &'static str, measured: impl Into<String>, limit: impl Into<String>) -> Objection {
-    Objection::new(code, ObjectionKind::Transient, measured, limit)
+fn transient_objection(code: &'static str, measured: impl Into<String>, rule: impl Into<String>) -> Objection {
+    Objection::new(code, ObjectionKind::Transient, measured, rule)
 }
 
 /// Patroni under Crunchy PGO accepts requests only with a client certificate of the operator.
 pub(super) fn check_not_pgo(workload: &Workload) -> Option<Objection> {
     let labels = &workload.meta.labels;
     let measured = format!("managed by Crunchy PGO (label {PGO})");
-    let limit = "its Patroni accepts API requests only with a client certificate of the operator";
+    let rule = "its Patroni accepts API requests only with a client certificate of the operator";
     let hint = "run `patronictl switchover` in container database";
-    labels.contains_key(PGO).then(|| permanent_objection("owner", measured, limit).hint(hint))
+    labels.contains_key(PGO).then(|| permanent_objection("owner", measured, rule).hint(hint))
 }
 
 fn check_not_paused(switchover: &Switchover<'_>) -> Vec<Objection> {
     let paused = switchover.cluster.pause == Some(true)
         || switchover.api_states.iter().any(|(_, api_state)| api_state.is_paused());
-    let limit = "Patroni must not be paused during a switchover";
+    let rule = "Patroni must not be paused during a switchover";
     let hint = "run `patronictl resume` first";
-    paused.then(|| permanent_objection("paused", "Patroni is paused", limit).hint(hint)).into_iter().collect()
+    paused.then(|| permanent_objection("paused", "Patroni is paused", rule).hint(hint)).into_iter().collect()
 }
 
 /// A new request would replace a scheduled switchover.
@@ -122,8 +122,8 @@ pub(super) fn check_promotable(listed: Option<&ClusterMember>, candidate: &str) 
 pub(super) fn check_replay_active(topology: &Topology, pod: &PodName) -> Option<Objection> {
     topology.member(pod).is_some_and(|member| member.replay_paused).then(|| {
         let measured = format!("WAL replay is paused on {pod}");
-        let limit = "the candidate must replay all WAL first";
-        permanent_objection("replayPaused", measured, limit)
+        let rule = "the candidate must replay all WAL first";
+        permanent_objection("replayPaused", measured, rule)
             .hint(format!("run `SELECT pg_wal_replay_resume()` on {pod}"))
     })
 }

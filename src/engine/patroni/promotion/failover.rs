@@ -63,8 +63,8 @@ impl<'a> PatroniFailover<'a> {
         let candidate_state = api_states.first();
         let cluster = candidate_state.and_then(|api_state| api_state.cluster.clone()).ok_or_else(|| {
             let measured = format!("Patroni on {} cannot reach its DCS", request.candidate.pod.name);
-            let limit = "the DCS must respond: it stores the leader";
-            Objection::new("dcs", ObjectionKind::Unknown, measured, limit).hint("restore the DCS first")
+            let rule = "the DCS must respond: it stores the leader";
+            Objection::new("dcs", ObjectionKind::Unknown, measured, rule).hint("restore the DCS first")
         })?;
         let candidate = candidate_state.and_then(ApiState::name).unwrap_or(&request.candidate.pod.name).to_owned();
         Ok(Self { request, failed_primary: failed, cluster, api_states, candidate })
@@ -90,13 +90,13 @@ impl<'a> PatroniFailover<'a> {
     fn check_lock_expired(&self) -> Option<Objection> {
         let leader = self.cluster.members.iter().find(|listed| listed.is_leader())?;
         let measured = format!("Patroni still has {} as the leader", one_line(&leader.name));
-        let limit = "the leader lock must have expired; its ttl is 30 s by default";
+        let rule = "the leader lock must have expired; its ttl is 30 s by default";
         let hint = if self.is_paused() {
             "wait until it has expired"
         } else {
             "wait until it has expired: Patroni then promotes another member itself, if it finds a suitable one"
         };
-        Some(Objection::new("leader", ObjectionKind::Transient, measured, limit).hint(hint))
+        Some(Objection::new("leader", ObjectionKind::Transient, measured, rule).hint(hint))
     }
 
     /// Returns the lag that Patroni last recorded: a lower bound, because it records the leader's position periodically.

@@ -6,16 +6,16 @@ use super::failover::PatroniFailover;
 use crate::engine::MemberServer;
 use crate::engine::script::change_argv;
 use crate::phrase::few;
-use crate::plan::{AppliedWhen, Check, Effect, Limit, Reversal, Step, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of the test request.
-const TEST_REQUEST_TIMEOUT: Limit = Limit::seconds(60);
+const TEST_REQUEST_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout of a switchover or failover: PostgreSQL shuts down only after it has archived all WAL.
-const PROMOTION_TIMEOUT: Limit = Limit::seconds(300);
+const PROMOTION_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// Timeout until all members stream: Patroni may have to rewind or re-clone one.
-const REPLICATION_TIMEOUT: Limit = Limit::seconds(180);
+const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Concatenates the scripts of a command.
 macro_rules! script {
@@ -47,7 +47,7 @@ pub(super) fn test_api_access(member: &MemberServer) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: "a check changes nothing".to_owned() },
-        limit: TEST_REQUEST_TIMEOUT,
+        timeout: TEST_REQUEST_TIMEOUT,
     }
 }
 
@@ -73,7 +73,7 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
         applied_when: AppliedWhen::Observed(is_leader(to)),
         ensures: vec![is_leader(to)],
         undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
-        limit: PROMOTION_TIMEOUT,
+        timeout: PROMOTION_TIMEOUT,
     }
 }
 
@@ -89,7 +89,7 @@ pub(super) fn wait_for_replicas(switchover: &Switchover<'_>) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: others().map(|member| streams_from(name(member), to)).collect(),
         undo: Undo::NotNeeded { why: "replicas must replicate from the current leader".to_owned() },
-        limit: REPLICATION_TIMEOUT,
+        timeout: REPLICATION_TIMEOUT,
     }
 }
 
@@ -111,7 +111,7 @@ pub(super) fn request_failover(failover: &PatroniFailover<'_>) -> Step {
         applied_when: AppliedWhen::Observed(is_leader(to)),
         ensures: vec![is_leader(to)],
         undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
-        limit: PROMOTION_TIMEOUT,
+        timeout: PROMOTION_TIMEOUT,
     }
 }
 
@@ -130,6 +130,6 @@ pub(super) fn wait_for_remaining_replicas(failover: &PatroniFailover<'_>) -> Ste
         applied_when: AppliedWhen::Idempotent,
         ensures: future_replicas.iter().map(|pod| streams_from(pod, to)).collect(),
         undo: Undo::NotNeeded { why: "replicas must replicate from the current leader".to_owned() },
-        limit: REPLICATION_TIMEOUT,
+        timeout: REPLICATION_TIMEOUT,
     }
 }

@@ -7,7 +7,7 @@ use crate::engine::{
     Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{Effect, EngineCheck, Pin, Undo, Verdict};
+use crate::plan::{Effect, EngineCheck, ObjectRef, Undo, Verdict};
 
 const NAMES: [&str; 3] = ["pg-0", "pg-1", "pg-2"];
 
@@ -35,7 +35,7 @@ fn with_answers<T>(outputs: &[ProbeOutput], f: impl FnOnce(&ProbeAnswers<'_>) ->
 
 fn member_server(name: &str) -> MemberServer {
     MemberServer {
-        pod: Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() },
+        pod: ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() },
         container: "patroni".into(),
         host: None,
     }
@@ -182,7 +182,7 @@ fn failover_by(mut outputs: Vec<ProbeOutput>, loss_output: Option<&str>, node_re
         server: loss_output.map(|_| member_server("pg-0")),
         container: "patroni".into(),
         claims: Vec::new(),
-        node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
+        node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
         node_ready,
     };
     plan_promotion(&Workload::default(), &outputs, "pg-1", OldPrimary::Failed(failed))

@@ -42,9 +42,9 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 pub(super) fn permanent_objection(
     code: &'static str,
     measured: impl Into<String>,
-    limit: impl Into<String>,
+    rule: impl Into<String>,
 ) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, limit)
+    Objection::new(code, ObjectionKind::Permanent, measured, rule)
 }
 
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {

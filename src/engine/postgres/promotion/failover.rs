@@ -19,13 +19,13 @@ use crate::engine::{
     DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer,
 };
 use crate::model::{Known, Pod, Probe};
-use crate::plan::{EngineCheck, Limit, Objection, ObjectionKind, Verdict};
+use crate::plan::{EngineCheck, Objection, ObjectionKind, Timeout, Verdict};
 
 /// Identifies the output of the data loss measurement.
 const DATA_LOSS_PROBE: &str = "postgres-remains";
 
 /// Timeout for a re-clone of a whole server.
-const RECLONE_TIMEOUT: Limit = Limit::seconds(24 * 60 * 60);
+const RECLONE_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// A failover: the failed primary and the state of the remaining members.
 pub(in crate::engine) struct Failover<'a> {
@@ -307,7 +307,7 @@ pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, address: &(
         argv: steps::rejoin(server.settings.data_directory.as_deref().unwrap_or_default(), address, slot),
         input: to.process(steps::conninfo(address, from)),
         port: address.1.parse().ok(),
-        limit: RECLONE_TIMEOUT,
+        timeout: RECLONE_TIMEOUT,
         why: format!("data that exists only on {from} is discarded"),
         rejoined_when: vec![steps::streams_from(from, &to.pod.name)],
         after: Vec::new(),

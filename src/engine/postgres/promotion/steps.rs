@@ -5,19 +5,19 @@ use super::check::{check, slot_names, slots};
 use crate::engine::postgres::probe::{script_argv, sql_argv};
 use crate::engine::script::change_argv;
 use crate::engine::{MemberServer, PromotionRequest};
-use crate::plan::{AppliedWhen, Check, Effect, HELPER_INPUT, Limit, Step, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, HELPER_INPUT, Step, Timeout, Undo, When};
 
 /// Timeout of a command that changes a setting.
-const SETTING_TIMEOUT: Limit = Limit::seconds(60);
+const SETTING_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout of the old primary's restart: after several restarts, the kubelet's back-off delays it by minutes.
-const REJOIN_TIMEOUT: Limit = Limit::seconds(600);
+const REJOIN_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Timeout of the shutdown and of the promotion.
-const STOP_TIMEOUT: Limit = Limit::seconds(120);
+const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Timeout until a standby streams from a new primary: it retries every 5 s.
-const REPLICATION_TIMEOUT: Limit = Limit::seconds(120);
+const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Seconds that the candidate waits for the end of the old primary's WAL.
 const WAL_END_TIMEOUT_SECONDS: u32 = 20;
@@ -32,8 +32,8 @@ const PROMOTE_TIMEOUT_SECONDS: u32 = 60;
 const WAIT_FOR_WAL_END: &str = include_str!("wait-for-wal-end.sql");
 const PROMOTE: &str = include_str!("promote.sql");
 
-fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, limit: Limit) -> Step {
-    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, limit }
+fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, timeout: Timeout) -> Step {
+    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
 }
 
 /// The steps while the old primary still accepts writes.
@@ -214,7 +214,7 @@ pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requir
         // The command itself ends only after the promotion.
         ensures: Vec::new(),
         undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
-        limit: STOP_TIMEOUT,
+        timeout: STOP_TIMEOUT,
     }
 }
 

@@ -9,14 +9,14 @@ use crate::engine::{
     Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
 };
 use crate::model::{ContainerSpec, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{Check, Effect, EngineCheck, Pin, Undo, Verdict};
+use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Undo, Verdict};
 
 /// The state of the three servers, to be modified, and the output of `measure-data-loss.sh`.
 struct Scene([Value; 3], Option<String>);
 
 fn member_server(name: &str) -> MemberServer {
     MemberServer {
-        pod: Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() },
+        pod: ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() },
         container: "postgres".into(),
         host: Some(format!("{name}.db.shop.svc")),
     }
@@ -66,7 +66,7 @@ impl Scene {
             server: Some(member_server("db-0")),
             container: "postgres".into(),
             claims: Vec::new(),
-            node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
+            node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
             node_ready,
         };
         self.promotion_by(OldPrimary::Failed(failed), SwitchoverPath::Auto, "postgres:17", Known::Value(0))

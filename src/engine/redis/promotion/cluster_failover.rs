@@ -7,10 +7,10 @@ use crate::engine::redis::cluster::{ClusterView, slots};
 use crate::engine::redis::probe::script_argv;
 use crate::engine::{MemberServer, Promotion};
 use crate::phrase::few;
-use crate::plan::{AppliedWhen, Limit, Objection, Step, Undo, When};
+use crate::plan::{AppliedWhen, Objection, Step, Timeout, Undo, When};
 
 /// Timeout until all nodes report the new master.
-const STEP_TIMEOUT: Limit = Limit::seconds(120);
+const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Returns the objections and steps.
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
@@ -40,7 +40,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             .chain(future_replicas(switchover).map(|member| replicates_from(member, to)))
             .collect(),
         undo,
-        limit: STEP_TIMEOUT,
+        timeout: STEP_TIMEOUT,
     };
     Promotion {
         summary: format!("no data loss; writes to {served} pause until {} has caught up", to.pod.name),

@@ -13,10 +13,10 @@ use crate::engine::redis::topology::ProbedPod;
 use crate::engine::voting_group::is_majority;
 use crate::engine::{MemberServer, Promotion};
 use crate::phrase::few;
-use crate::plan::{Limit, Objection, Step};
+use crate::plan::{Objection, Step, Timeout};
 
 /// Timeout until all nodes report the new master.
-const STEP_TIMEOUT: Limit = Limit::seconds(120);
+const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// The hint for a cluster without a majority of masters.
 pub(super) const TAKEOVER_HINT: &str = "bring the other masters back first; if they are confirmed to be \

@@ -35,17 +35,17 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
 pub(super) fn permanent_objection(
     code: &'static str,
     measured: impl Into<String>,
-    limit: impl Into<String>,
+    rule: impl Into<String>,
 ) -> Objection {
-    Objection::new(code, ObjectionKind::Permanent, measured, limit)
+    Objection::new(code, ObjectionKind::Permanent, measured, rule)
 }
 
 pub(super) fn transient_objection(
     code: &'static str,
     measured: impl Into<String>,
-    limit: impl Into<String>,
+    rule: impl Into<String>,
 ) -> Objection {
-    Objection::new(code, ObjectionKind::Transient, measured, limit)
+    Objection::new(code, ObjectionKind::Transient, measured, rule)
 }
 
 fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> {
@@ -56,9 +56,9 @@ fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c Memb
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
     let old = members(switchover)
         .filter(|(_, server)| server.version.release().is_none_or(|release| release < FAILOVER_COMMAND_FROM));
-    let limit = "a switchover needs version 6.2 or later (`FAILOVER`)";
+    let rule = "a switchover needs version 6.2 or later (`FAILOVER`)";
     old.map(|(member, server)| {
-        permanent_objection("version", format!("{} runs {}", member.pod.name, server.version.number), limit)
+        permanent_objection("version", format!("{} runs {}", member.pod.name, server.version.number), rule)
     })
     .collect()
 }
@@ -130,7 +130,7 @@ pub(super) fn listed_candidate<'c>(switchover: &'c Switchover<'_>) -> Option<&'c
 
 fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
     let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
-    let limit = "the master must list the candidate as online, with its replication offset";
+    let rule = "the master must list the candidate as online, with its replication offset";
     let measured = match listed_candidate(switchover) {
         Some(row) if row.state == "online" && row.offset.is_some() => return Vec::new(),
         Some(row) if row.state == "online" => {
@@ -139,7 +139,7 @@ fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
         Some(row) => format!("{from} lists {to} as {}", row.state),
         None => format!("{from} does not list {to}"),
     };
-    vec![transient_objection("notListed", measured, limit)]
+    vec![transient_objection("notListed", measured, rule)]
 }
 
 fn check_replica_count(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -148,14 +148,14 @@ fn check_replica_count(switchover: &Switchover<'_>) -> Vec<Objection> {
 
 /// The new master must not refuse writes because it has too few replicas.
 pub(super) fn check_min_replicas(name: &str, candidate: &Server, followers: usize) -> Vec<Objection> {
-    let limit = "the new master must accept writes";
+    let rule = "the new master must accept writes";
     match &candidate.min_replicas {
         Known::Value(required) if *required as usize > followers => {
             let available = count(followers, "replica");
             let measured = format!(
                 "{name} requires {required} replicas for writes (min-replicas-to-write), and would have {available}"
             );
-            vec![permanent_objection("minReplicas", measured, limit)]
+            vec![permanent_objection("minReplicas", measured, rule)]
         }
         Known::Value(_) => Vec::new(),
         Known::Unknown(why) => {

@@ -24,10 +24,10 @@ use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::script::change_argv;
 use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin};
 use crate::model::{Known, Workload, is_at};
-use crate::plan::{AppliedWhen, Effect, HELPER_INPUT, Limit, Objection, ObjectionKind, Reversal, Step, Undo};
+use crate::plan::{AppliedWhen, Effect, HELPER_INPUT, Objection, ObjectionKind, Reversal, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
-const HELPER_POD_TIMEOUT: Limit = Limit::seconds(300);
+const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// The remaining members.
 pub(super) struct Failover<'a> {
@@ -285,7 +285,7 @@ impl<'a> Failover<'a> {
     }
 
     /// The candidate is promoted by `effect`, after the check that no other replica is ahead of it.
-    pub(super) fn promote(&self, effect: Effect, limit: Limit) -> Step {
+    pub(super) fn promote(&self, effect: Effect, timeout: Timeout) -> Step {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
         let name = &to.pod.name;
         let reversal = Reversal {
@@ -298,7 +298,7 @@ impl<'a> Failover<'a> {
         };
         let why = format!("data that exists only on {from} is lost, and {from} comes back as a replica of {name}");
         let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
-        let step = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, limit);
+        let step = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, timeout);
         Step { requires: vec![is_most_advanced(to, from)], ..step }
     }
 }
@@ -321,7 +321,7 @@ pub(super) fn rejoin<'s>(
         argv: change_argv(include_str!("configure-replica.sh"), &[HELPER_INPUT, file, host, port]),
         input: to.process(script_argv(include_str!("role.sh"), &["server"])),
         port: None,
-        limit: HELPER_POD_TIMEOUT,
+        timeout: HELPER_POD_TIMEOUT,
         why: format!("{from} must not start as a second master beside {}", to.pod.name),
         rejoined_when: vec![pod_replicates_from(from, to)],
         after: Vec::new(),

@@ -4,13 +4,13 @@ use super::check::{is_master, replicates_from};
 use super::{Switchover, eligibility};
 use crate::engine::redis::probe::script_argv;
 use crate::engine::{MemberServer, Promotion};
-use crate::plan::{AppliedWhen, Check, Effect, Limit, Reversal, Step, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of a command.
-pub(super) const COMMAND_TIMEOUT: Limit = Limit::seconds(60);
+pub(super) const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout for a member to replicate from the new master, including a full sync.
-pub(super) const REPLICATION_TIMEOUT: Limit = Limit::seconds(180);
+pub(super) const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// How long writes may be paused for the candidate, in milliseconds, before the master cancels the failover.
 const FAILOVER_TIMEOUT_MS: &str = "20000";
@@ -19,8 +19,14 @@ fn name(member: &MemberServer) -> &str {
     &member.pod.name
 }
 
-pub(super) fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, limit: Limit) -> Step {
-    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, limit }
+pub(super) fn step(
+    effect: Effect,
+    applied_when: AppliedWhen,
+    ensures: Vec<Check>,
+    undo: Undo,
+    timeout: Timeout,
+) -> Step {
+    Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
 }
 
 /// Returns the objections and steps.

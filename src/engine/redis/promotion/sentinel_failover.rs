@@ -12,7 +12,7 @@ use crate::engine::redis::probe::script_argv;
 use crate::engine::redis::recognise;
 use crate::engine::redis::topology::ProbedPod;
 use crate::engine::{MemberServer, Promotion};
-use crate::plan::{AppliedWhen, Effect, Objection, ObjectionKind, Pin, Process, Step, Undo};
+use crate::plan::{AppliedWhen, Effect, ObjectRef, Objection, ObjectionKind, Process, Step, Undo};
 
 /// A sentinel that monitors the failed master and lists the candidate.
 struct Sentinel<'s> {
@@ -30,9 +30,9 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     let (Some(sentinel), Some(priority)) = (usable_sentinel(failover), failover.candidate.priority) else {
         let measured =
             format!("no responding sentinel monitors {} and lists {}", failover.failed_primary.pod, to.pod.name);
-        let limit = "a sentinel must run the failover";
+        let rule = "a sentinel must run the failover";
         objections.push(
-            Objection::new("sentinel", ObjectionKind::Unknown, measured, limit).hint("bring a sentinel back first"),
+            Objection::new("sentinel", ObjectionKind::Unknown, measured, rule).hint("bring a sentinel back first"),
         );
         return Promotion { objections, ..Promotion::default() };
     };
@@ -90,7 +90,8 @@ fn usable_sentinel<'s>(failover: &'s Failover<'_>) -> Option<Sentinel<'s>> {
         let [monitored] = probed.sentinel.as_ref()?.as_ref().ok()?.as_slice() else { return None };
         monitored.replicas.iter().find(|replica| candidate.is_host(&replica.host))?;
         let argv = script_argv(include_str!("sentinel-failover.sh"), &["sentinel", &monitored.name]);
-        let process = Process { pod: Pin::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, argv };
+        let process =
+            Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, argv };
         Some(Sentinel { probed, process })
     })
 }

@@ -13,10 +13,12 @@ use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::ProbedPod;
 use crate::engine::{MemberServer, Promotion};
 use crate::model::Known;
-use crate::plan::{AppliedWhen, Effect, Limit, Objection, ObjectionKind, Pin, Process, Reversal, Step, Undo, When};
+use crate::plan::{
+    AppliedWhen, Effect, ObjectRef, Objection, ObjectionKind, Process, Reversal, Step, Timeout, Undo, When,
+};
 
 /// A sentinel refreshes its view of the servers every 10 s.
-pub(super) const STEP_TIMEOUT: Limit = Limit::seconds(120);
+pub(super) const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// The highest priority: sentinels prefer the lowest number except 0. The default is 100.
 pub(super) const HIGHEST_PRIORITY: &str = "1";
@@ -75,7 +77,8 @@ fn sentinel_of_master<'c>(switchover: &'c Switchover<'_>) -> Option<Sentinel<'c>
     all.into_iter().find_map(|(probed, state)| {
         let monitored = state.as_ref().ok()?.first()?;
         let argv = script_argv(include_str!("sentinel-failover-on-request.sh"), &["sentinel", &monitored.name]);
-        let process = Process { pod: Pin::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, argv };
+        let process =
+            Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, argv };
         Some(Sentinel { process, pod: probed.name() })
     })
 }
@@ -166,7 +169,7 @@ fn raise_priority(to: &MemberServer, priority: u32) -> Step {
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![sentinels_prefer(to, HIGHEST_PRIORITY)],
         undo: Undo::by(revert, AppliedWhen::Idempotent, Vec::new()),
-        limit: STEP_TIMEOUT,
+        timeout: STEP_TIMEOUT,
     }
 }
 
@@ -200,7 +203,7 @@ fn switch_master(switchover: &Switchover<'_>, candidate: &[String; 2], sentinel:
         applied_when: AppliedWhen::Observed(is_master(to)),
         ensures: vec![is_master(to)],
         undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
-        limit: STEP_TIMEOUT,
+        timeout: STEP_TIMEOUT,
     }
 }
 
@@ -219,6 +222,6 @@ fn restore_priority(switchover: &Switchover<'_>, priority: u32) -> Step {
             .chain(others.map(|member| replicates_from(member, to)))
             .collect(),
         undo: Undo::NotNeeded { why: "it restores the original value".to_owned() },
-        limit: STEP_TIMEOUT,
+        timeout: STEP_TIMEOUT,
     }
 }

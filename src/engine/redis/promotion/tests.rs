@@ -8,7 +8,7 @@ use crate::engine::{
     SwitchoverPath,
 };
 use crate::model::{Answer, ClaimTemplate, ContainerSpec, Known, Pod, PodName, ProbeOutput, Workload};
-use crate::plan::{Effect, EngineCheck, Pin, Step, Undo, Verdict};
+use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo, Verdict};
 
 fn with_answers<T>(set: &str, outputs: &[ProbeOutput], f: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
     let pods = pods(set);
@@ -19,7 +19,7 @@ fn with_answers<T>(set: &str, outputs: &[ProbeOutput], f: impl FnOnce(&ProbeAnsw
 }
 
 fn member_server(name: &str) -> MemberServer {
-    let pod = Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
+    let pod = ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
     MemberServer { pod, container: "redis".into(), host: Some(format!("{name}.redis")) }
 }
 
@@ -218,7 +218,7 @@ fn failed_primary(pod: &str) -> FailedPrimary {
         server: None,
         container: "redis".into(),
         claims: Vec::new(),
-        node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
+        node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
         node_ready: true,
     }
 }

@@ -119,7 +119,7 @@ fn a_node_that_may_still_run_is_not_tainted() {
     )
     .unwrap_err();
     let objection = &refused.objections[0];
-    assert_eq!(objection.limit, "a node counts as off after 60 s without heartbeat");
+    assert_eq!(objection.rule, "a node counts as off after 60 s without heartbeat");
     assert_eq!(objection.hint.as_deref(), Some("power it off, and try again in 1 s"));
     assert_eq!(objection.allow, None, "this cannot be overridden");
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use kubectl_stateful::execute::SendError;
 use kubectl_stateful::model::{OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, fence_taint};
-use kubectl_stateful::plan::{Effect, HelperPod, Pin, Plan, Relocation, RequiredReads, Stage};
+use kubectl_stateful::plan::{Effect, HelperPod, ObjectRef, Plan, Relocation, RequiredReads, Stage};
 use kubectl_stateful::planner::current_pod;
 
 use super::world::{COPY_CLAIM, Claim, Node, Volume, World, number};
@@ -21,8 +21,8 @@ fn require(condition: bool, otherwise: &str) -> Sent {
     if condition { Ok(()) } else { refuse(otherwise) }
 }
 
-fn uid(pin: &Pin) -> u32 {
-    number(pin.uid.as_str())
+fn uid(object_ref: &ObjectRef) -> u32 {
+    number(object_ref.uid.as_str())
 }
 
 fn change_entry(entry: &mut Option<String>, from: Option<&String>, to: Option<&String>) -> Sent {
@@ -62,10 +62,10 @@ impl World {
                 require(self.service_target.as_ref() == Some(&from.address), "the address is no longer listed")?;
                 self.service_target = Some(to.address.clone());
             }
-            Effect::Label { pod: pin, from, to, .. } => {
-                self.ensure_same_member(plan, pin)?;
-                let pod = self.pod(number(&pin.name));
-                let from = if pod.uid == uid(pin) { from.clone() } else { pod.role_label.clone() };
+            Effect::Label { pod: object_ref, from, to, .. } => {
+                self.ensure_same_member(plan, object_ref)?;
+                let pod = self.pod(number(&object_ref.name));
+                let from = if pod.uid == uid(object_ref) { from.clone() } else { pod.role_label.clone() };
                 change_entry(&mut pod.role_label, from.as_ref(), to.as_ref())?;
             }
             Effect::DeleteClaim { claim } => {
@@ -108,11 +108,11 @@ impl World {
         Ok(())
     }
 
-    fn node(&mut self, pin: &Pin) -> &mut Node {
-        &mut self.nodes[number(&pin.name) as usize]
+    fn node(&mut self, object_ref: &ObjectRef) -> &mut Node {
+        &mut self.nodes[number(&object_ref.name) as usize]
     }
 
-    fn taint(&mut self, node: &Pin, key: &str, add: bool) {
+    fn taint(&mut self, node: &ObjectRef, key: &str, add: bool) {
         self.node(node).taints.remove(key);
         self.node(node).taints.extend(add.then(|| key.to_owned()));
     }
@@ -121,23 +121,26 @@ impl World {
         self.volumes.get_mut(&id).ok_or_else(|| SendError::Refused("the PV was deleted".to_owned()))
     }
 
-    fn has_claim(&self, pin: &Pin) -> bool {
-        self.claims.values().any(|claim| claim.uid == uid(pin))
+    fn has_claim(&self, object_ref: &ObjectRef) -> bool {
+        self.claims.values().any(|claim| claim.uid == uid(object_ref))
     }
 
-    pub(super) fn ensure_same_member(&self, plan: &Plan, pin: &Pin) -> Sent {
-        match self.pods.get(&number(&pin.name)) {
-            Some(pod) if pod.uid == uid(pin) => Ok(()),
-            _ if number(&pin.name) >= self.replicas => refuse("it is no longer a member"),
+    pub(super) fn ensure_same_member(&self, plan: &Plan, object_ref: &ObjectRef) -> Sent {
+        match self.pods.get(&number(&object_ref.name)) {
+            Some(pod) if pod.uid == uid(object_ref) => Ok(()),
+            _ if number(&object_ref.name) >= self.replicas => refuse("it is no longer a member"),
             None => retry("the pod is not recreated yet"),
             Some(_) => {
                 let snapshot = self.snapshot(RequiredReads { pods: true, claims: true, ..RequiredReads::default() });
-                require(current_pod(plan, &snapshot, pin).value().unwrap().is_some(), "the pod has other volumes")
+                require(
+                    current_pod(plan, &snapshot, object_ref).value().unwrap().is_some(),
+                    "the pod has other volumes",
+                )
             }
         }
     }
 
-    fn run(&mut self, plan: &Plan, pod: &Pin, argv: &[String]) -> Sent {
+    fn run(&mut self, plan: &Plan, pod: &ObjectRef, argv: &[String]) -> Sent {
         self.ensure_same_member(plan, pod)?;
         self.run_script(number(&pod.name), argv)
     }
