@@ -29,9 +29,7 @@ pub struct Cli {
     command: Command,
     #[command(flatten)]
     namespaces: NamespaceArgs,
-    #[command(flatten)]
-    connect: ConnectArgs,
-    /// When to use colour; `NO_COLOR` is honoured
+    /// When to color the output; respects `NO_COLOR`
     #[arg(long, global = true, value_enum, value_name = "WHEN", default_value_t)]
     color: ColourChoice,
     /// Print only the result, warnings and errors
@@ -40,6 +38,9 @@ pub struct Cli {
     /// Also print the number and size of the API requests
     #[arg(long, short, global = true)]
     verbose: bool,
+    // Last, because its help heading also applies to the flags that follow it.
+    #[command(flatten)]
+    connect: ConnectArgs,
 }
 
 /// Runs the program with these arguments; `now` reads the clock.

@@ -177,7 +177,7 @@ impl Findings {
     }
 }
 
-/// Whether a command is safe to paste into a shell. Names come from the cluster or from a file of somebody else, and
+/// Whether a command is safe to paste into a shell. Names come from the cluster or from an untrusted file, and
 /// could hide a second command.
 fn is_shell_safe(command: &str) -> bool {
     !command.chars().any(|letter| "$`;|&<>()\\!*?~#".contains(letter) || letter.is_control())

@@ -120,7 +120,10 @@ fn find_diverged(topology: &Topology) -> Vec<(&Member, String)> {
         if let Some((own, other)) = member.system_id.as_ref().zip(leader.system_id.as_ref())
             && own != other
         {
-            return Some(format!("has the data of another cluster than {}: cluster ID {own}, not {other}", leader.pod));
+            return Some(format!(
+                "has the data of a different cluster than {}: cluster ID {own}, not {other}",
+                leader.pod
+            ));
         }
         let (own, other) = member.timeline.zip(leader.timeline)?;
         let has_diverged = own > other || (own < other && is_disconnected(member));

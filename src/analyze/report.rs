@@ -199,7 +199,7 @@ pub struct Row {
     pub timeline: Option<u32>,
     /// Whether it is safe to stop now.
     pub safe: Safe,
-    /// The unknown facts beside [`Safe::No`]. They decide for a plan to which none of its reasons apply.
+    /// The unknown facts in addition to [`Safe::No`]. A plan that ignores all reasons of `No` must still check them.
     #[serde(skip)]
     pub also_unknown: Vec<Blocker>,
 }
@@ -222,7 +222,7 @@ pub enum PodState {
     Pending(String),
     /// Being deleted.
     Terminating,
-    /// Terminated for good, with the reason.
+    /// Terminated permanently, with the reason.
     Failed(String),
     /// It does not exist.
     Missing,

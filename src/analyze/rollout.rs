@@ -156,7 +156,7 @@ pub(super) fn find_set(context: &SetContext<'_>, findings: &mut Findings) {
         let (severity, why) = if deletes && !context.workload.claim_templates.is_empty() {
             (Severity::Critical, "its PVCs are deleted with it (whenDeleted: Delete)")
         } else {
-            (Severity::Warning, "its PVCs are kept (whenDeleted: Retain); its pods are not created again")
+            (Severity::Warning, "its PVCs are kept (whenDeleted: Retain); its pods are not recreated")
         };
         let predicate = format!("is being deleted{finalizers}");
         findings.add_merged(

@@ -98,7 +98,7 @@ impl SafetyCheck<'_, '_> {
 
     fn check_deletion(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         if self.context.workload.meta.deleting.is_some() {
-            blockers.add_unsafe("deleting", "the StatefulSet is being deleted: the pod is not created again");
+            blockers.add_unsafe("deleting", "the StatefulSet is being deleted: the pod is not recreated");
         }
         for pvc in &ordinal.claims {
             if pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()) {
@@ -118,7 +118,7 @@ impl SafetyCheck<'_, '_> {
                 blockers.add_unsafe(
                     "lowerOrdinals",
                     format!(
-                        "{} is not ready: with OrderedReady, {} is not created again until it is",
+                        "{} is not ready: with OrderedReady, {} is not recreated until it is",
                         lower.name, ordinal.name
                     ),
                 );

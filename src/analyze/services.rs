@@ -65,7 +65,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     report_missing_dns(context, findings);
 }
 
-/// Endpoints of a Service without a selector are managed by somebody else.
+/// Endpoints of a Service without a selector are managed by a user or another controller.
 fn selects_nothing(context: &SetContext<'_>) -> bool {
     let Some(service) = context.service.filter(|service| !service.selector.is_empty()) else { return false };
     let by_template = selects_labels(service, &context.workload.template.labels);

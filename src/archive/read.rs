@@ -280,7 +280,7 @@ impl Reader {
             snapshot.usage = info.usage;
             snapshot.probes = info.probes;
         } else {
-            // Output of kubectl has no time; that of the file is close.
+            // Output of kubectl has no timestamp; the time of the file approximates it.
             snapshot.taken_at = self.newest_file.filter(|at| *at > Timestamp::MIN).unwrap_or(self.now);
             for gap in gaps_of(snapshot) {
                 snapshot.record_gap(gap);

@@ -191,7 +191,7 @@ impl Cluster {
         let found = self.read_same_object(&address, node).await?;
         let is_cordoned = found.pointer("/spec/unschedulable").and_then(Value::as_bool).unwrap_or(false);
         match (is_cordoned, cordoned) {
-            // This run would later uncordon a node that somebody else wants to be cordoned.
+            // This run would later uncordon a node that another user has cordoned.
             (true, true) => {
                 let message = format!("another user or controller has already cordoned node/{}", node.name);
                 return Err(ClusterError::Conflict(message));

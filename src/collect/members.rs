@@ -15,10 +15,10 @@ use crate::model::{
     parse_ordinal,
 };
 
-/// How many databases are queried at once. Each query holds a connection of the API server and of a kubelet.
+/// How many databases are queried concurrently. Each query holds a connection of the API server and of a kubelet.
 const MAX_CONCURRENT_PROBES: usize = 16;
 
-/// How many kubelets are queried at once.
+/// How many kubelets are queried concurrently.
 const MAX_CONCURRENT_KUBELETS: usize = 16;
 
 /// The timeout of a kubelet for the usage of its volumes.

@@ -1,4 +1,4 @@
-//! Reads a snapshot from a cluster: all kinds of objects at once, then queries to the databases. Unreadable resources become gaps.
+//! Reads a snapshot from a cluster: all kinds of objects concurrently, then queries to the databases. Unreadable resources become gaps.
 
 mod data_loss;
 mod members;
@@ -93,7 +93,7 @@ pub enum Keep {
     Objects,
 }
 
-/// Reads the selected objects, all kinds at once. `progress` receives the text of the progress line.
+/// Reads the selected objects, all kinds concurrently. `progress` receives the text of the progress line.
 ///
 /// # Errors
 /// If StatefulSets cannot be read, or a selected one does not exist. Anything else that is refused becomes a gap.

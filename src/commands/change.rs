@@ -36,13 +36,13 @@ pub struct ChangeArgs {
     #[arg(long, value_enum, value_name = "client|server", num_args = 0..=1, require_equals = true,
           default_missing_value = "client")]
     dry_run: Option<DryRun>,
-    /// Machine-readable output: the plan of a dry run, or one progress event per line
+    /// Machine-readable output: the plan of a dry run, or one JSON progress event per line
     #[arg(long, short, value_enum, value_name = "FORMAT")]
     output: Option<Format>,
     /// Timeout of the whole run [default: the sum of the timeouts of its steps]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
-    /// Where the journal is.
+    /// The flags for the journal.
     #[command(flatten)]
     pub journal_args: JournalArgs,
 }
@@ -80,13 +80,13 @@ pub struct Change<'a> {
     pub cluster: &'a Cluster,
     /// The flags for confirming and running it.
     pub args: &'a ChangeArgs,
-    /// `--unverified`: whether operations are allowed that were never tested on a real cluster of the engine.
+    /// `--unverified`: allows operations that were never tested on a real cluster of the engine.
     pub unverified: bool,
     /// The timeout of queries between steps, if it is not the default.
     pub probe_timeout: Option<Timeout>,
 }
 
-/// The ID of a run is the time at which its plan was made.
+/// Builds the ID of a run from the time at which it was planned.
 pub(super) fn run_id(now: jiff::Timestamp) -> RunId {
     RunId(format!("{}-{:03}", now.strftime("%Y%m%d-%H%M%S"), now.subsec_millisecond()))
 }
@@ -117,7 +117,7 @@ impl Change<'_> {
             return self.show(&build_plan().await?, dry_run).await;
         }
         let journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
-        // An unfinished run comes first: its partial changes could be the reason why this plan would be refused.
+        // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
         let cluster_unreadable = self.ensure_no_unfinished_run(&journals, None).await?;
         warn_unreadable_journals(&self.context.ui, cluster_unreadable.as_deref());
         let first = build_plan().await?;
@@ -125,7 +125,7 @@ impl Change<'_> {
         let mut plan = first;
         let approved = loop {
             let consent = self.confirm_plan(&plan)?;
-            // The confirmation may have taken an hour: a plan that is out of date is not run.
+            // Plan again, because the cluster may have changed while the prompt was open.
             let fresh = build_plan().await?;
             if fresh.is_equivalent(&plan) {
                 self.ensure_no_unfinished_run(&journals, None).await?;
@@ -138,7 +138,7 @@ impl Change<'_> {
         Box::pin(self.run_steps(&approved, journal, &journals)).await
     }
 
-    /// Shows what changed since a plan was shown, before the new plan is shown.
+    /// Prints the differences between the confirmed plan and the current one. Fails with `--yes`, or if the StatefulSet was recreated.
     fn report_plan_changes(&self, before: &Plan, now: &Plan) -> Result<(), Failure> {
         let ui = &self.context.ui;
         let refused = |message: &str| Failure::new(FailureKind::Refused, format!("nothing was changed: {message}"));
@@ -171,7 +171,7 @@ impl Change<'_> {
         let outcome = {
             let work = Box::pin(execute(approved, &run, &target, &mut journal, &options));
             let on_first_signal =
-                || progress.set("stopping: no further step starts (Ctrl-C again to stop immediately)");
+                || progress.set("stopping: no further step will start (Ctrl-C again to stop immediately)");
             tokio::select! {
                 outcome = work => outcome,
                 listened = interrupt.listen(on_first_signal) => {
@@ -214,11 +214,12 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Has the API server validate each change on its own: in a dry run, later changes do not see earlier ones.
+    /// Validates each change separately on the API server. In a dry run, later changes do not see earlier ones.
     async fn validate_on_server(&self, shown: &Plan) -> Result<(), Failure> {
         let target = LiveCluster::new(self.cluster, shown, self.context.now);
-        let number = |effect: &Effect| if let Effect::SetReplicas { from, .. } = effect { Some(*from) } else { None };
-        let replicas = shown.steps.iter().find_map(|step| number(&step.effect)).unwrap_or_default();
+        let replicas_before =
+            |effect: &Effect| if let Effect::SetReplicas { from, .. } = effect { Some(*from) } else { None };
+        let replicas = shown.steps.iter().find_map(|step| replicas_before(&step.effect)).unwrap_or_default();
         for step in &shown.steps {
             let mut effect = step.effect.clone();
             if let Effect::SetReplicas { from, to: _ } = &mut effect {
@@ -236,7 +237,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Refuses to start while an earlier run is unfinished. Returns why some journals could not be read, if so.
+    /// Refuses to start while an earlier run is unfinished. If the journals in the cluster are unreadable, returns the reason.
     pub(super) async fn ensure_no_unfinished_run(
         &self,
         journals: &Journals<'_>,
@@ -294,7 +295,10 @@ impl Change<'_> {
         for Confirmation { statement, word } in required_confirmations(shown) {
             let typed = ui.prompt_text(&format!("{statement}: type {word} to confirm"))?;
             if typed.as_deref() != Some(word.as_str()) {
-                return Err(Failure::new(FailureKind::Refused, format!("nothing was changed: {word} was not typed")));
+                return Err(Failure::new(
+                    FailureKind::Refused,
+                    format!("nothing was changed: the input does not match {word}"),
+                ));
             }
         }
         Ok(consent)
@@ -316,12 +320,13 @@ impl Change<'_> {
     }
 }
 
-/// The words to type at the prompt: those of the plan, and the name of each PVC or PV that is deleted for good.
+/// Returns the confirmations of the plan, and one for each PVC or PV that is permanently deleted.
 fn required_confirmations(plan: &Plan) -> Vec<Confirmation> {
     let claims = plan.steps.iter().filter_map(|step| match (&step.undo, &step.effect) {
-        (Undo::Impossible { .. }, Effect::DeleteClaim { claim: gone } | Effect::DeleteVolume { volume: gone, .. }) => {
-            Some(Confirmation { statement: format!("{} (cannot be undone)", step.effect), word: gone.name.clone() })
-        }
+        (
+            Undo::Impossible { .. },
+            Effect::DeleteClaim { claim: object } | Effect::DeleteVolume { volume: object, .. },
+        ) => Some(Confirmation { statement: format!("{} (cannot be undone)", step.effect), word: object.name.clone() }),
         _ => None,
     });
     plan.confirmations.iter().cloned().chain(claims).collect()

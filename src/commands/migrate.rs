@@ -30,7 +30,7 @@ use kubectl_stateful_mover::program::find_mover;
   # Migrate all StatefulSet pods off node-3
   kubectl stateful migrate --from-node node-3 -n shop
 
-  # Undo the migration if db-2 is down for longer
+  # Undo the migration if copying the last changes takes longer than 20s
   kubectl stateful migrate db-2 --max-downtime 20s")]
 pub struct Args {
     /// Member to migrate: name of its pod, or NAME/ORDINAL

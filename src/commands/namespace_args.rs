@@ -9,7 +9,7 @@ use crate::model::{Namespace, WorkloadName};
 /// The selected namespaces.
 #[derive(Clone, Debug, Default, Args)]
 pub struct NamespaceArgs {
-    /// Namespace of the StatefulSets [default: that of the kubeconfig context]
+    /// Namespace of the StatefulSets [default: the namespace of the current context]
     #[arg(long, short, global = true, value_name = "NAME", conflicts_with = "all_namespaces", value_parser = parse_namespace)]
     pub namespace: Option<String>,
     /// Select all namespaces (`status` and `snapshot` only)

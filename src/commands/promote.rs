@@ -47,7 +47,7 @@ pub struct Args {
     /// Fail over from a primary that does not respond; the data loss is measured and shown before you confirm
     #[arg(long, conflicts_with = "wait_for_restart")]
     failover: bool,
-    /// Maximum data loss with --failover, in bytes of WAL or binary log, or `any` [default: ask; 0 with --yes]
+    /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any` [default: ask; 0 with --yes]
     #[arg(long, value_name = "SIZE|any", requires = "failover", value_parser = parse_accepted_loss)]
     accept_loss: Option<AcceptedLoss>,
     /// Whether the promotion waits until the old primary has restarted as a replica (PostgreSQL) [default: only if its image is not known to restart as one]
@@ -210,7 +210,7 @@ struct PromoteCommand<'a> {
 }
 
 impl PromoteCommand<'_> {
-    /// The member around which replication needs a repair: the requested one, or without a primary the first that loses no data.
+    /// The primary for a repair of replication: the requested member or, if there is no primary, the first that loses no data.
     fn member_to_repair(
         &self,
         snapshot: &Snapshot,

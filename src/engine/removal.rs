@@ -85,7 +85,7 @@ pub struct Removal {
     pub bytes_to_move: Option<Known<u64>>,
     /// Whether the member is drained before its pod is deleted, so that its volume has no data left.
     pub drains_data: bool,
-    /// Why its volume must not be used again, if so: its PVC must be deleted before scaling up.
+    /// If set, why its volume must not be reused. Its PVC must then be deleted before scaling up.
     pub stale_volume_reason: Option<String>,
 }
 

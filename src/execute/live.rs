@@ -235,7 +235,7 @@ impl<'a> LiveCluster<'a> {
             return run_stage(stage).await;
         }
         if stage == Stage::Copy {
-            // The copy pods may have ended or been deleted: create them again while the member still runs.
+            // The copy pods may have ended or been deleted: recreate them while the member still runs.
             run_stage(Stage::Prepare).await?;
         }
         let program = |architecture: &str| -> Result<Vec<u8>, SendError> {

@@ -278,7 +278,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
-    /// Whether somebody may have changed the cluster since the last attempt.
+    /// Whether the cluster may have changed since the last attempt.
     fn is_stale(&self) -> bool {
         self.last_attempt.is_none_or(|stopwatch| stopwatch.elapsed() > MAX_CHECK_AGE)
     }
@@ -308,7 +308,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     // A drain can take hours, and each attempt may start a JVM.
                     let backoff = (started.elapsed() / 5).max(attempt.elapsed()).clamp(2 * FIRST_PAUSE, MAX_BACKOFF);
                     self.wait(&wait, if self.is_in_write_pause(index) { FIRST_PAUSE } else { backoff }).await?;
-                    // Somebody may have changed the roles while this step waited.
+                    // The roles may have changed while this step waited.
                     self.last_attempt = self.last_attempt.filter(|_| started.elapsed() <= MAX_CHECK_AGE);
                     continue;
                 }

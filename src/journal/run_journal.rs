@@ -122,7 +122,7 @@ pub(super) async fn retry_while_outcome_unknown(
     }
 }
 
-/// Replaces the entries once, if nobody else has written them.
+/// Replaces the entries once, if no other process has written them.
 async fn write(
     cluster: &Cluster,
     address: &Address,

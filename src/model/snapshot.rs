@@ -65,7 +65,7 @@ impl Snapshot {
         }
     }
 
-    /// Returns why a resource could not be read completely, if so.
+    /// Returns the gap of a resource that could not be read completely.
     #[must_use]
     pub fn gap(&self, resource: Resource) -> Option<&Gap> {
         self.gaps.iter().find(|gap| gap.resource == resource)

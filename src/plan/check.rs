@@ -240,7 +240,7 @@ pub enum Check {
     },
     /// A condition that only the engine can evaluate.
     Engine(EngineCheck),
-    /// A member has received no data since it was drained. Remaining data fails the check at once, because the drain has ended.
+    /// A member has received no data since it was drained. Remaining data fails the check immediately, because the drain has ended.
     StillEmpty(Box<Self>),
 }
 

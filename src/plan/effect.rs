@@ -149,14 +149,14 @@ pub enum Effect {
         /// The member that is moved off the node.
         member: PodName,
     },
-    /// Deletes a pod. The StatefulSet controller creates it again.
+    /// Deletes a pod. The StatefulSet controller recreates it.
     DeletePod {
         /// The pod.
         pod: ObjectRef,
         /// The grace period in seconds; never 0, which would force the deletion while the containers may still run.
         grace_seconds: u32,
     },
-    /// Evicts a pod, which respects PDBs. The StatefulSet controller creates it again.
+    /// Evicts a pod, which respects PDBs. The StatefulSet controller recreates it.
     Evict {
         /// The pod.
         pod: ObjectRef,

@@ -17,7 +17,7 @@ pub struct Relocation {
     pub target: RelocationNode,
     /// The container in the StatefulSet's template whose settings the copy pods use.
     pub container: ContainerName,
-    /// The image of the copy pods; `None` for that of the container.
+    /// The image of the copy pods; `None` to use the container's image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
     /// The PVCs whose volumes are copied, all of them together.

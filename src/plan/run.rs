@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{Effect, FORMAT, Goal, Plan, RunId, Step, Undo};
 use crate::phrase::count;
 
-/// How long the roles count as known after a run has paused writes. Nobody is expected to promote a member manually that soon.
+/// How long the roles count as known after a run has paused writes. A manual promotion is unlikely within this time.
 const ROLES_KNOWN_FOR: SignedDuration = SignedDuration::from_mins(5);
 
 /// One line of a journal.

@@ -142,7 +142,7 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
     clients
 }
 
-/// Finds the Services and labels that send writes to another member than the primary.
+/// Finds the Services and labels that send writes to a member other than the primary.
 pub(super) fn repair_routing(
     situation: &Situation<'_>,
     primary: &MemberServer,
@@ -189,7 +189,7 @@ fn routing_of(plan: &Plan, primary: &PodName) -> Vec<Step> {
     routing.rev().filter(|_| from.as_ref() == Some(primary)).filter_map(Step::reversed).collect()
 }
 
-/// Notes on the Services whose selector changes. Nothing shows reliably whether somebody will apply a manifest.
+/// Notes on the Services whose selector changes. It cannot be detected whether a manifest will be applied later.
 fn manifest_notes(steps: &[Step]) -> impl Iterator<Item = String> {
     steps.iter().filter_map(|step| {
         let Effect::SetServiceSelector { service, to, .. } = &step.effect else { return None };

@@ -15,7 +15,7 @@ use crate::plan::{
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 
-/// Time that a kubelet may need to stop a pod that is deleted with [`GRACE_SECONDS`].
+/// Timeout for a kubelet to stop a pod that is deleted with [`GRACE_SECONDS`].
 const POD_STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// How long to wait for the node of the failed primary. It may be off for days; the run can be resumed then.
@@ -117,7 +117,7 @@ fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<Fa
             "notFenceable",
             ObjectionKind::Permanent,
             format!("the volumes of {name} are pinned to {node}, which does not exist"),
-            "the node must be tainted to fence the old primary in case it comes back",
+            "the node must be tainted to fence the old primary in case it restarts",
         ));
     };
     if set.template.scheduling.tolerates_everything() && !has_failover_manager(situation) {
@@ -309,7 +309,7 @@ pub(super) fn fence(
             // A node that is off cannot confirm it. It is enough that Services no longer send clients to the pod.
             ensures: if failed.node_ready { vec![gone] } else { Vec::new() },
             undo: restart_risk.map_or_else(
-                || Undo::NotNeeded { why: "the StatefulSet creates it again".to_owned() },
+                || Undo::NotNeeded { why: "the StatefulSet recreates the pod".to_owned() },
                 |why| Undo::Impossible { why },
             ),
             timeout: POD_STOP_TIMEOUT,

@@ -26,7 +26,7 @@ pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(ObjectRef, P
     promote::measure_data_loss(&situation, to, &request)
 }
 
-/// Names a member that somebody may have promoted while `primary` was stopped or demoted.
+/// Names a member that may have been promoted while `primary` was stopped or demoted.
 #[must_use]
 pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
     let situation = situation_of(plan, snapshot)?;
@@ -130,7 +130,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
     }
 }
 
-/// Fails at once if data arrived after the drain: waiting would not remove it.
+/// Fails immediately if data arrived after the drain: waiting would not remove it.
 fn is_still_empty(is_empty: Verdict) -> Verdict {
     if let Verdict::NotYet { why, measure: Some(Measure { remaining: 1.., .. }) } = &is_empty {
         return Verdict::broken(format!(

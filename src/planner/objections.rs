@@ -11,7 +11,7 @@ pub(super) fn scale_down_objections(situation: &Situation<'_>, replicas: u32, al
     found.extend(check_not_deleting(situation));
     found.extend(check_required_reads(situation));
     found.extend(check_owner(situation));
-    found.extend(check_autoscalers(situation, "an autoscaler would change the replicas again"));
+    found.extend(check_autoscalers(situation, "an autoscaler would scale the StatefulSet again"));
     found.extend(check_rollout(situation));
     found.extend(check_pods(situation, replicas));
     found.extend(members::objections(situation, replicas));

@@ -1,4 +1,4 @@
-//! The plan of a promotion, and the members that can be promoted.
+//! Plans a promotion, and lists the members that can be promoted.
 
 mod candidate;
 mod repair;

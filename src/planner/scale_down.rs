@@ -1,4 +1,4 @@
-//! The plan of a scale-down: one ordinal at a time, the highest first.
+//! Plans a scale-down: one ordinal at a time, the highest first.
 
 use jiff::Timestamp;
 

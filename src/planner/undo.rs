@@ -84,8 +84,9 @@ fn unless_scaled_down(plan: &Plan, checks: &[Check]) -> Vec<Check> {
     checks.iter().map(|check| Check::UnlessScaledDown { from, check: Box::new(check.clone()) }).collect()
 }
 
-/// The requirements of an undo step: nobody else has scaled the StatefulSet, and a migrated member is still down. For a rebuilt member
-/// also that its old volume exists, that another member is the primary, and that it still replicates: it has no data of its own then.
+/// The requirements of an undo step: the StatefulSet was not scaled by another user, and a migrated member is still down. For a
+/// rebuilt member also that its old volume exists, that another member is the primary, and that it still replicates: it has no
+/// data of its own then.
 fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     let replicas = |check: &&Check| matches!(check, Check::Replicas { .. });
     let replicas_unchanged = step.applied_when.check().filter(replicas);

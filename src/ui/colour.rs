@@ -5,7 +5,7 @@ use anstream::ColorChoice;
 /// The values of `--color`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum ColourChoice {
-    /// On a terminal, unless `NO_COLOR` is set; `CLICOLOR_FORCE` forces colours
+    /// On a terminal, unless `NO_COLOR` is set; `CLICOLOR_FORCE` forces color
     #[default]
     Auto,
     /// Always

@@ -137,7 +137,7 @@ impl Drop for Progress {
         let Some(mut shown) = self.shown.take() else { return };
         drop(shown.cancel.take());
         if let Some(timer) = shown.timer.take() {
-            // The thread ends at once. Without waiting, it could draw after the line was cleared.
+            // The thread ends immediately. Without waiting, it could draw after the line was cleared.
             let _ = timer.join();
         }
         shown.bar.finish_and_clear();

@@ -13,7 +13,7 @@ use crate::view::text;
 const HOME: &str = "\x1b[H";
 const CLEAR_TO_END_OF_LINE: &str = "\x1b[K";
 const CLEAR_BELOW: &str = "\x1b[J";
-/// Terminals that support it update the screen at once between the two; others ignore them.
+/// Terminals that support it update the screen atomically between the two; others ignore them.
 const BEGIN_FRAME: &str = "\x1b[?2026h";
 const END_FRAME: &str = "\x1b[?2026l";
 

@@ -1,6 +1,6 @@
 //! Decodes Kubernetes objects, but only the fields that this program uses.
 //!
-//! Each struct decodes from protobuf (the fastest format of the API server), JSON and YAML, and is converted to the model at once.
+//! Each struct decodes from protobuf (the fastest format of the API server), JSON and YAML, and is converted to the model immediately.
 //! Skipping all other fields, and holding only one page, keeps thousands of objects cheap. The field numbers are those of the
 //! `generated.proto` files of k8s.io/api and k8s.io/apimachinery; they never change within an API version.
 
@@ -68,7 +68,7 @@ pub(crate) enum Malformed {
     /// The data is incomplete or damaged.
     #[error("the response is incomplete or damaged: {0}")]
     Protobuf(#[from] prost::DecodeError),
-    /// A field has another type than in the Kubernetes API.
+    /// A field has a different type than in the Kubernetes API.
     #[error("{0}")]
     Field(String),
 }
@@ -155,7 +155,7 @@ pub(crate) fn read_status(body: &Bytes) -> Option<Status> {
 /// Decodes one JSON object into the snapshot.
 ///
 /// # Errors
-/// If a field has another type than in the Kubernetes API. Its list is then incomplete, which is a gap in the snapshot.
+/// If a field has a different type than in the Kubernetes API. Its list is then incomplete, which is a gap in the snapshot.
 pub(crate) fn read_json<T: Object>(mut object: Value, snapshot: &mut Snapshot) -> Result<(), Malformed> {
     drop_nulls(&mut object);
     store(T::deserialize(object).map_err(|error| Malformed::Field(error.to_string())), snapshot)
@@ -176,7 +176,7 @@ fn drop_nulls(value: &mut Value) {
 /// Decodes a JSON object of any kind into the snapshot; `None` if the kind is not part of a snapshot.
 ///
 /// # Errors
-/// If a field has another type than in the Kubernetes API.
+/// If a field has a different type than in the Kubernetes API.
 pub(crate) fn read_any(object: Value, snapshot: &mut Snapshot) -> Option<Result<(), Malformed>> {
     let text = |field: &str| object.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
     let api_version = text("apiVersion");

@@ -43,19 +43,19 @@ fn files_that_cannot_be_read() {
     exit code 7
     --- stderr
     error: empty contains no StatefulSet: it has no .json, .yaml or .yml files
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(output_of("notes"), @"
     exit code 7
     --- stderr
     error: notes contains no StatefulSet: it has no .json, .yaml or .yml files
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(output_of("/dev/null"), @"
     exit code 7
     --- stderr
     error: /dev/null contains no StatefulSet: it is empty
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(output_of(""), @"
     exit code 2
@@ -78,103 +78,103 @@ fn files_that_are_not_output_of_kubectl() {
     exit code 7
     --- stderr
     error: dump contains no StatefulSet: it is empty
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("\n\n"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet: it is empty
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(&list(&[SET])[..180]), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: EOF while parsing a string at line 2 column 37
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{"), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: EOF while parsing an object at line 1 column 1
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("[1, 2, 3]"), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: it has neither JSON nor YAML objects
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(format!("[{SET}]")), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: it has neither JSON nor YAML objects
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("7"), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: it has neither JSON nor YAML objects
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("hello\u{1b}[31m: world: again"), @r"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: line 1 column 1: unexpected character: `\u{1b}'
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(b"\x7fELF\x02\x01\x01\x00\x00\xff\xfe"), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: it is not text
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{} trailing"), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: trailing characters at line 1 column 4
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(list(&[SET]).replace("]}", "]} x")), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: expected `,` or `}` at line 3 column 105
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("error: You must be logged in to the server (Unauthorized)\n"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet that can be read; dump: an object without a kind was skipped
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("<!doctype html><title>Sign in</title>"), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: it has neither JSON nor YAML objects
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(r#"{"kind":"List","items":{"a":1}}"#), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: invalid type: map, expected a list of Kubernetes objects at line 1 column 25
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("a: &a [*a]\n"), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: line 1 column 8: recursive references require weak recursion types
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("[".repeat(100_000)), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: line 1 column 256: recursion limit exceeded
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{\"a\":".repeat(100_000)), @"
     exit code 7
     --- stderr
     error: dump is not output of kubectl: recursion limit exceeded at line 1 column 636
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 
@@ -188,7 +188,7 @@ fn files_that_expand_without_limit_are_refused() {
     exit code 7
     --- stderr
     error: dump is not output of kubectl: line 6 column 36: alias replay limit exceeded: total_replayed_events=1000001 > 1000000
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 
@@ -198,19 +198,19 @@ fn files_without_a_statefulset() {
     exit code 7
     --- stderr
     error: dump contains no StatefulSet: it is empty
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(r#"{"kind":"List","items":null}"#), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet: it is empty
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from("{}"), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet that can be read; dump: an object without a kind was skipped
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     let pod = r#"{"apiVersion":"v1","kind":"Pod","metadata":{"name":"db-0","namespace":"shop"}}"#;
     let map = r#"{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"m"}}"#;
@@ -218,13 +218,13 @@ fn files_without_a_statefulset() {
     exit code 7
     --- stderr
     error: dump contains no StatefulSet (it contains 1 Pod, 2 ConfigMap)
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     assert_snapshot!(from(SET.replace("apps/v1", "example.com/v1")), @"
     exit code 7
     --- stderr
     error: dump contains no StatefulSet (it contains 1 StatefulSet of example.com/v1)
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 
@@ -398,7 +398,7 @@ fn standard_input_is_read_and_may_be_closed() {
     exit code 7
     --- stderr
     error: standard input contains no StatefulSet: it is empty
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
     let mut bash = home.command(require_program("bash"));
     bash.args(["-c", "exec \"$0\" status --from - <&-", PROGRAM]);
@@ -406,7 +406,7 @@ fn standard_input_is_read_and_may_be_closed() {
     exit code 7
     --- stderr
     error: standard input contains no StatefulSet: it is empty
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 
@@ -431,7 +431,7 @@ fn too_large_files_are_refused_before_they_fill_the_memory() {
     exit code 7
     --- stderr
     error: huge.json is not output of kubectl: expected value at line 1 column 12
-    hint: create one with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
+    hint: create a valid file with `kubectl stateful snapshot -A > dump.json`, or `kubectl get sts,pods,pvc,pv,nodes,pdb,svc,endpointslices -A -o json > dump.json`
     ");
 }
 

@@ -202,7 +202,7 @@ impl Fixture {
         proves("a failover to a replica with fewer transactions is refused");
     }
 
-    /// Accepts the loss: the old primary comes back read-only with its unreplicated transactions, and must be re-cloned.
+    /// Accepts the loss: the old primary restarts read-only with its unreplicated transactions, and must be re-cloned.
     fn must_be_recloned(&self, [first, second, third]: [&str; 3], node: &Node) {
         let set = self.family.set;
         let done = self.namespace.changes(&["promote", set, "--failover", "--yes", "--accept-loss", "any"]);

@@ -96,7 +96,7 @@ fn a_member_is_migrated_off_a_node_that_is_off_until_the_node_is_in_service_agai
 
 /// The taint needs a time without heartbeat, and the name of the node as confirmation.
 fn is_confirmed_by_name(namespace: &Namespace, source: &Node) {
-    let recent = ["the last heartbeat of ", "a node counts as off after 60 s without heartbeat"];
+    let recent = ["the last heartbeat of ", "a node is considered powered off after 60 s without a heartbeat"];
     namespace.refuses("db", &MOVE, &recent);
     assert_eq!(out_of_service_taint(source), "");
     proves("a node with a recent heartbeat does not get the out-of-service taint");
@@ -115,7 +115,7 @@ fn is_confirmed_by_name(namespace: &Namespace, source: &Node) {
     asked.wait_for_output(&format!("type {} to confirm", source.name));
     asked.answer("yes");
     let output = asked.end().combined();
-    assert!(output.contains(&format!("nothing was changed: {} was not typed", source.name)), "{output}");
+    assert!(output.contains(&format!("nothing was changed: the input does not match {}", source.name)), "{output}");
     assert!(output.contains("lodger"), "{output}");
     proves("a node gets the taint only after its name was typed, or with --allow node-off");
 }

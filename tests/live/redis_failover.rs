@@ -173,7 +173,7 @@ fn a_redis_master_without_a_persistent_configuration_becomes_a_replica_when_it_r
         "redis",
         &["--dry-run"],
         0,
-        &["it comes back as a master, and becomes a replica of redis-1"],
+        &["it restarts as a master, and becomes a replica of redis-1"],
     );
     let done = namespace.changes(&["promote", "redis", "--failover", "--to", "1", "--yes", "--accept-loss", "any"]);
     let step = "make redis-0 replicate from redis-1 as soon as it responds: done";

@@ -95,7 +95,7 @@ fn statefulset_scaled_by_an_autoscaler() {
     assert_refused(
         &scene,
         &[&TO_TWO[..], &["--allow", "no-drain"]].concat(),
-        &["an autoscaler would change the replicas", "--allow autoscaler"],
+        &["an autoscaler would scale the StatefulSet", "--allow autoscaler"],
     );
 }
 

@@ -106,7 +106,7 @@ fn a_member_with_another_timeline_or_cluster_id_has_diverged() {
     let foreign = TestCluster::with(|cluster| cluster.member(1).system_id = Some("99".to_owned()));
     assert_eq!(
         foreign.finding(Code::TimelineDiverged).message,
-        "pod/db-1 has the data of another cluster than db-0: cluster ID 99, not 71"
+        "pod/db-1 has the data of a different cluster than db-0: cluster ID 99, not 71"
     );
 }
 

@@ -256,7 +256,7 @@ impl Cluster {
         if let Some(why) = wait_reason {
             return Ok(StageProgress::Waiting(why));
         }
-        // The scheduler retries an unschedulable pod at increasing intervals, but a new pod at once.
+        // The scheduler retries an unschedulable pod at increasing intervals, but a new pod immediately.
         if let (Stage::Swap, Some(pod)) = (stage, &pod) {
             let field = |path| pod.pointer(path).and_then(Value::as_str).unwrap_or_default();
             match self.delete_version(&address, field("/metadata/uid"), field("/metadata/resourceVersion")).await {

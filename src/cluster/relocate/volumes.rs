@@ -1,6 +1,6 @@
 //! Moves PVCs from their old volumes (PVs) to new ones, and back.
 //!
-//! A bound PVC cannot be bound to another PV: it is deleted and created again with the name of the new PV. The PV refers to the PVC
+//! A bound PVC cannot be bound to another PV: it is deleted and recreated with the name of the new PV. The PV refers to the PVC
 //! beforehand, so the binding is right even if the StatefulSet controller creates the PVC first.
 
 use serde_json::{Map, Value, json};
@@ -25,7 +25,7 @@ pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 /// The annotation of a PVC with its provisioner.
 const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
-/// Annotations of a PVC about its binding. With the first one, a new PVC would have the phase `Lost` at once.
+/// Annotations of a PVC about its binding. With the first one, a new PVC would have the phase `Lost` immediately.
 const BINDING_ANNOTATIONS: &[&str] = &[
     "pv.kubernetes.io/bind-completed",
     BOUND_BY_CONTROLLER,
@@ -103,7 +103,7 @@ impl Cluster {
         Ok(true)
     }
 
-    /// Creates the PVC for the new volume, unless it exists. If somebody deleted that PVC, the volume gets another one: nothing is copied
+    /// Creates the PVC for the new volume, unless it exists. If that PVC was deleted, the volume gets another one: nothing is copied
     /// twice, and there is never a second new volume. Returns what a pending volume waits for, since its pod does not report that yet.
     pub(super) async fn ensure_copy_claim(
         &self,

@@ -1,4 +1,4 @@
-//! The ways out of an unfinished run: resume it, undo it, or abandon it.
+//! Resumes, undoes or abandons a run.
 
 use super::{Change, ChangeArgs, run_id};
 use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, undo_hint};
@@ -39,7 +39,7 @@ impl Change<'_> {
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         if run.is_before_fencing() {
             let message = "nothing was changed: the failed primary was not stopped, and may have accepted writes since the \
-                           data loss was measured; a new failover measures it again";
+                           data loss was measured; undo this failover and start a new one";
             return Err(
                 Failure::new(FailureKind::Refused, message).hint(undo_hint(&journals.workload, journals.location))
             );
@@ -87,14 +87,15 @@ impl Change<'_> {
         self.execute_undo(undo, run, consent, journals).await
     }
 
-    /// Refuses to restore a primary while another member may accept writes. It is no check of a step: the undo itself restarts members.
+    /// Refuses to restore a primary while another member may accept writes. This cannot be a precondition of a step, because the
+    /// undo itself restarts members.
     async fn role_refusal(&self, undo: &Plan, run: &Run) -> Result<Option<UndoRefusal>, Failure> {
         let Some(primary) = planner::restored_primary(run) else { return Ok(None) };
         let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
         let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
         Ok(planner::possible_other_primary(undo, &snapshot, &primary).map(|why| UndoRefusal {
             why: format!("{primary} could become a second primary: {why}"),
-            hint: Some(format!("if nobody has promoted that member, override with --allow {UNKNOWN_ROLE}")),
+            hint: Some(format!("if that member was not promoted, override with --allow {UNKNOWN_ROLE}")),
         }))
     }
 
@@ -103,7 +104,8 @@ impl Change<'_> {
         planner::undo(run, run_id(now), now)
     }
 
-    /// Why an undo must not start. If it stopped at its first step instead, it would block other changes.
+    /// Returns why an undo must not start. This is checked in advance, because an undo that fails at its first step remains
+    /// unfinished and blocks other changes.
     async fn undo_refusal(
         &self,
         undo: &Plan,
@@ -140,7 +142,7 @@ impl Change<'_> {
             found.last_promotion().filter(|promotion| position(promotion.plan.id.clone()) > position(id.clone()));
         if let Some(later) = later {
             return refuse(
-                format!("run {id} is out of date: \"{}\" has changed the roles since", later.plan.goal),
+                format!("run {id} is out of date: \"{}\" changed the roles afterwards", later.plan.goal),
                 None,
             );
         }
@@ -156,7 +158,7 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         if undo.steps.is_empty() {
             close(run, JournalEvent::Undone { by: undo.id }, journals).await?;
-            self.context.ui.status(&format!("run {} made no changes to undo", run.plan.id));
+            self.context.ui.status(&format!("run {} changed nothing, so there is nothing to undo", run.plan.id));
             return Ok(());
         }
         let journal = journals.open(undo.clone(), Some(run)).await.map_err(|error| journal_failure(&error))?;
@@ -192,19 +194,19 @@ impl Change<'_> {
         self.consent(&run.plan, "abandon the remaining steps")?;
         close(run, JournalEvent::Abandoned, journals).await?;
         ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
-        run.changes().for_each(|step| ui.status(&format!("  stays: {}", step.effect)));
+        run.changes().for_each(|step| ui.status(&format!("  still in effect: {}", step.effect)));
         let workload = &journals.workload;
         ui.status(&format!(
-            "`kubectl stateful status {} -n {}` shows what needs a repair",
+            "`kubectl stateful status {} -n {}` shows what needs to be repaired",
             workload.name, workload.namespace
         ));
         Ok(())
     }
 
-    /// Undoes a run that has just stopped. The user agreed to that with the plan.
+    /// Undoes a run that has just stopped. The confirmation of the plan also covers this undo.
     pub(super) async fn roll_back(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
         let mut undo = self.plan_undo(run);
-        // A member that has just failed is often why the run stopped. It must not keep the primary down.
+        // Runs often stop because a member has failed. The unknown role of that member must not prevent restoring the primary.
         undo.overrides.extend(run.has_just_paused_writes((self.context.now)()).then(|| UNKNOWN_ROLE.to_owned()));
         match self.undo_refusal(&undo, run, journals).await {
             Ok(None) => {}
@@ -223,14 +225,14 @@ impl Change<'_> {
     }
 }
 
-/// Ends a run without executing anything. It takes the lock, which fences a process that still executes the run.
+/// Ends a run without executing anything. It takes the lock, which stops any other process that is still executing the run.
 async fn close(run: &Run, event: JournalEvent, journals: &Journals<'_>) -> Result<(), Failure> {
     journals.reopen(run, event).await.map_err(|error| journal_failure(&error))?.close().await;
     Ok(())
 }
 
-/// Whether a run that has stopped is undone at once: it has taken a member down, has prepared the demotion of the primary, or
-/// cannot be resumed.
+/// Whether a stopped run is undone automatically. This is the case if it has taken a member down, has prepared the demotion of
+/// the primary, or cannot be resumed.
 pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
     match stop {
         StopReason::Failed { step, .. } if matches!(run.plan.goal, Goal::Migrate { .. }) => {

@@ -35,7 +35,7 @@ impl Change<'_> {
         self.cluster.record_event(&journals.workload, reason, &message, warning, (self.context.now)()).await;
     }
 
-    /// Reports an event of the run: on a terminal in one line that is updated, otherwise in a new line if something changed.
+    /// Reports an event of the run. On a terminal, it updates the progress line; otherwise, it prints a line for each change.
     pub(super) fn report(&self, event: &Event, plan: &Plan, progress: &Progress, last_reported: &RefCell<String>) {
         if self.args.output.is_some() {
             let line = serde_json::to_string(event).expect("events are plain data");
@@ -52,7 +52,7 @@ impl Change<'_> {
             }
             Event::Started { .. } => self.context.ui.status(&line),
             Event::Waiting { why, progress: measured, .. } => {
-                // Without the measured progress after the colon, which changes all the time.
+                // Compare only the text before the colon: the progress after it changes constantly.
                 let reason = if measured.is_some() { why.split(':').next().unwrap_or_default() } else { why };
                 if last_reported.replace(reason.to_owned()) != reason {
                     self.context.ui.status(&line);
@@ -128,7 +128,7 @@ impl Change<'_> {
         with_recovery_hints(Failure::new(kind, message), Some(run), &journals.workload, journals.location)
     }
 
-    /// Converts a refusal: its headline and its reasons become the message of the error.
+    /// Converts a refusal to an error whose message has the headline and the reasons.
     pub(in crate::commands) fn refusal_failure(&self, refused: &Refusal) -> Failure {
         let screen = Screen { colour: false, ..self.context.ui.stderr_screen() };
         let reasons = refusal::refusal(refused, &screen);
@@ -152,7 +152,7 @@ pub(super) fn describe_stop(stop: &StopReason, run: &Run) -> (FailureKind, Strin
     }
 }
 
-/// The maximum time without writes: from the first journal entry of the pause to the last one.
+/// An upper bound of the write pause: the time from its first journal entry to its last.
 fn write_pause_duration(run: &Run) -> Option<Duration> {
     let pause = run.plan.write_pause?;
     let at = |event: &JournalEvent| run.entries.iter().find(|entry| entry.event == *event).map(|entry| entry.at);

@@ -131,7 +131,7 @@ impl Engine for Citus {
     }
 
     fn title(&self) -> &'static str {
-        // Screens print the version after the title, and it is that of PostgreSQL.
+        // Screens print the version after the title, and it is the PostgreSQL version.
         "Citus, PostgreSQL"
     }
 

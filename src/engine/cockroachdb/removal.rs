@@ -1,6 +1,6 @@
 //! Removes a node: moves its ranges to other nodes while it runs, and completes the decommission once its pod is gone.
 //!
-//! The order matters: a fully decommissioned node stops serving at once, while a node that shuts down drains its clients first. Until
+//! The order matters: a fully decommissioned node stops serving immediately, while a node that shuts down drains its clients first. Until
 //! then, everything can be undone.
 
 use super::{ID, ListedNode, SCRIPT, node_of_pod, nodes};
@@ -17,7 +17,7 @@ use crate::plan::{
 /// Moving the ranges of a large node takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
-/// Decommissioning a node without ranges completes at once.
+/// Decommissioning a node without ranges completes immediately.
 const DECOMMISSION_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Minimum number of replicas of a range, each on its own node.

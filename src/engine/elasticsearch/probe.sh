@@ -5,7 +5,7 @@ print_section() {
   case "$body" in '{'* | '['*) printf '%s %s\n' "$1" "$body" ;; esac
 }
 printf 'root %s\n' "$root"
-# Local state of the node: available at once, even without an elected master.
+# Local state of the node: available immediately, even without an elected master.
 print_section state '/_cluster/state/master_node,metadata?local=true&filter_path=cluster_uuid,master_node,metadata.cluster_coordination'
 case "$body" in *'"master_node":"'*) master=yes ;; *) master= ;; esac
 print_section stats '/_nodes/_local/stats/http?filter_path=nodes.*.name,nodes.*.roles,nodes.*.http.current_open'

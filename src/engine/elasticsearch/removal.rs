@@ -24,7 +24,7 @@ pub(super) const ENABLE: &str = "cluster.routing.allocation.enable";
 /// Moving the shards of a large node takes hours.
 pub(super) const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
-/// Changes of settings and votes apply at once; the master reports them within 30 seconds.
+/// Changes of settings and votes apply immediately; the master reports them within 30 seconds.
 const SETTING_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Returns the steps and objections of a removal.

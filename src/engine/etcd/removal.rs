@@ -1,6 +1,6 @@
 //! Removes a member: moves the leader first, then removes the member from the cluster before its pod is deleted.
 //!
-//! The process of a removed member exits at once, and the kubelet restarts its container until the pod is deleted. So the pod does not
+//! The process of a removed member exits immediately, and the kubelet restarts its container until the pod is deleted. So the pod does not
 //! respond any more, and the member lists of the others show that the member is removed.
 
 use super::client;

@@ -64,7 +64,7 @@ pub(super) fn role(server: &Server) -> Role {
     }
 }
 
-/// Whether a row is that of a participating member.
+/// Whether a row describes a participating member.
 pub(super) fn is_online(row: &GroupRow) -> bool {
     row.state == ONLINE
 }

@@ -1,6 +1,6 @@
 //! Removes a server: moves the meta leader and its streams to other servers first; removes it from the meta group once its pod is gone.
 //!
-//! A running server that is removed from the meta group stops serving at once, before its replicas exist elsewhere.
+//! A running server that is removed from the meta group stops serving immediately, before its replicas exist elsewhere.
 
 use super::server::{Answer, change};
 use super::topology::{ProbedPod, voting_group};
@@ -17,7 +17,7 @@ use crate::plan::{
 /// Moving large streams takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
-/// The meta group applies changes at once, unless it has to elect a leader first.
+/// The meta group applies changes immediately, unless it has to elect a leader first.
 const META_GROUP_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Returns the steps and objections of a removal.

@@ -38,7 +38,7 @@ impl Engine for Patroni {
     }
 
     fn title(&self) -> &'static str {
-        // Screens print the version after the title, and it is that of PostgreSQL.
+        // Screens print the version after the title, and it is the PostgreSQL version.
         "Patroni, PostgreSQL"
     }
 

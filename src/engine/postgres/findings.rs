@@ -3,6 +3,7 @@
 use super::server::Server;
 use crate::engine::answer::one_line;
 use crate::model::{Code, Finding, Pod, Severity};
+use crate::phrase;
 
 /// A prepared transaction at least this old counts as orphaned: a running transaction manager finishes within seconds.
 const ORPHANED_AFTER_MS: i64 = 60 * 60 * 1000;
@@ -24,7 +25,7 @@ fn replay_delayed(subject: &str, server: &Server) -> Option<Finding> {
         severity: Severity::Note,
         code: Code::ReplayDelayed,
         subject: subject.to_owned(),
-        message: format!("{subject} replays WAL {} late (`recovery_min_apply_delay`)", format_duration(delay_ms)),
+        message: format!("{subject} replays WAL {} late (`recovery_min_apply_delay`)", phrase::delay(delay_ms)),
         why: "the delay is configured; the replica must catch up before it can be promoted".to_owned(),
         next: None,
     })
@@ -56,42 +57,9 @@ fn orphaned_prepared_transactions(subject: &str, server: &Server) -> Option<Find
         message: format!(
             "{subject} has {} prepared transactions, the oldest is {} old",
             prepared.count,
-            format_duration(oldest_ms)
+            phrase::duration(oldest_ms / 1000)
         ),
         why: "they hold locks and block VACUUM, even after a restart or a promotion".to_owned(),
         next: None,
     })
-}
-
-/// Formats a duration with its two largest units.
-fn format_duration(milliseconds: i64) -> String {
-    let (seconds, minutes, hours) = (milliseconds / 1000, milliseconds / 60_000, milliseconds / 3_600_000);
-    match (hours, minutes % 60, seconds % 60) {
-        (0, 0, 0) => format!("{milliseconds}ms"),
-        (0, 0, seconds) => format!("{seconds}s"),
-        (0, minutes, 0) => format!("{minutes}m"),
-        (0, minutes, seconds) => format!("{minutes}m{seconds}s"),
-        (hours, 0, _) => format!("{hours}h"),
-        (hours, minutes, _) => format!("{hours}h{minutes}m"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::format_duration;
-
-    #[test]
-    fn durations_have_at_most_two_units() {
-        let cases = [
-            (20, "20ms"),
-            (5_000, "5s"),
-            (600_000, "10m"),
-            (90_000, "1m30s"),
-            (7_200_000, "2h"),
-            (11_520_000, "3h12m"),
-        ];
-        for (milliseconds, text) in cases {
-            assert_eq!(format_duration(milliseconds), text);
-        }
-    }
 }

@@ -11,13 +11,13 @@ pub(super) fn objections(
     member: &MemberVolumes<'_>,
     volume: &MemberVolume<'_>,
 ) -> Vec<Objection> {
-    let mut found = check_bound(volume);
+    let mut objections = check_bound(volume);
     match volume.pinned_to {
-        Some(_) => found.extend(check_copyable(situation, volume)),
-        None => found.extend(check_reattachable(volume)),
+        Some(_) => objections.extend(check_copyable(situation, volume)),
+        None => objections.extend(check_reattachable(volume)),
     }
-    found.extend(check_not_shared(situation, member, volume));
-    found
+    objections.extend(check_not_shared(situation, member, volume));
+    objections
 }
 
 fn permanent_objection(code: &'static str, measured: String, rule: &str) -> Objection {
@@ -26,30 +26,30 @@ fn permanent_objection(code: &'static str, measured: String, rule: &str) -> Obje
 
 fn check_bound(member_volume: &MemberVolume<'_>) -> Vec<Objection> {
     let (claim, volume) = (member_volume.claim, member_volume.volume);
-    let mut found = Vec::new();
+    let mut objections = Vec::new();
     if claim.phase != "Bound" || claim.meta.deleting.is_some() {
         let state = if claim.meta.deleting.is_some() { "terminating" } else { &claim.phase };
-        found.push(permanent_objection(
+        objections.push(permanent_objection(
             "claim",
             format!("pvc/{} is {state}", claim.meta.name),
             "the PVC must be Bound",
         ));
     }
     if volume.phase != "Bound" {
-        found.push(permanent_objection(
+        objections.push(permanent_objection(
             "volume",
             format!("pv/{} is {}", volume.meta.name, volume.phase),
             "the PV must be Bound",
         ));
     }
-    found
+    objections
 }
 
 /// Reasons not to copy a volume.
 fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<Objection> {
     let claim = volume.claim;
     let name = &claim.meta.name;
-    let mut found = Vec::new();
+    let mut objections = Vec::new();
     let is_reserved = |other: &&Volume| {
         let is_for_claim = |reference: &ClaimReference| {
             reference.name == claim.name() && reference.namespace == claim.meta.namespace && reference.uid.is_empty()
@@ -58,11 +58,12 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     };
     for other in situation.snapshot.volumes.iter().filter(is_reserved) {
         let measured = format!("pv/{} is reserved for pvc/{name}", other.meta.name);
-        let objection = permanent_objection("volume", measured, "the new PVC could get its outdated data");
-        found.push(objection.hint("if it belongs to an abandoned migration, `status` shows how to release it"));
+        let objection =
+            permanent_objection("volume", measured, "the new PVC could bind to this PV, whose data is out of date");
+        objections.push(objection.hint("if it belongs to an abandoned migration, `status` shows how to release it"));
     }
     if claim.volume_mode == "Block" {
-        found.push(permanent_objection(
+        objections.push(permanent_objection(
             "block",
             format!("pvc/{name} is a block device"),
             "only file systems can be copied",
@@ -70,10 +71,10 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     }
     if claim.access_modes.iter().any(|mode| mode == "ReadWriteOncePod") {
         let rule = "a second pod must read the volume while the member runs";
-        found.push(permanent_objection("accessMode", format!("pvc/{name} is ReadWriteOncePod"), rule));
+        objections.push(permanent_objection("accessMode", format!("pvc/{name} is ReadWriteOncePod"), rule));
     }
     if let Some(condition) = claim.conditions.iter().find(|condition| condition.status == "True") {
-        found.push(permanent_objection(
+        objections.push(permanent_objection(
             "resize",
             format!("pvc/{name} has condition {}", condition.kind),
             "the PVC must not be resizing",
@@ -82,28 +83,28 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
     let template = situation.workload.claim_templates.iter().find(|template| template.name == volume.template);
     if template.is_some_and(|template| template.has_source) {
         let measured = format!("the template of pvc/{name} has a data source");
-        found.push(permanent_objection("dataSource", measured, "the new volume must start empty"));
+        objections.push(permanent_objection("dataSource", measured, "the new volume must start empty"));
     }
     let class = situation.snapshot.classes.iter().find(|class| Some(&class.meta.name) == claim.class.as_ref());
     match class {
-        None => found.push(permanent_objection(
+        None => objections.push(permanent_objection(
             "class",
             format!("the StorageClass of pvc/{name} does not exist"),
             "the StorageClass is needed to provision the new volume",
         )),
-        Some(class) if !class.waits_for_consumer => found.push(permanent_objection(
+        Some(class) if !class.waits_for_consumer => objections.push(permanent_objection(
             "class",
             format!("StorageClass {} has volumeBindingMode Immediate", class.meta.name),
             "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)",
         )),
         Some(_) => {}
     }
-    found
+    objections
 }
 
 /// Reasons not to reattach a volume.
 fn check_reattachable(volume: &MemberVolume<'_>) -> Option<Objection> {
-    // A hostPath PV without node affinity can be mounted on any node, but its data exists only on this one.
+    // A hostPath PV without node affinity can be mounted on any node, but its data exists only on the current node.
     (volume.volume.source == "hostPath").then(|| {
         let measured = format!("pv/{} is a hostPath directory", volume.volume.meta.name);
         permanent_objection("hostPath", measured, "its data would stay on the old node")

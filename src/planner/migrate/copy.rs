@@ -1,8 +1,8 @@
-//! The plan of a copy: first while the member runs, then the last changes while it is down. Then its PVCs are bound to the new volumes.
+//! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs are bound to the new volumes.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, cordon, ephemeral_volume_notes,
-    evict, pod_stop_seconds, reattach_notes, stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, cordon, evict, pod_stop_seconds,
+    reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Node, NodeName};
 use crate::phrase::bytes;
@@ -12,7 +12,7 @@ use crate::plan::{
 };
 use crate::planner::Situation;
 
-/// Timeout of a few requests.
+/// Timeout of a stage that only sends API requests.
 pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Time to provision a volume and to start the copy pods: a node may have to pull the image first.
@@ -46,21 +46,21 @@ pub(super) fn plan_copy(
 
 /// Refuses nodes with an architecture that the mover does not support.
 pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
-    let mut found = Vec::new();
+    let mut objections = Vec::new();
     for (node, side) in [(member.node, "source"), (target, "target")] {
         let (name, architecture) = (&node.meta.name, node.meta.labels.get("kubernetes.io/arch"));
         if !architecture.is_some_and(|word| matches!(word.as_str(), "amd64" | "arm64")) {
             let measured =
                 format!("{side} node {name} has architecture {}", architecture.map_or("unknown", |word| word));
-            found.push(Objection::new(
+            objections.push(Objection::new(
                 "architecture",
                 ObjectionKind::Permanent,
                 measured,
-                "volumes can be copied on amd64 and arm64",
+                "volumes can be copied only on amd64 and arm64",
             ));
         }
     }
-    found
+    objections
 }
 
 /// Describes the volumes to copy, with the source and target nodes.
@@ -127,7 +127,7 @@ fn steps(
     }
     steps.push(stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode), API_STAGE_TIMEOUT));
     let first = steps.len();
-    let undo_note = "the StatefulSet creates it again on the old volume, once the node accepts it";
+    let undo_note = "the StatefulSet recreates the pod on the old volume once the node is schedulable";
     let mut evict = evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note);
     if member.node.unschedulable {
         evict.undo = Undo::by(
@@ -167,7 +167,7 @@ fn steps(
     ));
     let last = steps.len();
     let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
-    let after = maintenance.after(&mut wait_ready);
+    let after = maintenance.into_steps_after(&mut wait_ready);
     steps.extend(std::iter::once(wait_ready).chain(after));
     (steps, WritePause { first, last, batch_from: None })
 }
@@ -246,9 +246,5 @@ fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Rel
         )
     });
     let reattached = reattach_notes(situation, member);
-    copied
-        .chain(reattached)
-        .chain([stays_cordoned_note(member)])
-        .chain(ephemeral_volume_notes(situation, member))
-        .collect()
+    copied.chain(reattached).chain([stays_cordoned_note(member)]).chain(restart_notes(situation, member)).collect()
 }

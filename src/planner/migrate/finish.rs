@@ -11,7 +11,7 @@ use crate::plan::{
 };
 use crate::planner::{Refusal, Situation};
 
-/// Time that a provisioner may need to delete a volume.
+/// Timeout for a provisioner to delete a volume.
 const DELETE_VOLUME_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// Timeout of one request.
@@ -38,38 +38,38 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
         )]));
     }
     let retained = situation.retained_volumes(member);
-    let mut found = Vec::new();
+    let mut objections = Vec::new();
     let tainted = tainted_nodes(situation, member);
     if retained.is_empty() && tainted.is_empty() {
-        found.push(nothing_to_clean_up(situation, member));
+        objections.push(nothing_to_clean_up(situation, member));
     }
-    found.extend(tainted.iter().filter_map(|node| check_node_stable(situation, node)));
+    objections.extend(tainted.iter().filter_map(|node| check_node_stable(situation, node)));
     let row = situation.report.rows.iter().find(|row| row.pod == *member);
     // A member that was removed has no row.
     if row.is_some_and(|row| row.state != crate::analyze::report::PodState::Ready) {
         let rule = "the member must be ready with its new volumes";
-        found.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), rule));
+        objections.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), rule));
     }
     for volume in retained.iter().filter(|volume| volume.phase != "Released") {
         let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
-        found.push(Objection::new(
+        objections.push(Objection::new(
             "volume",
             ObjectionKind::Permanent,
             measured,
             "only an unused volume can be deleted",
         ));
     }
-    if !found.is_empty() {
-        return Err(refused(found));
+    if !objections.is_empty() {
+        return Err(refused(objections));
     }
     let untaint_steps = tainted.iter().map(|node| remove_taint_step(node, member));
     let steps = retained.iter().map(|volume| delete_volume_step(situation, volume));
     let note = |volume: &&Volume| {
         let (name, size) = (&volume.meta.name, volume.capacity_bytes.map(bytes).unwrap_or_default());
         match deleted_node(situation, volume) {
-            None => format!("pv/{name} ({size}) is deleted with the data that {member} had there"),
+            None => format!("pv/{name} ({size}) is deleted with the old data of {member}"),
             Some(node) => format!(
-                "node/{node} no longer exists: the data of pv/{name} ({size}) stays on its disk, if that still exists"
+                "node/{node} no longer exists: the data of pv/{name} ({size}) is not erased from the node's disk"
             ),
         }
     };
@@ -114,8 +114,8 @@ fn nothing_to_clean_up(situation: &Situation<'_>, pod_name: &PodName) -> Objecti
         let measured = format!("{pod_name} has no old volume, and nodes are unknown ({})", gap.why);
         return Objection::new("nothing", ObjectionKind::Unknown, measured, rule);
     }
-    let all_reattach = MemberVolumes::of(situation, pod_name).is_ok_and(|member| member.all_reattach());
-    let why = if all_reattach { ": its volumes are reattached, not copied" } else { "" };
+    let reattaches_all = MemberVolumes::of(situation, pod_name).is_ok_and(|member| member.reattaches_all());
+    let why = if reattaches_all { ": its volumes are reattached, not copied" } else { "" };
     Objection::new("nothing", ObjectionKind::Permanent, format!("{pod_name} has no old volume{why}"), rule)
 }
 
@@ -132,13 +132,13 @@ fn check_node_stable(situation: &Situation<'_>, node: &Node) -> Option<Objection
         );
     }
     let Some(since) = node.readiness().and_then(|ready| ready.since) else {
-        return Some(objection(ObjectionKind::Unknown, format!("it is unknown since when node/{name} is ready")));
+        return Some(objection(ObjectionKind::Unknown, format!("it is unknown how long node/{name} has been ready")));
     };
     let seconds = situation.snapshot.taken_at.duration_since(since).as_secs();
-    let missing = MIN_NODE_READY_SECONDS - seconds;
-    (missing > 0).then(|| {
+    let remaining = MIN_NODE_READY_SECONDS - seconds;
+    (remaining > 0).then(|| {
         objection(ObjectionKind::Transient, format!("node/{name} has been ready for {seconds} s"))
-            .hint(format!("try again in {missing} s"))
+            .hint(format!("try again in {remaining} s"))
     })
 }
 

@@ -5,12 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{MemberVolume, MemberVolumes, target};
 use crate::analyze::volume_nodes_hint;
 use crate::model::{CsiDriver, Node, NodeName, Pod, PodName};
-use crate::phrase::list;
+use crate::phrase::few;
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
-
-/// The maximum number of nodes to list by name.
-const MAX_LISTED_NAMES: usize = 5;
 
 /// The nodes that could run the member.
 pub(super) fn candidates<'a>(situation: &'a Situation<'_>, member: &MemberVolumes<'_>) -> Vec<&'a Node> {
@@ -37,7 +34,7 @@ pub(super) fn objections(
         return vec![target::already_on_node(member)];
     }
     let name = &requested_node.meta.name;
-    let mut found: Vec<Objection> =
+    let mut objections: Vec<Objection> =
         rejection_reasons(situation, member, requested_node).iter().map(|why| unsuitable_nodes(name, why)).collect();
     let others: Vec<String> = candidates
         .iter()
@@ -45,15 +42,15 @@ pub(super) fn objections(
         .map(|node| node.meta.name.clone())
         .collect();
     if !others.is_empty() {
-        let measured = format!("{} could also run {}", name_list(&others), member.row.pod);
+        let measured = format!("{} could also run {}", few(&others), member.row.pod);
         let rule = format!("the scheduler chooses the node, so {name} must be the only eligible one");
-        found.push(
+        objections.push(
             Objection::new("otherNode", ObjectionKind::Permanent, measured, rule)
                 .hint("cordon the others during the migration, or omit --to")
                 .allow("other-node"),
         );
     }
-    found
+    objections
 }
 
 /// Lists why each other node cannot run the member, grouped by reason.
@@ -68,7 +65,7 @@ pub(super) fn rejected_nodes(situation: &Situation<'_>, member: &MemberVolumes<'
         let measured = format!("there is no node except {}", member.node.meta.name);
         return vec![Objection::new("target", ObjectionKind::Permanent, measured, "the member needs another node")];
     }
-    reasons.iter().map(|(why, nodes)| unsuitable_nodes(&name_list(nodes), why)).collect()
+    reasons.iter().map(|(why, nodes)| unsuitable_nodes(&few(nodes), why)).collect()
 }
 
 /// Refuses nodes that cannot run the member.
@@ -88,27 +85,27 @@ fn is_source(member: &MemberVolumes<'_>, node: &Node) -> bool {
 /// The reasons why a node cannot run the member.
 fn rejection_reasons(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
     let scheduling = &situation.workload.template.scheduling;
-    let mut found = Vec::new();
+    let mut reasons = Vec::new();
     if !node.is_ready() {
-        found.push("NotReady".to_owned());
+        reasons.push("NotReady".to_owned());
     }
     if node.unschedulable {
-        found.push("cordoned".to_owned());
+        reasons.push("cordoned".to_owned());
     }
     if node.meta.deleting.is_some() {
-        found.push("being deleted".to_owned());
+        reasons.push("being deleted".to_owned());
     }
     // Kubernetes adds these taints to nodes that are NotReady or cordoned: that is reported already.
     let already_reported =
         |key: &str| key.starts_with("node.kubernetes.io/") && (node.unschedulable || !node.is_ready());
     let taints = node.taints.iter().filter(|taint| !scheduling.tolerates(taint) && !already_reported(&taint.key));
-    found.extend(taints.map(|taint| format!("taint {} ({})", taint.key, taint.effect)));
+    reasons.extend(taints.map(|taint| format!("taint {} ({})", taint.key, taint.effect)));
     if !scheduling.selects(node) {
-        found.push("does not match the pod's node selector or affinity".to_owned());
+        reasons.push("does not match the pod's node selector or affinity".to_owned());
     }
-    found.extend(anti_affinity_conflict(situation, member, node));
-    found.extend(volume_conflicts(situation, member, node));
-    found
+    reasons.extend(anti_affinity_conflict(situation, member, node));
+    reasons.extend(volume_conflicts(situation, member, node));
+    reasons
 }
 
 /// Finds a pod that anti-affinity keeps apart from the member.
@@ -127,7 +124,7 @@ fn anti_affinity_conflict(situation: &Situation<'_>, member: &MemberVolumes<'_>,
                 && term.from.matches(&pod.meta.labels)
         };
         let other = snapshot.pods.iter().filter(is_other).find(|pod| pod.node.as_ref().is_some_and(in_same_domain))?;
-        Some(format!("{} runs there, and anti-affinity keeps them apart ({})", other.meta.name, term.topology))
+        Some(format!("{} runs there, which violates the pod's anti-affinity ({})", other.meta.name, term.topology))
     })
 }
 
@@ -137,11 +134,11 @@ pub(super) fn volume_conflicts(situation: &Situation<'_>, member: &MemberVolumes
         let nodes = volume_nodes_hint(volume.volume, node)?;
         Some(format!("cannot use pv/{}, which is pinned to {nodes}", volume.volume.meta.name))
     };
-    let mut found: Vec<String> = member.reattached().filter_map(affinity_conflict).collect();
+    let mut reasons: Vec<String> = member.reattached().filter_map(affinity_conflict).collect();
     let drivers: BTreeSet<&str> =
         member.reattached().filter_map(|member_volume| driver(situation, member, member_volume)).collect();
-    found.extend(drivers.into_iter().filter_map(|driver| attach_limit_reached(situation, member, node, driver)));
-    found
+    reasons.extend(drivers.into_iter().filter_map(|driver| driver_conflict(situation, member, node, driver)));
+    reasons
 }
 
 /// The driver that attaches or mounts a volume; `None` if Kubernetes itself does.
@@ -153,12 +150,7 @@ fn driver<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<'s>, volume: 
 }
 
 /// Why a driver cannot attach the member's volumes to a node.
-fn attach_limit_reached(
-    situation: &Situation<'_>,
-    member: &MemberVolumes<'_>,
-    node: &Node,
-    name: &str,
-) -> Option<String> {
+fn driver_conflict(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node, name: &str) -> Option<String> {
     let snapshot = situation.snapshot;
     let drivers = snapshot.csi_nodes.iter().find(|one| one.meta.name == node.meta.name).map(|one| &one.drivers);
     let Some(CsiDriver { limit, .. }) = drivers.into_iter().flatten().find(|one| one.name == name) else {
@@ -172,19 +164,12 @@ fn attach_limit_reached(
             && !attached.iter().any(|one| one.volume.as_ref() == Some(&volume.volume.name()))
     };
     let more = member.reattached().filter(needs_attaching).count();
-    (attached.len() + more > limit).then(|| format!("{} of {limit} volumes of {name} are attached", attached.len()))
+    (attached.len() + more > limit)
+        .then(|| format!("volume limit of {name} reached ({} of {limit} attached)", attached.len()))
 }
 
 /// A note that the scheduler chooses the node.
 pub(super) fn scheduler_note(candidates: &[&Node], member: &PodName) -> String {
     let names: Vec<String> = candidates.iter().map(|node| node.meta.name.clone()).collect();
-    format!("the scheduler chooses the node: {} could run {member}", name_list(&names))
-}
-
-/// Lists names, only the first ones if there are many.
-pub(super) fn name_list(names: &[String]) -> String {
-    match names.split_at_checked(MAX_LISTED_NAMES) {
-        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
-        Some(_) | None => list(names),
-    }
+    format!("the scheduler chooses the node: {} could run {member}", few(&names))
 }

@@ -10,9 +10,9 @@ use crate::planner::Situation;
 pub(super) struct MaintenanceSteps {
     /// Steps before the node is cordoned, so that they are undone after it is uncordoned.
     pub(super) before: Vec<Step>,
-    /// Holds once the member has rejoined on its old node.
+    /// The checks that the member has rejoined on its old node.
     pub(super) rejoined_when: Vec<Check>,
-    /// Holds once all members are ready again.
+    /// The checks that all members are ready again.
     pub(super) healthy_when: Vec<Check>,
     after: Vec<Step>,
 }
@@ -27,7 +27,7 @@ impl MaintenanceSteps {
         // If the member was not ready before, the undo does not wait for it.
         let healthy_after_undo = if member.row.state == PodState::Ready { healthy_when.clone() } else { Vec::new() };
         let rejoined = match before.first_mut() {
-            // The first step is undone last, so its undo waits for all members: they may not become ready earlier.
+            // The first step is undone last, so its undo waits for all members. They might not become ready before that undo.
             Some(Step { undo: Undo::Reverse(last), .. }) => {
                 last.ensures.extend(healthy_after_undo);
                 rejoined_when
@@ -37,9 +37,9 @@ impl MaintenanceSteps {
         Self { before, rejoined_when: rejoined, healthy_when, after }
     }
 
-    /// Returns the steps after the downtime. `wait` ends as soon as the member has rejoined. Its other checks move to the last step: the
-    /// pod may only become ready after the engine's steps.
-    pub(super) fn after(self, wait: &mut Step) -> Vec<Step> {
+    /// Returns the steps after the downtime. Changes `wait` to end as soon as the member has rejoined, and moves its other checks
+    /// to the last step, because the pod might become ready only after the engine's steps.
+    pub(super) fn into_steps_after(self, wait: &mut Step) -> Vec<Step> {
         let mut after = self.after;
         if let Some(last) = after.last_mut() {
             last.ensures.extend(wait.ensures.iter().cloned());
@@ -51,13 +51,13 @@ impl MaintenanceSteps {
     }
 }
 
-/// The engine's reasons against taking the member down.
+/// The engine's objections to taking the member down.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let request = maintenance_request(situation, member);
     situation.with_answers(|answers| situation.engine.prepare_maintenance(answers, &request)).objections
 }
 
-/// Holds once all members are ready and have caught up, as far as the engine can tell.
+/// Returns the checks that all members are ready and, if the engine reports it, have caught up.
 pub(super) fn all_healthy(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
     let request = maintenance_request(situation, member);
     let rejoined = situation.with_answers(|answers| situation.engine.removal(answers, &request)).rejoined_when;

@@ -1,4 +1,4 @@
-//! The plan of a migration. Volumes that are pinned to the member's node are copied: first while the member runs, then the last changes
+//! Plans a migration. Volumes that are pinned to the member's node are copied: first while the member runs, then the last changes
 //! while it is down. Volumes that other nodes can use are reattached.
 
 mod claims;
@@ -36,7 +36,7 @@ pub use strategy::Strategy;
 pub(super) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};
 
-/// Time that a member may need to become ready, in seconds.
+/// Timeout for a member to become ready, in seconds.
 const START_SECONDS: u64 = 600;
 
 /// [`START_SECONDS`] as a step timeout.
@@ -45,8 +45,8 @@ const START_TIMEOUT: Timeout = Timeout::seconds(START_SECONDS);
 /// The default grace period of a pod, in seconds.
 const DEFAULT_GRACE_SECONDS: u64 = 30;
 
-/// Time on top of the grace period for the kubelet, in seconds.
-const SLACK_SECONDS: u64 = 60;
+/// Additional time for the kubelet to stop a pod after its grace period, in seconds.
+const STOP_MARGIN_SECONDS: u64 = 60;
 
 /// A request for a migration.
 #[derive(Clone, Debug)]
@@ -57,13 +57,13 @@ pub struct Migrate {
     pub strategy: Strategy,
     /// The overrides (`--allow`).
     pub allowed: Vec<String>,
-    /// Whether there is a prompt for the words that must be typed.
+    /// Whether the user can be asked to type the confirmations of the plan.
     pub interactive: bool,
     /// The maximum downtime for copying the last changes, in seconds.
     pub max_downtime_seconds: u64,
     /// How long to retry an eviction that a PDB refuses.
     pub evict_timeout: Option<Timeout>,
-    /// The image of the copy pods; `None` for that of the member.
+    /// The image of the copy pods; `None` to use the member's image.
     pub image: Option<String>,
     /// The bandwidth limit, in bytes per second.
     pub bytes_per_second: Option<u64>,
@@ -85,25 +85,25 @@ pub fn migrate(
     let refused =
         |objections| Refusal { operation: format!("{}, migrate {pod_name}", situation.display()), objections };
     let member = MemberVolumes::of(situation, pod_name).map_err(|objection| refused(vec![objection]))?;
-    let found = strategy::objections(&member, request.strategy);
-    if !found.is_empty() {
-        return Err(refused(found));
+    let objections = strategy::objections(&member, request.strategy);
+    if !objections.is_empty() {
+        return Err(refused(objections));
     }
     let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
-    let empty = request.strategy == Strategy::Rebuild;
-    let move_kind = MoveKind::of(&member, empty);
-    let mut found = objections::objections(situation, &member, to, move_kind, &request.allowed);
-    if !move_kind.node_off && !empty {
-        found.extend(maintenance::objections(situation, &member));
+    let is_rebuild = request.strategy == Strategy::Rebuild;
+    let move_kind = MoveKind::of(&member, is_rebuild);
+    let mut objections = objections::objections(situation, &member, to, move_kind, &request.allowed);
+    if !move_kind.node_off && !is_rebuild {
+        objections.extend(maintenance::objections(situation, &member));
     }
-    if let (Destination::Node(target), false) = (to, empty) {
-        found.extend(copy::objections(&member, target));
+    if let (Destination::Node(target), false) = (to, is_rebuild) {
+        objections.extend(copy::objections(&member, target));
     }
-    if !found.is_empty() {
-        return Err(refused(found));
+    if !objections.is_empty() {
+        return Err(refused(objections));
     }
     let MoveSteps { to, summary, notes, confirmations, write_pause, steps } = match to {
-        Destination::Node(target) if empty => rebuild::plan_rebuild(situation, &member, target, request),
+        Destination::Node(target) if is_rebuild => rebuild::plan_rebuild(situation, &member, target, request),
         Destination::Node(target) => copy::plan_copy(situation, &member, target, request),
         Destination::SchedulerChoice(requested_node) if move_kind.node_off => {
             out_of_service::plan_out_of_service(situation, &member, requested_node, request)
@@ -122,14 +122,14 @@ pub fn migrate(
             return Err(refused(unconfirmed));
         }
     }
-    let goal = Goal::Migrate { pod: pod_name.clone(), from: member.node.name(), to, empty };
+    let goal = Goal::Migrate { pod: pod_name.clone(), from: member.node.name(), to, empty: is_rebuild };
     Ok(Plan { summary, notes, confirmations, write_pause, steps, ..situation.plan(id, now, goal, &request.allowed) })
 }
 
 /// The target of a migration.
 #[derive(Clone, Copy)]
 enum Destination<'a> {
-    /// This node, because volumes are copied to it.
+    /// The node on which the new volumes are created.
     Node(&'a Node),
     /// The scheduler chooses, because all volumes are reattached. Contains the node of `--to`, if given.
     SchedulerChoice(Option<&'a Node>),
@@ -147,23 +147,23 @@ struct MoveSteps {
 
 fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
     let node = ObjectRef::of(&member.node.meta);
-    let is = |cordoned| Check::Cordoned { node: node.clone(), cordoned };
+    let check = |cordoned| Check::Cordoned { node: node.clone(), cordoned };
     let effect = |cordoned| Effect::Cordon { node: node.clone(), cordoned };
     Step {
         when: When::Always,
         requires: Vec::new(),
         effect: effect(true),
-        applied_when: AppliedWhen::Observed(is(true)),
+        applied_when: AppliedWhen::Observed(check(true)),
         ensures: Vec::new(),
-        undo: Undo::by(effect(false), AppliedWhen::Observed(is(false)), healthy_when),
+        undo: Undo::by(effect(false), AppliedWhen::Observed(check(false)), healthy_when),
         timeout: START_TIMEOUT,
     }
 }
 
-/// Time that the member's pod may need to stop, in seconds.
+/// Timeout for the member's pod to stop, in seconds.
 fn pod_stop_seconds(situation: &Situation<'_>) -> u64 {
     let grace = situation.workload.template.grace_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-    grace.unwrap_or(DEFAULT_GRACE_SECONDS) + SLACK_SECONDS
+    grace.unwrap_or(DEFAULT_GRACE_SECONDS) + STOP_MARGIN_SECONDS
 }
 
 /// Evicts the member's pod; `undo_note` explains why the step needs no undo.
@@ -195,19 +195,19 @@ fn evict(
 /// A note that the node stays cordoned.
 fn stays_cordoned_note(member: &MemberVolumes<'_>) -> String {
     let source = &member.node.meta.name;
-    format!("{source} stays cordoned: run `kubectl uncordon {source}` when it may accept pods again")
+    format!("{source} stays cordoned: run `kubectl uncordon {source}` to make it schedulable again")
 }
 
 /// Notes on lost emptyDir data, the PVC retention policy and closed sessions.
-fn ephemeral_volume_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
+fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<String> {
     let pod_name = &member.row.pod;
     let volumes = situation.workload.template.ephemeral_volumes.iter();
-    let empty = volumes
+    let empty_dirs = volumes
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
         .map(|volume| format!("the data of {pod_name} in emptyDir {} is deleted with the pod", volume.name));
-    let mut notes: Vec<String> = empty.collect();
+    let mut notes: Vec<String> = empty_dirs.collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
-        notes.push("do not change the replicas during the migration: whenScaled is Delete".to_owned());
+        notes.push("do not scale the StatefulSet during the migration: whenScaled is Delete".to_owned());
     }
     if member.row.sessions.value().is_some_and(|sessions| sessions.total() > 0) {
         notes.push(format!("client sessions on {pod_name} are disconnected"));
@@ -226,14 +226,15 @@ fn reattach_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<
                 attachment.driver
             ),
             None => {
-                format!("pvc/{claim} is reattached: pv/{volume} is mounted on the new node, without attachment")
+                format!("pvc/{claim} is reattached: pv/{volume} is mounted on the new node, without a VolumeAttachment")
             }
         }
     };
     member.reattached().map(note).collect()
 }
 
-/// The check that no other member was promoted, if this one is or may be the primary: it restarts as the primary.
+/// Returns the check that no other member was promoted. It is needed if this member may be the primary, because it would restart
+/// as a second primary.
 fn no_other_primary(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Check> {
     let pod = &member.row.pod;
     let mut others = situation.topology.members.iter().filter(|one| one.pod != *pod);

@@ -18,15 +18,15 @@ const DOWNTIME_BLOCKERS: &[&str] = &["primary", "lastCopy"];
 #[derive(Clone, Copy)]
 pub(super) struct MoveKind {
     /// The volumes are not moved: the member starts with empty ones, and resyncs.
-    pub(super) empty: bool,
+    pub(super) is_rebuild: bool,
     /// The node is down: no step waits for its kubelet.
     pub(super) node_off: bool,
 }
 
 impl MoveKind {
     /// A copy needs the source node, so only a rebuild or a reattach can treat it as off.
-    pub(super) fn of(member: &MemberVolumes<'_>, empty: bool) -> Self {
-        Self { empty, node_off: !member.node.is_ready() && (empty || member.all_reattach()) }
+    pub(super) fn of(member: &MemberVolumes<'_>, is_rebuild: bool) -> Self {
+        Self { is_rebuild, node_off: !member.node.is_ready() && (is_rebuild || member.reattaches_all()) }
     }
 }
 
@@ -38,32 +38,32 @@ pub(super) fn objections(
     move_kind: MoveKind,
     allowed: &[String],
 ) -> Vec<Objection> {
-    let mut found = Vec::new();
-    found.extend(check_not_deleting(situation));
-    found.extend(check_owner(situation));
-    found.extend(check_autoscalers(situation, "the replicas must not change during the migration"));
-    found.extend(check_rollout(situation));
-    found.extend(check_update_strategy(situation));
-    found.extend(check_tolerations(situation, to, move_kind));
-    found.extend(check_host_paths(situation));
-    found.extend(match to {
+    let mut objections = Vec::new();
+    objections.extend(check_not_deleting(situation));
+    objections.extend(check_owner(situation));
+    objections.extend(check_autoscalers(situation, "the StatefulSet must not be scaled during the migration"));
+    objections.extend(check_rollout(situation));
+    objections.extend(check_update_strategy(situation));
+    objections.extend(check_tolerations(situation, to, move_kind));
+    objections.extend(check_host_paths(situation));
+    objections.extend(match to {
         Destination::Node(target) => target::objections(situation, member, target),
         Destination::SchedulerChoice(requested_node) => fit::objections(situation, member, requested_node),
     });
-    found.extend(target::source_objections(member));
-    found.extend(member.volumes.iter().flat_map(|volume| claims::objections(situation, member, volume)));
-    if move_kind.empty {
-        found.extend(rebuild::objections(situation, member));
+    objections.extend(target::source_objections(member));
+    objections.extend(member.volumes.iter().flat_map(|volume| claims::objections(situation, member, volume)));
+    if move_kind.is_rebuild {
+        objections.extend(rebuild::objections(situation, member));
     }
     if move_kind.node_off {
-        found.extend(unreachable::objections(situation, member));
+        objections.extend(unreachable::objections(situation, member));
     } else {
-        found.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
-        found.extend(check_ready(member));
-        found.extend(check_pdb_overlap(situation));
-        found.extend(check_safe_to_stop(situation, member));
+        objections.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
+        objections.extend(check_ready(member));
+        objections.extend(check_pdb_overlap(situation));
+        objections.extend(check_safe_to_stop(situation, member));
     }
-    without_overridden(found, allowed)
+    without_overridden(objections, allowed)
 }
 
 /// Runs all checks again, immediately before the member is taken down.
@@ -83,8 +83,8 @@ pub(in crate::planner) fn recheck(
             vec![Objection::new("volume", ObjectionKind::Permanent, measured, "the new node must be able to use them")]
         }
         (Ok(destination), _) => {
-            let empty = matches!(plan.goal, Goal::Migrate { empty: true, .. });
-            objections(situation, &member, destination, MoveKind::of(&member, empty), &plan.overrides)
+            let is_rebuild = matches!(plan.goal, Goal::Migrate { empty: true, .. });
+            objections(situation, &member, destination, MoveKind::of(&member, is_rebuild), &plan.overrides)
         }
         (Err(objections), _) => objections,
     }
@@ -97,7 +97,7 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
             "owner",
             ObjectionKind::Permanent,
             format!("managed by {} ({})", owner.title, owner.by),
-            "an operator has its own procedure, and may react while the pod is down",
+            "an operator has its own procedure for moving members, and may react while the pod is down",
         )
         .allow("operator"),
     )
@@ -117,12 +117,12 @@ fn check_update_strategy(situation: &Situation<'_>) -> Option<Objection> {
     };
     Some(
         Objection::new("onDelete", ObjectionKind::Permanent, format!("the update strategy is {other}"), rule)
-            .hint("check that there is no newer revision: a pod that is created again gets the newest one")
+            .hint("check that there is no newer revision: a recreated pod gets the newest revision")
             .allow("on-delete"),
     )
 }
 
-/// The cordon must keep the pod off its old node: during a copy until the PVCs have their new volumes, otherwise for good.
+/// The cordon must keep the pod off its old node: during a copy until the PVCs have their new volumes, otherwise permanently.
 fn check_tolerations(situation: &Situation<'_>, to: Destination<'_>, move_kind: MoveKind) -> Option<Objection> {
     let scheduling = &situation.workload.template.scheduling;
     // A node that is off is not cordoned: nothing can start on it.
@@ -132,12 +132,12 @@ fn check_tolerations(situation: &Situation<'_>, to: Destination<'_>, move_kind: 
     let (tolerates, measured, rule) = match to {
         Destination::Node(_) => (
             scheduling.tolerates_everything(),
-            "its pods tolerate all taints",
+            "the pods tolerate all taints",
             "taints must keep the member off its node while the last changes are copied",
         ),
         Destination::SchedulerChoice(_) => (
             scheduling.tolerates_cordon(),
-            "its pods tolerate the taint of a cordoned node",
+            "the pods tolerate the taint of a cordoned node",
             "the cordon must keep the member off its old node",
         ),
     };
@@ -180,7 +180,7 @@ fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {
         Objection::new(
             "pdb",
             ObjectionKind::Permanent,
-            format!("{} PDBs cover its pods: {}", names.len(), names.join(", ")),
+            format!("{} PDBs cover the pods: {}", names.len(), names.join(", ")),
             "a pod with more than one PDB cannot be evicted",
         )
     })
@@ -197,7 +197,7 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
         Safe::Unknown(blockers) => (blockers, ObjectionKind::Unknown),
     };
     let pod_name = &member.row.pod;
-    let found = blockers.iter().filter(|blocker| !IGNORED_BLOCKERS.contains(&blocker.code)).map(|blocker| {
+    let objections = blockers.iter().filter(|blocker| !IGNORED_BLOCKERS.contains(&blocker.code)).map(|blocker| {
         let objection = Objection::new(
             "unsafe",
             kind,
@@ -216,5 +216,5 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
             _ => objection,
         }
     });
-    found.collect()
+    objections.collect()
 }

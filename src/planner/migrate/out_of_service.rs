@@ -1,11 +1,11 @@
-//! The plan of a member whose node is off. With the out-of-service taint, Kubernetes force-deletes the pods of the node and detaches their
-//! volumes without its kubelet, and the scheduler chooses another node for the member.
+//! Plans the migration of a member whose node is powered off. With the out-of-service taint, Kubernetes force-deletes the pods of
+//! the node and detaches their volumes without its kubelet, and the scheduler chooses another node for the member.
 
 use super::reattach::wait_reattached_step;
-use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, ephemeral_volume_notes, fit, reattach_notes, unreachable};
+use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes, restart_notes, unreachable};
 use crate::analyze::report::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
-use crate::phrase::{agree, list};
+use crate::phrase::{agree, few, list};
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
@@ -13,7 +13,7 @@ use crate::planner::objections::node_off_confirmation;
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(60);
 
-/// Plans the migration of a member off a node that is off; all its volumes are reattached.
+/// Plans the migration of a member from a node that is powered off; all its volumes are reattached.
 pub(super) fn plan_out_of_service(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -22,7 +22,7 @@ pub(super) fn plan_out_of_service(
 ) -> MoveSteps {
     let (source, pod_name) = (&member.node.meta.name, &member.row.pod);
     let candidates = fit::candidates(situation, member);
-    let only = fit::sole_candidate(requested_node, &candidates);
+    let sole_candidate = fit::sole_candidate(requested_node, &candidates);
     let already_tainted = member.node.is_out_of_service();
     let unready = other_unready_members(situation, member);
     // Other members that are not ready may be on the same node: the plan does not wait for them.
@@ -31,7 +31,7 @@ pub(super) fn plan_out_of_service(
     if !already_tainted {
         steps.push(add_taint_step(situation, member, requested_node.map(Node::name)));
     }
-    steps.push(wait_reattached_step(situation, member, only, healthy_when));
+    steps.push(wait_reattached_step(situation, member, sole_candidate, healthy_when));
     let mut notes = if already_tainted {
         vec![format!("{source} already has the out-of-service taint: this plan only waits")]
     } else {
@@ -44,16 +44,16 @@ pub(super) fn plan_out_of_service(
     notes.extend(second_primary_note(situation, member));
     if !unready.is_empty() {
         notes.push(format!(
-            "{} {}: this plan does not wait for that",
+            "{} {}: this plan waits only for the migrated member",
             list(&unready),
             agree(unready.len(), "is not ready")
         ));
     }
     notes.push(fit::scheduler_note(&candidates, pod_name));
     notes.extend(super::reattach::ignored_flags_note(request));
-    notes.extend(ephemeral_volume_notes(situation, member));
+    notes.extend(restart_notes(situation, member));
     MoveSteps {
-        to: only.map(Node::name),
+        to: sole_candidate.map(Node::name),
         summary: format!(
             "{pod_name} is down because {source} is down; the out-of-service taint makes Kubernetes force-delete the \
              pods there and detach their volumes; nothing is copied"
@@ -68,8 +68,8 @@ pub(super) fn plan_out_of_service(
 /// Adds the out-of-service taint, if the node has sent no heartbeat since the plan was made.
 pub(super) fn add_taint_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, to: Option<NodeName>) -> Step {
     let (node, pod_name) = (ObjectRef::of(&member.node.meta), member.row.pod.clone());
-    let is = |out| Check::OutOfService { node: node.clone(), tainted: out };
-    let effect = |out| Effect::OutOfService { node: node.clone(), tainted: out, member: pod_name.clone() };
+    let check = |tainted| Check::OutOfService { node: node.clone(), tainted };
+    let effect = |tainted| Effect::OutOfService { node: node.clone(), tainted, member: pod_name.clone() };
     let safe_to_move = Check::SafeToMove { pod: pod_name.clone(), to };
     let still_unreachable = unreachable::last_heartbeat(situation, member.node)
         .map(|since| Check::NodeUnreachable { node: node.clone(), since });
@@ -80,9 +80,9 @@ pub(super) fn add_taint_step(situation: &Situation<'_>, member: &MemberVolumes<'
             .chain(super::no_other_primary(situation, member))
             .collect(),
         effect: effect(true),
-        applied_when: AppliedWhen::Observed(is(true)),
-        ensures: vec![is(true)],
-        undo: Undo::by(effect(false), AppliedWhen::Observed(is(false)), vec![is(false)]),
+        applied_when: AppliedWhen::Observed(check(true)),
+        ensures: vec![check(true)],
+        undo: Undo::by(effect(false), AppliedWhen::Observed(check(false)), vec![check(false)]),
         timeout: REQUEST_TIMEOUT,
     }
 }
@@ -105,12 +105,12 @@ pub(super) fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>)
     notes.push(if names.is_empty() {
         format!("the taint deletes no other pod on {source}")
     } else {
-        format!("the taint also deletes the other pods on {source} that do not tolerate it: {}", fit::name_list(&names))
+        format!("the taint also deletes the other pods on {source} that do not tolerate it: {}", few(&names))
     });
     notes.extend(evicted.iter().filter_map(|pod| {
         let set = pod.meta.controller().filter(|owner| owner.kind == "StatefulSet")?;
         Some(format!(
-            "{} belongs to statefulset/{}: it is created again elsewhere if its volumes can be reattached",
+            "{} belongs to statefulset/{}: it is recreated on another node if its volumes can be reattached",
             name(pod),
             set.name
         ))
@@ -127,8 +127,9 @@ fn undetachable_volumes_note(situation: &Situation<'_>, member: &MemberVolumes<'
     let unattached = member.reattached().filter(|volume| member.attachment(situation, volume).is_none());
     let names: Vec<String> = unattached.map(|member_volume| member_volume.volume.meta.name.clone()).collect();
     let source = &member.node.meta.name;
-    (!names.is_empty())
-        .then(|| format!("{} cannot be detached from {source}: if it is not off, it can still write", list(&names)))
+    (!names.is_empty()).then(|| {
+        format!("{} cannot be detached from {source}: if the node still runs, its pod can still write", list(&names))
+    })
 }
 
 /// A warning that the member may have been the primary before, and would return as a second one.
@@ -136,7 +137,7 @@ fn second_primary_note(situation: &Situation<'_>, member: &MemberVolumes<'_>) ->
     let has_manager = situation.with_answers(|answers| situation.engine.has_failover_manager(answers));
     let primary = current_primary(situation, member).filter(|_| !has_manager)?;
     let pod_name = &member.row.pod;
-    Some(format!("{primary} is the primary: if {pod_name} was the primary before, it returns as a second one"))
+    Some(format!("{primary} is the primary: if {pod_name} was the primary before, it restarts as a second primary"))
 }
 
 /// The current primary, if the role of the member is unknown.

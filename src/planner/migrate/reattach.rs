@@ -1,18 +1,19 @@
-//! The plan of a member whose volumes are all reattached: its node is cordoned, it is evicted, and the scheduler chooses another node.
+//! Plans the migration of a member whose volumes are all reattached: its node is cordoned, it is evicted, and the scheduler
+//! chooses another node.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, ephemeral_volume_notes, evict, fit,
-    pod_stop_seconds, reattach_notes, stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict, fit, pod_stop_seconds,
+    reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::Node;
 use crate::phrase::list;
 use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When, WritePause};
 use crate::planner::Situation;
 
-/// Time that a driver may need to detach and attach volumes, in seconds.
+/// Timeout for a driver to detach and attach volumes, in seconds.
 const ATTACH_SECONDS: u64 = 600;
 
-/// Plans the migration of a member whose volumes are all reattached.
+/// Builds the steps and notes of the plan.
 pub(super) fn plan_reattach(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
@@ -21,26 +22,26 @@ pub(super) fn plan_reattach(
 ) -> MoveSteps {
     let (source, pod_name) = (&member.node.meta.name, &member.row.pod);
     let candidates = fit::candidates(situation, member);
-    let only = fit::sole_candidate(requested_node, &candidates);
+    let sole_candidate = fit::sole_candidate(requested_node, &candidates);
     let mut maintenance = MaintenanceSteps::of(situation, member);
     let mut steps = std::mem::take(&mut maintenance.before);
     if !member.node.unschedulable {
         steps.push(cordon(member, maintenance.rejoined_when.clone()));
     }
     let first = steps.len();
-    let undo_note = "the StatefulSet creates it again, and the scheduler chooses its node";
+    let undo_note = "the StatefulSet recreates the pod, and the scheduler chooses its node";
     steps.push(evict(situation, member, requested_node.map(Node::name), request, undo_note));
-    let mut wait = wait_reattached_step(situation, member, only, maintenance.healthy_when.clone());
-    let after = maintenance.after(&mut wait);
+    let mut wait = wait_reattached_step(situation, member, sole_candidate, maintenance.healthy_when.clone());
+    let after = maintenance.into_steps_after(&mut wait);
     steps.extend(std::iter::once(wait).chain(after));
     let pause = WritePause { first, last: first + 1, batch_from: None };
     let mut notes = reattach_notes(situation, member);
     notes.push(fit::scheduler_note(&candidates, pod_name));
     notes.extend(ignored_flags_note(request));
     notes.push(stays_cordoned_note(member));
-    notes.extend(ephemeral_volume_notes(situation, member));
+    notes.extend(restart_notes(situation, member));
     MoveSteps {
-        to: only.map(Node::name),
+        to: sole_candidate.map(Node::name),
         summary: format!(
             "only {pod_name} goes down, for its restart and while its volumes are detached from {source} and \
          attached to the new node; nothing is copied"
@@ -62,12 +63,12 @@ pub(super) fn ignored_flags_note(request: &Migrate) -> Option<String> {
 pub(super) fn wait_reattached_step(
     situation: &Situation<'_>,
     member: &MemberVolumes<'_>,
-    only: Option<&Node>,
+    sole_candidate: Option<&Node>,
     healthy_when: Vec<Check>,
 ) -> Step {
     let pod_name = &member.row.pod;
-    let destination = only.map_or_else(|| "another node".to_owned(), |node| node.meta.name.clone());
-    let reattached = member.reattached_check(situation, only.map(Node::name));
+    let destination = sole_candidate.map_or_else(|| "another node".to_owned(), |node| node.meta.name.clone());
+    let reattached = member.reattached_check(situation, sole_candidate.map(Node::name));
     let replicas = Check::Replicas { are: situation.workload.replicas };
     let claims: Vec<String> = member.volumes.iter().map(|volume| volume.claim.meta.name.clone()).collect();
     Step {

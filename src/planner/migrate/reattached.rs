@@ -5,10 +5,10 @@ use crate::plan::{ObjectRef, Verdict};
 use crate::planner::Situation;
 use crate::planner::judge::deletion_progress;
 
-/// Whether a member runs on another node than `from`, with these volumes attached only there.
+/// Whether a member runs on a node other than `from`, with these volumes attached only there.
 pub(in crate::planner) fn is_reattached(
     situation: &Situation<'_>,
-    before: &ObjectRef,
+    old_pod: &ObjectRef,
     from: &ObjectRef,
     to: Option<&NodeName>,
     volumes: &[ObjectRef],
@@ -17,11 +17,11 @@ pub(in crate::planner) fn is_reattached(
     if let Some(gap) = snapshot.gap(Resource::Pods) {
         return Verdict::unknown(format!("pods are unknown ({})", gap.why));
     }
-    let name = &before.name;
+    let name = &old_pod.name;
     let Some(pod) = situation.pod(&PodName(name.clone())) else {
         return Verdict::not_yet(format!("{name} is not created yet"));
     };
-    if pod.meta.uid == before.uid {
+    if pod.meta.uid == old_pod.uid {
         return Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod)));
     }
     let Some(node) = &pod.node else {

@@ -1,10 +1,9 @@
-//! The plan of a rebuild: the member starts with empty volumes on another node, and resyncs from the other members.
+//! Plans a rebuild: the member starts with empty volumes on another node, and resyncs from the other members.
 
 use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, build_relocation, relocate, stage_step};
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
 use super::{
-    MemberVolumes, Migrate, MoveSteps, all_healthy, cordon, ephemeral_volume_notes, evict, pod_stop_seconds,
-    stays_cordoned_note,
+    MemberVolumes, Migrate, MoveSteps, all_healthy, cordon, evict, pod_stop_seconds, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Code, Node, NodeName};
 use crate::phrase::list;
@@ -12,7 +11,7 @@ use crate::plan::{AppliedWhen, Check, Objection, ObjectionKind, Relocation, Stag
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
 
-/// Time that the pod garbage collector may need to delete the pods of a node with the out-of-service taint, in seconds.
+/// Timeout for the pod garbage collector to delete the pods of a node with the out-of-service taint, in seconds.
 const POD_GC_SECONDS: u64 = 120;
 
 /// Timeout of the resync.
@@ -21,13 +20,13 @@ const RESYNC_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 /// Reasons not to start a member with empty volumes.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let resynced = situation.with_answers(|answers| situation.engine.resynced_when(answers, &member.row.pod));
-    let mut found: Vec<Objection> = resynced.err().into_iter().collect();
+    let mut objections: Vec<Objection> = resynced.err().into_iter().collect();
     let misrouted = situation.report.findings.iter().filter(|one| one.code == Code::WritesToReplica);
-    found.extend(misrouted.map(|one| {
+    objections.extend(misrouted.map(|one| {
         let rule = "clients must not write to an empty member";
         Objection::new("writes", ObjectionKind::Permanent, one.message.clone(), rule)
     }));
-    found
+    objections
 }
 
 /// Plans the rebuild of a member.
@@ -74,8 +73,8 @@ fn summary(member: &MemberVolumes<'_>, target: &Node, node_off: bool) -> String 
     let (source, pod_name, target) = (&member.node.meta.name, &member.row.pod, &target.meta.name);
     if node_off {
         return format!(
-            "{pod_name} is down because {source} is down; its data there is kept; it starts empty on {target} and resyncs \
-             from the other members"
+            "{pod_name} is down because {source} is down; it starts empty on {target} and resyncs from the other \
+             members; its old volumes are kept"
         );
     }
     format!("only {pod_name} goes down: it stops, starts empty on {target}, and resyncs from the other members")
@@ -99,7 +98,8 @@ fn evict_step(
     request: &Migrate,
 ) -> Step {
     let to = Some(NodeName(relocation.target.node.name.clone()));
-    let mut evict = evict(situation, member, to, request, "the StatefulSet creates it again, once the node accepts it");
+    let mut evict =
+        evict(situation, member, to, request, "the StatefulSet recreates the pod once the node is schedulable");
     if member.node.unschedulable {
         evict.undo =
             Undo::by(relocate(Stage::AllowReturn, relocation), AppliedWhen::Idempotent, all_healthy(situation, member));
@@ -163,12 +163,12 @@ fn notes(
     let mut notes = vec![
         format!(
             "the data of {pod_name} on {} stays on {source}, unused, until `kubectl stateful migrate {pod_name} --finish` \
-             deletes it; until then `kubectl stateful undo {set}` returns to it",
+             deletes it; until then `kubectl stateful undo {set}` restores the old volumes",
             list(&volumes)
         ),
         format!(
-            "{pod_name} must start as a replica by itself: its image and its configuration decide how it starts when \
-             empty; if it starts as a primary, the run stops, and `undo` reverts it"
+            "{pod_name} must start as a replica when its volumes are empty, which depends on its image and \
+             configuration; if it starts as a primary, the run stops, and `undo` reverts it"
         ),
     ];
     if adds_taint {
@@ -180,6 +180,6 @@ fn notes(
     notes.extend(current_primary(situation, member).map(|primary| {
         format!("if {pod_name} was the primary before {primary}, its unreplicated data is only on its old volume")
     }));
-    notes.extend(ephemeral_volume_notes(situation, member));
+    notes.extend(restart_notes(situation, member));
     notes
 }

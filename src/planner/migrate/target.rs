@@ -31,7 +31,7 @@ pub(super) fn choose<'a>(
             ]
         })?),
     };
-    if member.all_reattach() {
+    if member.reattaches_all() {
         return Ok(Destination::SchedulerChoice(requested_node));
     }
     if let Some(node) = requested_node {
@@ -48,7 +48,7 @@ pub(super) fn choose<'a>(
         if nodes.iter().any(|node| is_schedulable(&node)) {
             return fit::rejected_nodes(situation, member);
         }
-        let measured = format!("no node except {} accepts pods", member.node.meta.name);
+        let measured = format!("no node except {} is schedulable", member.node.meta.name);
         vec![Objection::new(
             "target",
             ObjectionKind::Permanent,
@@ -61,29 +61,29 @@ pub(super) fn choose<'a>(
 /// Reasons not to copy volumes to a node.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
     let name = &target.meta.name;
-    let mut found = Vec::new();
+    let mut objections = Vec::new();
     if target.meta.uid == member.node.meta.uid {
-        found.push(already_on_node(member));
+        objections.push(already_on_node(member));
     } else if !accepts_pods(target) {
-        let why = if target.is_ready() { "does not accept new pods" } else { "is NotReady" };
-        found.push(
+        let why = if target.is_ready() { "is unschedulable" } else { "is NotReady" };
+        objections.push(
             Objection::new(
                 "target",
                 ObjectionKind::Permanent,
                 format!("node/{name} {why}"),
-                "the target must be ready and accept pods",
+                "the target must be ready and schedulable",
             )
             .hint(format!("`kubectl describe node {name}` shows why")),
         );
     } else {
-        found.extend(
+        objections.extend(
             fit::volume_conflicts(situation, member, target).iter().map(|why| fit::unsuitable_nodes(name, why)),
         );
     }
-    found
+    objections
 }
 
-/// Refuses the node on which the member already is.
+/// Refuses the member's current node as the target.
 pub(super) fn already_on_node(member: &MemberVolumes<'_>) -> Objection {
     let measured = format!("{} is already on {}", member.row.pod, member.node.meta.name);
     Objection::new("target", ObjectionKind::Permanent, measured, "the target must be another node")
@@ -92,11 +92,11 @@ pub(super) fn already_on_node(member: &MemberVolumes<'_>) -> Objection {
 /// Reasons why the member cannot leave its node.
 pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.node.meta.name;
-    let mut found = Vec::new();
+    let mut objections = Vec::new();
     for volume in member.copied() {
         let Some(node) = volume.pinned_to.as_ref().filter(|node| *node != name) else { continue };
         let measured = format!("pv/{} is pinned to {node}", volume.volume.meta.name);
-        found.push(Objection::new(
+        objections.push(Objection::new(
             "volume",
             ObjectionKind::Permanent,
             measured,
@@ -105,12 +105,12 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
     }
     if member.volumes.is_empty() {
         let measured = format!("{} has no PVC", member.row.pod);
-        found.push(
+        objections.push(
             Objection::new("noClaim", ObjectionKind::Permanent, measured, "there must be a volume to migrate")
                 .hint(format!("use `kubectl drain {name}` for pods without volumes")),
         );
     }
-    found
+    objections
 }
 
 /// Refuses to migrate volumes that are pinned to a node that is not ready.
@@ -122,7 +122,8 @@ pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
     } else {
         format!(", and {} {}", list(&pinned), agree(pinned.len(), "is pinned to it"))
     };
-    let rule = "volumes are copied on their node, and only its kubelet can confirm that a pod has stopped";
+    let rule =
+        "a volume can be copied only while its node runs, and only its kubelet can confirm that a pod has stopped";
     Objection::new("source", ObjectionKind::Transient, format!("node/{name} is NotReady{pinned_note}"), rule)
         .hint(format!("bring {name} back, or use --strategy rebuild if the member can resync from the others"))
 }

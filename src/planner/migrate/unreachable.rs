@@ -7,7 +7,7 @@ use crate::model::{Node, OUT_OF_SERVICE_TAINT, Resource, Taint};
 use crate::plan::{ObjectRef, Objection, ObjectionKind, Verdict};
 use crate::planner::Situation;
 
-/// How long a node must have sent no heartbeat before it counts as off, in seconds. Its kubelet renews its lease every 10 s; after 40 to
+/// Time without a heartbeat after which a node is considered powered off, in seconds. Its kubelet renews its lease every 10 s; after 40 to
 /// 50 s without renewal, Kubernetes marks the node as not ready.
 const UNREACHABLE_SECONDS: i64 = 60;
 
@@ -30,34 +30,34 @@ pub(super) fn unreachable_seconds(situation: &Situation<'_>, since: Timestamp) -
 
 /// Reasons not to add the out-of-service taint to the member's node.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
-    let mut found = Vec::new();
+    let mut objections = Vec::new();
     if situation.workload.template.scheduling.tolerates(&taint()) {
         let rule = "the taint must delete the pod";
-        found.push(Objection::new(
+        objections.push(Objection::new(
             "tolerations",
             ObjectionKind::Permanent,
-            format!("its pods tolerate {OUT_OF_SERVICE_TAINT}"),
+            format!("the pods tolerate {OUT_OF_SERVICE_TAINT}"),
             rule,
         ));
     }
     // The node already has the taint.
     if member.node.is_out_of_service() {
-        return found;
+        return objections;
     }
-    found.extend(check_node_off(situation, member.node));
+    objections.extend(check_node_off(situation, member.node));
     if let Some(gap) = situation.snapshot.gap(Resource::StrandedPods) {
         let measured = format!("the pods on {} are unknown ({})", member.node.meta.name, gap.why);
         let rule = "all pods that the taint deletes must be known";
-        found.push(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
+        objections.push(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
     }
-    found
+    objections
 }
 
 /// Reasons why a node may still be running.
 fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     let name = &node.meta.name;
     let objection = |kind, measured: String, rule: &str| Some(Objection::new("source", kind, measured, rule));
-    let rule = "volumes are only detached by force if the node is off";
+    let rule = "volumes are force-detached only if the node is powered off";
     let readiness = node.readiness().filter(|ready| ready.status != "Unknown");
     if let Some(ready) = readiness {
         let measured = format!("the kubelet of {name} reports that it is not ready ({})", ready.reason);
@@ -83,7 +83,7 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
         return None;
     }
     let measured = format!("the last heartbeat of {name} was {} s ago", seconds.max(0));
-    let rule = format!("a node counts as off after {UNREACHABLE_SECONDS} s without heartbeat");
+    let rule = format!("a node is considered powered off after {UNREACHABLE_SECONDS} s without a heartbeat");
     let hint = format!("power it off, and try again in {} s", UNREACHABLE_SECONDS - seconds.max(0));
     objection(ObjectionKind::Transient, measured, &rule).map(|one| one.hint(hint))
 }

@@ -6,11 +6,12 @@ use crate::model::{Attachment, Claim, Gap, Node, NodeName, PodName, Resource, Sn
 use crate::plan::{Check, ObjectRef, Objection, ObjectionKind};
 use crate::planner::Situation;
 
-/// The resources that every migration needs to know.
-const NEEDED: [Resource; 5] = [Resource::Pods, Resource::Claims, Resource::Volumes, Resource::Classes, Resource::Nodes];
+/// The resources that every migration must be able to read.
+const REQUIRED_RESOURCES: [Resource; 5] =
+    [Resource::Pods, Resource::Claims, Resource::Volumes, Resource::Classes, Resource::Nodes];
 
 /// The resources that are also needed to reattach volumes.
-const NEEDED_TO_REATTACH: [Resource; 2] = [Resource::Attachments, Resource::CsiNodes];
+const REQUIRED_TO_REATTACH: [Resource; 2] = [Resource::Attachments, Resource::CsiNodes];
 
 /// A member with its volumes and its node.
 pub(super) struct MemberVolumes<'a> {
@@ -33,7 +34,7 @@ impl<'a> MemberVolumes<'a> {
     /// Finds a member with its volumes and its node.
     pub(super) fn of(situation: &'a Situation<'a>, member: &PodName) -> Result<Self, Objection> {
         let snapshot = situation.snapshot;
-        require_resources(snapshot, &NEEDED)?;
+        require_resources(snapshot, &REQUIRED_RESOURCES)?;
         let row = situation.report.rows.iter().find(|row| row.pod == *member && row.wanted);
         let pod = situation.pod(member);
         let current_node = pod.and_then(|pod| {
@@ -53,7 +54,7 @@ impl<'a> MemberVolumes<'a> {
         let mut volumes = Vec::new();
         for template in &set.claim_templates {
             let name = format!("{}-{member}", template.name);
-            let found = snapshot
+            let bound = snapshot
                 .claims
                 .iter()
                 .find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
@@ -62,7 +63,7 @@ impl<'a> MemberVolumes<'a> {
                     let reference = volume.claim.as_ref()?;
                     (reference.uid == claim.meta.uid).then_some((claim, volume))
                 });
-            let Some((claim, volume)) = found else {
+            let Some((claim, volume)) = bound else {
                 let measured = format!("pvc/{name} is not bound to a PV that refers to it");
                 return Err(Objection::new(
                     "claim",
@@ -74,11 +75,11 @@ impl<'a> MemberVolumes<'a> {
             let pinned_to = pinned_node(snapshot, volume);
             volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to });
         }
-        let found = Self { row, pod: ObjectRef::of(&pod.meta), node, volumes };
-        if found.reattached().next().is_some() {
-            require_resources(snapshot, &NEEDED_TO_REATTACH)?;
+        let member_volumes = Self { row, pod: ObjectRef::of(&pod.meta), node, volumes };
+        if member_volumes.reattached().next().is_some() {
+            require_resources(snapshot, &REQUIRED_TO_REATTACH)?;
         }
-        Ok(found)
+        Ok(member_volumes)
     }
 
     /// The volumes that are copied.
@@ -92,7 +93,7 @@ impl<'a> MemberVolumes<'a> {
     }
 
     /// Whether all volumes are reattached, so that nothing is copied.
-    pub(super) fn all_reattach(&self) -> bool {
+    pub(super) fn reattaches_all(&self) -> bool {
         !self.volumes.is_empty() && self.copied().next().is_none()
     }
 

@@ -14,8 +14,8 @@ use crate::planner::clients::repair_routing;
 use crate::planner::objections::without_overridden;
 use crate::planner::{Refusal, Situation, failover};
 
-/// Plans the repair around `to`, which is promoted if no member is the primary. `abandoned` is a promotion that may have left temporary
-/// settings. `None` if only another member is the primary, or if nothing needs a repair.
+/// Plans a repair with `to` as the primary. It is promoted if no member is the primary. `abandoned` is a promotion that may have
+/// left temporary settings. `None` if only another member is the primary, or if nothing needs a repair.
 ///
 /// # Errors
 /// If any check refuses it.
@@ -120,7 +120,7 @@ fn engine_steps(
     situation.with_answers(|answers| situation.engine.repair(answers, &request))
 }
 
-/// The repair around a primary without steps of the engine. Either the roles do not allow one, or a failover manager attaches the
+/// Plans a repair without steps of the engine. Either the roles do not allow one, or a failover manager attaches the
 /// replicas itself: then only the preparations of the abandoned run are reverted, such as a priority.
 fn common_steps(
     situation: &Situation<'_>,

@@ -1,4 +1,4 @@
-# Returns the replication user and password of this replica, in hexadecimal digits.
+# Returns the replication user and password of this replica, hex-encoded.
 if [ "$family" = mariadb ]; then
   file=$(sql 'SELECT @@datadir;')/master.info
   hex() { sed -n "$1p" "$file" | tr -d '\n' | od -An -v -tx1 | tr -d ' \n'; }

@@ -1,4 +1,4 @@
-//! Judges the checks of a switchover or failover.
+//! Evaluates the checks of a switchover or failover.
 
 use crate::engine::ProbeAnswers;
 use crate::engine::mysql::history::Gtids;
@@ -13,7 +13,7 @@ pub(super) fn check(code: &str, params: &[(&str, &str)], description: String) ->
     Check::Engine(EngineCheck::new(code, params, description))
 }
 
-/// Judges a check of a switchover; `None` for any other check.
+/// Evaluates a check of a switchover; `None` for any other check.
 pub(in crate::engine::mysql) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
     let judge: fn(&EngineCheck, &Server, &[ProbedPod<'_>]) -> Verdict = match check.code.as_str() {
         "primary" => is_primary,
@@ -49,7 +49,7 @@ fn is_primary(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>
     }
 }
 
-/// The old primary must stay read-only. If it is writable, it was restarted or somebody else changed it.
+/// The old primary must stay read-only. If it is writable, it was restarted, or another user changed `read_only`.
 fn is_fenced(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>]) -> Verdict {
     if server.is_writable {
         return Verdict::broken(format!("{} is writable again: undo the switchover", check.param("pod")));
@@ -57,7 +57,7 @@ fn is_fenced(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>
     Verdict::Holds
 }
 
-/// The replica receives and applies transactions of the new primary.
+/// Whether the replica receives and applies transactions of the new primary.
 fn replicates_from(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
     let (pod, primary) = (check.param("pod"), check.param("primary"));
     if server.is_writable {
@@ -74,7 +74,11 @@ fn replicates_from(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPo
 }
 
 /// Returns the unreplicated transactions of a failed primary, or the reason why they are unknown.
-fn unreplicated_on(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Result<Gtids, String> {
+fn unreplicated_transactions(
+    check: &EngineCheck,
+    server: &Server,
+    probed_pods: &[ProbedPod<'_>],
+) -> Result<Gtids, String> {
     let primary = check.param("primary");
     let probed = probed_pods.iter().find(|one| one.name() == primary);
     let new_primary = probed.ok_or_else(|| format!("pod {primary} not found"))?;
@@ -86,7 +90,7 @@ fn unreplicated_on(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPo
 
 /// A failed primary may rejoin only if the new primary has all of its transactions.
 fn has_no_unreplicated_transactions(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    match unreplicated_on(check, server, probed_pods) {
+    match unreplicated_transactions(check, server, probed_pods) {
         Err(why) => Verdict::unknown(why),
         Ok(missing) if missing.is_empty() => Verdict::Holds,
         Ok(missing) => {
@@ -98,15 +102,15 @@ fn has_no_unreplicated_transactions(check: &EngineCheck, server: &Server, probed
     }
 }
 
-/// A failed primary replicates again, or stays read-only because it has unreplicated transactions.
+/// Whether a failed primary replicates again, or stays read-only because it has unreplicated transactions.
 fn has_rejoined(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    match unreplicated_on(check, server, probed_pods) {
+    match unreplicated_transactions(check, server, probed_pods) {
         Ok(missing) if !missing.is_empty() => is_fenced(check, server, probed_pods),
         Ok(_) | Err(_) => replicates_from(check, server, probed_pods),
     }
 }
 
-/// Semi-synchronous replication is enabled on the server.
+/// Whether semi-synchronous replication is enabled on the server.
 fn is_semi_sync_source(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>]) -> Verdict {
     if semi_sync::is_on(semi_sync::source_flag(server)) {
         return Verdict::Holds;
@@ -114,7 +118,7 @@ fn is_semi_sync_source(check: &EngineCheck, server: &Server, _probed_pods: &[Pro
     Verdict::not_yet(format!("commits on {} do not wait for replicas", check.param("pod")))
 }
 
-/// The replica acknowledges received transactions.
+/// Whether the replica acknowledges received transactions.
 fn is_semi_sync_replica(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>]) -> Verdict {
     if semi_sync::is_replica_active(server) {
         return Verdict::Holds;
@@ -122,7 +126,7 @@ fn is_semi_sync_replica(check: &EngineCheck, server: &Server, _probed_pods: &[Pr
     Verdict::not_yet(format!("{} does not acknowledge received transactions yet", check.param("pod")))
 }
 
-/// Enough replicas acknowledge the commits of a server.
+/// Whether enough replicas acknowledge the commits of a server.
 fn has_enough_acks(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>]) -> Verdict {
     let pod = check.param("pod");
     match semi_sync::client_count(server) {
@@ -135,13 +139,13 @@ fn has_enough_acks(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedP
     }
 }
 
-/// Right before the candidate becomes writable in a failover: no member may be connected to the failed primary, and the
+/// Whether the candidate of a failover can be made writable. No member may be connected to the failed primary, and the
 /// candidate must have executed all transactions that any member has.
 fn ready_to_promote(check: &EngineCheck, candidate: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
     has_all_transactions(check.param("pod"), Some(check.param("from")), candidate, probed_pods)
 }
 
-/// The candidate has executed all transactions of all members, except for a failed primary.
+/// Whether the candidate has executed all transactions of all members, except for a failed primary.
 pub(super) fn has_all_transactions(
     pod: &str,
     failed: Option<&str>,

@@ -34,18 +34,18 @@ fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c Memb
     two.into_iter().chain(switchover.siblings.iter().map(|(member, server)| (*member, server)))
 }
 
-/// GTIDs are required everywhere: a position in the old primary's binary log means nothing in another one.
+/// GTIDs are required everywhere: a position in the old primary's binary log is not valid in the binary log of another server.
 pub(super) fn check_gtids<'c>(members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone) -> Vec<Objection> {
     let rule = "a replica can change its source only with GTIDs";
-    let without = members.clone().filter(|(_, server)| server.executed_gtids().is_none());
+    let without_gtids = members.clone().filter(|(_, server)| server.executed_gtids().is_none());
     let by_position = members.filter(|(_, server)| server.channels.iter().any(|channel| !channel.by_gtid));
-    let without = without
+    let without_gtids = without_gtids
         .map(|(member, _)| permanent_objection("gtid", format!("GTIDs are not enabled on {}", member.pod.name), rule));
     let by_position = by_position.map(|(member, _)| {
         permanent_objection("gtid", format!("{} replicates by binary log position, not by GTID", member.pod.name), rule)
             .hint("set `SOURCE_AUTO_POSITION = 1` on MySQL, `MASTER_USE_GTID = slave_pos` on MariaDB")
     });
-    without.chain(by_position).collect()
+    without_gtids.chain(by_position).collect()
 }
 
 /// Returns the member that a channel replicates from, or the host if it is not a member.
@@ -132,7 +132,7 @@ pub(super) fn check_promotable(
         objections.push(permanent_objection(
             "noName",
             measured,
-            "the other members need a name that survives a restart",
+            "the other members need a stable DNS name to connect to it",
         ));
     }
     let logs_updates = candidate.is_on("log_replica_updates") || candidate.is_on("log_slave_updates");
@@ -177,7 +177,7 @@ pub(super) fn check_versions<'c>(
     older
         .map(|(member, server)| {
             let measured = format!(
-                "{} runs {}, the candidate {}",
+                "{} runs {}, but the candidate runs {}",
                 member.pod.name,
                 server.short_version(),
                 candidate.short_version()
@@ -190,7 +190,7 @@ pub(super) fn check_versions<'c>(
 /// Returns the notes of the plan.
 pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
     let mut notes = vec![format!(
-        "users who can bypass read_only can still write to {}: the run does not block them, but stops when it sees one",
+        "users who can bypass read_only can still write to {}: the run stops if it detects such a write",
         switchover.from.pod.name
     )];
     if switchover.primary.is_mariadb() {

@@ -1,5 +1,6 @@
 //! Failover: a replica becomes the primary while the old primary does not respond. The candidate must have all transactions
 //! that any remaining member has.
+//! The phases of the plan:
 //!
 //! ```text
 //! before   without other replicas, save the replication credentials of the candidate
@@ -21,7 +22,7 @@ use crate::model::{Known, Probe};
 use crate::phrase::count;
 use crate::plan::{Objection, ObjectionKind, Step, Timeout};
 
-/// Identifies the answer about unreplicated transactions.
+/// The ID of the probe for unreplicated transactions.
 const DATA_LOSS_PROBE: &str = "mysql-remains";
 
 /// Timeout for starting a helper pod and writing one small file.
@@ -128,8 +129,8 @@ impl<'a> Failover<'a> {
         objections
     }
 
-    /// A file on the failed primary's volume must be able to keep it read-only. Its server cannot be probed; the candidate's
-    /// can, and both have the same pod template.
+    /// Refuses if the failed primary cannot be configured to start read-only through a file on its volume. The candidate is
+    /// checked in its place, because both have the same pod template.
     fn rejoin_objection(&self) -> Option<Objection> {
         if self.candidate.can_persist_read_only() {
             return None;
@@ -144,7 +145,7 @@ impl<'a> Failover<'a> {
             format!("{version} does not persist read_only across restarts")
         };
         let objection =
-            permanent_objection("restartsWritable", measured, "the failed primary must not come back writable");
+            permanent_objection("restartsWritable", measured, "the failed primary must not restart writable");
         Some(objection.hint(
             "fail over manually: make sure that the failed primary cannot start; on the most advanced replica, run \
              `STOP SLAVE; RESET SLAVE ALL` and set read_only = OFF; on the others, run `CHANGE MASTER TO MASTER_HOST`",
@@ -260,11 +261,11 @@ impl<'a> Failover<'a> {
         let name = &to.pod.name;
         let rejoin_note = match unreplicated {
             Some(number) => format!(
-                "{from} comes back read-only and must be re-cloned: it has {} that {name} does not have",
+                "{from} restarts read-only and must be re-cloned: it has {} that {name} does not have",
                 transactions(number),
             ),
             None => format!(
-                "{from} comes back read-only, and replicates from {name} if {name} has all of its transactions; \
+                "{from} restarts read-only, and replicates from {name} if {name} has all of its transactions; \
                  otherwise it must be re-cloned: `kubectl stateful status` lists its unreplicated transactions"
             ),
         };
@@ -332,12 +333,12 @@ impl<'a> Failover<'a> {
     }
 }
 
-/// How the failed primary `from` starts read-only beside `to`. The steps `after` make it replicate.
+/// Plans the read-only restart of the failed primary `from` while `to` is the primary. The steps `after` make it replicate.
 pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<Step>) -> Rejoin {
     Rejoin {
         description: format!("configure {from} to start read-only, in a helper pod"),
         argv: steps::start_read_only(server),
-        input: steps::describe(to),
+        input: steps::helper_input(to),
         port: None,
         timeout: HELPER_POD_TIMEOUT,
         why: format!("{from} must not be writable while {} is the primary", to.pod.name),

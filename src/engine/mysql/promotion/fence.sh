@@ -1,5 +1,5 @@
-# Makes the server read-only and disconnects its clients; their uncommitted transactions are rolled back. Reverts the lock if
-# running transactions do not release theirs in time.
+# Makes the server read-only and disconnects its clients; their uncommitted transactions are rolled back. Makes the server
+# writable again if running transactions do not release their locks in time.
 if ! (sql "SET SESSION lock_wait_timeout = 10; $set_read_only;"); then
   sql "$set_writable;"
   failed

@@ -1,4 +1,5 @@
 //! Switchover between a primary and a replica, without data loss.
+//! The phases of the plan:
 //!
 //! ```text
 //! before   check that the old primary can connect to the candidate with the candidate's replication credentials
@@ -57,7 +58,7 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
     }
 }
 
-/// Parses the answer of a member.
+/// Parses the probe output of a member.
 fn server_state(answers: &ProbeAnswers<'_>, member: &MemberServer) -> Result<Server, String> {
     let pod = answers.pods.iter().find(|pod| pod.meta.name == member.pod.name).ok_or("no pod")?;
     Server::read(answers.outputs, pod)

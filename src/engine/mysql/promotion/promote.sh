@@ -1,5 +1,5 @@
-# Makes this replica a writable primary. It has executed everything: only its replication settings are deleted, at the end, because
-# without them it could not become a replica again.
+# Makes this replica a writable primary. It has already applied all transactions. The replication settings are deleted last,
+# because they are needed to cancel the promotion.
 remove_read_only_option
 sql "$stop_replica; $set_writable;"
 sql "$reset_replica;"

@@ -1,4 +1,4 @@
-//! Repairs asynchronous replication around one member.
+//! Repairs asynchronous replication, so that all members replicate from the given primary.
 
 use super::check::{check, has_all_transactions};
 use super::eligibility::{check_gtids, permanent_objection, source_of};

@@ -8,7 +8,7 @@ use crate::engine::mysql::semi_sync::{self, Flag};
 use crate::engine::mysql::server::Server;
 use crate::plan::Objection;
 
-/// Variables of a server, each with its new value.
+/// Boolean system variables, each with its new value.
 pub(super) type Flags = Vec<(&'static str, bool)>;
 
 /// Whether semi-synchronous replication is enabled on the primary, even if it has fallen back to asynchronous.
@@ -18,8 +18,8 @@ pub(super) fn is_enabled(switchover: &Switchover<'_>) -> bool {
 
 /// Returns how many acknowledgements a commit on the candidate needs, and how many replicas would send one.
 fn ack_counts(switchover: &Switchover<'_>) -> (u32, u32) {
-    let old = u32::from(semi_sync::replica_flag(&switchover.primary).is_some());
-    (semi_sync::required_acks(&switchover.candidate), old + count_semi_sync_replicas(&switchover.siblings))
+    let old_primary_acks = u32::from(semi_sync::replica_flag(&switchover.primary).is_some());
+    (semi_sync::required_acks(&switchover.candidate), old_primary_acks + count_semi_sync_replicas(&switchover.siblings))
 }
 
 fn count_semi_sync_replicas(siblings: &[(&MemberServer, Server)]) -> u32 {
@@ -44,7 +44,7 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let (required, available) = ack_counts(switchover);
     if available < required {
         let measured = format!("{available} of {required} required replicas would acknowledge commits of {to}");
-        let hint = "set rpl_semi_sync_replica_enabled on the replicas, or require fewer of them";
+        let hint = "set rpl_semi_sync_replica_enabled on the replicas, or require fewer acknowledgements";
         objections.push(permanent_objection("semiSync", measured, "commits must not block").hint(hint));
     }
     objections
@@ -63,8 +63,8 @@ pub(super) fn candidate_flag(switchover: &Switchover<'_>) -> Option<Flag> {
     semi_sync::source_flag(&switchover.candidate).filter(|flag| is_enabled(switchover) && !flag.is_on)
 }
 
-/// Returns the changes on the old primary: it acknowledges transactions, and its own commits wait only if the candidate's did.
-/// A replica that waits for replicas of its own, and has none, applies nothing.
+/// Returns the variables to change on the old primary. The replica side is enabled, and the source side is set as on the
+/// candidate. With the source side enabled, a replica can block while it waits for acknowledgements that no server sends.
 pub(super) fn old_primary_flags(switchover: &Switchover<'_>) -> Flags {
     if !is_enabled(switchover) {
         return Vec::new();
@@ -83,7 +83,7 @@ pub(super) fn required_acks(switchover: &Switchover<'_>) -> Option<u32> {
     is_enabled(switchover).then(|| semi_sync::required_acks(&switchover.candidate))
 }
 
-/// Returns the settings for a failed primary. Its own cannot be read, so it gets those of the candidate.
+/// Returns the settings for a failed primary. They are copied from the candidate, because the failed primary cannot be queried.
 pub(super) fn failed_primary_flags(candidate: &Server) -> Flags {
     let replica = semi_sync::replica_flag(candidate).filter(|flag| flag.is_on);
     let both = replica.map(|_| [replica, semi_sync::source_flag(candidate)]).into_iter().flatten().flatten();
@@ -105,7 +105,7 @@ pub(super) fn failover_note(to: &str, candidate: &Server, siblings: &[(&MemberSe
     }
     let timeout =
         semi_sync::timeout_ms(candidate).map_or("the configured timeout".to_owned(), |ms| format!("{} s", ms / 1000));
-    Some(format!("{note}: they block for {timeout} unless the old primary returns first"))
+    Some(format!("{note}: commits block for {timeout} unless the old primary returns first"))
 }
 
 /// Builds the arguments of a script that sets variables.

@@ -1,5 +1,5 @@
-# Configures a failed MariaDB primary to start read-only, from a helper pod: through an option file in the server's home
-# directory, which is its data directory. $1 file with the output of `describe.sh` from the new primary.
+# Configures a failed MariaDB primary to start read-only through an option file in the server's home
+# directory, which is its data directory. $1 file with the output of `describe.sh` from the new primary. Runs in a helper pod.
 wait_for_input "$1"
 read -r _ _ dir <"$1" || [ -n "$dir" ]
 dir=${dir%/}

@@ -1,5 +1,5 @@
-# Configures a failed primary to start read-only, from a helper pod: through the persisted variables in its data directory.
-# $1 file with the output of `describe.sh` from the new primary.
+# Configures a failed primary to start read-only through the persisted variables in its data directory.
+# $1 file with the output of `describe.sh` from the new primary. Runs in a helper pod.
 wait_for_input "$1"
 read -r version loads_persisted dir <"$1" || [ -n "$dir" ]
 dir=${dir%/}

@@ -54,7 +54,7 @@ fn candidate_address<'c>(switchover: &'c Switchover<'_>) -> (&'c str, &'c str) {
     (host, switchover.candidate.variable("port").unwrap_or("3306"))
 }
 
-/// The old primary tests the candidate's replication credentials before anything is changed.
+/// Tests the candidate's replication credentials from the old primary, before anything is changed.
 pub(super) fn test_connection(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let (host, port) = candidate_address(switchover);
@@ -87,7 +87,7 @@ pub(super) fn fence(switchover: &Switchover<'_>) -> Step {
     )
 }
 
-/// The candidate applies all transactions of the primary.
+/// Waits for the candidate to apply all transactions of the primary.
 pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let effect = Effect::Pipe {
@@ -121,7 +121,7 @@ pub(super) fn enable_semi_sync(switchover: &Switchover<'_>) -> Option<Step> {
     Some(step(to.command(description, set(true)), AppliedWhen::Idempotent, vec![enabled], undo, COMMAND_TIMEOUT))
 }
 
-/// The old primary replicates from the candidate, which is still read-only: a restart now cannot create a second primary.
+/// Makes the old primary replicate from the candidate, which is still read-only, so that a restart cannot create a second primary.
 pub(super) fn demote(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let (host, port) = candidate_address(switchover);
@@ -151,7 +151,7 @@ fn demote_args<'t>(host: &'t str, port: &'t str, flags: &[(&'static str, bool)])
     [host, port].into_iter().chain(semi_sync_settings::to_args(flags)).collect()
 }
 
-/// The candidate becomes writable.
+/// Makes the candidate writable.
 pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let effect = to.command(format!("promote {}", name(to)), script_argv(include_str!("promote.sh"), &[]));
@@ -167,7 +167,7 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     Step { requires: vec![fenced(name(from))], ..step }
 }
 
-/// The other replicas replicate from the new primary.
+/// Makes the other replicas replicate from the new primary.
 pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
     let to = &switchover.request.candidate;
     let mut steps: Vec<Step> =
@@ -179,7 +179,7 @@ pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
     steps
 }
 
-/// A replica changes its source. It keeps its replication credentials.
+/// Changes the source of a replica, which keeps its replication credentials.
 pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &Server) -> Step {
     let description = format!("make {} replicate from {}", name(member), name(to));
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
@@ -192,7 +192,7 @@ pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &
     )
 }
 
-/// The candidate becomes writable in a failover, once it has all transactions that any remaining member has.
+/// Makes the candidate of a failover writable, once it has all transactions that any remaining member has.
 pub(super) fn promote_without_primary(to: &MemberServer, from: &str) -> Step {
     let params = [("pod", name(to)), ("from", from)];
     let description = format!(
@@ -203,7 +203,7 @@ pub(super) fn promote_without_primary(to: &MemberServer, from: &str) -> Step {
     Step { requires: vec![check("ready-to-promote", &params, description)], ..make_writable(to, why) }
 }
 
-/// A member becomes the primary while there is none. `why` explains the point of no return.
+/// Promotes a member while no other member is the primary. `why` explains the point of no return.
 pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
     let reversal = Reversal {
         effect: to
@@ -220,7 +220,7 @@ pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
     )
 }
 
-/// A member without a source replicates from the primary, with the credentials of another replica.
+/// Makes a member without a source replicate from the primary, with the credentials of another replica.
 pub(super) fn attach(member: &MemberServer, replica: &MemberServer, to: &MemberServer, server: &Server) -> Step {
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
     let flags = semi_sync_settings::failed_primary_flags(server);
@@ -235,14 +235,14 @@ pub(super) fn attach(member: &MemberServer, replica: &MemberServer, to: &MemberS
         ),
     };
     let params = [("pod", name(member)), ("primary", name(to))];
-    let contained =
+    let fully_replicated =
         check("fully-replicated", &params, format!("{} has all transactions of {}", name(to), name(member)));
-    Step { requires: vec![contained], effect, ..replicate_from(member, to, server) }
+    Step { requires: vec![fully_replicated], effect, ..replicate_from(member, to, server) }
 }
 
 /// Builds the command of the helper pod that configures a failed primary to start read-only.
-pub(super) fn start_read_only(family: &Server) -> Vec<String> {
-    let text = if family.is_mariadb() {
+pub(super) fn start_read_only(server: &Server) -> Vec<String> {
+    let text = if server.is_mariadb() {
         include_str!("start-read-only-mariadb.sh")
     } else {
         include_str!("start-read-only.sh")
@@ -282,11 +282,11 @@ fn delete_saved_effect(to: &MemberServer) -> Effect {
     to.command(description, script_argv(include_str!("delete-saved-credentials.sh"), &[]))
 }
 
-/// The failed primary replicates from the new one once its pod runs again. With unreplicated transactions it is left alone.
+/// Makes the failed primary replicate from the new one once its pod runs again, unless it has unreplicated transactions.
 pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &MemberServer, server: &Server) -> Step {
     let from = failed.pod.as_str();
     let params = [("pod", from), ("primary", name(to))];
-    let contained =
+    let fully_replicated =
         check("fully-replicated", &params, format!("{from} has no transactions that {} does not have", name(to)));
     let description =
         format!("{from} replicates from {}, or stays read-only because of unreplicated transactions", name(to));
@@ -302,7 +302,7 @@ pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &Mem
     };
     Step {
         when: When::UnlessApplied,
-        requires: vec![fenced(from), contained],
+        requires: vec![fenced(from), fully_replicated],
         effect,
         applied_when: AppliedWhen::Observed(rejoined.clone()),
         ensures: vec![rejoined],
@@ -312,11 +312,11 @@ pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &Mem
 }
 
 /// Builds the command that prints the input of the helper pod: version, `persisted_globals_load` and data directory.
-pub(super) fn describe(member: &MemberServer) -> Process {
+pub(super) fn helper_input(member: &MemberServer) -> Process {
     member.process(script_argv(include_str!("describe.sh"), &[]))
 }
 
-/// Group Replication changes its primary itself.
+/// Plans a switchover that Group Replication performs itself.
 pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let probed = switchover.probed_pods.iter().find(|one| one.name() == name(to));

@@ -156,7 +156,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
 fn a_failover_notes_the_semi_synchronous_replication_of_the_new_primary() {
     let note = |replacement| failover(without_primary(MARIA, "orphaned", replacement), None, true).notes.concat();
     let semi_sync_source = ("db-1", "rpl_semi_sync_master_enabled\tOFF", "rpl_semi_sync_master_enabled\tON");
-    let expected = "(replicas required: 1, available: 0): they block for the configured timeout";
+    let expected = "(replicas required: 1, available: 0): commits block for the configured timeout";
     assert!(note(semi_sync_source).contains(expected), "{}", note(semi_sync_source));
     let semi_sync_replica = ("db-1", "rpl_semi_sync_slave_enabled\tOFF", "rpl_semi_sync_slave_enabled\tON");
     let expected = "commits on db-1 do not wait for replicas, even if they did on the old primary";

@@ -8,7 +8,7 @@
 //! after    all available members stream from the new leader
 //! ```
 //!
-//! The old leader's pod may restart at once: Patroni promotes its server only if it holds the lock, and rewinds it otherwise.
+//! The old leader's pod may restart immediately: Patroni promotes its server only if it holds the lock, and rewinds it otherwise.
 
 use super::{eligibility, read_api_state, steps};
 use crate::engine::answer::one_line;

@@ -7,7 +7,7 @@ is_running_primary() {
   return 1
 }
 # Waits for the leader, until $deadline, and sets $outcome: `new` for $2; `other` for neither $1 nor $2; `old` when $1 has
-# remained the leader, with its server running, for 5 s: an accepted request would have stopped that server at once; else `unknown`.
+# remained the leader, with its server running, for 5 s: an accepted request would have stopped that server immediately; else `unknown`.
 wait_for_leader() {
   since= outcome=unknown
   while now=$(date +%s) && [ "$now" -lt "$deadline" ]; do

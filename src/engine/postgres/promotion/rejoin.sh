@@ -60,7 +60,7 @@ clone() {
       needed=$(psql -XAtw -d "$server" -c 'SELECT sum(pg_database_size(oid))::bigint / 1024 FROM pg_database')
       free=$(df -Pk "$dir" | awk 'END { print $4 }')
       if [ "$free" -le "$needed" ]; then
-        failed "$free KiB free, but a copy beside the old data needs $needed KiB: expand the volume, or delete the old data"
+        failed "$free KiB free, but a copy in addition to the old data needs $needed KiB: expand the volume, or delete the old data"
       fi
       as_owner pg_basebackup -D "$new" -X stream -c fast ${4:+-S "$4"} -d "$conninfo"
       mv "$new" "$copy"

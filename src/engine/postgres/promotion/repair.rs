@@ -1,4 +1,4 @@
-//! Repairs streaming replication around one member.
+//! Repairs streaming replication, so that all members stream from the given primary.
 
 use super::check::{check, is_streaming_from};
 use super::eligibility::{check_replay_active, check_role_set_by_image, permanent_objection};

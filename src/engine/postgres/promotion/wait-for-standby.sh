@@ -1,4 +1,4 @@
-# Waits for a stopped primary to restart as a standby. If it accepts writes, it is stopped at once.
+# Waits for a stopped primary to restart as a standby. If it accepts writes, it is stopped immediately.
 if [ "$is_standby" = true ]; then ok; fi
 : >"$dir/standby.signal"
 chown_to_server "$dir/standby.signal"

@@ -1,7 +1,7 @@
 //! Failover in a Redis Cluster that has not replaced a failed master by itself: its replicas are not allowed to, or lag too much.
 //!
 //! A majority of masters must vote for the replica. The old master learns from them that another node serves its slots, and
-//! becomes its replica. So its pod is deleted only after the promotion, and may start again at once.
+//! becomes its replica. So its pod is deleted only after the promotion, and may start again immediately.
 
 use super::check::{pod_replicates_from, replicates_from};
 use super::eligibility::{permanent_objection, transient_objection};
@@ -44,7 +44,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
         notes: vec![
             "the nodes redirect cluster clients to the new master".to_owned(),
             format!(
-                "the cluster makes {from} a replica when it comes back, and discards data that exists only on {from}"
+                "the cluster makes {from} a replica when it restarts, and discards data that exists only on {from}"
             ),
         ],
         promote: vec![Step { ensures, ..promote }],

@@ -8,7 +8,7 @@
 //! (rejoin) a helper pod configures the failed master as a replica; only then may its pod restart
 //! ```
 //!
-//! If its configuration file is not on its volume, it comes back as a master and becomes a replica as soon as it responds
+//! If its configuration file is not on its volume, it restarts as a master and becomes a replica as soon as it responds
 //! (`demote`); by then the Services select the new master. With Sentinel, a sentinel runs the failover (`sentinel_failover`);
 //! in a Redis Cluster a replica replaces the master of its own slots with the votes of a majority of masters (`cluster_failover_force`).
 
@@ -64,7 +64,7 @@ pub(super) fn promotion(
         objections.push(permanent_objection(
             "noName",
             measured,
-            "the other members need a name that survives a restart",
+            "the other members need a stable DNS name to connect to it",
         ));
     }
     match (&request.candidate.host, &failover.candidate.upstream) {
@@ -267,7 +267,7 @@ impl<'a> Failover<'a> {
             format!("{from} resyncs from {to} when it rejoins, and discards data that exists only on {from}")
         } else {
             format!(
-                "{from} has no configuration file on its volume: it comes back as a master, and becomes a replica of \
+                "{from} has no configuration file on its volume: it restarts as a master, and becomes a replica of \
                  {to} as soon as it responds; writes that clients send directly to {from} before that are lost; this \
                  repeats after every restart of {from}"
             )
@@ -296,7 +296,7 @@ impl<'a> Failover<'a> {
             applied_when: AppliedWhen::Idempotent,
             ensures: Vec::new(),
         };
-        let why = format!("data that exists only on {from} is lost, and {from} comes back as a replica of {name}");
+        let why = format!("data that exists only on {from} is lost, and {from} rejoins as a replica of {name}");
         let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
         let step = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, timeout);
         Step { requires: vec![is_most_advanced(to, from)], ..step }
@@ -322,14 +322,14 @@ pub(super) fn rejoin<'s>(
         input: to.process(script_argv(include_str!("role.sh"), &["server"])),
         port: None,
         timeout: HELPER_POD_TIMEOUT,
-        why: format!("{from} must not start as a second master beside {}", to.pod.name),
+        why: format!("{from} must not start as a second master while {} is the master", to.pod.name),
         rejoined_when: vec![pod_replicates_from(from, to)],
         after: Vec::new(),
     });
     Promotion { rejoin, demote_on_return: file.is_none().then(|| demote(from, to, host, port)), ..Promotion::default() }
 }
 
-/// The old master becomes a replica as soon as it responds.
+/// Makes the old master a replica as soon as it responds.
 fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
     // Derive its DNS name from the candidate's: both are in the same Service.
     let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
@@ -339,7 +339,7 @@ fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
         to.poll(description, script_argv(include_str!("demote.sh"), &arguments)),
         AppliedWhen::Idempotent,
         vec![pod_replicates_from(from, to)],
-        Undo::Impossible { why: format!("{from} must not remain a second master beside {}", to.pod.name) },
+        Undo::Impossible { why: format!("{from} must not remain a second master while {} is the master", to.pod.name) },
         REPLICATION_TIMEOUT,
     )
 }

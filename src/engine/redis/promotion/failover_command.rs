@@ -40,7 +40,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             objections.push(eligibility::permanent_objection(
                 "noName",
                 measured,
-                "the other members need a name that survives a restart",
+                "the other members need a stable DNS name to connect to it",
             ));
         }
         return Promotion { objections, ..Promotion::default() };
@@ -76,7 +76,7 @@ pub(super) fn test_connection(from: &MemberServer, to: &MemberServer, host: &str
     )
 }
 
-/// A member saves its configuration, including its role.
+/// Makes a member save its configuration, including its role.
 pub(super) fn test_config_rewrite(member: &MemberServer) -> Step {
     let description = format!("check that {} can save its configuration (CONFIG REWRITE)", name(member));
     let effect = member.command(description, script_argv(include_str!("rewrite-config.sh"), &["server"]));
@@ -89,7 +89,7 @@ pub(super) fn test_config_rewrite(member: &MemberServer) -> Step {
     )
 }
 
-/// The master switches roles with the candidate.
+/// Makes the master switch roles with the candidate.
 fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String, String)) -> Step {
     let description = format!("switch the master from {} to {} (FAILOVER)", name(from), name(to));
     let effect = from.command(
@@ -112,21 +112,21 @@ fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String,
     step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, COMMAND_TIMEOUT)
 }
 
-/// The new master saves its role, and all others replicate from it.
+/// Saves the role of the new master, and makes all other members replicate from it.
 fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let to = &switchover.request.candidate;
     let others = std::iter::once(switchover.from).chain(switchover.siblings.iter().map(|(member, _)| *member));
     std::iter::once(save_role(to)).chain(others.map(|member| replicate_from(member, to, host, port))).collect()
 }
 
-/// The master saves its role. The promoting script does that too, unless it is killed.
+/// Saves the role of the master. The promoting script does that too, unless it is killed.
 pub(super) fn save_role(master: &MemberServer) -> Step {
     let description = format!("save the new role of {} (CONFIG REWRITE)", name(master));
     let effect = master.command(description, script_argv(include_str!("rewrite-config.sh"), &["server"]));
     Step { effect, ..test_config_rewrite(master) }
 }
 
-/// A member replicates from the new master, and saves that.
+/// Makes a member replicate from the new master, and saves its configuration.
 pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
     let description = format!("make {} replicate from {}", name(member), name(to));
     step(

@@ -1,4 +1,4 @@
-# Pauses writes on this master until sentinels have promoted the replica at $2:$3, then replicates from it at once: otherwise both
+# Pauses writes on this master until sentinels have promoted the replica at $2:$3, then replicates from it immediately: otherwise both
 # would accept writes for some seconds. Reports ready when the replica has caught up: the sentinels must not start before. Further
 # arguments are host and port of the other replicas that they may choose. Disconnects clients at the end.
 case $(replication_info) in

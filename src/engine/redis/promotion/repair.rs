@@ -1,4 +1,4 @@
-//! Repairs replication around one member, without Sentinel.
+//! Repairs replication without Sentinel, so that all members replicate from the given master.
 
 use super::check::{has_highest_offset, is_master};
 use super::eligibility::{check_role_set_by_image, permanent_objection};
@@ -19,7 +19,7 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
     let mut repair = Promotion::default();
     if let Some(fenced) = request.fenced {
         let servers = replicas.iter().map(|(_, server)| *server).chain([master]);
-        // Replicas may use another port than the one that the master reports, for TLS.
+        // Replicas may use a port other than the one that the master reports, for TLS.
         let port = servers.clone().find_map(|server| Some(&server.upstream.as_ref()?.port)).or(master.port.as_ref())?;
         repair = rejoin(request.workload, fenced, servers, to, (to.host.as_deref()?, port));
     }

@@ -1,7 +1,7 @@
 //! Failover with Sentinel when the sentinels have not replaced the failed master by themselves: too few of them agreed.
 //!
 //! `SENTINEL FAILOVER` needs no agreement. The sentinel makes the old master a replica as soon as that responds. So its pod is
-//! deleted only after the promotion, and may start again at once.
+//! deleted only after the promotion, and may start again immediately.
 
 use super::check::{pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master};
 use super::eligibility::{permanent_objection, transient_objection};
@@ -44,7 +44,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
         notes: vec![
             "clients that use Sentinel get the address of the new master from it".to_owned(),
             format!(
-                "the sentinels make {} a replica when it comes back, and discard data that exists only there; too few \
+                "the sentinels make {} a replica when it restarts, and discard data that exists only there; too few \
                  sentinels agreed on an automatic failover: check which ones are missing, and the quorum",
                 failover.failed_primary.pod
             ),
@@ -115,7 +115,7 @@ fn raise_priority(to: &MemberServer, priority: u32, sentinel: &str) -> Step {
     )
 }
 
-/// The sentinel runs the failover.
+/// Makes the sentinel run the failover.
 fn trigger_failover(failover: &Failover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let to = &failover.request.candidate;
     let description =

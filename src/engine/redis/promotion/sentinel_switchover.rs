@@ -173,7 +173,7 @@ fn raise_priority(to: &MemberServer, priority: u32) -> Step {
     }
 }
 
-/// The sentinels promote the candidate while writes are paused.
+/// Makes the sentinels promote the candidate while writes are paused.
 fn switch_master(switchover: &Switchover<'_>, candidate: &[String; 2], sentinel: &Sentinel<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let others = switchover.primary.followers.iter().filter(|one| one.host != candidate[0]);

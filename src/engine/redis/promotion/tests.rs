@@ -290,7 +290,7 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
             (pod.name.as_str(), &argv[5..]),
             ("redis-1", &["redis-0.redis", "6379", "redis-1.redis", "6379"].map(str::to_owned)[..])
         );
-        assert!(planned.notes[0].contains("it comes back as a master"), "{:?}", planned.notes);
+        assert!(planned.notes[0].contains("it restarts as a master"), "{:?}", planned.notes);
     }
 }
 

@@ -207,15 +207,12 @@ fn a_target_node_that_cannot_run_the_member_is_refused() {
     };
     assert_eq!(to("node-3", |_| ()), "target: db-2 is already on node-3");
     assert_eq!(to("node-9", |_| ()), "target: node/node-9 does not exist");
-    assert_eq!(
-        to("node-2", |cluster| cluster.node(1).unschedulable = true),
-        "target: node/node-2 does not accept new pods"
-    );
+    assert_eq!(to("node-2", |cluster| cluster.node(1).unschedulable = true), "target: node/node-2 is unschedulable");
     let tainted = |cluster: &mut TestCluster| {
         let taint = Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() };
         cluster.node(1).taints = vec![taint];
     };
-    assert_eq!(to("node-2", tainted), "target: node/node-2 does not accept new pods");
+    assert_eq!(to("node-2", tainted), "target: node/node-2 is unschedulable");
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn a_node_that_may_still_run_is_not_tainted() {
         ("notRead: the pods on node-3 are unknown (forbidden)", |cluster| {
             cluster.gap(Resource::StrandedPods, "forbidden");
         }),
-        ("tolerations: its pods tolerate node.kubernetes.io/out-of-service", |cluster| {
+        ("tolerations: the pods tolerate node.kubernetes.io/out-of-service", |cluster| {
             let key = OUT_OF_SERVICE_TAINT.to_owned();
             let toleration = Toleration { key, operator: "Exists".to_owned(), ..Toleration::default() };
             cluster.set().template.scheduling.tolerations = vec![toleration];
@@ -119,7 +119,7 @@ fn a_node_that_may_still_run_is_not_tainted() {
     )
     .unwrap_err();
     let objection = &refused.objections[0];
-    assert_eq!(objection.rule, "a node counts as off after 60 s without heartbeat");
+    assert_eq!(objection.rule, "a node is considered powered off after 60 s without a heartbeat");
     assert_eq!(objection.hint.as_deref(), Some("power it off, and try again in 1 s"));
     assert_eq!(objection.allow, None, "this cannot be overridden");
     assert_eq!(
@@ -201,15 +201,15 @@ fn all_pods_that_the_taint_deletes_are_listed() {
 #[test]
 fn the_notes_warn_of_a_second_primary_and_of_volumes_that_cannot_be_detached() {
     let notes = |change: fn(&mut TestCluster)| plan(&cluster_with_node_off(change)).notes.join("; ");
-    assert!(!notes(|_| ()).contains("second one"), "db-2 is known to be a replica");
+    assert!(!notes(|_| ()).contains("second primary"), "db-2 is known to be a replica");
     let role_unknown = notes(|cluster| cluster.member(2).role = Known::Unknown("no answer".to_owned()));
     assert!(role_unknown.contains("db-0 is the primary: if db-2 was the primary before"), "{role_unknown}");
     let unknown = notes(TestCluster::without_roles);
-    assert!(!unknown.contains("second one"), "no primary is known: {unknown}");
+    assert!(!unknown.contains("second primary"), "no primary is known: {unknown}");
     let loose = notes(|cluster| cluster.snapshot.attachments.clear());
     assert!(loose.contains("pv-2 cannot be detached from node-3"), "{loose}");
     let both = notes(|cluster| cluster.not_ready(1));
-    assert!(both.contains("db-1 is not ready: this plan does not wait for that"), "{both}");
+    assert!(both.contains("db-1 is not ready: this plan waits only for the migrated member"), "{both}");
     let waits = plan(&cluster_with_node_off(|cluster| cluster.not_ready(1))).steps[1].ensures.clone();
     assert!(!waits.iter().any(|check| matches!(check, Check::Ready { .. })), "{waits:?}");
 }
@@ -289,7 +289,7 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     assert_eq!(messages(60, |cluster| cluster.node_down(2)), ["nodeOff: node/node-3 is NotReady"]);
     assert_eq!(
         messages(60, |cluster| cluster.node(2).conditions[0].since = None),
-        ["nodeOff: it is unknown since when node/node-3 is ready"]
+        ["nodeOff: it is unknown how long node/node-3 has been ready"]
     );
     let nothing = "nothing: db-2 has no old volume: its volumes are reattached, not copied";
     assert_eq!(

@@ -119,7 +119,11 @@ fn only_the_wait_for_volumes_reads_attachments() {
     let followed = &plan.steps[2].ensures[0];
     assert_eq!(followed.to_string(), "db-2 is ready on a node other than node-3", "nothing was attached");
     assert!(!followed.required_reads().attachments);
-    assert!(plan.notes[0].contains("pv/pv-2 is mounted on the new node, without attachment"), "{:?}", plan.notes);
+    assert!(
+        plan.notes[0].contains("pv/pv-2 is mounted on the new node, without a VolumeAttachment"),
+        "{:?}",
+        plan.notes
+    );
 }
 
 #[test]
@@ -150,14 +154,14 @@ fn each_reason_to_refuse_is_named() {
             let volume = EphemeralVolume { name: "cache".to_owned(), kind: EphemeralKind::HostPath };
             cluster.set().template.ephemeral_volumes = vec![volume];
         }),
-        ("tolerations: its pods tolerate the taint of a cordoned node", |cluster| {
+        ("tolerations: the pods tolerate the taint of a cordoned node", |cluster| {
             let cordon = "node.kubernetes.io/unschedulable".to_owned();
             let toleration = Toleration { key: cordon, operator: "Exists".to_owned(), ..Toleration::default() };
             cluster.set().template.scheduling.tolerations = vec![toleration];
         }),
         ("notReady: db-2 is not ready", |cluster| cluster.not_ready(2)),
         ("onDelete: the update strategy is OnDelete", |cluster| cluster.set().update = UpdateStrategy::OnDelete),
-        ("pdb: 2 PDBs cover its pods: db, second", |cluster| {
+        ("pdb: 2 PDBs cover the pods: db, second", |cluster| {
             cluster.snapshot.pdbs.push(mk_pdb("second", 1));
         }),
         ("unsafe: ", |cluster| cluster.snapshot.pdbs[0].disruptions_allowed = 0),
@@ -209,7 +213,7 @@ fn nothing_is_changed_if_no_node_could_run_the_member() {
         let gpu = Toleration { key: "gpu".to_owned(), operator: "Exists".to_owned(), ..Toleration::default() };
         cluster.set().template.scheduling.tolerations = vec![gpu];
     };
-    assert_eq!(refusal_reasons(&network(tolerate), &default_request()), [""; 0], "its pods tolerate that taint");
+    assert_eq!(refusal_reasons(&network(tolerate), &default_request()), [""; 0], "the pods tolerate that taint");
     let alone = |cluster: &mut TestCluster| cluster.snapshot.nodes.retain(|node| node.meta.name == "node-3");
     assert_eq!(refusal_reasons(&network(alone), &default_request()), ["target: there is no node except node-3"]);
 }
@@ -239,7 +243,7 @@ fn every_reason_against_a_node_counts() {
         cluster.snapshot.attachments.extend(more);
     };
     assert_eq!(reason(&|cluster| attached(cluster, 1)), "");
-    let crowded = format!("target: node-4: 2 of 2 volumes of {DRIVER} are attached");
+    let crowded = format!("target: node-4: volume limit of {DRIVER} reached (2 of 2 attached)");
     assert_eq!(reason(&|cluster| attached(cluster, 2)), crowded);
     assert_eq!(
         reason(&|cluster| {
@@ -265,7 +269,7 @@ fn every_reason_against_a_node_counts() {
     };
     assert_eq!(
         reason(&near),
-        format!("target: node-4: db-1 runs there, and anti-affinity keeps them apart ({ZONE_LABEL})")
+        format!("target: node-4: db-1 runs there, which violates the pod's anti-affinity ({ZONE_LABEL})")
     );
 }
 
