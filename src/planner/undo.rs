@@ -4,10 +4,10 @@ use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
 use crate::model::{NodeName, PodName};
-use crate::plan::{Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Run, RunId, Step, Undo, When};
+use crate::plan::{Check, Effect, FORMAT, Goal, Plan, Progress, Run, RunId, Step, Timeout, Undo, When};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
-const MIN_STEP_TIMEOUT: Limit = Limit::seconds(10 * 60);
+const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 
 /// Plans the undo of a run. A step whose effect may have been sent counts as done: its undo checks whether there is anything to revert.
 #[must_use]
@@ -35,7 +35,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
             requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(run)).collect(),
             ensures: unless_scaled_down(&run.plan, &reversed.ensures),
-            limit: step.limit.max(MIN_STEP_TIMEOUT),
+            timeout: step.timeout.max(MIN_STEP_TIMEOUT),
             ..reversed
         }));
     }
@@ -84,8 +84,9 @@ fn unless_scaled_down(plan: &Plan, checks: &[Check]) -> Vec<Check> {
     checks.iter().map(|check| Check::UnlessScaledDown { from, check: Box::new(check.clone()) }).collect()
 }
 
-/// The requirements of an undo step: nobody else has scaled the StatefulSet, and a migrated member is still down. For a rebuilt member
-/// also that its old volume exists, that another member is the primary, and that it still replicates: it has no data of its own then.
+/// The requirements of an undo step: the StatefulSet was not scaled by another user, and a migrated member is still down. For a
+/// rebuilt member also that its old volume exists, that another member is the primary, and that it still replicates: it has no
+/// data of its own then.
 fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     let replicas = |check: &&Check| matches!(check, Check::Replicas { .. });
     let replicas_unchanged = step.applied_when.check().filter(replicas);

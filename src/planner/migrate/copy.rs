@@ -1,25 +1,25 @@
-//! The plan of a copy: first while the member runs, then the last changes while it is down. Then its PVCs are bound to the new volumes.
+//! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs are bound to the new volumes.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, cordon, ephemeral_volume_notes,
-    evict, pod_stop_seconds, reattach_notes, stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, cordon, evict, pod_stop_seconds,
+    reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Node, NodeName};
 use crate::phrase::bytes;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Limit, Objection, ObjectionKind, Pin, RelocatedClaim, Relocation, RelocationNode,
-    Reversal, Stage, Step, Undo, When, WritePause,
+    AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, RelocatedClaim, Relocation, RelocationNode,
+    Reversal, Stage, Step, Timeout, Undo, When, WritePause,
 };
 use crate::planner::Situation;
 
-/// Timeout of a few requests.
-pub(super) const API_STAGE_TIMEOUT: Limit = Limit::seconds(60);
+/// Timeout of a stage that only sends API requests.
+pub(super) const API_STAGE_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Time to provision a volume and to start the copy pods: a node may have to pull the image first.
-pub(super) const PREPARE_TIMEOUT: Limit = Limit::seconds(600);
+pub(super) const PREPARE_TIMEOUT: Timeout = Timeout::seconds(600);
 
 /// Timeout of the copy while the member runs.
-const COPY_TIMEOUT: Limit = Limit::seconds(7 * 24 * 60 * 60);
+const COPY_TIMEOUT: Timeout = Timeout::seconds(7 * 24 * 60 * 60);
 
 /// Plans the migration of a member with at least one volume that is copied; the others are reattached.
 pub(super) fn plan_copy(
@@ -46,21 +46,21 @@ pub(super) fn plan_copy(
 
 /// Refuses nodes with an architecture that the mover does not support.
 pub(super) fn objections(member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
-    let mut found = Vec::new();
+    let mut objections = Vec::new();
     for (node, side) in [(member.node, "source"), (target, "target")] {
         let (name, architecture) = (&node.meta.name, node.meta.labels.get("kubernetes.io/arch"));
         if !architecture.is_some_and(|word| matches!(word.as_str(), "amd64" | "arm64")) {
             let measured =
                 format!("{side} node {name} has architecture {}", architecture.map_or("unknown", |word| word));
-            found.push(Objection::new(
+            objections.push(Objection::new(
                 "architecture",
                 ObjectionKind::Permanent,
                 measured,
-                "volumes can be copied on amd64 and arm64",
+                "volumes can be copied only on amd64 and arm64",
             ));
         }
     }
-    found
+    objections
 }
 
 /// Describes the volumes to copy, with the source and target nodes.
@@ -79,8 +79,8 @@ pub(super) fn build_relocation(
             [volume.claim.requested_bytes, volume.volume.capacity_bytes, template.and_then(|one| one.size_bytes)];
         RelocatedClaim {
             template: volume.template.to_owned(),
-            claim: Pin::of(&volume.claim.meta),
-            volume: Pin::of(&volume.volume.meta),
+            claim: ObjectRef::of(&volume.claim.meta),
+            volume: ObjectRef::of(&volume.volume.meta),
             policy: volume.volume.reclaim_policy.clone(),
             bytes: sizes.into_iter().flatten().max().unwrap_or_default(),
         }
@@ -101,7 +101,7 @@ pub(super) fn build_relocation(
 
 fn relocation_node(node: &Node) -> RelocationNode {
     let architecture = node.meta.labels.get("kubernetes.io/arch").cloned().unwrap_or_default();
-    RelocationNode { node: Pin::of(&node.meta), architecture }
+    RelocationNode { node: ObjectRef::of(&node.meta), architecture }
 }
 
 /// Makes the steps, and marks those during which the member is down.
@@ -127,7 +127,7 @@ fn steps(
     }
     steps.push(stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode), API_STAGE_TIMEOUT));
     let first = steps.len();
-    let undo_note = "the StatefulSet creates it again on the old volume, once the node accepts it";
+    let undo_note = "the StatefulSet recreates the pod on the old volume once the node is schedulable";
     let mut evict = evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note);
     if member.node.unschedulable {
         evict.undo = Undo::by(
@@ -141,7 +141,7 @@ fn steps(
         Stage::Finish,
         relocation,
         no_undo(undone_by_discard()),
-        Limit::seconds(pod_stop_seconds(situation)),
+        Timeout::seconds(pod_stop_seconds(situation)),
     ));
     steps.push(stage_step(Stage::Reserve, relocation, no_undo(undone_by_discard()), API_STAGE_TIMEOUT));
     steps.push(swap_step(relocation));
@@ -167,7 +167,7 @@ fn steps(
     ));
     let last = steps.len();
     let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
-    let after = maintenance.after(&mut wait_ready);
+    let after = maintenance.into_steps_after(&mut wait_ready);
     steps.extend(std::iter::once(wait_ready).chain(after));
     (steps, WritePause { first, last, batch_from: None })
 }
@@ -177,7 +177,7 @@ pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
 }
 
 /// Builds the step for a stage. Stages detect their own progress, so they are idempotent.
-pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, limit: Limit) -> Step {
+pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, timeout: Timeout) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
@@ -185,7 +185,7 @@ pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, limi
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
         undo,
-        limit,
+        timeout,
     }
 }
 
@@ -197,7 +197,7 @@ fn swap_step(relocation: &Relocation) -> Step {
     step.ensures.push(Check::ScheduledOn {
         pod: member.clone(),
         to: NodeName(target.clone()),
-        claims: claim_pins(relocation),
+        claims: claim_refs(relocation),
     });
     let by = Reversal {
         effect: relocate(Stage::SwapBack, relocation),
@@ -217,7 +217,7 @@ fn wait_ready_step(
 ) -> Step {
     let (pod_name, to) = (&relocation.member, NodeName(relocation.target.node.name.clone()));
     let reattached = member.reattached().next().map(|_| member.reattached_check(situation, Some(to.clone())));
-    let moved = Check::RunsOn { pod: pod_name.clone(), to: to.clone(), claims: claim_pins(relocation) };
+    let moved = Check::RunsOn { pod: pod_name.clone(), to: to.clone(), claims: claim_refs(relocation) };
     Step {
         when: When::Always,
         requires: Vec::new(),
@@ -225,11 +225,11 @@ fn wait_ready_step(
         applied_when: AppliedWhen::Idempotent,
         ensures: reattached.into_iter().chain([moved]).chain(healthy_when.iter().cloned()).collect(),
         undo: Undo::NotNeeded { why: format!("{pod_name} stays on {to}") },
-        limit: START_TIMEOUT,
+        timeout: START_TIMEOUT,
     }
 }
 
-fn claim_pins(relocation: &Relocation) -> Vec<Pin> {
+fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
     relocation.claims.iter().map(|one| one.claim.clone()).collect()
 }
 
@@ -246,9 +246,5 @@ fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Rel
         )
     });
     let reattached = reattach_notes(situation, member);
-    copied
-        .chain(reattached)
-        .chain([stays_cordoned_note(member)])
-        .chain(ephemeral_volume_notes(situation, member))
-        .collect()
+    copied.chain(reattached).chain([stays_cordoned_note(member)]).chain(restart_notes(situation, member)).collect()
 }

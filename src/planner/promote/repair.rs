@@ -8,14 +8,14 @@ use super::{Promote, check_roles_known, common_objections, member_server, unexpe
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::PodName;
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, Limit, Objection, ObjectionKind, Plan, Run, RunId, Step, Undo, When,
+    AppliedWhen, Check, Effect, Goal, Objection, ObjectionKind, Plan, Run, RunId, Step, Timeout, Undo, When,
 };
 use crate::planner::clients::repair_routing;
 use crate::planner::objections::without_overridden;
 use crate::planner::{Refusal, Situation, failover};
 
-/// Plans the repair around `to`, which is promoted if no member is the primary. `abandoned` is a promotion that may have left temporary
-/// settings. `None` if only another member is the primary, or if nothing needs a repair.
+/// Plans a repair with `to` as the primary. It is promoted if no member is the primary. `abandoned` is a promotion that may have
+/// left temporary settings. `None` if only another member is the primary, or if nothing needs a repair.
 ///
 /// # Errors
 /// If any check refuses it.
@@ -48,8 +48,8 @@ pub fn repair(
         if situation.is_primary(to) {
             return unexpected_primary(to, expected);
         }
-        let limit = format!("the expected primary is {expected} (--expected-primary)");
-        Objection::new("expectedPrimary", ObjectionKind::Permanent, "no member is the primary", limit)
+        let rule = format!("the expected primary is {expected} (--expected-primary)");
+        Objection::new("expectedPrimary", ObjectionKind::Permanent, "no member is the primary", rule)
     }));
     let objections = without_overridden(objections, &request.allowed);
     if !objections.is_empty() {
@@ -59,7 +59,7 @@ pub fn repair(
         });
     }
     for (index, step) in steps.iter_mut().enumerate() {
-        step.limit = request.step_timeout.unwrap_or(step.limit);
+        step.timeout = request.step_timeout.unwrap_or(step.timeout);
         if index < promotions {
             step.requires.push(Check::Exist { pods: other_members(situation, to).cloned().collect() });
         } else {
@@ -120,7 +120,7 @@ fn engine_steps(
     situation.with_answers(|answers| situation.engine.repair(answers, &request))
 }
 
-/// The repair around a primary without steps of the engine. Either the roles do not allow one, or a failover manager attaches the
+/// Plans a repair without steps of the engine. Either the roles do not allow one, or a failover manager attaches the
 /// replicas itself: then only the preparations of the abandoned run are reverted, such as a priority.
 fn common_steps(
     situation: &Situation<'_>,
@@ -153,7 +153,7 @@ fn common_steps(
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![Check::Ready { ordinals: situation.workload.replicas }],
         undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
-        limit: Limit::seconds(60),
+        timeout: Timeout::seconds(60),
     };
     let after = run.changes().filter(is_preparation).filter_map(Step::reversed).chain([confirm]).collect();
     Some(Promotion { objections, after, ..Promotion::default() })

@@ -7,10 +7,10 @@ use crate::engine::{
     SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{Effect, EngineCheck, Pin, Step, Undo, Verdict, When};
+use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo, Verdict, When};
 
 fn member_server(name: &str) -> MemberServer {
-    let pod = Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
+    let pod = ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
     MemberServer { pod, container: "main".into(), host: Some(format!("{name}.db")) }
 }
 
@@ -156,7 +156,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
 fn a_failover_notes_the_semi_synchronous_replication_of_the_new_primary() {
     let note = |replacement| failover(without_primary(MARIA, "orphaned", replacement), None, true).notes.concat();
     let semi_sync_source = ("db-1", "rpl_semi_sync_master_enabled\tOFF", "rpl_semi_sync_master_enabled\tON");
-    let expected = "(replicas required: 1, available: 0): they block for the configured timeout";
+    let expected = "(replicas required: 1, available: 0): commits block for the configured timeout";
     assert!(note(semi_sync_source).contains(expected), "{}", note(semi_sync_source));
     let semi_sync_replica = ("db-1", "rpl_semi_sync_slave_enabled\tOFF", "rpl_semi_sync_slave_enabled\tON");
     let expected = "commits on db-1 do not wait for replicas, even if they did on the old primary";
@@ -210,7 +210,7 @@ fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
         server: runs.then(|| member_server("db-0")),
         container: "main".into(),
         claims: Vec::new(),
-        node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
+        node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
         node_ready,
     })
 }
@@ -429,7 +429,7 @@ fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_sa
         server: None,
         container: "main".into(),
         claims: Vec::new(),
-        node: Pin { name: "node-3".to_owned(), uid: "n3".into() },
+        node: ObjectRef { name: "node-3".to_owned(), uid: "n3".into() },
         node_ready: true,
     };
     let (pods, outputs, workload) =

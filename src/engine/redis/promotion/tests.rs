@@ -8,7 +8,7 @@ use crate::engine::{
     SwitchoverPath,
 };
 use crate::model::{Answer, ClaimTemplate, ContainerSpec, Known, Pod, PodName, ProbeOutput, Workload};
-use crate::plan::{Effect, EngineCheck, Pin, Step, Undo, Verdict};
+use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo, Verdict};
 
 fn with_answers<T>(set: &str, outputs: &[ProbeOutput], f: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
     let pods = pods(set);
@@ -19,7 +19,7 @@ fn with_answers<T>(set: &str, outputs: &[ProbeOutput], f: impl FnOnce(&ProbeAnsw
 }
 
 fn member_server(name: &str) -> MemberServer {
-    let pod = Pin { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
+    let pod = ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
     MemberServer { pod, container: "redis".into(), host: Some(format!("{name}.redis")) }
 }
 
@@ -218,7 +218,7 @@ fn failed_primary(pod: &str) -> FailedPrimary {
         server: None,
         container: "redis".into(),
         claims: Vec::new(),
-        node: Pin { name: "node-1".to_owned(), uid: "n1".into() },
+        node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
         node_ready: true,
     }
 }
@@ -290,7 +290,7 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
             (pod.name.as_str(), &argv[5..]),
             ("redis-1", &["redis-0.redis", "6379", "redis-1.redis", "6379"].map(str::to_owned)[..])
         );
-        assert!(planned.notes[0].contains("it comes back as a master"), "{:?}", planned.notes);
+        assert!(planned.notes[0].contains("it restarts as a master"), "{:?}", planned.notes);
     }
 }
 
