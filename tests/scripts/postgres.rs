@@ -283,6 +283,21 @@ fn old_primary_that_cannot_be_rewound_is_recloned() {
     assert_eq!(set.pods[0].sh("ls -A $PGDATA | grep kubectl-stateful || true"), "");
 }
 
+/// A member whose PVC was deleted may start as an empty primary.
+#[test]
+fn rejoin_to_another_database_keeps_the_old_data() {
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    set.pods[1].sh("mkdir $PGDATA.other; chown postgres $PGDATA.other");
+    set.pods[1].sh("setpriv --reuid postgres --regid postgres --clear-groups initdb -N -D $PGDATA.other");
+    set.node.run("cd /mnt/volumes; rm -r db-0/pgdata; mv db-1/pgdata.other db-0/pgdata; touch db-0/pgdata/kept", &[]);
+    let refusal = set.rejoin(0, &rejoin).unwrap_err();
+    assert!(refusal.contains("system identifier"), "{refusal}");
+    set.node.run("test -e /mnt/volumes/db-0/pgdata/kept", &[]);
+}
+
 /// A `NetworkPolicy` may block the helper pod, because it does not have the labels of the StatefulSet.
 #[test]
 fn rejoin_without_a_connection_keeps_the_old_data() {

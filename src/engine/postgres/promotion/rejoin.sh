@@ -30,6 +30,13 @@ until output=$(psql -XAtw -d "$conninfo replication=true" -c IDENTIFY_SYSTEM 2>&
 done
 
 control_data() { as_owner pg_controldata -D "$dir" | sed -n "s/^$1: *//p"; }
+# A primary that started on an empty volume is another database, and the old data may be the only copy. An unreadable control file is
+# re-cloned.
+system=$(control_data 'Database system identifier')
+case $output in
+  *"$system|"*) ;;
+  *) failed "the system identifier of $2 is not $system, so it is another database: save the old data, then delete it" ;;
+esac
 # pg_rewind would complete the crash recovery itself, but without the arguments of the member's pod: it fails if only those arguments set
 # wal_log_hints. pg_rewind also needs the WAL since the last common checkpoint, which the recovery would recycle.
 recover() {
