@@ -299,13 +299,17 @@ pub(super) fn fence(
         let gone = Check::PodGone { pod: pin.clone() };
         // Until it is stopped, the failed primary may accept writes for a moment.
         let loss_unchanged = max_loss.map(|transactions| Check::DataLossAtMost { pod: pin.clone(), transactions });
+        // A step that is skipped checks nothing, and a missing pod does not show who has deleted it.
+        let (when, applied_when) = match loss_unchanged {
+            Some(_) => (When::Always, AppliedWhen::Idempotent),
+            None => (When::UnlessApplied, AppliedWhen::Observed(gone.clone())),
+        };
         Step {
-            // A step that is skipped checks nothing.
-            when: if loss_unchanged.is_some() { When::Always } else { When::UnlessApplied },
+            when,
             requires: loss_unchanged.into_iter().collect(),
             effect: Effect::DeletePod { pod: pin, grace_seconds: GRACE_SECONDS },
             // Repeating it is harmless: the uid protects a new pod of the same name.
-            applied_when: AppliedWhen::Observed(gone.clone()),
+            applied_when,
             // A node that is off cannot confirm it. It is enough that Services no longer send clients to the pod.
             ensures: if failed.node_ready { vec![gone] } else { Vec::new() },
             undo: restart_risk.map_or_else(

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::exec::{Answer, Call, fails, prints};
+use crate::fault::{Fault, When};
 use crate::interruptions::{FINALIZER_MESSAGE, add_finalizer, remove_finalizer};
 use crate::postgres::{on_three_nodes, postgres};
 use crate::recorded;
@@ -70,6 +71,29 @@ fn a_failover_is_undone_if_the_failed_pod_is_deleted_before_the_second_measureme
     );
 }
 
+#[test]
+fn a_resumed_failover_does_not_take_a_deleted_pod_for_a_second_measurement() {
+    const FAILOVER: [&str; 6] = ["promote", "db", "--failover", "--to", "1", "--yes"];
+    let killed = |change| {
+        let scene = postgres();
+        scene.exec(|_, call| postgres_answer(call, &[0]));
+        scene.run_with_fault(&FAILOVER, change, Fault::Killed(When::BeforeChange));
+        scene
+    };
+    let is_journaled = |scene: &Scene| {
+        let journals = scene.cluster(|cluster| json!(cluster.all("configmaps")).to_string());
+        journals.matches("began").count() == 2
+    };
+    let scene = (4..20).map(killed).find(is_journaled).unwrap();
+    assert_eq!(scene.changes().len(), 1, "only the taint was sent");
+    scene.cluster(|cluster| cluster.delete_pod_permanently("db", 0));
+    let output = scene.run(&["resume", "db", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert!(
+        output.contains("pod/db-0 was deleted before its data loss could be measured again; all steps were undone"),
+        "{output:?}"
+    );
+}
+
 /// A failover of Redis that was killed after it had deleted the pod of the master.
 fn killed_redis_failover(appendonly: &'static str) -> Scene {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
@@ -131,7 +155,7 @@ fn a_service_without_selector_gets_the_address_of_a_recreated_candidate() {
     );
     scene.exec(|_, call| postgres_answer(call, &[0]));
     add_finalizer(&scene, "db-0");
-    kill_at(&scene, &["promote", "db", "--failover", "--to", "1", "--yes"], FINALIZER_MESSAGE);
+    kill_at(&scene, &["promote", "db", "--failover", "--to", "1", "--accept-loss", "any", "--yes"], FINALIZER_MESSAGE);
     scene.cluster(|cluster| cluster.remove("pods/db-1"));
     scene.patch("pods/db-1", json!({"status": {"podIP": "10.0.0.77"}}));
     scene.cluster(|cluster| cluster.max_pods = 2);

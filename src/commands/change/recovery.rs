@@ -5,7 +5,7 @@ use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, 
 use crate::execute::{ExecutionTarget, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::plan::{Consent, Goal, JournalEvent, Plan, RequiredReads, Run, WorkloadRef};
+use crate::plan::{Check, Consent, Goal, JournalEvent, Plan, RequiredReads, Run, Step, WorkloadRef};
 use crate::planner;
 use crate::view::plan;
 
@@ -240,8 +240,14 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
                 && run.plan.steps.get(*step).is_some_and(|step| !step.undo.is_final())
         }
         StopReason::Failed { .. } | StopReason::Interrupted { .. } if run.is_before_fencing() => true,
+        StopReason::Failed { step, .. } if run.plan.steps.get(*step).is_some_and(measures_data_loss) => true,
         StopReason::Failed { step, .. } => run.switchover_step().is_some_and(|promotion| *step <= promotion),
         StopReason::Interrupted { .. } => run.is_before_switchover(),
         StopReason::Pending { .. } | StopReason::Journal { .. } => false,
     }
+}
+
+/// Whether a step measures the data loss again. Once its pod is deleted, it cannot be repeated.
+fn measures_data_loss(step: &Step) -> bool {
+    step.requires.iter().any(|check| matches!(check, Check::DataLossAtMost { .. }))
 }
