@@ -349,3 +349,25 @@ async fn a_fenced_member_rejoins_whichever_member_was_promoted() {
         }
     }
 }
+
+/// A member without a scheduled pod may start as soon as the fenced one has rejoined.
+#[tokio::test(start_paused = true)]
+async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_start() {
+    let (cluster, command) = (FakeCluster::default(), Command::Failover(Selector));
+    prepare(&cluster, command, Act::Freeze).await;
+    let failover = plan(&cluster, command);
+    let steps = failover.steps[..failover.point_of_no_return().unwrap() + 2].to_vec();
+    assert_eq!(start(&cluster, &Plan { steps, ..failover.clone() }).await, End::Done);
+    let abandoned = stored_run(&cluster, &failover);
+    for act in [Act::Cordon(1), Act::DeletePod(1), Act::Promote(2)] {
+        assert!(cluster.world.borrow_mut().act(act));
+    }
+    let snapshot = cluster.snapshot();
+    let repair = |request: Promote| {
+        let id = RunId("two".to_owned());
+        planner::repair(&situation(&snapshot), &"db-2".into(), &request, Some(&abandoned), id, snapshot.taken_at)
+    };
+    let refusal = repair(Promote::default()).map(|plan| plan.map(|plan| plan.summary)).unwrap_err();
+    assert!(refusal.objections[0].measured.starts_with("db-1 was promoted"), "{refusal:?}");
+    assert!(repair(Promote { allowed: vec!["unknown-role".to_owned()], ..Promote::default() }).is_ok());
+}

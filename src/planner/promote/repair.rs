@@ -44,6 +44,7 @@ pub fn repair(
         return Ok(None);
     }
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
+    objections.extend(abandoned.zip(fenced.as_ref()).and_then(|(run, fenced)| check_promoted(situation, run, fenced)));
     objections.extend(request.expected.as_ref().filter(|pod| !situation.is_primary(pod)).map(|expected| {
         if situation.is_primary(to) {
             return unexpected_primary(to, expected);
@@ -96,6 +97,19 @@ fn blocked_members(situation: &Situation<'_>, fenced: Option<&FailedPrimary>) ->
     let Some(fenced) = fenced else { return Vec::new() };
     let members = situation.report.rows.iter().map(|row| &row.pod);
     members.filter(|pod| **pod == fenced.pod || situation.node_of(pod).is_none()).cloned().collect()
+}
+
+/// Refuses if one of the blocked members was promoted by the abandoned run: its data is still that of a primary.
+fn check_promoted(situation: &Situation<'_>, abandoned: &Run, fenced: &FailedPrimary) -> Option<Objection> {
+    let Goal::Promote { to, .. } = &abandoned.plan.goal else { return None };
+    let is_blocked = *to != fenced.pod && blocked_members(situation, Some(fenced)).contains(to);
+    (is_blocked && abandoned.has_started_point_of_no_return()).then(|| {
+        let measured = format!("{to} was promoted by run {}, and has no running pod", abandoned.plan.id);
+        let limit = format!("{to} could start as a second primary once {} has rejoined", fenced.pod);
+        Objection::new("roleUnknown", ObjectionKind::Unknown, measured, limit)
+            .hint(format!("first save the data of {to}, and delete its PVCs so that it is re-cloned"))
+            .allow("unknown-role")
+    })
 }
 
 fn engine_steps(
