@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
 use crate::model::{NodeName, PodName};
-use crate::plan::{Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Run, RunId, Step, Undo, When};
+use crate::plan::{Check, Effect, FORMAT, Goal, Limit, Plan, Progress, Run, RunId, Step, UNVERIFIED, Undo, When};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
 const MIN_STEP_TIMEOUT: Limit = Limit::seconds(10 * 60);
@@ -45,6 +45,8 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         made_at: now,
         goal: Goal::Undo { of: run.plan.id.clone() },
         steps,
+        // The risks that were accepted for the run are not those of its undo.
+        overrides: run.plan.overrides.iter().filter(|word| *word == UNVERIFIED).cloned().collect(),
         summary: String::new(),
         notes,
         confirmations: Vec::new(),

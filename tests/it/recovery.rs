@@ -371,3 +371,13 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     assert!(refusal.objections[0].measured.starts_with("db-1 was promoted"), "{refusal:?}");
     assert!(repair(Promote { allowed: vec!["unknown-role".to_owned()], ..Promote::default() }).is_ok());
 }
+
+/// `migrate --from-node` passes the same overrides to the plans of all StatefulSets.
+#[tokio::test(start_paused = true)]
+async fn the_overrides_of_a_run_do_not_apply_to_its_undo() {
+    let (cluster, command) = (FakeCluster::default(), Command::Copy("db-0"));
+    prepare(&cluster, command, Act::Wait).await;
+    let plan = Plan { overrides: vec!["unknown-role".to_owned()], ..plan(&cluster, command) };
+    let undo = planner::undo(&Run { plan, entries: Vec::new() }, RunId("two".to_owned()), jiff::Timestamp::UNIX_EPOCH);
+    assert_eq!(undo.overrides, [] as [String; 0]);
+}
