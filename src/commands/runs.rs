@@ -29,7 +29,7 @@ pub struct Args {
 /// Arguments of `resume`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct ResumeArgs {
-    /// Override a safety check of an interrupted undo
+    /// Override a safety check of an interrupted run or undo
     #[arg(long, value_name = "CHECK", value_parser = super::allowed_parser(&["unknown-role"]))]
     allow: Vec<String>,
     #[command(flatten)]

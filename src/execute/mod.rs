@@ -35,7 +35,8 @@ pub use target::{ExecutionTarget, SendError};
 use crate::cluster::Stopwatch;
 use crate::journal::{Journal, JournalError};
 use crate::plan::{
-    Approved, Check, Effect, Event, JournalEvent, Limit, Plan, Progress, RequiredReads, Run, Step, Verdict, When,
+    Approved, Check, Effect, Event, JournalEvent, Limit, Plan, Progress, ROLES_KNOWN_FOR, RequiredReads, Run, Step,
+    Verdict, When,
 };
 use crate::planner;
 use wait::{Wait, with_ticks};
@@ -114,8 +115,15 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
 ) -> Result<(), StopReason> {
     // A new plan was checked a moment ago.
     let last_attempt = (run.entries.len() <= 1).then(Stopwatch::start);
-    let mut execution =
-        Execution { plan: approved.plan(), target, journal, options, wait_reason: String::new(), last_attempt };
+    let mut execution = Execution {
+        plan: approved.plan(),
+        target,
+        journal,
+        options,
+        wait_reason: String::new(),
+        last_attempt,
+        roles_checked: last_attempt,
+    };
     let mut index = 0;
     while let Some(step) = approved.plan().steps.get(index) {
         let batch = batch_starting_at(run, index);
@@ -150,6 +158,8 @@ struct Execution<'e, T, J> {
     wait_reason: String,
     /// When the preconditions of the last attempt held; `None` in a run that was just resumed.
     last_attempt: Option<Stopwatch>,
+    /// When the roles of all members were last known; `None` in a run that was just resumed.
+    roles_checked: Option<Stopwatch>,
 }
 
 /// Whether an effect was applied.
@@ -257,12 +267,16 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let are_read_anyway = reads.everything || reads.members;
         loop {
             let checks_all = self.is_stale() || are_read_anyway || invariants.is_empty();
-            let checks = [requires, if checks_all { &invariants } else { &[] }].concat();
+            let roles = self.roles_check(first);
+            let checks = [requires, if checks_all { &invariants } else { &[] }, roles.as_slice()].concat();
             if self.wait_until(last, &checks, applied_when).await? == Applied::Yes {
                 return Ok(Applied::Yes);
             }
             self.stop_if_interrupted(first)?;
-            if self.is_stale() && !checks_all {
+            if roles.is_some() {
+                self.roles_checked = Some(Stopwatch::start());
+            }
+            if self.is_stale() && !checks_all || self.roles_check(first).is_some() {
                 continue;
             }
             self.last_attempt = Some(Stopwatch::start());
@@ -281,6 +295,12 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Whether somebody may have changed the cluster since the last attempt.
     fn is_stale(&self) -> bool {
         self.last_attempt.is_none_or(|stopwatch| stopwatch.elapsed() > MAX_CHECK_AGE)
+    }
+
+    /// The check of all roles, if a person has had the time to promote a member.
+    fn roles_check(&self, index: usize) -> Option<Check> {
+        let is_due = self.roles_checked.is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
+        planner::roles_known(self.plan, index).filter(|_| is_due)
     }
 
     /// Sends the effect until it is applied or refused.

@@ -50,6 +50,11 @@ pub enum Check {
         /// The stopped primary.
         pod: PodName,
     },
+    /// One of these members is the primary, or all others are known not to accept writes.
+    OtherRolesKnown {
+        /// The old primary and its candidate.
+        pods: Vec<PodName>,
+    },
     /// The failed primary has no more unreplicated transactions than the plan announced.
     DataLossAtMost {
         /// Its pod. Once that is deleted, nothing can be measured.
@@ -282,6 +287,7 @@ impl std::fmt::Display for Check {
             Self::Evicted { pod, node, stopped: false } => write!(f, "{pod} is evicted from {node}"),
             Self::NewVolumesUnused(relocation) => write!(f, "{} has not used its new volumes", relocation.member),
             Self::NotReplaced { pod } => write!(f, "no other member was promoted while {pod} was down"),
+            Self::OtherRolesKnown { .. } => write!(f, "the roles of the other members are known"),
             Self::DataLossAtMost { .. } => write!(f, "the data loss has not grown"),
             Self::Ready { ordinals: 1 } => write!(f, "the remaining pod is ready"),
             Self::Ready { ordinals } => write!(f, "{ordinals} pods are ready"),
@@ -385,6 +391,7 @@ impl Check {
             | Self::OtherPrimary { .. }
             | Self::Primary { .. }
             | Self::NoPrimaryExcept { .. }
+            | Self::OtherRolesKnown { .. }
             | Self::NotReplaced { .. } => RequiredReads { pods: true, members: true, ..nothing },
             Self::StillEmpty(check) | Self::UnlessScaledDown { check, .. } => check.required_reads(),
             Self::WhileOnNode { check, .. } => RequiredReads { pods: true, ..check.required_reads() },

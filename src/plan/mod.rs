@@ -28,7 +28,7 @@ pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, P
 pub use event::{Amount, Event};
 pub use objection::{Objection, ObjectionKind};
 pub use relocation::{RelocatedClaim, Relocation, RelocationNode, Stage};
-pub use run::{JournalEntry, JournalEvent, Progress, Run, RunStatus, Unreadable};
+pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use step::{Limit, Reversal, Step, Undo, When};
 pub use verdict::{Measure, Verdict};
 

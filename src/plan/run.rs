@@ -7,7 +7,7 @@ use super::{Effect, FORMAT, Goal, Plan, RunId, Step, Undo};
 use crate::phrase::count;
 
 /// How long the roles count as known after a run has paused writes. Nobody is expected to promote a member manually that soon.
-const ROLES_KNOWN_FOR: SignedDuration = SignedDuration::from_mins(5);
+pub const ROLES_KNOWN_FOR: SignedDuration = SignedDuration::from_mins(5);
 
 /// One line of a journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

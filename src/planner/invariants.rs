@@ -40,6 +40,30 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
     }
 }
 
+/// The override of `resume --allow unknown-role`. It is not stored, and differs from the override with which a plan was made.
+pub const ROLES_CONFIRMED: &str = "roles-confirmed";
+
+/// The additional invariant once a person may have promoted a member: the step at `index` leads to a writable member, so an unknown role
+/// counts as a primary. Until then, a member that fails must not prolong the pause of writes.
+#[must_use]
+pub fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
+    if plan.overrides.iter().any(|word| word == ROLES_CONFIRMED) {
+        return None;
+    }
+    let pods = match &plan.goal {
+        Goal::Promote { from: Some(from), to, .. } if index <= plan.point_of_no_return()? => {
+            vec![from.clone(), to.clone()]
+        }
+        Goal::Migrate { pod, .. } => {
+            let checks = [plan.steps.get(index)?.requires.clone(), invariants(plan, index)].concat();
+            let may_be_primary = |check| matches!(check, Check::NoPrimaryExcept { .. } | Check::NotReplaced { .. });
+            checks.into_iter().any(may_be_primary).then(|| vec![pod.clone()])?
+        }
+        Goal::Promote { .. } | Goal::ScaleDown { .. } | Goal::Finish { .. } | Goal::Undo { .. } => return None,
+    };
+    Some(Check::OtherRolesKnown { pods })
+}
+
 /// If this step evicts a primary, the condition for letting it start again.
 pub(super) fn evicted_primary_not_replaced(step: &Step) -> Option<Check> {
     let Effect::Evict { pod } = &step.effect else { return None };

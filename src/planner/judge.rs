@@ -27,14 +27,18 @@ pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(Pin, Probe)>
 /// Names a member that somebody may have promoted while `primary` was stopped or demoted.
 #[must_use]
 pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
-    let situation = situation_of(plan, snapshot)?;
-    if situation.is_primary(primary) || !situation.has_manual_roles() {
+    possible_primary_except(&situation_of(plan, snapshot)?, std::slice::from_ref(primary))
+}
+
+fn possible_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
+    if pods.iter().any(|pod| situation.is_primary(pod)) || !situation.has_manual_roles() {
         return None;
     }
-    let mut others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != *primary);
+    let mut others = situation.report.rows.iter().filter(|row| row.wanted && !pods.contains(&row.pod));
     let unknown =
         others.find(|row| row.role.value().is_none()).map(|row| format!("the role of {} is unknown", row.pod));
-    let mut findings = situation.report.findings.iter().filter(|one| one.subject != format!("pod/{primary}"));
+    let is_other = |subject: &str| pods.iter().all(|pod| subject != format!("pod/{pod}"));
+    let mut findings = situation.report.findings.iter().filter(|one| is_other(&one.subject));
     unknown.or_else(|| findings.find(|one| one.code == Code::ReplicaWritable).map(|one| one.message.clone()))
 }
 
@@ -65,6 +69,11 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::NoPrimaryExcept { unless_managed: true, .. } if !situation.has_manual_roles() => Verdict::Holds,
         Check::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
         Check::NotReplaced { pod } => is_not_replaced(situation, pod),
+        Check::OtherRolesKnown { pods } => possible_primary_except(situation, pods).map_or(Verdict::Holds, |why| {
+            Verdict::unknown(format!(
+                "{why}; if nobody has promoted that member, override with `resume --allow unknown-role`"
+            ))
+        }),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
         Check::PodGone { pod } => is_pod_deleted(situation, pod),

@@ -2,14 +2,16 @@
 //! resumed or undone. The simulation checks after every request that at most one member is writable, and that no write is lost.
 #![expect(clippy::print_stdout, reason = "a sweep prints its number of cases")]
 
+use std::time::Duration;
+
 use kubectl_stateful::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
-use kubectl_stateful::execute::{StopReason, first_step_blocker};
+use kubectl_stateful::execute::{Interrupt, StopReason, first_step_blocker};
 use kubectl_stateful::model::Snapshot;
-use kubectl_stateful::plan::{AppliedWhen, Effect, JournalEntry, JournalEvent, Plan, Run, RunId, Step};
+use kubectl_stateful::plan::{AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Plan, Run, RunId, Step};
 use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation, Strategy};
 
-use crate::crashes::{End, annotate_step, run_plan, stored_run};
+use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
 use crate::support::simulation::Routing::{self, Endpoint, Label, Selector};
 use crate::support::simulation::{Act, FakeCluster, Fault, World};
 
@@ -31,6 +33,7 @@ const MEANWHILE: &[&[Act]] = &[
     &[Act::Scale(4)],
     &[Act::Apply],
     &[Act::Scale(3), Act::Promote(2)],
+    &[Act::Promote(2), Act::Hang(2)],
 ];
 
 const HEALTHY: &str = "primary with clients, replica, replica";
@@ -176,6 +179,8 @@ async fn undo(cluster: &FakeCluster, run: &mut Run) -> Result<(), String> {
         return Err(plan.notes.join("; "));
     }
     first_step_blocker(&plan, cluster).await.unwrap().map_or(Ok(()), Err)?;
+    let primary = planner::restored_primary(run);
+    primary.and_then(|pod| planner::possible_other_primary(&plan, &cluster.snapshot(), &pod)).map_or(Ok(()), Err)?;
     let result = outcome(start(cluster, &plan).await, &plan);
     cluster.entries.borrow_mut().extend(result.is_err().then(|| entry(JournalEvent::Abandoned)));
     run.apply_undo(&Run { plan, entries: cluster.entries.take() });
@@ -251,7 +256,9 @@ async fn sweep(cluster: &FakeCluster, command: Command, before: Act, goal: &str,
                 let mut world = cluster.world.take();
                 let is_undisturbed = matches!(acts, [] | [Act::Wait]);
                 world.settle();
-                let summary = if is_undisturbed { final_summary(&mut world) } else { world.summary() };
+                // A manual promotion does not fence a failed primary, so that one must not come back.
+                let recovers = acts.contains(&Act::Hang(2)) && !matches!(before, Act::Freeze | Act::PowerOff);
+                let summary = if is_undisturbed || recovers { final_summary(&mut world) } else { world.summary() };
                 let is_expected = match results.last().unwrap() {
                     (Recovery::Resume, Ok(())) => summary == goal,
                     (Recovery::Undo, Ok(())) => {
@@ -380,4 +387,25 @@ async fn the_overrides_of_a_run_do_not_apply_to_its_undo() {
     let plan = Plan { overrides: vec!["unknown-role".to_owned()], ..plan(&cluster, command) };
     let undo = planner::undo(&Run { plan, entries: Vec::new() }, RunId("two".to_owned()), jiff::Timestamp::UNIX_EPOCH);
     assert_eq!(undo.overrides, [] as [String; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_suspended_switchover_does_not_promote_while_another_role_is_unknown() {
+    let (cluster, command) = (FakeCluster::default(), Command::Switchover(Safe, Selector));
+    prepare(&cluster, command, Act::Wait).await;
+    let plan = plan(&cluster, command);
+    let before_promotion = plan.point_of_no_return().unwrap() - 1;
+    let on_event = |event| {
+        if matches!(event, Event::Started { step } if step == before_promotion) {
+            cluster.suspend.set(Some(Duration::from_secs(3600)));
+        } else if matches!(event, Event::Retrying { .. }) {
+            for act in [Act::Promote(2), Act::Hang(2)] {
+                assert!(cluster.world.borrow_mut().act(act));
+            }
+        }
+    };
+    cluster.entries.replace(vec![entry(JournalEvent::Opened)]);
+    let end = run_process(&cluster, &plan, &Interrupt::default(), &on_event).await;
+    assert!(format!("{end:?}").contains("the role of db-2 is unknown"), "{end:?}");
+    assert_eq!(cluster.world.take().writer.violation, None);
 }

@@ -47,6 +47,8 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
 
     let resumed = run(&["resume"]).expect_exit(5);
     assert!(resumed.contains(&format!("not undone automatically: {RISK}")), "{resumed:?}");
+    assert!(resumed.contains("override with `resume --allow unknown-role`"), "{resumed:?}");
+    assert!(run(&["resume", "--allow", "unknown-role"]).expect_exit(5).contains("db-0 does not"));
     assert!(run(&["undo"]).expect_exit(4).contains(RISK));
     run(&["undo", "--allow", "unknown-role"]).expect_exit(5);
     assert!(run(&["resume"]).expect_exit(4).contains(RISK), "the undo is resumed");
@@ -92,6 +94,25 @@ fn a_resumed_failover_does_not_take_a_deleted_pod_for_a_second_measurement() {
         output.contains("pod/db-0 was deleted before its data loss could be measured again; all steps were undone"),
         "{output:?}"
     );
+}
+
+#[test]
+fn roles_are_checked_again_after_the_prompt() {
+    for (command, question) in [("undo", "on statefulset/db in namespace shop?"), ("resume", "continue the run")] {
+        let scene = postgres();
+        scene.exec(|_, call| postgres_answer(call, &[]));
+        kill_at(&scene, &["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes"], "db-0 is stopping");
+        scene.exec(|_, call| postgres_answer(call, &[0]));
+        if command == "resume" {
+            scene.run(&["undo", "db", "--yes", "--timeout", "100ms"]).expect_exit(5);
+        }
+        let running = scene.start_on_terminal(&[command, "db", "--timeout", "100ms"]);
+        running.wait_for_text(question);
+        scene.exec(|_, call| postgres_answer(call, &[0, 2]));
+        running.send_keys("y\r");
+        let output = running.wait().expect_exit(4);
+        assert!(output.contains("the role of db-2 is unknown"), "{output:?}");
+    }
 }
 
 /// A failover of Redis that was killed after it had deleted the pod of the master.

@@ -44,19 +44,31 @@ impl Change<'_> {
                 Failure::new(FailureKind::Refused, message).hint(undo_hint(&journals.workload, journals.location))
             );
         }
-        if let Goal::Undo { of } = &run.plan.goal
-            && !allowed.iter().any(|word| word == UNKNOWN_ROLE)
-        {
-            let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-            if let Some(original) = found.readable().find(|original| original.plan.id == *of)
-                && let Some(refusal) = self.role_refusal(&run.plan, original).await?
+        let allows_unknown_role = allowed.iter().any(|word| word == UNKNOWN_ROLE);
+        let check_roles = async || {
+            if let Goal::Undo { of } = &run.plan.goal
+                && !allows_unknown_role
             {
-                return Err(refusal.into());
+                let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+                if let Some(original) = found.readable().find(|original| original.plan.id == *of)
+                    && let Some(refusal) = self.role_refusal(&run.plan, original).await?
+                {
+                    return Err(Failure::from(refusal));
+                }
             }
-        }
+            Ok(())
+        };
+        check_roles().await?;
         self.check_permissions(&run.plan, journals).await?;
         ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
-        let approved = run.plan.clone().approve(self.consent(&run.plan, "continue the run")?);
+        let consent = self.consent(&run.plan, "continue the run")?;
+        // The confirmation may have taken an hour.
+        if matches!(consent, Consent::Prompt) {
+            check_roles().await?;
+        }
+        let mut plan = run.plan.clone();
+        plan.overrides.extend(allows_unknown_role.then(|| planner::ROLES_CONFIRMED.to_owned()));
+        let approved = plan.approve(consent);
         let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
         self.run_steps(&approved, journal, journals).await
     }
@@ -73,17 +85,23 @@ impl Change<'_> {
         if self.applies_changes() {
             self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         }
-        if let Some(refusal) = self.undo_refusal(&undo, run, journals).await? {
+        let check = async || {
+            let Some(refusal) = self.undo_refusal(&undo, run, journals).await? else { return Ok(()) };
             let (workload, location) = (&journals.workload, journals.location);
             let hints =
                 run.is_unfinished().then(|| [resume_hint(workload, location), abandon_hint(workload, location)]);
-            return Err(hints.into_iter().flatten().fold(refusal.into(), Failure::hint));
-        }
+            Err(hints.into_iter().flatten().fold(refusal.into(), Failure::hint))
+        };
+        check().await?;
         if let Some(dry_run) = self.args.dry_run {
             return self.show(&undo, dry_run).await;
         }
         self.check_permissions(&undo, journals).await?;
         let consent = if undo.steps.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo)? };
+        // The confirmation may have taken an hour.
+        if matches!(consent, Consent::Prompt) {
+            check().await?;
+        }
         self.execute_undo(undo, run, consent, journals).await
     }
 

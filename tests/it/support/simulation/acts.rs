@@ -11,6 +11,8 @@ pub(crate) enum Act {
     Freeze,
     /// The same, because its node is off.
     PowerOff,
+    /// The server of a member stops responding.
+    Hang(u32),
     /// Nodes come back, and frozen servers continue.
     Recover,
     Cordon(usize),
@@ -46,6 +48,7 @@ impl World {
                 self.nodes.iter_mut().for_each(|node| node.is_down = false);
                 self.pods.values_mut().flat_map(|pod| &mut pod.server).for_each(|server| server.is_frozen = false);
             }
+            Act::Hang(member) if before.server(member).is_some() => self.server_mut(member).is_frozen = true,
             Act::Cordon(node) => self.nodes[node].is_cordoned = true,
             Act::Uncordon => self.nodes.iter_mut().for_each(|node| node.is_cordoned = false),
             Act::Unfence => self.nodes.fill(Node::default()),
@@ -61,7 +64,7 @@ impl World {
                 self.pod(member).is_terminating = true;
             }
             Act::Promote(member) if is_standby(member) => self.promote_manually(member),
-            Act::DeletePod(_) | Act::DeleteClaim(_) | Act::Promote(_) => {}
+            Act::Hang(_) | Act::DeletePod(_) | Act::DeleteClaim(_) | Act::Promote(_) => {}
             Act::Scale(replicas) => self.replicas = replicas,
             Act::Apply => {
                 self.replicas = 3;
