@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::exec::{Answer, Call, fails, prints};
+use crate::fault::{Fault, When};
 use crate::interruptions::{FINALIZER_MESSAGE, add_finalizer, remove_finalizer};
 use crate::postgres::{on_three_nodes, postgres};
 use crate::recorded;
@@ -46,6 +47,8 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
 
     let resumed = run(&["resume"]).expect_exit(5);
     assert!(resumed.contains(&format!("not undone automatically: {RISK}")), "{resumed:?}");
+    assert!(resumed.contains("override with `resume --allow unknown-role`"), "{resumed:?}");
+    assert!(run(&["resume", "--allow", "unknown-role"]).expect_exit(5).contains("db-0 does not"));
     assert!(run(&["undo"]).expect_exit(4).contains(RISK));
     run(&["undo", "--allow", "unknown-role"]).expect_exit(5);
     assert!(run(&["resume"]).expect_exit(4).contains(RISK), "the undo is resumed");
@@ -68,6 +71,48 @@ fn a_failover_is_undone_if_the_failed_pod_is_deleted_before_the_second_measureme
         output.contains("pod/db-0 was deleted before its data loss could be measured again; all steps were undone"),
         "{output:?}"
     );
+}
+
+#[test]
+fn a_resumed_failover_does_not_take_a_deleted_pod_for_a_second_measurement() {
+    const FAILOVER: [&str; 6] = ["promote", "db", "--failover", "--to", "1", "--yes"];
+    let killed = |change| {
+        let scene = postgres();
+        scene.exec(|_, call| postgres_answer(call, &[0]));
+        scene.run_with_fault(&FAILOVER, change, Fault::Killed(When::BeforeChange));
+        scene
+    };
+    let is_journaled = |scene: &Scene| {
+        let journals = scene.cluster(|cluster| json!(cluster.all("configmaps")).to_string());
+        journals.matches("began").count() == 2
+    };
+    let scene = (4..20).map(killed).find(is_journaled).unwrap();
+    assert_eq!(scene.changes().len(), 1, "only the taint was sent");
+    scene.cluster(|cluster| cluster.delete_pod_permanently("db", 0));
+    let output = scene.run(&["resume", "db", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert!(
+        output.contains("pod/db-0 was deleted before its data loss could be measured again; all steps were undone"),
+        "{output:?}"
+    );
+}
+
+#[test]
+fn roles_are_checked_again_after_the_prompt() {
+    for (command, question) in [("undo", "on statefulset/db in namespace shop?"), ("resume", "continue the run")] {
+        let scene = postgres();
+        scene.exec(|_, call| postgres_answer(call, &[]));
+        kill_at(&scene, &["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes"], "db-0 is stopping");
+        scene.exec(|_, call| postgres_answer(call, &[0]));
+        if command == "resume" {
+            scene.run(&["undo", "db", "--yes", "--timeout", "100ms"]).expect_exit(5);
+        }
+        let running = scene.start_on_terminal(&[command, "db", "--timeout", "100ms"]);
+        running.wait_for_text(question);
+        scene.exec(|_, call| postgres_answer(call, &[0, 2]));
+        running.send_keys("y\r");
+        let output = running.wait().expect_exit(4);
+        assert!(output.contains("the role of db-2 is unknown"), "{output:?}");
+    }
 }
 
 /// A failover of Redis that was killed after it had deleted the pod of the master.
@@ -131,7 +176,7 @@ fn a_service_without_selector_gets_the_address_of_a_recreated_candidate() {
     );
     scene.exec(|_, call| postgres_answer(call, &[0]));
     add_finalizer(&scene, "db-0");
-    kill_at(&scene, &["promote", "db", "--failover", "--to", "1", "--yes"], FINALIZER_MESSAGE);
+    kill_at(&scene, &["promote", "db", "--failover", "--to", "1", "--accept-loss", "any", "--yes"], FINALIZER_MESSAGE);
     scene.cluster(|cluster| cluster.remove("pods/db-1"));
     scene.patch("pods/db-1", json!({"status": {"podIP": "10.0.0.77"}}));
     scene.cluster(|cluster| cluster.max_pods = 2);
