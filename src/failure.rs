@@ -127,7 +127,7 @@ impl From<ArchiveError> for Failure {
     fn from(error: ArchiveError) -> Self {
         let message = error.to_string();
         match error {
-            ArchiveError::Unreadable { .. } | ArchiveError::TooLarge { .. } => {
+            ArchiveError::Unreadable { .. } | ArchiveError::TooLarge { .. } | ArchiveError::Duplicate { .. } => {
                 Self::new(FailureKind::Unreachable, message)
             }
             ArchiveError::Malformed { .. } | ArchiveError::NoStatefulSets { .. } => {

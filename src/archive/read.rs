@@ -68,6 +68,16 @@ pub enum ArchiveError {
         /// A description of the actual contents.
         found: String,
     },
+    /// It has several copies of a StatefulSet, probably from different times.
+    #[error("{path} contains statefulset/{name} of namespace {namespace} more than once; read one snapshot at a time")]
+    Duplicate {
+        /// The file or directory.
+        path: String,
+        /// The namespace of the StatefulSet.
+        namespace: String,
+        /// Its name.
+        name: String,
+    },
 }
 
 /// The decoded objects, and the errors of single objects.
@@ -83,7 +93,7 @@ pub struct Contents {
 /// Objects that cannot be decoded are skipped and reported.
 ///
 /// # Errors
-/// If nothing can be read, or there is no StatefulSet.
+/// If nothing can be read, there is no StatefulSet, or one is there twice.
 pub fn read(path: &str, stdin: impl Read, now: Timestamp) -> Result<Contents, ArchiveError> {
     let mut reader = Reader { now, ..Reader::default() };
     if path == "-" {
@@ -287,6 +297,11 @@ impl Reader {
             }
         }
         snapshot.sort();
+        let names: Vec<_> = snapshot.workloads.iter().map(|set| (&set.meta.namespace, &set.meta.name)).collect();
+        if let Some([(namespace, name), _]) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+            let (namespace, name) = (namespace.to_string(), (*name).clone());
+            return Err(ArchiveError::Duplicate { path: path.to_owned(), namespace, name });
+        }
         Ok(self.contents)
     }
 }

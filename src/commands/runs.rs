@@ -72,7 +72,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
-    change.resume(&run, &allow, &journals).await
+    Box::pin(change.resume(&run, &allow, &journals)).await
 }
 
 /// Undoes a run.

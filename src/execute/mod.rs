@@ -15,15 +15,16 @@
 mod blocker;
 mod interrupt;
 mod live;
+mod polling;
 mod target;
 mod wait;
 
 use std::future::poll_fn;
+use std::mem;
 use std::ops::RangeInclusive;
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
-use std::{mem, slice};
 
 use tokio::time::Instant;
 
@@ -35,8 +36,7 @@ pub use target::{ExecutionTarget, SendError};
 use crate::cluster::Stopwatch;
 use crate::journal::{Journal, JournalError};
 use crate::plan::{
-    Approved, Check, Effect, Event, JournalEvent, Plan, Progress, ROLES_KNOWN_FOR, RequiredReads, Run, Step, Timeout,
-    Verdict, When,
+    Approved, Check, Effect, Event, JournalEvent, Plan, Progress, ROLES_KNOWN_FOR, RequiredReads, Run, Step, When,
 };
 use crate::planner;
 use wait::{Wait, with_ticks};
@@ -52,9 +52,6 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 /// How long a check counts as current.
 const MAX_CHECK_AGE: Duration = Duration::from_secs(10);
-
-/// How long a read may take in addition to its probes. After a longer one, as across a suspend, its first answers are outdated.
-const MAX_READ_AGE: Duration = Duration::from_secs(60);
 
 /// Maximum number of attempts to send an effect if the server is busy or its response is lost.
 const MAX_ATTEMPTS: u32 = 5;
@@ -381,139 +378,6 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 }
                 () = options.interrupt.requested(), if is_interruptible => return Err(self.interrupted(wait.step)),
             }
-        }
-    }
-
-    /// Finds out whether an effect that may have been sent was applied, and waits while that is unknown.
-    async fn is_applied(&mut self, index: usize, step: &Step) -> Result<Applied, StopReason> {
-        let Some(check) = step.applied_when.check() else { return Ok(Applied::No) };
-        let mut wait = Wait::start(self.plan, index, "checking whether the step was applied");
-        loop {
-            let (target, options) = (self.target, self.options);
-            let why = match with_ticks(target.observe(check.required_reads()), || wait.tick(target, options)).await {
-                Ok(snapshot) => match planner::judge(slice::from_ref(check), self.plan, &snapshot) {
-                    Verdict::Holds => return Ok(Applied::Yes),
-                    Verdict::NotYet { .. } | Verdict::Broken { .. } => return Ok(Applied::No),
-                    Verdict::Unknown { why } => why,
-                },
-                Err(error) => error.to_string(),
-            };
-            wait.set_reason(format!("cannot determine whether the step was applied: {why}"), None);
-            self.wait(&wait, MAX_PAUSE).await?;
-        }
-    }
-
-    /// Waits until all checks hold. Without checks, nothing is read. The wait also ends if `applied_when` holds: an earlier attempt may
-    /// take effect late, and make its own preconditions false.
-    async fn wait_until(
-        &mut self,
-        index: usize,
-        checks: &[Check],
-        applied_when: Option<&Check>,
-    ) -> Result<Applied, StopReason> {
-        if checks.is_empty() {
-            return Ok(Applied::No);
-        }
-        let reads = RequiredReads::of(checks).and(applied_when.map(Check::required_reads).unwrap_or_default());
-        let can_defer_probes = reads.runs_probes() && applied_when.is_none() && !self.is_in_write_pause(index);
-        let mut wait = Wait::start(self.plan, index, "reading the state of the StatefulSet");
-        let mut pause = FIRST_PAUSE;
-        loop {
-            let started = Stopwatch::start();
-            let (target, options) = (self.target, self.options);
-            let observed = tokio::select! {
-                observed = with_ticks(target.observe(reads), || wait.tick(target, options)) => observed,
-                () = options.interrupt.requested() => return Err(self.interrupted(index)),
-            };
-            // A server that responds slowly is busy: do not add to its load.
-            let delay =
-                if self.is_in_write_pause(index) { pause } else { pause.max(started.elapsed().min(MAX_BACKOFF)) };
-            let holds = |check, snapshot| planner::judge(slice::from_ref(check), self.plan, snapshot) == Verdict::Holds;
-            let max_age = MAX_READ_AGE + 2 * self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
-            let verdict = match &observed {
-                Ok(_) if started.elapsed() > max_age => Verdict::unknown("reading the state took too long"),
-                Ok(snapshot) if applied_when.is_some_and(|check| holds(check, snapshot)) => return Ok(Applied::Yes),
-                Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
-                Err(error) => Verdict::unknown(error.to_string()),
-            };
-            let is_not_yet = matches!(verdict, Verdict::NotYet { .. });
-            wait.can_be_pending = self.plan.can_wait_from == Some(index) && is_not_yet;
-            match verdict {
-                Verdict::Holds => return Ok(Applied::No),
-                Verdict::Broken { why } => return Err(StopReason::Failed { step: index, why }),
-                Verdict::NotYet { why, measure } => wait.set_reason(why, measure),
-                Verdict::Unknown { why } => wait.set_reason(why, None),
-            }
-            let unmet_without_probes =
-                observed.as_ref().ok().filter(|_| can_defer_probes && is_not_yet).and_then(|snapshot| {
-                    checks.iter().find(|check| !check.required_reads().runs_probes() && !holds(check, snapshot))
-                });
-            match unmet_without_probes {
-                Some(check) => self.wait_without_probes(&wait, check).await?,
-                None => self.wait(&wait, delay).await?,
-            }
-            pause = if self.is_in_write_pause(index) { pause } else { (pause * 3 / 2).min(MAX_PAUSE) };
-        }
-    }
-
-    /// Pauses until a check that needs only the API server may hold, or the other checks are no longer current. A probe may start a JVM in
-    /// every member, and the wait cannot end before this check holds.
-    async fn wait_without_probes(&mut self, wait: &Wait, check: &Check) -> Result<(), StopReason> {
-        let (target, options) = (self.target, self.options);
-        let started = Stopwatch::start();
-        while started.elapsed() < MAX_CHECK_AGE {
-            self.wait(wait, 2 * FIRST_PAUSE).await?;
-            let observed = tokio::select! {
-                observed = with_ticks(target.observe(check.required_reads()), || wait.tick(target, options)) => observed,
-                () = options.interrupt.requested() => return Err(self.interrupted(wait.step)),
-            };
-            let verdict = observed.map(|snapshot| planner::judge(slice::from_ref(check), self.plan, &snapshot));
-            if !matches!(verdict, Ok(Verdict::NotYet { .. })) {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Whether writes are paused during this step. If so, polling uses the shortest interval.
-    fn is_in_write_pause(&self, index: usize) -> bool {
-        self.plan.write_pause.is_some_and(|pause| (pause.first..=pause.last).contains(&index))
-    }
-
-    fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
-        let (step, why) = (wait.step, &wait.why);
-        let expired = if wait.has_timed_out() {
-            format!("timed out after {:?}", wait.timeout)
-        } else if self.options.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            "the run exceeded --timeout".to_owned()
-        } else {
-            return Ok(());
-        };
-        // Not a failure: the plan has achieved its goal, and the node may be down for days.
-        if wait.can_be_pending {
-            return Err(StopReason::Pending { step, why: why.clone() });
-        }
-        Err(StopReason::Failed { step, why: format!("{why} ({expired})") })
-    }
-
-    /// Reports the wait and pauses, unless a timeout has expired.
-    async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
-        self.stop_if_timed_out(wait)?;
-        let (step, why) = (wait.step, &wait.why);
-        self.wait_reason.clone_from(why);
-        (self.options.report)(wait.event(why.clone()));
-        self.pause(step, pause).await
-    }
-
-    async fn pause(&mut self, index: usize, pause: Duration) -> Result<(), StopReason> {
-        let wait = Wait::start(self.plan, index, "renewing the lock");
-        let (target, options) = (self.target, self.options);
-        with_ticks(self.journal.renew_lock(), || wait.tick(target, options))
-            .await
-            .map_err(|why| StopReason::Journal { step: index, why })?;
-        tokio::select! {
-            () = tokio::time::sleep(pause) => Ok(()),
-            () = self.options.interrupt.requested() => Err(self.interrupted(index)),
         }
     }
 }

@@ -71,11 +71,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::NoPrimaryExcept { unless_managed: true, .. } if !situation.has_manual_roles() => Verdict::Holds,
         Check::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
         Check::NotReplaced { pod } => is_not_replaced(situation, pod),
-        Check::OtherRolesKnown { pods } => possible_primary_except(situation, pods).map_or(Verdict::Holds, |why| {
-            Verdict::unknown(format!(
-                "{why}; if nobody has promoted that member, override with `resume --allow unknown-role`"
-            ))
-        }),
+        Check::OtherRolesKnown { pods } => are_other_roles_known(situation, pods),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
         Check::PodGone { pod } => is_pod_deleted(situation, pod),
@@ -137,6 +133,11 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
             None => situation.with_answers(|answers| situation.engine.judge(check, answers)),
         },
     }
+}
+
+fn are_other_roles_known(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
+    let hint = "if nobody has promoted that member, override with `resume --allow unknown-role`";
+    possible_primary_except(situation, pods).map_or(Verdict::Holds, |why| Verdict::unknown(format!("{why}; {hint}")))
 }
 
 /// Fails immediately if data arrived after the drain: waiting would not remove it.

@@ -29,6 +29,19 @@ fn from(content: impl AsRef<[u8]>) -> String {
 }
 
 #[test]
+fn two_snapshots_of_one_statefulset_are_not_mixed() {
+    let home = Home::new();
+    for day in ["monday", "tuesday"] {
+        home.file(&format!("dumps/{day}.json"), SET);
+    }
+    assert_snapshot!(home.run(&["status", "--from", "dumps"]).screen(), @"
+    exit code 7
+    --- stderr
+    error: dumps contains statefulset/db of namespace shop more than once; read one snapshot at a time
+    ");
+}
+
+#[test]
 fn files_that_cannot_be_read() {
     let home = Home::new();
     std::fs::create_dir(home.path("empty")).unwrap();

@@ -1,4 +1,5 @@
 //! Commands in containers. They are sent from this process, because the start of kubectl takes twice the CPU time of the command itself.
+#![expect(clippy::disallowed_types, reason = "a test is a client of its own")]
 
 use std::error::Error;
 
