@@ -207,13 +207,9 @@ fn the_member_is_replaced(of: &Move<'_>) {
     let begun = of.begin("pass 1: ", &[]);
     of.kubectl(&["delete", "pod", "db-2", "--wait=false"]);
     let ended = begun.end();
-    let output = ended.combined();
-    let undone = output.contains("all steps were undone") && !output.contains("is not scheduled on a node");
-    assert!(ended.code == 5 && undone, "{output}");
-    of.assert_on_source();
-    proves(
-        "10: a member whose pod was replaced during the copy is not migrated, because it is not the one of the plan",
-    );
+    assert_eq!(ended.code, 0, "{ended:?}");
+    of.assert_on_target();
+    proves("10: a member whose pod was recreated with the same volumes during the copy is migrated");
 }
 
 /// Rows 14 and 16: the PDB no longer allows an eviction.

@@ -46,7 +46,7 @@ spec:
         # Each controller with the directory ID that its volume gets when it is formatted.
         - name: INITIAL_CONTROLLERS
           value: 0@kafka-0.kafka:9093:JEXY6aqzQY-32P5TStzaFg,1@kafka-1.kafka:9093:MvDxzVmcRsaTz33bUuRU6A,2@kafka-2.kafka:9093:07R5amHmR32VDA6jHkGbTA
-        - {name: KAFKA_HEAP_OPTS, value: -Xmx256m -XX:TieredStopAtLevel=1 -XX:-BytecodeVerificationRemote}
+        - {name: KAFKA_HEAP_OPTS, value: -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote}
         - {name: KAFKA_PROCESS_ROLES, value: "broker,controller"}
         - {name: KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, value: "kafka-0.kafka:9093,kafka-1.kafka:9093,kafka-2.kafka:9093"}
         - {name: KAFKA_LISTENERS, value: "PLAINTEXT://:9092,CONTROLLER://:9093"}

@@ -43,7 +43,7 @@ spec:
         - {name: network.publish_host, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
         - {name: discovery.seed_hosts, value: os}
         - {name: cluster.initial_cluster_manager_nodes, value: "os-0,os-1,os-2"}
-        - {name: OPENSEARCH_JAVA_OPTS, value: -Xms256m -Xmx320m -XX:TieredStopAtLevel=1 -XX:-BytecodeVerificationRemote}
+        - {name: OPENSEARCH_JAVA_OPTS, value: -Xms256m -Xmx320m -XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote}
         ports: [{name: http, containerPort: 9200}, {name: transport, containerPort: 9300}]
         # A node without an elected master is not ready.
         readinessProbe:
