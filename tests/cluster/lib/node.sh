@@ -130,8 +130,8 @@ oomScoreAdj: 0
 clusterDNS: [$HOST]
 clusterDomain: cluster.local
 resolvConf: /dev/null
+nodeStatusUpdateFrequency: 5s # a volume is mounted only after the status lists it
 # Periodic work that no test needs.
-nodeStatusUpdateFrequency: 60s
 containerLogMonitorInterval: 1h
 evictionHard: {}
 # Shorter than any cluster in production has them, so that tests wait less: for a dead node to be noticed, for a container to be
