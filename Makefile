@@ -32,7 +32,7 @@ CONTEXT := # from the command line only, never from the environment
 demo: ## recorded screens after a few minutes, then a live PostgreSQL; CONTEXT=NAME: on that cluster instead of one on this machine
 	@demo/run '$(CONTEXT)'
 
-test: root packages ## lints, unit tests, scenes, then live tests on clusters of their own; the slow ones only run by name (tests/live/run)
+test: root packages ## lints, unit tests, scenes, then live tests on clusters of their own
 	@tests/all
 
 bench: ## measure the plugin against kubectl, repmgr and patronictl: 30,000 pods, scale-downs, switchovers, migrations

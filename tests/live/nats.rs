@@ -88,7 +88,8 @@ fn a_server_is_drained_and_removed(namespace: &Namespace) {
     namespace.screen("nats");
     proves("a server with the only replica of a stream is not safe to stop; no server is promoted");
 
-    namespace.changes(&["scale-down", "nats", "--replicas", "3", "--yes"]);
+    // A move of a stream was seen to never finish (2.10.27); the step would wait for a day.
+    namespace.changes(&["scale-down", "nats", "--replicas", "3", "--yes", "--timeout", "2m"]);
     assert_data_complete(namespace, "ORDERS");
     assert_data_complete(namespace, "CART");
     let orders = request(namespace, "$JS.API.STREAM.INFO.ORDERS", "");
