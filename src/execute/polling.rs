@@ -67,18 +67,16 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),
             };
-            let is_not_yet = matches!(verdict, Verdict::NotYet { .. });
-            wait.can_be_pending = self.plan.can_wait_from == Some(index) && is_not_yet;
+            wait.can_be_pending = self.plan.can_wait_from == Some(index) && matches!(verdict, Verdict::NotYet { .. });
             match verdict {
                 Verdict::Holds => return Ok(Applied::No),
                 Verdict::Broken { why } => return Err(StopReason::Failed { step: index, why }),
                 Verdict::NotYet { why, measure } => wait.set_reason(why, measure),
                 Verdict::Unknown { why } => wait.set_reason(why, None),
             }
-            let unmet_without_probes =
-                observed.as_ref().ok().filter(|_| can_defer_probes && is_not_yet).and_then(|snapshot| {
-                    checks.iter().find(|check| !check.required_reads().runs_probes() && !holds(check, snapshot))
-                });
+            let unmet_without_probes = observed.as_ref().ok().filter(|_| can_defer_probes).and_then(|snapshot| {
+                checks.iter().find(|check| !check.required_reads().runs_probes() && self.is_not_yet(check, snapshot))
+            });
             match unmet_without_probes {
                 Some(check) => self.wait_without_probes(&wait, check).await?,
                 None => self.wait(&wait, delay).await?,
@@ -94,12 +92,15 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         while started.elapsed() < MAX_CHECK_AGE {
             self.wait(wait, 2 * FIRST_PAUSE).await?;
             let observed = self.observe(wait, check.required_reads()).await?;
-            let verdict = observed.map(|snapshot| planner::judge(slice::from_ref(check), self.plan, &snapshot));
-            if !matches!(verdict, Ok(Verdict::NotYet { .. })) {
+            if !observed.is_ok_and(|snapshot| self.is_not_yet(check, &snapshot)) {
                 break;
             }
         }
         Ok(())
+    }
+
+    fn is_not_yet(&self, check: &Check, snapshot: &Snapshot) -> bool {
+        matches!(planner::judge(slice::from_ref(check), self.plan, snapshot), Verdict::NotYet { .. })
     }
 
     /// Reads the cluster, unless the user interrupts.

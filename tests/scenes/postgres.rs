@@ -33,9 +33,30 @@ pub(crate) fn on_three_nodes(manifest: &str) -> Scene {
 /// Three healthy members.
 pub(crate) fn postgres() -> Scene {
     let scene = on_three_nodes(include_str!("../cluster/workloads/postgres.yaml"));
+    answer_probes(&scene);
+    scene
+}
+
+fn answer_probes(scene: &Scene) {
     scene.exec(|_, call| match call.args()[..] {
         [_] => prints(recorded(&format!("postgres/17/promote-{}.json", call.pod))),
         _ => None,
     });
-    scene
+}
+
+#[test]
+fn members_are_not_probed_while_a_step_waits_for_a_pod() {
+    let scene = Scene::in_namespace("shop");
+    scene.cluster(|cluster| cluster.make_node("node-2"));
+    scene.add_stateful_set("db", "postgres:17", 3);
+    answer_probes(&scene);
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    let migration = scene.start(&["migrate", "db-2", "--yes"]);
+    migration.wait_for_text("3/3 wait for db-2");
+    let count = |suffix: &str| scene.requests().iter().filter(|request| request.path.ends_with(suffix)).count();
+    let (probes, reads) = (count("/db-0/exec"), count("/statefulsets"));
+    migration.wait_until("five more reads", |_| count("/statefulsets") >= reads + 5);
+    assert!(count("/db-0/exec") <= probes + 2);
+    scene.cluster(|cluster| cluster.max_pods = usize::MAX);
+    migration.wait().expect_exit(0);
 }
