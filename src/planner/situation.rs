@@ -119,6 +119,18 @@ impl<'a> Situation<'a> {
     /// Finds the pod of a planned member: the planned pod, or one that replaced it, if that has the volumes of the plan. Another pod with
     /// the same name may have other data.
     pub(super) fn member(&self, plan: &Plan, planned: &ObjectRef) -> Known<Option<&'a Pod>> {
+        let found = self
+            .pod(&PodName(planned.name.clone()))
+            .filter(|pod| pod.meta.uid == planned.uid || self.has_planned_claims(plan, pod));
+        let gap = [Resource::Pods, Resource::Claims].into_iter().find_map(|resource| self.snapshot.gap(resource));
+        match (found, gap) {
+            (None, Some(gap)) => Known::unknown(gap.to_string()),
+            (found, _) => Known::Value(found),
+        }
+    }
+
+    /// Whether a pod has PVCs, and all of them existed when the plan was made.
+    pub(super) fn has_planned_claims(&self, plan: &Plan, pod: &Pod) -> bool {
         let is_planned = |name: &ClaimName| {
             let claim = self
                 .snapshot
@@ -127,15 +139,7 @@ impl<'a> Situation<'a> {
                 .find(|claim| claim.meta.namespace == self.workload.meta.namespace && claim.meta.name == name.0);
             claim.is_some_and(|claim| plan.claims.iter().any(|one| one.uid == claim.meta.uid))
         };
-        let found = self.pod(&PodName(planned.name.clone())).filter(|pod| {
-            let mut claims = pod.claims.iter().map(|(_, name)| name).peekable();
-            pod.meta.uid == planned.uid || claims.peek().is_some() && claims.all(is_planned)
-        });
-        let gap = [Resource::Pods, Resource::Claims].into_iter().find_map(|resource| self.snapshot.gap(resource));
-        match (found, gap) {
-            (None, Some(gap)) => Known::unknown(gap.to_string()),
-            (found, _) => Known::Value(found),
-        }
+        !pod.claims.is_empty() && pod.claims.iter().all(|(_, name)| is_planned(name))
     }
 
     /// The volumes that migrations of a member have retained.

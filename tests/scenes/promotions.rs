@@ -198,3 +198,30 @@ fn a_repair_restores_the_priority_that_an_abandoned_sentinel_switchover_has_chan
     let repair = scene.run(&["promote", "node", "--to", "0", "--dry-run"]).expect_exit(0);
     assert!(repair.contains("replica-priority 100"), "{repair:?}");
 }
+
+/// The state of a Redis server while `masters` accept writes. The replicas replicate from redis-1.
+fn redis_state(call: &Call, masters: &[usize]) -> String {
+    let recording = if masters.contains(&call.ordinal()) { 0 } else { 2 };
+    recorded(&format!("redis/7.0.15/healthy-redis-{recording}.txt")).replace("host:redis-0", "host:redis-1")
+}
+
+#[test]
+fn a_fenced_member_does_not_resync_from_a_primary_that_may_have_started_empty() {
+    const REPAIR: [&str; 5] = ["promote", "redis", "--to", "1", "--dry-run"];
+    let scene = killed_redis_failover("yes");
+    scene.run(&["undo", "redis", "--abandon", "--yes"]).expect_exit(0);
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    remove_finalizer(&scene, "redis-0");
+    scene.exec(|_, call| prints(redis_state(call, &[1])));
+    assert!(scene.run(&REPAIR).expect_exit(0).contains("the fenced redis-0 rejoins"));
+
+    scene.cluster(|cluster| {
+        cluster.remove("pods/redis-1");
+        cluster.remove("persistentvolumeclaims/data-redis-1");
+        cluster.max_pods = usize::MAX;
+    });
+    scene.cluster(|cluster| cluster.delete_pod_permanently("redis", 0));
+    let refused = scene.run(&REPAIR).expect_exit(4);
+    assert!(refused.contains("redis-1 has new PVCs"), "{refused:?}");
+    scene.run(&[&REPAIR[..], &["--allow", "empty-primary"]].concat()).expect_exit(0);
+}

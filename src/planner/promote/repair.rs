@@ -44,7 +44,10 @@ pub fn repair(
         return Ok(None);
     }
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
-    objections.extend(abandoned.zip(fenced.as_ref()).and_then(|(run, fenced)| check_promoted(situation, run, fenced)));
+    if let Some((run, fenced)) = abandoned.zip(fenced.as_ref()) {
+        objections.extend(check_promoted(situation, run, fenced));
+        objections.extend(check_same_volumes(situation, run, to, fenced));
+    }
     objections.extend(request.expected.as_ref().filter(|pod| !situation.is_primary(pod)).map(|expected| {
         if situation.is_primary(to) {
             return unexpected_primary(to, expected);
@@ -109,6 +112,23 @@ fn check_promoted(situation: &Situation<'_>, abandoned: &Run, fenced: &FailedPri
         Objection::new("roleUnknown", ObjectionKind::Unknown, measured, limit)
             .hint(format!("first save the data of {to}, and delete its PVCs so that it is re-cloned"))
             .allow("unknown-role")
+    })
+}
+
+/// Refuses if the primary has got new volumes since the abandoned run. Redis has no identifier that tells an empty master from one with
+/// the data, and a resync replaces everything.
+fn check_same_volumes(
+    situation: &Situation<'_>,
+    abandoned: &Run,
+    to: &PodName,
+    fenced: &FailedPrimary,
+) -> Option<Objection> {
+    (!situation.has_planned_claims(&abandoned.plan, situation.pod(to)?)).then(|| {
+        let measured = format!("{to} has new PVCs since run {}, and may have started empty", abandoned.plan.id);
+        let rule = format!("the fenced {} may have the only copy of the data", fenced.pod);
+        Objection::new("emptyPrimary", ObjectionKind::Unknown, measured, rule)
+            .hint(format!("first check that {to} has the data, or save the data of {}", fenced.pod))
+            .allow("empty-primary")
     })
 }
 
