@@ -2,6 +2,7 @@
 //!
 //! They hold while one step follows the other. After a `resume`, a long wait or a suspend, anybody may have changed the cluster.
 
+use crate::model::PodName;
 use crate::plan::{Check, Effect, Goal, Plan, Step};
 
 /// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
@@ -16,8 +17,8 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
                 .find_map(|step| if let Effect::SetReplicas { to, .. } = step.effect { Some(to) } else { None });
             vec![Check::Replicas { are: scaled.unwrap_or(*from) }]
         }
-        Goal::Promote { to, .. } if plan.point_of_no_return().is_some_and(|promotion| index > promotion) => {
-            vec![Check::Primary { pod: to.clone() }]
+        Goal::Promote { from, to, .. } if plan.point_of_no_return().is_some_and(|promotion| index > promotion) => {
+            vec![Check::Primary { pod: to.clone() }, no_second_primary(plan, to, from.as_ref())]
         }
         // A failed primary that has recovered must not be replaced: it has accepted writes since the data loss was measured.
         Goal::Promote { to, failover: true, .. } => {
@@ -35,9 +36,19 @@ pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
             let is_before_swap = plan.point_of_no_return().is_some_and(|swap| index <= swap);
             earlier.iter().filter(|_| is_before_swap).filter_map(evicted_primary_not_replaced).chain(replicas).collect()
         }
+        Goal::Promote { from: None, to, .. } => vec![no_second_primary(plan, to, None)],
         // Their steps have all conditions in `requires`.
-        Goal::Promote { from: None, .. } | Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
+        Goal::Finish { .. } | Goal::Undo { .. } => Vec::new(),
     }
+}
+
+/// Attaching a member that was promoted meanwhile would discard its writes. The old primary is exempt: the plan itself demotes it.
+fn no_second_primary(plan: &Plan, to: &PodName, from: Option<&PodName>) -> Check {
+    let fenced = plan
+        .steps
+        .iter()
+        .filter_map(|step| if let Effect::Fence { member, .. } = &step.effect { Some(member) } else { None });
+    Check::NoPrimaryExcept { pods: fenced.chain(from).chain([to]).cloned().collect(), unless_managed: true }
 }
 
 /// The override of `resume --allow unknown-role`. It is not stored, and differs from the override with which a plan was made.

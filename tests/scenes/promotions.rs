@@ -225,3 +225,26 @@ fn a_fenced_member_does_not_resync_from_a_primary_that_may_have_started_empty() 
     assert!(refused.contains("redis-1 has new PVCs"), "{refused:?}");
     scene.run(&[&REPAIR[..], &["--allow", "empty-primary"]].concat()).expect_exit(0);
 }
+
+#[test]
+fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    let mut is_promoted = false;
+    scene.exec(move |_, call| {
+        is_promoted |= call.argv[2].contains("REPLICAOF NO ONE");
+        let state = match call.ordinal() {
+            0 => return fails("the server does not respond"),
+            _ if is_promoted => redis_state(call, &[1]),
+            _ => recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)),
+        };
+        prints(state.replace("link_status:up", "link_status:down"))
+    });
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    let failover = ["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"];
+    kill_at(&scene, &failover, "redis-2 does not replicate from redis-1 yet");
+    scene.exec(|_, call| {
+        (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(redis_state(call, &[1, 2])))?
+    });
+    let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert!(output.contains("redis-2 is the primary now"), "{output:?}");
+}
