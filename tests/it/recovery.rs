@@ -409,3 +409,16 @@ async fn a_suspended_switchover_does_not_promote_while_another_role_is_unknown()
     assert!(format!("{end:?}").contains("the role of db-2 is unknown"), "{end:?}");
     assert_eq!(cluster.world.take().writer.violation, None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_resumed_cleanup_keeps_the_old_volume_while_the_member_is_down() {
+    let (cluster, command) = (FakeCluster::default(), Command::Finish(&Command::Copy("db-0")));
+    prepare(&cluster, command, Act::Wait).await;
+    let mut run = Run { plan: plan(&cluster, command), entries: vec![entry(JournalEvent::Opened)] };
+    for act in [Act::Cordon(3), Act::DeletePod(0)] {
+        assert!(cluster.world.borrow_mut().act(act));
+    }
+    let result = resume(&cluster, &mut run).await;
+    let summary = cluster.world.take().summary();
+    assert!(result.is_err() && summary.contains("retained PV"), "{result:?}: {summary}");
+}

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::MemberVolumes;
 use crate::analyze::pinned_node;
-use crate::model::{Node, PodName, Resource, Volume};
+use crate::model::{Node, NodeName, PodName, Resource, Volume};
 use crate::phrase::bytes;
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, When,
@@ -63,7 +63,7 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
         return Err(refused(objections));
     }
     let untaint_steps = tainted.iter().map(|node| remove_taint_step(node, member));
-    let steps = retained.iter().map(|volume| delete_volume_step(situation, volume));
+    let steps = retained.iter().map(|volume| delete_volume_step(situation, member, volume));
     let note = |volume: &&Volume| {
         let (name, size) = (&volume.meta.name, volume.capacity_bytes.map(bytes).unwrap_or_default());
         match deleted_node(situation, volume) {
@@ -81,12 +81,14 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     })
 }
 
-fn delete_volume_step(situation: &Situation<'_>, volume: &Volume) -> Step {
+fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Step {
+    // If the member fails before a `resume`, the old volume may have the only copy of its data.
+    let is_ready = |node: &NodeName| Check::RunsOn { pod: member.clone(), to: node.clone(), claims: Vec::new() };
     let volume_ref = ObjectRef::of(&volume.meta);
     let gone = Check::VolumeGone { volume: volume_ref.clone() };
     Step {
         when: When::Always,
-        requires: Vec::new(),
+        requires: situation.node_of(member).map(is_ready).into_iter().collect(),
         effect: Effect::DeleteVolume { volume: volume_ref, orphaned: deleted_node(situation, volume).is_some() },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![gone],
