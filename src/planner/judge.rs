@@ -26,6 +26,12 @@ pub fn data_loss_probe(plan: &Plan, snapshot: &Snapshot) -> Option<(ObjectRef, P
     promote::measure_data_loss(&situation, to, &request)
 }
 
+/// Names a replica that accepts writes while `primary` is stopped or demoted.
+#[must_use]
+pub fn writable_replica(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
+    writable_replica_except(&situation_of(plan, snapshot)?, std::slice::from_ref(primary))
+}
+
 /// Names a member that may have been promoted while `primary` was stopped or demoted.
 #[must_use]
 pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodName) -> Option<String> {
@@ -33,15 +39,19 @@ pub fn possible_other_primary(plan: &Plan, snapshot: &Snapshot, primary: &PodNam
 }
 
 fn possible_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
-    if pods.iter().any(|pod| situation.is_primary(pod)) || !situation.has_manual_roles() {
-        return None;
-    }
     let mut others = situation.report.rows.iter().filter(|row| row.wanted && !pods.contains(&row.pod));
-    let unknown =
-        others.find(|row| row.role.value().is_none()).map(|row| format!("the role of {} is unknown", row.pod));
+    let unknown = others.find(|row| row.role.value().is_none()).filter(|_| may_be_replaced(situation, pods));
+    writable_replica_except(situation, pods).or(unknown.map(|row| format!("the role of {} is unknown", row.pod)))
+}
+
+fn writable_replica_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
     let is_other = |subject: &str| pods.iter().all(|pod| subject != format!("pod/{pod}"));
-    let mut findings = situation.report.findings.iter().filter(|one| is_other(&one.subject));
-    unknown.or_else(|| findings.find(|one| one.code == Code::ReplicaWritable).map(|one| one.message.clone()))
+    let found = situation.report.findings.iter().find(|one| one.code == Code::ReplicaWritable && is_other(&one.subject));
+    found.filter(|_| may_be_replaced(situation, pods)).map(|one| one.message.clone())
+}
+
+fn may_be_replaced(situation: &Situation<'_>, pods: &[PodName]) -> bool {
+    !pods.iter().any(|pod| situation.is_primary(pod)) && situation.has_manual_roles()
 }
 
 /// Analyzes the StatefulSet of a plan with the settings that it was made with.

@@ -248,3 +248,28 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
     let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
     assert!(output.contains("redis-2 is the primary now"), "{output:?}");
 }
+
+#[test]
+fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
+    let scene = Scene::new("db", "mysql:9.7.4", 3);
+    scene.add("services", json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None", "selector": {"app": "db"}}}));
+    let mut is_fenced = false;
+    scene.exec(move |_, call| {
+        let script = &call.argv[2];
+        if script.contains("'variables' AS kubectl_stateful") {
+            let state = recorded(&format!("mysql/9.7.4/healthy-{}.txt", call.pod));
+            return prints(match call.ordinal() {
+                0 if is_fenced => state.replace("read_only\tOFF", "read_only\tON"),
+                1 if is_fenced => state.replace("read_only\tON", "read_only\tOFF"),
+                _ => state,
+            });
+        }
+        if script.contains("were not applied within") {
+            return fails("the transactions were not applied");
+        }
+        is_fenced |= script.contains("lock_wait_timeout = 10");
+        (!script.contains("$stop_replica; $set_writable;")).then(|| prints("done"))?
+    });
+    let output = scene.run(&["promote", "db", "--to", "1", "--yes", "--step-timeout", "5s"]).expect_exit(5);
+    assert!(output.contains("not undone automatically") && output.contains("db-1 is a writable replica"), "{output:?}");
+}

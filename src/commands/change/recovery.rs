@@ -5,12 +5,16 @@ use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, 
 use crate::execute::{ExecutionTarget, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
+use crate::model::{PodName, Snapshot};
 use crate::plan::{Check, Consent, Goal, JournalEvent, Plan, RequiredReads, Run, Step, WorkloadRef};
 use crate::planner;
 use crate::view::plan;
 
 /// The override for restoring a primary while the role of another member is unknown.
 const UNKNOWN_ROLE: &str = "unknown-role";
+
+/// Names a member that accepts writes, or may, instead of the given primary.
+type FindWriter = fn(&Plan, &Snapshot, &PodName) -> Option<String>;
 
 /// Why an undo must not start or continue.
 struct UndoRefusal {
@@ -51,7 +55,7 @@ impl Change<'_> {
             {
                 let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
                 if let Some(original) = found.readable().find(|original| original.plan.id == *of)
-                    && let Some(refusal) = self.role_refusal(&run.plan, original).await?
+                    && let Some(refusal) = self.role_refusal(&run.plan, original, planner::possible_other_primary).await?
                 {
                     return Err(Failure::from(refusal));
                 }
@@ -86,7 +90,7 @@ impl Change<'_> {
             self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         }
         let check = async || {
-            let Some(refusal) = self.undo_refusal(&undo, run, journals).await? else { return Ok(()) };
+            let Some(refusal) = self.undo_refusal(&undo, run, planner::possible_other_primary, journals).await? else { return Ok(()) };
             let (workload, location) = (&journals.workload, journals.location);
             let hints =
                 run.is_unfinished().then(|| [resume_hint(workload, location), abandon_hint(workload, location)]);
@@ -107,11 +111,11 @@ impl Change<'_> {
 
     /// Refuses to restore a primary while another member may accept writes. This cannot be a precondition of a step, because the
     /// undo itself restarts members.
-    async fn role_refusal(&self, undo: &Plan, run: &Run) -> Result<Option<UndoRefusal>, Failure> {
+    async fn role_refusal(&self, undo: &Plan, run: &Run, find_writer: FindWriter) -> Result<Option<UndoRefusal>, Failure> {
         let Some(primary) = planner::restored_primary(run) else { return Ok(None) };
         let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
         let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
-        Ok(planner::possible_other_primary(undo, &snapshot, &primary).map(|why| UndoRefusal {
+        Ok(find_writer(undo, &snapshot, &primary).map(|why| UndoRefusal {
             why: format!("{primary} could become a second primary: {why}"),
             hint: Some(format!("if that member was not promoted, override with --allow {UNKNOWN_ROLE}")),
         }))
@@ -128,6 +132,7 @@ impl Change<'_> {
         &self,
         undo: &Plan,
         run: &Run,
+        find_writer: FindWriter,
         journals: &Journals<'_>,
     ) -> Result<Option<UndoRefusal>, Failure> {
         let id = &run.plan.id;
@@ -164,7 +169,7 @@ impl Change<'_> {
                 None,
             );
         }
-        if undo.steps.is_empty() || allows(UNKNOWN_ROLE) { Ok(None) } else { self.role_refusal(undo, run).await }
+        if undo.steps.is_empty() || allows(UNKNOWN_ROLE) { Ok(None) } else { self.role_refusal(undo, run, find_writer).await }
     }
 
     async fn execute_undo(
@@ -223,10 +228,14 @@ impl Change<'_> {
 
     /// Undoes a run that has just stopped. The confirmation of the plan also covers this undo.
     pub(super) async fn roll_back(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let mut undo = self.plan_undo(run);
+        let undo = self.plan_undo(run);
         // Runs often stop because a member has failed. The unknown role of that member must not prevent restoring the primary.
-        undo.overrides.extend(run.has_just_paused_writes((self.context.now)()).then(|| UNKNOWN_ROLE.to_owned()));
-        match self.undo_refusal(&undo, run, journals).await {
+        let find_writer: FindWriter = if run.has_just_paused_writes((self.context.now)()) {
+            planner::writable_replica
+        } else {
+            planner::possible_other_primary
+        };
+        match self.undo_refusal(&undo, run, find_writer, journals).await {
             Ok(None) => {}
             Ok(Some(UndoRefusal { why, .. })) => {
                 self.context.ui.warn(&format!("the run is not undone automatically: {why}"));
