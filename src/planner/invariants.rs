@@ -51,6 +51,9 @@ fn no_second_primary(plan: &Plan, to: &PodName, from: Option<&PodName>) -> Check
     Check::NoPrimaryExcept { pods: fenced.chain(from).chain([to]).cloned().collect(), unless_managed: true }
 }
 
+/// The override for restoring a primary while the role of another member is unknown.
+pub const UNKNOWN_ROLE: &str = "unknown-role";
+
 /// The override of `resume --allow unknown-role`. It is not stored, and differs from the override with which a plan was made.
 pub const ROLES_CONFIRMED: &str = "roles-confirmed";
 
@@ -70,9 +73,20 @@ pub fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
             let may_be_primary = |check| matches!(check, Check::NoPrimaryExcept { .. } | Check::NotReplaced { .. });
             checks.into_iter().any(may_be_primary).then(|| vec![pod.clone()])?
         }
+        Goal::Undo { .. } if !plan.overrides.iter().any(|word| word == UNKNOWN_ROLE) => {
+            plan.steps.get(index)?.requires.iter().find_map(restored_primary)?
+        }
         Goal::Promote { .. } | Goal::ScaleDown { .. } | Goal::Finish { .. } | Goal::Undo { .. } => return None,
     };
     Some(Check::OtherRolesKnown { pods })
+}
+
+/// The member that an undo makes writable again, if this is its check of the roles.
+fn restored_primary(check: &Check) -> Option<Vec<PodName>> {
+    if let Check::NotReplaced { pod } = check {
+        return Some(vec![pod.clone()]);
+    }
+    if let Check::NoPrimaryExcept { pods, .. } = check { Some(pods.clone()) } else { None }
 }
 
 /// If this step evicts a primary, the condition for letting it start again.

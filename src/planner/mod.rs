@@ -27,7 +27,7 @@ mod situation;
 mod undo;
 mod verified;
 
-pub use invariants::{ROLES_CONFIRMED, invariants, roles_known};
+pub use invariants::{ROLES_CONFIRMED, UNKNOWN_ROLE, invariants, roles_known};
 pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use migrate::{Migrate, Strategy, finish, migrate};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, repair};

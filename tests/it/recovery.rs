@@ -422,3 +422,27 @@ async fn a_resumed_cleanup_keeps_the_old_volume_while_the_member_is_down() {
     let summary = cluster.world.take().summary();
     assert!(result.is_err() && summary.contains("retained PV"), "{result:?}: {summary}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_suspended_undo_does_not_restore_the_primary_while_another_role_is_unknown() {
+    let (cluster, command) = (FakeCluster::default(), Command::Switchover(Safe, Selector));
+    prepare(&cluster, command, Act::Wait).await;
+    let plan = plan(&cluster, command);
+    let steps = plan.steps[..plan.point_of_no_return().unwrap()].to_vec();
+    assert_eq!(start(&cluster, &Plan { steps, ..plan.clone() }).await, End::Done);
+    let undo = planner::undo(&stored_run(&cluster, &plan), RunId("two".to_owned()), plan.made_at);
+    let on_event = |event| {
+        if matches!(event, Event::Retrying { .. }) {
+            for act in [Act::Promote(2), Act::Hang(2)] {
+                assert!(cluster.world.borrow_mut().act(act));
+            }
+        }
+    };
+    cluster.suspend.set(Some(Duration::from_secs(3600)));
+    cluster.entries.replace(vec![entry(JournalEvent::Opened)]);
+    let end = run_process(&cluster, &undo, &Interrupt::default(), &on_event).await;
+    let mut world = cluster.world.take();
+    world.act(Act::Recover);
+    assert_eq!(world.writer.violation, None, "{end:?}");
+    assert!(format!("{end:?}").contains("the role of db-2 is unknown"), "{end:?}");
+}

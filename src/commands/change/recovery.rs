@@ -7,11 +7,8 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{PodName, Snapshot};
 use crate::plan::{Check, Consent, Goal, JournalEvent, Plan, RequiredReads, Run, Step, WorkloadRef};
-use crate::planner;
+use crate::planner::{self, UNKNOWN_ROLE};
 use crate::view::plan;
-
-/// The override for restoring a primary while the role of another member is unknown.
-const UNKNOWN_ROLE: &str = "unknown-role";
 
 /// Names a member that accepts writes, or may, instead of the given primary.
 type FindWriter = fn(&Plan, &Snapshot, &PodName) -> Option<String>;
