@@ -262,6 +262,9 @@ pub struct EngineCheck {
 }
 
 impl EngineCheck {
+    /// The parameter with a replication position that a member had when the plan was made. Equivalent plans may differ in it.
+    pub const MINIMUM: &str = "minimum";
+
     /// Creates a check with its parameters.
     #[must_use]
     pub fn new(code: &str, params: &[(&str, &str)], description: impl Into<String>) -> Self {

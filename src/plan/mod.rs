@@ -236,7 +236,13 @@ impl Plan {
     #[must_use]
     pub fn is_equivalent(&self, other: &Self) -> bool {
         let same = |one: &Self| {
-            (one.goal.clone(), one.workload.clone(), one.engine.clone(), one.steps.clone(), one.confirmations.clone())
+            let mut steps = one.steps.clone();
+            for check in steps.iter_mut().flat_map(|step| &mut step.requires) {
+                if let Check::Engine(check) = check {
+                    check.params.remove(EngineCheck::MINIMUM);
+                }
+            }
+            (one.goal.clone(), one.workload.clone(), one.engine.clone(), steps, one.confirmations.clone())
         };
         same(self) == same(other)
     }

@@ -142,7 +142,16 @@ fn has_enough_acks(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedP
 /// Whether the candidate of a failover can be made writable. No member may be connected to the failed primary, and the
 /// candidate must have executed all transactions that any member has.
 fn ready_to_promote(check: &EngineCheck, candidate: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    has_all_transactions(check.param("pod"), Some(check.param("from")), candidate, probed_pods)
+    let pod = check.param("pod");
+    // The announced data loss counts received transactions as safe, but a restart can discard the relay log.
+    let planned = candidate.parse_gtids(check.param(EngineCheck::MINIMUM));
+    let discarded = planned.and_then(|planned| planned.difference(&candidate.received_and_executed_gtids()?));
+    if let Some(discarded) = discarded.filter(|discarded| !discarded.is_empty()) {
+        return Verdict::broken(format!(
+            "the data loss has grown: {pod} no longer has the received transactions {discarded}; run `undo`, then start a new failover"
+        ));
+    }
+    has_all_transactions(pod, Some(check.param("from")), candidate, probed_pods)
 }
 
 /// Whether the candidate has executed all transactions of all members, except for a failed primary.

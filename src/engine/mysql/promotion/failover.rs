@@ -280,7 +280,7 @@ impl<'a> Failover<'a> {
                 .chain(semi_sync_note)
                 .collect(),
             before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
-            promote: vec![steps::promote_without_primary(to, from)],
+            promote: vec![steps::promote_without_primary(to, &self.candidate, from)],
             after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, &self.candidate)).collect(),
             loss: Some(loss),
             rejoin: Some(rejoin(

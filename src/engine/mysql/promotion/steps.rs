@@ -10,7 +10,7 @@ use crate::engine::mysql::server::Server;
 use crate::engine::script::change_argv;
 use crate::engine::{FailedPrimary, MemberServer, Promotion};
 use crate::plan::{
-    AppliedWhen, Check, Effect, HELPER_INPUT, Objection, ObjectionKind, Process, Reversal, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, EngineCheck, HELPER_INPUT, Objection, ObjectionKind, Process, Reversal, Step, Timeout, Undo, When,
 };
 
 /// Timeout of a command that changes roles.
@@ -193,8 +193,9 @@ pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &
 }
 
 /// Makes the candidate of a failover writable, once it has all transactions that any remaining member has.
-pub(super) fn promote_without_primary(to: &MemberServer, from: &str) -> Step {
-    let params = [("pod", name(to)), ("from", from)];
+pub(super) fn promote_without_primary(to: &MemberServer, server: &Server, from: &str) -> Step {
+    let received = server.received_and_executed_gtids().map(|gtids| gtids.to_string()).unwrap_or_default();
+    let params = [("pod", name(to)), ("from", from), (EngineCheck::MINIMUM, received.as_str())];
     let description = format!(
         "{} has applied all received transactions, no replica is ahead of it, and none is connected to {from}",
         name(to)

@@ -7,7 +7,7 @@ use crate::engine::{
     SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
-use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo, Verdict, When};
+use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Step, Undo, Verdict, When};
 
 fn member_server(name: &str) -> MemberServer {
     let pod = ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
@@ -450,4 +450,22 @@ fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_sa
         let Effect::PipeToNewPod { from, member, .. } = &after[0].effect else { panic!("{after:?}") };
         assert_eq!((from.pod.name.as_str(), member.as_str(), after.len()), (source, "db-2", steps));
     }
+}
+
+#[test]
+fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
+    let state = recorded("mysql/9.7.4/healthy-db-1.txt").replace("\tYes\tYes\t", "\tConnecting\tYes\t");
+    let applied = ALL.replace("1-3", "1-2");
+    let lagging = state.replace(&format!("gtid_executed\t{ALL}"), &format!("gtid_executed\t{applied}"));
+    let planned = promotion_with_siblings(&[], &[probe_stdout("db-1", probe::ID, &lagging)], failed_primary(false, true));
+    let Check::Engine(check) = &planned.promote[0].requires[0] else { panic!("{:?}", planned.promote) };
+    let judge = |state: &str| {
+        let (all, output) = (pods(), probe_stdout("db-1", probe::ID, state));
+        let (pods, outputs) = ([&all[1]], [&output]);
+        let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
+        MYSQL.judge(check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
+    };
+    assert_eq!(judge(&state), Verdict::Holds);
+    let restarted = judge(&state.replace(ALL, &applied));
+    assert!(matches!(&restarted, Verdict::Broken { why } if why.contains("the data loss has grown")), "{restarted:?}");
 }
