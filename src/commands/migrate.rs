@@ -107,10 +107,14 @@ impl From<StrategyArg> for Strategy {
 /// The value of `--allow` that migrates a primary without a switchover.
 const ALLOW_DOWNTIME: &str = "downtime";
 
+/// The value of `--allow` that migrates a primary without persistence.
+const ALLOW_EMPTY_PRIMARY: &str = "empty-primary";
+
 /// The values of `--allow` that apply to a migration.
 const OVERRIDES: &[&str] = &[
     "autoscaler",
     ALLOW_DOWNTIME,
+    ALLOW_EMPTY_PRIMARY,
     "host-path",
     "node-off",
     "not-ready",
@@ -198,7 +202,7 @@ async fn switch_over_first(
         return Ok(false);
     };
     let mut with_downtime = request.clone();
-    with_downtime.allowed.push(ALLOW_DOWNTIME.to_owned());
+    with_downtime.allowed.extend([ALLOW_DOWNTIME, ALLOW_EMPTY_PRIMARY].map(str::to_owned));
     // If the migration would be refused, its own plan reports why.
     let Ok(migration) = build_plan(change, input, criteria, pod, &with_downtime, &snapshot) else { return Ok(false) };
     let journals = context.journals(change.cluster, WorkloadRef::of(workload), &change.args.journal_args).await;

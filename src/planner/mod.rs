@@ -46,7 +46,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("downtime", "clients wait while the primary or the only member is down"),
     ("few-masters", "the Redis Cluster has too few masters left for automatic failover"),
     ("free-space", "the remaining members may have too little disk space for the data of the removed member"),
-    ("empty-primary", "a fenced member is overwritten from a primary that may have started on an empty volume"),
+    ("empty-primary", "the primary may start or have started empty, and the other members resync from it"),
     ("gitops", "GitOps or Helm may revert the change: Git or the chart still has the old value"),
     ("host-path", "data in hostPath volumes is not moved"),
     ("lag", "the remaining replicas may be behind"),

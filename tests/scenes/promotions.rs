@@ -273,3 +273,19 @@ fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
     let output = scene.run(&["promote", "db", "--to", "1", "--yes", "--step-timeout", "5s"]).expect_exit(5);
     assert!(output.contains("not undone automatically") && output.contains("db-1 is a writable replica"), "{output:?}");
 }
+
+#[test]
+fn a_master_without_persistence_is_migrated_only_after_a_switchover() {
+    const MIGRATE: [&str; 5] = ["migrate", "redis-0", "--to", "node-4", "--dry-run"];
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    scene.cluster(|cluster| cluster.make_node("node-4"));
+    scene.exec(|_, call| {
+        let state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod));
+        let state = state.replace("10.102.131.9", "10.0.0.2").replace("10.102.129.9", "10.0.0.3");
+        prints(state.replace("appendonly\nyes", "appendonly\nno").replace("3600 1 300 100 60 10000", ""))
+    });
+    let allowing = |words| scene.run(&[&MIGRATE[..], &["--allow", words]].concat());
+    assert!(allowing("downtime").expect_exit(4).contains("pod/redis-0 does not persist data"));
+    allowing("downtime,empty-primary").expect_exit(0);
+    assert!(scene.run(&MIGRATE).expect_exit(0).contains("Two plans follow"));
+}

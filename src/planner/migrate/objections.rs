@@ -2,7 +2,7 @@
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, target, unreachable};
 use crate::analyze::report::{PodState, Safe};
-use crate::model::{EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
+use crate::model::{Code, EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
 use crate::plan::{Goal, Objection, ObjectionKind, Plan};
 use crate::planner::Situation;
 use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout, without_overridden};
@@ -62,6 +62,7 @@ pub(super) fn objections(
         objections.extend(check_ready(member));
         objections.extend(check_pdb_overlap(situation));
         objections.extend(check_safe_to_stop(situation, member));
+        objections.extend(check_persistence(situation, member));
     }
     without_overridden(objections, allowed)
 }
@@ -167,6 +168,17 @@ fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
             .hint("fix it first, unless it cannot start on its current node")
             .allow("not-ready")
     })
+}
+
+/// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory restarts empty.
+fn check_persistence(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
+    let subject = format!("pod/{}", member.row.pod);
+    let finding = situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject)?;
+    Some(
+        Objection::new("emptyPrimary", ObjectionKind::Permanent, finding.message.clone(), finding.why.clone())
+            .hint("enable persistence, or run a switchover first: `kubectl stateful promote`")
+            .allow("empty-primary"),
+    )
 }
 
 fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {
