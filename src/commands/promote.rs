@@ -79,7 +79,8 @@ enum WaitForRestart {
 }
 
 /// The values of `--allow` that apply to a promotion.
-const OVERRIDES: &[&str] = &["archive", "clients", "empty-primary", "gitops", "logical-slots", "node-off", "unknown-role"];
+const OVERRIDES: &[&str] =
+    &["archive", "clients", "empty-primary", "gitops", "logical-slots", "node-off", "unknown-role"];
 
 /// Parses the accepted data loss.
 fn parse_accepted_loss(text: &str) -> Result<AcceptedLoss, String> {

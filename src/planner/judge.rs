@@ -46,7 +46,8 @@ fn possible_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Optio
 
 fn writable_replica_except(situation: &Situation<'_>, pods: &[PodName]) -> Option<String> {
     let is_other = |subject: &str| pods.iter().all(|pod| subject != format!("pod/{pod}"));
-    let found = situation.report.findings.iter().find(|one| one.code == Code::ReplicaWritable && is_other(&one.subject));
+    let found =
+        situation.report.findings.iter().find(|one| one.code == Code::ReplicaWritable && is_other(&one.subject));
     found.filter(|_| may_be_replaced(situation, pods)).map(|one| one.message.clone())
 }
 

@@ -242,9 +242,8 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
     scene.cluster(|cluster| cluster.max_pods = 2);
     let failover = ["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"];
     kill_at(&scene, &failover, "redis-2 does not replicate from redis-1 yet");
-    scene.exec(|_, call| {
-        (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(redis_state(call, &[1, 2])))?
-    });
+    scene
+        .exec(|_, call| (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(redis_state(call, &[1, 2])))?);
     let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
     assert!(output.contains("redis-2 is the primary now"), "{output:?}");
 }
@@ -252,7 +251,8 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
 #[test]
 fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
     let scene = Scene::new("db", "mysql:9.7.4", 3);
-    scene.add("services", json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None", "selector": {"app": "db"}}}));
+    scene
+        .add("services", json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None", "selector": {"app": "db"}}}));
     let mut is_fenced = false;
     scene.exec(move |_, call| {
         let script = &call.argv[2];
@@ -277,8 +277,9 @@ fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
 #[test]
 fn a_master_without_persistence_is_migrated_only_after_a_switchover() {
     const MIGRATE: [&str; 5] = ["migrate", "redis-0", "--to", "node-4", "--dry-run"];
-    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    let mut scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     scene.cluster(|cluster| cluster.make_node("node-4"));
+    scene.install_mover();
     scene.exec(|_, call| {
         let state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod));
         let state = state.replace("10.102.131.9", "10.0.0.2").replace("10.102.129.9", "10.0.0.3");

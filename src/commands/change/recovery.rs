@@ -52,7 +52,8 @@ impl Change<'_> {
             {
                 let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
                 if let Some(original) = found.readable().find(|original| original.plan.id == *of)
-                    && let Some(refusal) = self.role_refusal(&run.plan, original, planner::possible_other_primary).await?
+                    && let Some(refusal) =
+                        self.role_refusal(&run.plan, original, planner::possible_other_primary).await?
                 {
                     return Err(Failure::from(refusal));
                 }
@@ -87,7 +88,9 @@ impl Change<'_> {
             self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         }
         let check = async || {
-            let Some(refusal) = self.undo_refusal(&undo, run, planner::possible_other_primary, journals).await? else { return Ok(()) };
+            let Some(refusal) = self.undo_refusal(&undo, run, planner::possible_other_primary, journals).await? else {
+                return Ok(());
+            };
             let (workload, location) = (&journals.workload, journals.location);
             let hints =
                 run.is_unfinished().then(|| [resume_hint(workload, location), abandon_hint(workload, location)]);
@@ -108,7 +111,12 @@ impl Change<'_> {
 
     /// Refuses to restore a primary while another member may accept writes. This cannot be a precondition of a step, because the
     /// undo itself restarts members.
-    async fn role_refusal(&self, undo: &Plan, run: &Run, find_writer: FindWriter) -> Result<Option<UndoRefusal>, Failure> {
+    async fn role_refusal(
+        &self,
+        undo: &Plan,
+        run: &Run,
+        find_writer: FindWriter,
+    ) -> Result<Option<UndoRefusal>, Failure> {
         let Some(primary) = planner::restored_primary(run) else { return Ok(None) };
         let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
         let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
@@ -166,7 +174,11 @@ impl Change<'_> {
                 None,
             );
         }
-        if undo.steps.is_empty() || allows(UNKNOWN_ROLE) { Ok(None) } else { self.role_refusal(undo, run, find_writer).await }
+        if undo.steps.is_empty() || allows(UNKNOWN_ROLE) {
+            Ok(None)
+        } else {
+            self.role_refusal(undo, run, find_writer).await
+        }
     }
 
     async fn execute_undo(

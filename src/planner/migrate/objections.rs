@@ -173,7 +173,8 @@ fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
 /// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory restarts empty.
 fn check_persistence(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let subject = format!("pod/{}", member.row.pod);
-    let finding = situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject)?;
+    let finding =
+        situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject)?;
     Some(
         Objection::new("emptyPrimary", ObjectionKind::Permanent, finding.message.clone(), finding.why.clone())
             .hint("enable persistence, or run a switchover first: `kubectl stateful promote`")

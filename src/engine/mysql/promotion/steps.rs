@@ -10,7 +10,8 @@ use crate::engine::mysql::server::Server;
 use crate::engine::script::change_argv;
 use crate::engine::{FailedPrimary, MemberServer, Promotion};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, HELPER_INPUT, Objection, ObjectionKind, Process, Reversal, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, EngineCheck, HELPER_INPUT, Objection, ObjectionKind, Process, Reversal, Step, Timeout,
+    Undo, When,
 };
 
 /// Timeout of a command that changes roles.

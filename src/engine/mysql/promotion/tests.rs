@@ -457,7 +457,8 @@ fn a_failover_stops_if_the_candidate_has_discarded_its_relay_log() {
     let state = recorded("mysql/9.7.4/healthy-db-1.txt").replace("\tYes\tYes\t", "\tConnecting\tYes\t");
     let applied = ALL.replace("1-3", "1-2");
     let lagging = state.replace(&format!("gtid_executed\t{ALL}"), &format!("gtid_executed\t{applied}"));
-    let planned = promotion_with_siblings(&[], &[probe_stdout("db-1", probe::ID, &lagging)], failed_primary(false, true));
+    let planned =
+        promotion_with_siblings(&[], &[probe_stdout("db-1", probe::ID, &lagging)], failed_primary(false, true));
     let Check::Engine(check) = &planned.promote[0].requires[0] else { panic!("{:?}", planned.promote) };
     let judge = |state: &str| {
         let (all, output) = (pods(), probe_stdout("db-1", probe::ID, state));
