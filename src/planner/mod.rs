@@ -27,8 +27,8 @@ mod situation;
 mod undo;
 mod verified;
 
-pub use invariants::{ROLES_CONFIRMED, invariants, roles_known};
-pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary};
+pub use invariants::{ROLES_CONFIRMED, UNKNOWN_ROLE, invariants, roles_known};
+pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use migrate::{Migrate, Strategy, finish, migrate};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, repair};
 pub use scale_down::{ScaleDown, scale_down};
@@ -46,6 +46,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("downtime", "clients wait while the primary or the only member is down"),
     ("few-masters", "the Redis Cluster has too few masters left for automatic failover"),
     ("free-space", "the remaining members may have too little disk space for the data of the removed member"),
+    ("empty-primary", "the primary may start or have started empty, and the other members resync from it"),
     ("gitops", "GitOps or Helm may revert the change: Git or the chart still has the old value"),
     ("host-path", "data in hostPath volumes is not moved"),
     ("lag", "the remaining replicas may be behind"),

@@ -198,3 +198,95 @@ fn a_repair_restores_the_priority_that_an_abandoned_sentinel_switchover_has_chan
     let repair = scene.run(&["promote", "node", "--to", "0", "--dry-run"]).expect_exit(0);
     assert!(repair.contains("replica-priority 100"), "{repair:?}");
 }
+
+/// The state of a Redis server while `masters` accept writes. The replicas replicate from redis-1.
+fn redis_state(call: &Call, masters: &[usize]) -> String {
+    let recording = if masters.contains(&call.ordinal()) { 0 } else { 2 };
+    recorded(&format!("redis/7.0.15/healthy-redis-{recording}.txt")).replace("host:redis-0", "host:redis-1")
+}
+
+#[test]
+fn a_fenced_member_does_not_resync_from_a_primary_that_may_have_started_empty() {
+    const REPAIR: [&str; 5] = ["promote", "redis", "--to", "1", "--dry-run"];
+    let scene = killed_redis_failover("yes");
+    scene.run(&["undo", "redis", "--abandon", "--yes"]).expect_exit(0);
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    remove_finalizer(&scene, "redis-0");
+    scene.exec(|_, call| prints(redis_state(call, &[1])));
+    assert!(scene.run(&REPAIR).expect_exit(0).contains("the fenced redis-0 rejoins"));
+
+    scene.cluster(|cluster| {
+        cluster.remove("pods/redis-1");
+        cluster.remove("persistentvolumeclaims/data-redis-1");
+        cluster.max_pods = usize::MAX;
+    });
+    scene.cluster(|cluster| cluster.delete_pod_permanently("redis", 0));
+    let refused = scene.run(&REPAIR).expect_exit(4);
+    assert!(refused.contains("redis-1 has new PVCs"), "{refused:?}");
+    scene.run(&[&REPAIR[..], &["--allow", "empty-primary"]].concat()).expect_exit(0);
+}
+
+#[test]
+fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    let mut is_promoted = false;
+    scene.exec(move |_, call| {
+        is_promoted |= call.argv[2].contains("REPLICAOF NO ONE");
+        let state = match call.ordinal() {
+            0 => return fails("the server does not respond"),
+            _ if is_promoted => redis_state(call, &[1]),
+            _ => recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)),
+        };
+        prints(state.replace("link_status:up", "link_status:down"))
+    });
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    let failover = ["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"];
+    kill_at(&scene, &failover, "redis-2 does not replicate from redis-1 yet");
+    scene
+        .exec(|_, call| (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(redis_state(call, &[1, 2])))?);
+    let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert!(output.contains("redis-2 is the primary now"), "{output:?}");
+}
+
+#[test]
+fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
+    let scene = Scene::new("db", "mysql:9.7.4", 3);
+    scene
+        .add("services", json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None", "selector": {"app": "db"}}}));
+    let mut is_fenced = false;
+    scene.exec(move |_, call| {
+        let script = &call.argv[2];
+        if script.contains("'variables' AS kubectl_stateful") {
+            let state = recorded(&format!("mysql/9.7.4/healthy-{}.txt", call.pod));
+            return prints(match call.ordinal() {
+                0 if is_fenced => state.replace("read_only\tOFF", "read_only\tON"),
+                1 if is_fenced => state.replace("read_only\tON", "read_only\tOFF"),
+                _ => state,
+            });
+        }
+        if script.contains("were not applied within") {
+            return fails("the transactions were not applied");
+        }
+        is_fenced |= script.contains("lock_wait_timeout = 10");
+        (!script.contains("$stop_replica; $set_writable;")).then(|| prints("done"))?
+    });
+    let output = scene.run(&["promote", "db", "--to", "1", "--yes", "--step-timeout", "5s"]).expect_exit(5);
+    assert!(output.contains("not undone automatically") && output.contains("db-1 is a writable replica"), "{output:?}");
+}
+
+#[test]
+fn a_master_without_persistence_is_migrated_only_after_a_switchover() {
+    const MIGRATE: [&str; 5] = ["migrate", "redis-0", "--to", "node-4", "--dry-run"];
+    let mut scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    scene.cluster(|cluster| cluster.make_node("node-4"));
+    scene.install_mover();
+    scene.exec(|_, call| {
+        let state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod));
+        let state = state.replace("10.102.131.9", "10.0.0.2").replace("10.102.129.9", "10.0.0.3");
+        prints(state.replace("appendonly\nyes", "appendonly\nno").replace("3600 1 300 100 60 10000", ""))
+    });
+    let allowing = |words| scene.run(&[&MIGRATE[..], &["--allow", words]].concat());
+    assert!(allowing("downtime").expect_exit(4).contains("pod/redis-0 does not persist data"));
+    allowing("downtime,empty-primary").expect_exit(0);
+    assert!(scene.run(&MIGRATE).expect_exit(0).contains("Two plans follow"));
+}
