@@ -50,7 +50,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             return Ok(Applied::No);
         }
         let reads = RequiredReads::of(checks).and(applied_when.map(Check::required_reads).unwrap_or_default());
-        let can_defer_probes = reads.runs_probes() && applied_when.is_none() && !self.is_in_write_pause(index);
+        let can_defer_probes = reads.runs_probes() && applied_when.is_none();
         let mut wait = Wait::start(self.plan, index, "reading the state of the StatefulSet");
         let mut pause = FIRST_PAUSE;
         loop {
@@ -90,7 +90,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     async fn wait_without_probes(&mut self, wait: &Wait, check: &Check) -> Result<(), StopReason> {
         let started = Stopwatch::start();
         while started.elapsed() < MAX_CHECK_AGE {
-            self.wait(wait, 2 * FIRST_PAUSE).await?;
+            self.wait(wait, if self.is_in_write_pause(wait.step) { FIRST_PAUSE } else { 2 * FIRST_PAUSE }).await?;
             let observed = self.observe(wait, check.required_reads()).await?;
             if !observed.is_ok_and(|snapshot| self.is_not_yet(check, &snapshot)) {
                 break;

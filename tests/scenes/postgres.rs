@@ -52,11 +52,10 @@ fn members_are_not_probed_while_a_step_waits_for_a_pod() {
     answer_probes(&scene);
     scene.cluster(|cluster| cluster.max_pods = 2);
     let migration = scene.start(&["migrate", "db-2", "--yes"]);
-    migration.wait_for_text("3/3 wait for db-2");
+    migration.wait_for_text("db-2 is not created yet");
     let count = |suffix: &str| scene.requests().iter().filter(|request| request.path.ends_with(suffix)).count();
     let (probes, reads) = (count("/db-0/exec"), count("/statefulsets"));
-    migration.wait_until("five more reads", |_| count("/statefulsets") >= reads + 5);
-    assert!(count("/db-0/exec") <= probes + 2);
-    scene.cluster(|cluster| cluster.max_pods = usize::MAX);
-    migration.wait().expect_exit(0);
+    migration.wait_until("three more reads", |_| count("/statefulsets") >= reads + 3);
+    assert_eq!(count("/db-0/exec"), probes);
+    migration.interrupt().expect_exit(130);
 }
