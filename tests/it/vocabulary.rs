@@ -52,7 +52,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("bears", "tolerates"),
 ];
 
-/// What is searched. Recorded output and the recipes of images, whose text is the key of a cache, are not.
+/// What is searched. Recorded output (`tests/data`) is not.
 const SEARCHED: [&str; 12] = [
     "src",
     "docs",
@@ -65,7 +65,7 @@ const SEARCHED: [&str; 12] = [
     "tests/scenes",
     "tests/scripts",
     "tests/bench",
-    "tests/cluster/lib",
+    "tests/cluster",
 ];
 
 const FILES: [&str; 6] =

@@ -6,7 +6,7 @@
   <packaging>pom</packaging>
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>3.9.1</version></dependency>
-    <!-- The command line tools, without what only Connect needs. -->
+    <!-- The command line tools, without the dependencies of Kafka Connect. -->
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-tools</artifactId>

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Becomes the server, as its own user. Whoever knows the cookie belongs to the cluster.
+# Starts the server as its own user. All nodes of a cluster need the same cookie.
 set -eu
 if [ "${1-}" = rabbitmq-server ] && [ "$(id -u)" = 0 ]; then
   if [ -n "${RABBITMQ_ERLANG_COOKIE-}" ]; then

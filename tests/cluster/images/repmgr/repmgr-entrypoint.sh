@@ -33,7 +33,7 @@ max_wal_senders = 10
 max_replication_slots = 10
 wal_keep_size = 64MB
 max_wal_size = 256MB
-# Whoever starts a server, what it says is in one place.
+# A server has one log file, also if repmgr starts it.
 logging_collector = on
 log_filename = 'server.log'
 C

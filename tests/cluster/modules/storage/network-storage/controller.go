@@ -197,7 +197,7 @@ func (c *controller) ValidateVolumeCapabilities(_ context.Context, request *csi.
 	}}, nil
 }
 
-// Pass lets time go by, until whoever asked gives up.
+// Pass waits, unless the caller cancels the request.
 func pass(ctx context.Context, delay time.Duration) error {
 	select {
 	case <-time.After(delay):

@@ -20,7 +20,7 @@ import (
 //
 //	volumes/ID/data    what pods find in the volume
 //	volumes/ID/volume  all that is known of it, as JSON
-//	nodes/NAME/zone    where a node is, written by whoever starts it
+//	nodes/NAME/zone    the zone of a node, written by the cluster script
 //	nodes/NAME/limit   how many volumes may be attached to it
 type state struct{ directory string }
 
