@@ -1,7 +1,7 @@
 //! The receiver: waits for its sender, serves one session, and exits.
 
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -21,7 +21,8 @@ use super::root::Root;
 use super::session::Session;
 use super::tls;
 
-/// Maximum number of connections, including unauthenticated ones: more than a sender needs, so that others cannot block it.
+/// Maximum number of connections, including unauthenticated ones, from the address of the sender and from all others. Others are served
+/// as well, because a network may translate the address.
 const MAX_CONNECTIONS: u32 = 4 * MAX_STREAMS;
 /// How long to wait for the reason of a failed session, which another connection may report.
 const FAULT_REPORT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -31,7 +32,9 @@ struct ServerState {
     session: Session,
     config: Arc<ServerConfig>,
     has_control: AtomicBool,
-    connections: AtomicU32,
+    sender: Option<IpAddr>,
+    /// From other addresses, and from that of the sender.
+    connections: [AtomicU32; 2],
 }
 
 /// Messages from the thread that serves the control connection.
@@ -53,7 +56,8 @@ pub(super) fn receive(request: &ReceiveRequest, events: &EventWriter) -> Result<
         session: Session::new(root),
         config,
         has_control: AtomicBool::new(false),
-        connections: AtomicU32::new(0),
+        sender: request.sender,
+        connections: Default::default(),
     });
     let (sender, receiver) = channel();
     let accepting = Arc::clone(&state);
@@ -106,15 +110,16 @@ fn listen(desired: Option<SocketAddr>) -> Result<TcpListener, Fault> {
 fn accept(listener: &TcpListener, state: &Arc<ServerState>, sender: &Sender<SessionEvent>) {
     loop {
         match listener.accept() {
-            Ok((tcp, _)) => {
-                if state.connections.fetch_add(1, Ordering::Relaxed) >= MAX_CONNECTIONS {
-                    state.connections.fetch_sub(1, Ordering::Relaxed);
+            Ok((tcp, peer)) => {
+                let origin = usize::from(state.sender == Some(peer.ip().to_canonical()));
+                if state.connections[origin].fetch_add(1, Ordering::Relaxed) >= MAX_CONNECTIONS {
+                    state.connections[origin].fetch_sub(1, Ordering::Relaxed);
                     continue;
                 }
                 let (state, sender) = (Arc::clone(state), sender.clone());
                 std::thread::spawn(move || {
                     serve(tcp, &state, &sender);
-                    state.connections.fetch_sub(1, Ordering::Relaxed);
+                    state.connections[origin].fetch_sub(1, Ordering::Relaxed);
                 });
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}

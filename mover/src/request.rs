@@ -1,6 +1,6 @@
 //! The request of a mover: one line of JSON on its stdin. The keys arrive there, too.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -65,6 +65,9 @@ pub struct ReceiveRequest {
     /// Address to listen on; by default any address and a free port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listen: Option<SocketAddr>,
+    /// The address of the sender. Connections from other addresses are counted separately, so they cannot block it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sender: Option<IpAddr>,
     /// How long to wait for the sender.
     #[serde(default = "wait_seconds")]
     pub wait_seconds: u32,

@@ -121,3 +121,22 @@ fn clients_without_the_right_key_are_refused_and_do_not_disturb() {
     assert_equal(&pair.source, &pair.target, "with other clients");
     let _ = silent.write_all(b"?");
 }
+
+#[test]
+fn connections_from_another_address_cannot_block_the_sender() {
+    use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
+    let pair = Pair::new();
+    fs::write(pair.source.join("a"), b"a").unwrap();
+    let keys = Keys::new();
+    let (receiver, port) = pair.receiver(&keys).unwrap();
+    let address = |last: u8, port: u16| std::net::SocketAddr::from(([127, 0, 0, last], port));
+    let stranger = |_| {
+        let socket = socket(AddressFamily::INET, SocketType::STREAM, None).unwrap();
+        bind(&socket, &address(2, 0)).and_then(|()| connect(&socket, &address(1, port))).unwrap();
+        socket
+    };
+    let _silent: Vec<_> = (0..200).map(stranger).collect();
+    let sent = Mover::start("send", &pair.send_request(&keys, port, PassKind::Final), None).end();
+    assert!(matches!(sent, Some(Event::Done(_))), "{sent:?}");
+    assert!(matches!(receiver.end(), Some(Event::Received { .. })));
+}

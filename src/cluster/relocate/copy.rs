@@ -137,7 +137,11 @@ impl VolumeCopy<'_> {
     pub(crate) async fn copy_final(&self) -> Result<(), CopyError> {
         let max_downtime = Duration::from_secs(self.context.relocation.max_downtime_seconds);
         let work = async {
-            self.install_movers().await?;
+            if let Err(error) = self.install_movers().await {
+                // A deleted copy pod is not recreated now, so retrying would only keep the member down.
+                tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
+                return Err(error);
+            }
             let Err(failed) = self.last_pass().await else { return Ok(()) };
             if matches!(failed, SessionError::Mover(FaultKind::Io, _)) {
                 self.cluster.retain_copies(&self.context).await?;
@@ -254,13 +258,14 @@ impl VolumeCopy<'_> {
         let keys = || KeyPair::generate().map_err(|error| SessionError::Lost(error.to_string()));
         let (sender_keys, receiver_keys) = (keys()?, keys()?);
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
-        let address = self.address_of_writer().await?;
+        let (sender, address) = tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
         let receive = ReceiveRequest {
             version: VERSION.to_owned(),
             root: root.clone(),
             key: receiver_keys.private,
             peer: sender_keys.public,
             listen: None,
+            sender: Some(sender),
             wait_seconds: SENDER_SECONDS,
         };
         let (port_sender, port) = oneshot::channel();
@@ -324,8 +329,8 @@ impl VolumeCopy<'_> {
         (self.on_progress)(text, Some(Measure { remaining: total.saturating_sub(done), total: Some(total) }));
     }
 
-    async fn address_of_writer(&self) -> Result<IpAddr, SessionError> {
-        let name = Side::Writer.pod(self.context.relocation);
+    async fn address_of(&self, side: Side) -> Result<IpAddr, SessionError> {
+        let name = side.pod(self.context.relocation);
         let address = Address::new("/api/v1", &self.context.workload.namespace, "pods", Some(&name));
         let pod = self.cluster.read_object(&address).await.map_err(SessionError::Cluster)?;
         let ip = pod.pointer("/status/podIP").and_then(Value::as_str).and_then(|ip| ip.parse().ok());

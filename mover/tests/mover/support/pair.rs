@@ -127,6 +127,7 @@ impl Pair {
             key: keys.receiver.private.clone(),
             peer: keys.sender.public,
             listen: Some(SocketAddr::from(([127, 0, 0, 1], 0))),
+            sender: Some([127, 0, 0, 1].into()),
             wait_seconds: 20,
         }
     }
