@@ -14,6 +14,7 @@ use crate::commands::namespace_args::NamespaceArgs;
 use crate::commands::{Command, Context};
 use crate::failure::{Failure, FailureKind};
 use crate::ui::{ColourChoice, Settings, Ui, Verbosity};
+use crate::view::CommandFlags;
 
 /// The program that kubectl runs to complete the words of this plugin.
 const COMPLETER: &str = "kubectl_complete-stateful";
@@ -66,7 +67,7 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(FailureKind::Usage.exit_code()));
         }
     };
-    let ui = Ui::of_process(Settings { colour: cli.color, verbosity: cli.verbosity() });
+    let ui = Ui::of_process(Settings { colour: cli.color, verbosity: cli.verbosity() }).with_flags(cli.flags());
     let context = Context { connect: cli.connect, namespaces: cli.namespaces, ui, now };
     let outcome = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -77,6 +78,22 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
 }
 
 impl Cli {
+    /// The flags that suggested commands need to reach the same cluster and journals. Credentials are never printed.
+    fn flags(&self) -> CommandFlags {
+        let connect = &self.connect;
+        let kubeconfig = connect.kubeconfig.as_ref().map(|path| path.display().to_string());
+        let connection = [
+            ("--kubeconfig", &kubeconfig),
+            ("--context", &connect.context),
+            ("--cluster", &connect.cluster),
+            ("--server", &connect.server),
+            ("--user", &connect.user),
+            ("--as", &connect.as_user),
+        ];
+        let given = connection.into_iter().filter_map(|(flag, value)| Some((flag, value.as_deref()?)));
+        CommandFlags::new(given, self.namespaces.journal_namespace().as_ref())
+    }
+
     fn verbosity(&self) -> Verbosity {
         match (self.quiet, self.verbose) {
             (true, _) => Verbosity::Quiet,
@@ -93,6 +110,7 @@ fn finish(outcome: Result<(), Failure>, ui: &Ui) -> ExitCode {
     if !failure.message.is_empty() {
         ui.error(&failure.message);
     }
+    ui.print_stderr(&failure.details);
     for hint in &failure.hints {
         ui.hint(hint);
     }

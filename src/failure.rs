@@ -62,6 +62,8 @@ pub struct Failure {
     pub kind: FailureKind,
     /// What happened, as a lower-case fragment; empty if it was printed already.
     pub message: String,
+    /// Lines that a view has formatted, printed after the message. The message itself is always one paragraph.
+    pub details: String,
     /// What to run or check next.
     pub hints: Vec<String>,
 }
@@ -70,7 +72,7 @@ impl Failure {
     /// Creates a failure without a hint.
     #[must_use]
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), hints: Vec::new() }
+        Self { kind, message: message.into(), details: String::new(), hints: Vec::new() }
     }
 
     /// Creates a failure that prints nothing: only its exit code matters.

@@ -5,6 +5,28 @@ use std::fmt::Display;
 /// Longer lists are truncated by [`few`]: a message must fit into one line.
 const NAMES_SHOWN: usize = 3;
 
+/// Builds a command for the user to copy: `kubectl`, then `template` with each `{}` replaced by a name.
+///
+/// Names come from clusters and files. One that Kubernetes would refuse as a name or label key is replaced by `INVALID_NAME`, so no name
+/// needs quoting or adds an option. `view::CommandFlags` adds `--context` when the command is printed.
+pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> String {
+    let is_valid = |name: &String| {
+        name.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._/".contains(c))
+    };
+    let mut names =
+        names.iter().map(|name| Some(name.to_string()).filter(is_valid).unwrap_or_else(|| "INVALID_NAME".to_owned()));
+    let parts = template.split("{}").flat_map(|text| [text.to_owned(), names.next().unwrap_or_default()]);
+    std::iter::once("kubectl ".to_owned()).chain(parts).collect()
+}
+
+/// The command that deletes PVCs.
+pub(crate) fn delete_claims(names: &[impl Display], namespace: impl Display) -> String {
+    let words: Vec<&dyn Display> =
+        names.iter().map(|name| name as &dyn Display).chain([&namespace as &dyn Display]).collect();
+    kubectl(&format!("delete pvc{} -n {{}}", " {}".repeat(names.len())), &words)
+}
+
 /// A count with its noun: "1 pod", "3 pods".
 pub(crate) fn count(number: impl Display, noun: &str) -> String {
     let number = number.to_string();
@@ -133,6 +155,14 @@ pub(crate) fn delay(milliseconds: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_cannot_add_words_or_options_to_a_command() {
+        assert_eq!(kubectl("taint nodes {} {}-", &[&"node-1", &"a.io/b"]), "kubectl taint nodes node-1 a.io/b-");
+        for name in ["a --server=evil", "--all", "$(reboot)", "a;b", "a'", ""] {
+            assert_eq!(kubectl("delete pod {}", &[&name]), "kubectl delete pod INVALID_NAME");
+        }
+    }
 
     #[test]
     fn counts_and_lists_are_written_as_text() {

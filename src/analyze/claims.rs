@@ -4,7 +4,7 @@ use super::context::{ClaimContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, ObjectFinding};
 use super::state::STARTUP_GRACE_SECONDS;
 use crate::model::{Claim, ClaimTemplate, Code, Condition, Event, Resource, Severity};
-use crate::phrase;
+use crate::phrase::{self, kubectl};
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Claims) {
@@ -68,9 +68,9 @@ fn terminating_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> 
     );
     match pvc.volume {
         Some(volume) if volume.reclaim_policy == "Delete" => {
-            finding.why("its data is deleted with it unless the PV's policy is set to Retain first").next(format!(
-                "kubectl patch pv {} --type merge -p '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'",
-                volume.meta.name
+            finding.why("its data is deleted with it unless the PV's policy is set to Retain first").next(kubectl(
+                r#"patch pv {} --type merge -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'"#,
+                &[&volume.meta.name],
             ))
         }
         Some(volume) => finding.why(format!("pv/{} and its data are kept (reclaim policy Retain)", volume.meta.name)),
@@ -102,11 +102,7 @@ fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim
         (format!("is pending{reason}"), "a pod cannot start without its volume")
     };
     let finding = ObjectFinding::new(severity, Code::ClaimPending, Kind::Claim, pvc.name.as_str(), predicate).why(why);
-    Some(if waits_for_consumer {
-        finding
-    } else {
-        finding.next(context.command(&format!("describe pvc {}", pvc.name)))
-    })
+    Some(if waits_for_consumer { finding } else { finding.next(context.command("describe pvc {}", &[&pvc.name])) })
 }
 
 /// The newest warning, else the newest event.

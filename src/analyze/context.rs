@@ -89,8 +89,8 @@ impl<'a> SetContext<'a> {
     }
 
     /// A kubectl command for this namespace.
-    pub(super) fn command(&self, args: &str) -> String {
-        format!("kubectl {args} -n {}", self.namespace())
+    pub(super) fn command(&self, template: &str, names: &[&dyn std::fmt::Display]) -> String {
+        crate::phrase::kubectl(&format!("{template} -n {{}}"), &[names, &[&self.namespace()]].concat())
     }
 
     /// The labels that PDBs and Services select by: of the pod, else of the template.

@@ -168,19 +168,10 @@ impl Findings {
                 .cmp(&order(b))
                 .then_with(|| names::natural_sort_key(&a.subject).cmp(&names::natural_sort_key(&b.subject)))
         });
-        for finding in &mut findings {
-            finding.next = finding.next.take().filter(|command| is_shell_safe(command));
-        }
         let mut reported = HashSet::new();
         findings.retain(|finding| reported.insert((finding.code, finding.subject.clone(), finding.message.clone())));
         findings
     }
-}
-
-/// Whether a command is safe to paste into a shell. Names come from the cluster or from an untrusted file, and
-/// could hide a second command.
-fn is_shell_safe(command: &str) -> bool {
-    !command.chars().any(|letter| "$`;|&<>()\\!*?~#".contains(letter) || letter.is_control())
 }
 
 fn sentence(kind: Kind, names: &[String], predicate: &str) -> String {
@@ -209,16 +200,6 @@ mod tests {
         assert_eq!(findings.len(), 1);
         assert_eq!(findings[0].message, "pods db-1 and db-2 are pending");
         assert_eq!(findings[0].subject, "pod/db-2");
-    }
-
-    #[test]
-    fn a_command_with_shell_metacharacters_is_not_suggested() {
-        let mut findings = Findings::default();
-        for (name, next) in [("a", "kubectl delete pod a -n x"), ("b", "kubectl delete pod $(reboot) -n x")] {
-            findings.add_merged(finding(Severity::Warning, name, &format!("is {name}")).next(next));
-        }
-        let next: Vec<_> = findings.finish().into_iter().map(|finding| finding.next).collect();
-        assert_eq!(next, [Some("kubectl delete pod a -n x".to_owned()), None]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use super::context::SetContext;
 use super::findings::{Findings, Kind, ObjectFinding};
 use super::node_access;
 use crate::model::{Code, Node, OUT_OF_SERVICE_TAINT, Resource, Severity};
+use crate::phrase::kubectl;
 
 /// Reports such nodes if `migrate` tainted them for this StatefulSet, or if one of its volumes is pinned to them.
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
@@ -20,10 +21,10 @@ fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<ObjectFinding
     let (since_note, next) = match node.out_of_service_for() {
         Some((namespace, pod)) if namespace == context.namespace() && context.workload.ordinal_of(pod).is_some() => (
             format!(" since {pod} was migrated off it"),
-            format!("kubectl stateful migrate {pod} --finish -n {namespace}"),
+            kubectl("stateful migrate {} --finish -n {}", &[&pod, &namespace]),
         ),
         Some(_) | None if pins_volume(context, name) => {
-            (String::new(), format!("kubectl taint nodes {name} {OUT_OF_SERVICE_TAINT}:NoExecute-"))
+            (String::new(), kubectl("taint nodes {} {}:NoExecute-", &[&name, &OUT_OF_SERVICE_TAINT]))
         }
         Some(_) | None => return None,
     };

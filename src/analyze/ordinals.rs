@@ -39,7 +39,7 @@ fn not_owned_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, for
             let owner_note = owner.map_or_else(String::new, |owner| format!(" but by {} {}", owner.kind, owner.name));
             finding(Severity::Critical, format!("is not controlled by this StatefulSet{owner_note}"))
                 .why("the StatefulSet cannot create its own pod while a pod of this name exists")
-                .next(context.command(&format!("get pod {name} -o yaml")))
+                .next(context.command("get pod {} -o yaml", &[&name]))
         }
     }
 }
@@ -69,7 +69,7 @@ fn missing_pod_finding(
     };
     ObjectFinding::new(severity, Code::PodMissing, Kind::Pod, ordinal.name.as_str(), format!("does not exist{reason}"))
         .why(if none_exists { "no pod of the StatefulSet is running" } else { "" })
-        .next(context.command(&format!("describe statefulset {}", context.workload.meta.name)))
+        .next(context.command("describe statefulset {}", &[&context.workload.meta.name]))
 }
 
 /// The newest event that reports a failure to create this pod or one of its PVCs.
@@ -164,14 +164,14 @@ pub(super) fn find_orphaned(
             Some(_) if has_only_replicas(context, topology) => {
                 orphaned.last().and_then(|last| scale_up_command(context, last.ordinal))
             }
-            Some(_) | None => removable.then(|| context.command(&format!("delete pvc {}", names.join(" ")))),
+            Some(_) | None => removable.then(|| phrase::delete_claims(&names, context.namespace())),
         },
     });
 }
 
 fn scale_up_command(context: &SetContext<'_>, ordinal: u32) -> Option<String> {
     let replicas = ordinal.checked_sub(context.workload.first_ordinal)?.saturating_add(1);
-    Some(context.command(&format!("scale statefulset {} --replicas {replicas}", context.workload.meta.name)))
+    Some(context.command("scale statefulset {} --replicas {}", &[&context.workload.meta.name, &replicas]))
 }
 
 fn has_only_replicas(context: &SetContext<'_>, topology: &Topology) -> bool {

@@ -53,10 +53,12 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
 /// The command that creates a PDB, if the StatefulSet's selector can be written on a command line.
 fn create_pdb_command(context: &SetContext<'_>) -> Option<String> {
     let name = &context.workload.meta.name;
-    let labels: Vec<String> =
-        context.workload.selector.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let labels = &context.workload.selector.labels;
+    let mut names: Vec<&dyn std::fmt::Display> = vec![name];
+    names.extend(labels.iter().flat_map(|(key, value)| [key as &dyn std::fmt::Display, value]));
+    let selector = vec!["{}={}"; labels.len()].join(",");
     let plain = !labels.is_empty() && context.workload.selector.expressions.is_empty();
-    plain.then(|| context.command(&format!("create pdb {name} --selector={} --max-unavailable=1", labels.join(","))))
+    plain.then(|| context.command(&format!("create pdb {{}} --selector={selector} --max-unavailable=1"), &names))
 }
 
 fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> ObjectFinding {
@@ -133,8 +135,8 @@ pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings
         // KEDA reverts changes of its autoscalers.
         findings.add_merged(match scaler.meta.labels.get(KEDA_LABEL) {
             Some(object) => {
-                let pause = format!("annotate scaledobject {object} autoscaling.keda.sh/paused=true");
-                finding.qualifier(format!("KEDA ScaledObject {object}")).next(context.command(&pause))
+                let pause = context.command("annotate scaledobject {} autoscaling.keda.sh/paused=true", &[object]);
+                finding.qualifier(format!("KEDA ScaledObject {object}")).next(pause)
             }
             None => finding,
         });

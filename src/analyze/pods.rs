@@ -5,7 +5,7 @@ use super::findings::{Findings, Kind, ObjectFinding};
 use super::report::PodState;
 use super::state::{self, STARTUP_GRACE_SECONDS};
 use crate::model::{Code, Pod, Resource, Severity};
-use crate::phrase;
+use crate::phrase::{self, kubectl};
 
 /// Time after the grace period until a terminating pod counts as stuck: the kubelet still kills its containers and
 /// unmounts its volumes.
@@ -25,7 +25,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
             }
             PodState::Failed(why) => Some(
                 finding(ordinal, Severity::Warning, Code::PodNotReady, format!("has terminated: {why}"))
-                    .next(context.command(&format!("describe pod {}", ordinal.name))),
+                    .next(context.command("describe pod {}", &[&ordinal.name])),
             ),
             PodState::Missing | PodState::Unknown(_) => None,
         });
@@ -70,7 +70,7 @@ fn check_pending(
     };
     Some(
         finding(ordinal, Severity::Warning, Code::PodPending, format!("{}: {reason}", pending_since(context, pod)))
-            .next(context.command(&format!("describe pod {}", ordinal.name))),
+            .next(context.command("describe pod {}", &[&ordinal.name])),
     )
 }
 
@@ -95,8 +95,8 @@ fn check_not_ready(
     );
     let finding = finding(ordinal, Severity::Warning, Code::PodNotReady, format!("{is_not_ready}: {why}"));
     Some(match ordinal.node.filter(|node| !node.is_ready()) {
-        Some(node) => finding.next(format!("kubectl describe node {}", node.meta.name)),
-        None => finding.next(context.command(&format!("describe pod {}", ordinal.name))),
+        Some(node) => finding.next(kubectl("describe node {}", &[&node.meta.name])),
+        None => finding.next(context.command("describe pod {}", &[&ordinal.name])),
     })
 }
 
@@ -109,7 +109,7 @@ fn check_restart_loop(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, po
     let times = if container.restarts == 1 { "once".to_owned() } else { format!("{} times", container.restarts) };
     let predicate = format!("is restarting repeatedly: container {} restarted {times}{ending}{ago}", container.name);
     let finding = finding(ordinal, Severity::Warning, Code::PodRestarting, predicate)
-        .next(context.command(&format!("logs {} -c {} --previous", ordinal.name, container.name)));
+        .next(context.command("logs {} -c {} --previous", &[&ordinal.name, &container.name]));
     let killed = end.is_some_and(|end| end.reason == "OOMKilled");
     Some(if killed { finding.why("the container exceeded its memory limit") } else { finding })
 }
@@ -119,7 +119,7 @@ fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_
     let begin = format!("has been stuck terminating for {}", phrase::duration(overdue));
     let stuck_finding =
         |severity, end: String| finding(ordinal, severity, Code::PodStuckTerminating, format!("{begin}{end}"));
-    let describe = context.command(&format!("describe pod {}", ordinal.name));
+    let describe = context.command("describe pod {}", &[&ordinal.name]);
     let Some(node) = &pod.node else {
         return Some(stuck_finding(Severity::Warning, finalizer_note(pod)).next(describe));
     };
@@ -137,12 +137,9 @@ fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_
                 |seconds| format!("has been NotReady for {}", phrase::duration(seconds)),
             );
             stuck_finding(Severity::Critical, format!(": node/{node} {down}{}", finalizer_note(pod)))
-                .why(format!(
-                    "{replaced} until {node} is Ready again or marked out of service. Only if that machine is \
-                     certainly powered off: \
-                     `kubectl taint nodes {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`"
-                ))
-                .next(format!("kubectl describe node {node}"))
+                .why(format!("{replaced} until {node} is Ready again or marked out of service. Only if that machine is certainly \
+             powered off: `{}`", kubectl("taint nodes {} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute", &[&node])))
+                .next(kubectl("describe node {}", &[&node]))
         }
         Some(_) if pod.meta.finalizers.is_empty() => {
             stuck_finding(Severity::Warning, format!("; node/{node} is Ready"))

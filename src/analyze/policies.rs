@@ -63,10 +63,8 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
     let name = workload.meta.name.as_str();
     let retain_command = |field: &str| {
-        context.command(&format!(
-            "patch statefulset {name} --type merge -p \
-             '{{\"spec\":{{\"persistentVolumeClaimRetentionPolicy\":{{\"{field}\":\"Retain\"}}}}}}'"
-        ))
+        let template = r#"patch statefulset {} --type merge -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"{}":"Retain"}}}'"#;
+        context.command(template, &[&name, &field])
     };
     let finding =
         |severity, predicate: &str| ObjectFinding::new(severity, Code::PolicyDeletesData, Kind::Set, name, predicate);

@@ -97,7 +97,7 @@ fn stuck_finding(context: &SetContext<'_>) -> Option<ObjectFinding> {
     let (ordinal, reason) = find_blocking_pod(context)?;
     let reason = if reason.is_empty() { "it is not ready".to_owned() } else { reason };
     let pod = ordinal.name.as_str();
-    let delete = context.command(&format!("delete pod {pod}"));
+    let delete = context.command("delete pod {}", &[&pod]);
     let set = &context.workload.meta.name;
     let finding =
         |predicate: String| ObjectFinding::new(Severity::Warning, Code::RolloutStuck, Kind::Pod, pod, predicate);
@@ -107,7 +107,7 @@ fn stuck_finding(context: &SetContext<'_>) -> Option<ObjectFinding> {
                 "after the template is corrected, delete {pod} manually (`{delete}`): the controller does not replace \
                  it"
             ))
-            .next(context.command(&format!("rollout undo statefulset/{set}")))
+            .next(context.command("rollout undo statefulset/{}", &[&set]))
     } else {
         finding(format!("has an old revision and blocks the rollout of {set}: {reason}"))
             .why("the controller waits until it is ready and does not replace it; deleting the pod keeps its PVCs")
@@ -123,10 +123,10 @@ fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[Stri
     let first = context.workload.pod_name(first_updated(context, partition));
     let set = context.workload.meta.name.as_str();
     let finding = |severity, predicate: String| {
-        ObjectFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).next(context.command(&format!(
-            "patch statefulset {set} --type merge -p '{{\"spec\":{{\"updateStrategy\":{{\"rollingUpdate\":\
-             {{\"partition\":0}}}}}}}}'"
-        )))
+        ObjectFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).next(context.command(
+            r#"patch statefulset {} --type merge -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'"#,
+            &[&set],
+        ))
     };
     let none = partition >= context.workload.replicas;
     Some(match (rollout, none) {

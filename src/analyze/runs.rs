@@ -8,6 +8,7 @@ use crate::model::{
     Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
     Taint, Topology, Volume, copy_claim_name, fence_taint, retained_for,
 };
+use crate::phrase::kubectl;
 
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let name = context.workload.meta.name.as_str();
@@ -22,7 +23,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         let stopped = |verb: &str| {
             finding(Severity::Warning, Code::UnfinishedRun, unfinished.clone())
                 .why(format!("no other change can start before `resume` or `undo`; changes still in effect: {changes}"))
-                .next(context.command(&format!("stateful {verb} {name}")))
+                .next(context.command("stateful {} {}", &[&verb, &name]))
         };
         findings.add_merged(match run.state {
             RunState::Running => {
@@ -32,10 +33,13 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             RunState::NeedsUndo => stopped("undo"),
             RunState::PrimaryEvicted => continue,
             RunState::Abandoned { .. } => {
-                let to = topology.primaries().next().map(|member| format!(" --to {}", member.pod)).unwrap_or_default();
+                let repair = match topology.primaries().next() {
+                    Some(primary) => context.command("stateful promote {} --to {}", &[&name, &primary.pod]),
+                    None => context.command("stateful promote {}", &[&name]),
+                };
                 finding(Severity::Warning, Code::RunLeftover, format!("may have temporary settings: {}", run.summary))
                     .why("a member that restarts may get another role")
-                    .next(context.command(&format!("stateful promote {name}{to}")))
+                    .next(repair)
             }
         });
     }
@@ -92,16 +96,19 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunS
             );
             findings.add_merged(match topology.primaries().next() {
                 _ if context.ordinal_of(pod).is_none() => finding.why(format!(
-                    "{pod} would start as a primary after a scale-up: delete its PVCs, then run `kubectl taint nodes {node} {key}-`"
+                    "{pod} would start as a primary after a scale-up: delete its PVCs, then run `{}`",
+                    kubectl("taint nodes {} {}-", &[&node, &key])
                 )),
-                Some(primary) if !responds(pod) => finding.why(risk).next(
-                    context.command(&format!("stateful promote {} --to {}", context.workload.meta.name, primary.pod)),
-                ),
+                Some(primary) if !responds(pod) => finding
+                    .why(risk)
+                    .next(context.command("stateful promote {} --to {}", &[&context.workload.meta.name, &primary.pod])),
                 None if !others_respond => finding.why(risk),
                 None if state != Some(RunState::Abandoned { needs_fence: false }) => finding
-                    .why(format!("without the taint, {pod} could start as the primary with older data than the other members"))
-                    .next(context.command(&format!("stateful promote {} --failover", context.workload.meta.name))),
-                Some(_) | None => finding.next(format!("kubectl taint nodes {node} {key}-")),
+                    .why(format!(
+                        "without the taint, {pod} could start as the primary with older data than the other members"
+                    ))
+                    .next(context.command("stateful promote {} --failover", &[&context.workload.meta.name])),
+                Some(_) | None => finding.next(kubectl("taint nodes {} {}-", &[&node, &key])),
             });
         }
     }
@@ -124,7 +131,7 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
                 "is a copy from an abandoned migration",
             )
             .why("the member cannot be migrated while the copy exists")
-            .next(context.command(&format!("delete pods,pvc -l {HELPER_LABEL}={run}"))),
+            .next(context.command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, &run])),
         );
     }
     for node in context.index.nodes() {
@@ -138,7 +145,7 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             findings.add_merged(if is_replaced {
                 finding.why("without the taint, the evicted primary would start as a second one: re-clone it first")
             } else {
-                finding.next(format!("kubectl taint nodes {node} {}-", taint.key))
+                finding.next(kubectl("taint nodes {} {}-", &[&node, &taint.key]))
             });
         }
     }
@@ -171,7 +178,7 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
                         "a new pvc/{} could get this outdated data; the command releases the PV and deletes nothing",
                         pvc.name
                     ))
-                    .next(format!("kubectl patch pv {name} --type merge -p '{patch}'")),
+                    .next(kubectl(&format!("patch pv {{}} --type merge -p '{patch}'"), &[&name])),
                 );
             }
         }

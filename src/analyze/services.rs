@@ -58,7 +58,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         findings.add_merged(
             finding(Severity::Warning, Code::ServiceSelectsNothing, "selects no pod of the StatefulSet")
                 .why("it is the governing Service: no pod has a DNS name")
-                .next(context.command(&format!("describe service {name}"))),
+                .next(context.command("describe service {}", &[&name])),
         );
         return;
     }
@@ -89,9 +89,7 @@ fn report_missing_dns(context: &SetContext<'_>, findings: &mut Findings) {
                     format!("has no DNS name in service/{}", service.meta.name),
                 )
                 .why("members and clients cannot resolve its name")
-                .next(
-                    context.command(&format!("get endpointslices -l kubernetes.io/service-name={}", service.meta.name)),
-                ),
+                .next(context.command("get endpointslices -l kubernetes.io/service-name={}", &[&service.meta.name])),
             );
         }
     }

@@ -9,7 +9,7 @@ use super::node_access::{self, NodeAccess};
 use crate::model::{
     Claim, Code, Node, PodName, RETAINED_LABEL, Resource, Severity, Volume, parse_ordinal, retained_for,
 };
-use crate::phrase;
+use crate::phrase::{self, kubectl};
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Volumes) {
@@ -54,7 +54,7 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
             )
             .qualifier(claim.name.as_str())
             .why("it occupies storage and is no longer used")
-            .next(context.command(&format!("stateful migrate {pod} --finish"))),
+            .next(context.command("stateful migrate {} --finish", &[&pod])),
         );
     }
 }
@@ -87,7 +87,7 @@ fn check_volume(
             if volume.message.is_empty() { String::new() } else { format!(": {}", phrase::clause(&volume.message)) };
         findings.add_merged(
             volume_finding(Severity::Critical, Code::VolumeFailed, pvc, volume, format!("has failed{message}"))
-                .next(format!("kubectl describe pv {}", volume.meta.name)),
+                .next(kubectl("describe pv {}", &[&volume.meta.name])),
         );
     } else if volume.phase == "Released" {
         findings.add_merged(
@@ -106,8 +106,8 @@ fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Vo
     let predicate = format!("is pinned to {node}, which is blocked by {run}");
     Some(
         volume_finding(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate)
-            .why("a pod that stops there cannot start again until that run is resumed or undone")
-            .next(format!("kubectl stateful history -n {}", context.namespace())),
+            .why("a pod that stops there cannot start again until the taint is removed")
+            .next(kubectl("stateful history -n {}", &[&context.namespace()])),
     )
 }
 
@@ -173,9 +173,9 @@ fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &
     Some(if code == Code::VolumeNodeCordoned {
         finding
             .why("a pod that stops there cannot start again until the node is uncordoned")
-            .next(format!("kubectl uncordon {first}"))
+            .next(kubectl("uncordon {}", &[&first]))
     } else {
-        finding.why("its pod cannot run on another node").next(format!("kubectl describe node {first}"))
+        finding.why("its pod cannot run on another node").next(kubectl("describe node {}", &[&first]))
     })
 }
 

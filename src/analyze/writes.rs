@@ -64,10 +64,11 @@ fn misrouted_finding(
     let finding = ObjectFinding::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate)
         .why("its clients cannot write");
     match primary {
-        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => finding.next(context.command(&format!(
-            "patch service {name} --type merge -p '{{\"spec\":{{\"selector\":{{\"{POD_NAME_LABEL}\":\"{primary}\"}}}}}}'"
-        ))),
-        _ => finding.next(context.command(&format!("describe service {name}"))),
+        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => finding.next(context.command(
+            r#"patch service {} --type merge -p '{"spec":{"selector":{"{}":"{}"}}}'"#,
+            &[&name, &POD_NAME_LABEL, &primary],
+        )),
+        _ => finding.next(context.command("describe service {}", &[&name])),
     }
 }
 

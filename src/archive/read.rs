@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::encoding::Encoding;
 use super::{API_VERSION, INFO, Info};
-use crate::model::{Gap, Resource, Snapshot};
+use crate::model::{Gap, Resource, Snapshot, is_name};
 use crate::wire;
 
 /// The maximum size of a JSON file. It bounds the time, not the memory, since objects are read one by one.
@@ -242,10 +242,21 @@ impl Reader {
             }
             return;
         }
+        let namespace = object.pointer("/metadata/namespace").and_then(Value::as_str).unwrap_or_default();
+        // Objects of other kinds may have other names: `system:node`.
+        let invalid =
+            [name.as_str(), namespace].into_iter().find(|text| !text.is_empty() && !is_name(text)).map(str::to_owned);
         let mut one = Snapshot::default();
         match wire::read_any(object, &mut one) {
             Some(Ok(())) if name.is_empty() => {
                 self.report_problem(format!("{path}: a {} without a name was skipped", kind.to_lowercase()));
+            }
+            Some(_) if invalid.is_some() && kind != "Event" => {
+                let name = invalid.unwrap_or_default();
+                self.report_problem(format!(
+                    "{path}: a {} was skipped: {name:?} is not a valid name",
+                    kind.to_lowercase()
+                ));
             }
             Some(Ok(())) => self.contents.snapshot.merge(one),
             Some(Err(error)) => {

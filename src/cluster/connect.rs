@@ -127,6 +127,6 @@ fn to_cluster_error(error: &kube::Error, server: &str, plugin: Option<&ExecConfi
     let name = plugin.and_then(|plugin| plugin.command.as_deref()).unwrap_or("user.exec of the kubeconfig");
     let install_hint = plugin.and_then(|plugin| plugin.install_hint.as_deref()).map(str::trim).unwrap_or_default();
     let why = describe_auth(error, name);
-    let install_hint = if install_hint.is_empty() { String::new() } else { format!("\n{install_hint}") };
+    let install_hint = if install_hint.is_empty() { String::new() } else { format!("; {install_hint}") };
     ClusterError::Credentials(format!("no credentials for {server}: {why}{install_hint}"))
 }

@@ -16,6 +16,9 @@ use crate::model::{Answer, Namespace, Outcome, PodName, Probe, Script};
 /// The maximum output of a command. Longer output is an error, because truncated output would be misread.
 const MAX_OUTPUT_BYTES: u64 = 4 * 1024 * 1024;
 
+/// The maximum length of a line of a streaming command.
+const MAX_LINE_BYTES: u64 = 1024 * 1024;
+
 /// Maximum time between two lines of a streaming command. After that, the connection counts as dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -223,12 +226,16 @@ impl RunningCommand {
         let (stdout, stderr) = (process.stdout(), process.stderr());
         let read_stdout = async {
             let Some(stdout) = stdout else { return Ok(()) };
-            let mut lines = BufReader::new(stdout).lines();
+            let mut stdout = BufReader::new(stdout);
             loop {
-                let next = tokio::time::timeout(IDLE_TIMEOUT, lines.next_line()).await;
+                let (mut line, mut limited) = (String::new(), (&mut stdout).take(MAX_LINE_BYTES));
+                let next = tokio::time::timeout(IDLE_TIMEOUT, limited.read_line(&mut line)).await;
                 match next.map_err(|_| ExecError::Lost(format!("no output for {IDLE_TIMEOUT:?}")))? {
-                    Ok(Some(line)) => on_line(&line),
-                    Ok(None) => return Ok(()),
+                    Ok(0) => return Ok(()),
+                    Ok(_) if limited.limit() == 0 => {
+                        return Err(ExecError::Lost(format!("a line is longer than {} MiB", MAX_LINE_BYTES >> 20)));
+                    }
+                    Ok(_) => on_line(line.trim_end_matches('\n')),
                     Err(error) => return Err(incomplete(&error)),
                 }
             }

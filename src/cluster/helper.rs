@@ -5,25 +5,18 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::pod_template::{self, COMMON_FIELDS, configuration_volume, elements, pick, security_context};
 use super::{Address, Cluster, ClusterError};
 use crate::model::HELPER_LABEL;
 use crate::plan::{HelperPod, RunId, WorkloadRef};
 
-/// Fields of the pod that the helper pod must not have: they decide where it runs and how the StatefulSet finds it.
-const SCHEDULING_FIELDS: &[&str] = &[
-    "affinity",
-    "hostname",
-    "initContainers",
-    "nodeSelector",
-    "readinessGates",
-    "schedulingGates",
-    "subdomain",
-    "tolerations",
-    "topologySpreadConstraints",
-];
+/// Fields of the pod template that the helper pod needs to reach the primary as a member does.
+const POD_FIELDS: &[&str] = &["dnsConfig", "dnsPolicy", "enableServiceLinks", "hostAliases", "serviceAccountName"];
 
-/// Fields of the container that only make sense for its server.
-const SERVER_FIELDS: &[&str] = &["args", "lifecycle", "livenessProbe", "ports", "readinessProbe", "startupProbe"];
+/// Fields of the container that the helper pod needs.
+const CONTAINER_FIELDS: &[&str] = &["env", "envFrom", "image", "imagePullPolicy", "name", "resources", "workingDir"];
+
+const MOUNT_FIELDS: &[&str] = &["mountPath", "name", "readOnly", "subPath", "subPathExpr"];
 
 /// The state of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +39,7 @@ impl Cluster {
         workload: &WorkloadRef,
         run: &RunId,
         helper: &HelperPod,
+        argv: &[String],
     ) -> Result<HelperState, ClusterError> {
         if let Some(pod) = self.read_helper_pod(workload, &helper.name).await? {
             let state = state(&pod).filter(|_| owning_run(&pod) == Some(run.0.as_str()));
@@ -60,7 +54,7 @@ impl Cluster {
             self.read_same_object(&address, claim).await?;
         }
         let set = self.read_statefulset(workload).await?;
-        let pod = manifest(&set, helper, run).map_err(ClusterError::Malformed)?;
+        let pod = manifest(&set, helper, argv, run).map_err(ClusterError::Malformed)?;
         self.create_object(&Address::new("/api/v1", &workload.namespace, "pods", None), &pod).await?;
         Ok(HelperState::Starting("the helper pod is starting".to_owned()))
     }
@@ -112,29 +106,27 @@ fn state(pod: &Value) -> Option<HelperState> {
     }
 }
 
-/// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment and volumes, but another command. The
+/// Makes the manifest from the StatefulSet as the server returns it: same image, user, environment and data, but the command `argv`. The
 /// values of the environment are only copied.
-fn manifest(set: &Value, helper: &HelperPod, run: &RunId) -> Result<Value, String> {
-    let mut spec = set.pointer("/spec/template/spec").cloned().ok_or("the StatefulSet has no pod template")?;
-    let containers = spec.get("containers").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let named = |container: &&Value| container["name"] == helper.container.as_str();
-    let mut container = containers.iter().find(named).cloned().ok_or("the pod template has no such container")?;
-    let fields = container.as_object_mut().ok_or("the container in the pod template is not an object")?;
-    fields.retain(|field, _| !SERVER_FIELDS.contains(&field.as_str()));
-    container["command"] = json!(helper.argv);
-    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
-    let fields = spec.as_object_mut().ok_or("the pod template is not an object")?;
-    fields.retain(|field, _| !SCHEDULING_FIELDS.contains(&field.as_str()));
-    let templates = set.pointer("/spec/volumeClaimTemplates").and_then(Value::as_array);
-    let claimed = templates.into_iter().flatten().filter_map(|template| {
-        let name = template.pointer("/metadata/name")?.as_str()?;
+fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Result<Value, String> {
+    let template = &set["spec"]["template"]["spec"];
+    let server = pod_template::container(template, helper.container.as_str())?;
+    let claimed = elements(&set["spec"]["volumeClaimTemplates"]).filter_map(|template| {
+        let name = template["metadata"]["name"].as_str()?;
         Some(json!({"name": name, "persistentVolumeClaim": {"claimName": format!("{name}-{}", helper.member)}}))
     });
+    let has = |volumes: &[Value], named: &Value| volumes.iter().any(|volume| volume["name"] == named["name"]);
     let mut volumes: Vec<Value> = claimed.collect();
-    let taken = |volume: &Value| volumes.iter().any(|one| one["name"] == volume["name"]);
-    let others = spec.get("volumes").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let others: Vec<Value> = others.iter().filter(|volume| !taken(volume)).cloned().collect();
-    volumes.extend(others);
+    let others = elements(&template["volumes"]).filter(|volume| !has(&volumes, volume));
+    volumes.extend(others.filter_map(configuration_volume).collect::<Vec<_>>());
+    let mounts = elements(&server["volumeMounts"]).filter(|mount| has(&volumes, mount));
+    let mut container = Value::Object(pick(server, CONTAINER_FIELDS));
+    container["command"] = json!(argv);
+    container["volumeMounts"] = mounts.map(|mount| pick(mount, MOUNT_FIELDS)).collect();
+    container["securityContext"] = security_context(server);
+    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
+    let mut spec = Value::Object(pick(template, &[COMMON_FIELDS, POD_FIELDS].concat()));
+    spec["securityContext"] = security_context(template);
     spec["containers"] = json!([container]);
     spec["volumes"] = json!(volumes);
     spec["nodeName"] = json!(helper.node.name);
@@ -159,7 +151,7 @@ fn manifest(set: &Value, helper: &HelperPod, run: &RunId) -> Result<Value, Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::{ObjectRef, Process};
+    use crate::plan::{ObjectRef, Operation, Process};
 
     #[test]
     fn a_failed_helper_pod_is_created_again_and_a_succeeded_one_is_not() {
@@ -178,6 +170,30 @@ mod tests {
 
     fn object_ref(name: &str) -> ObjectRef {
         ObjectRef { name: name.to_owned(), uid: format!("{name}-uid").into() }
+    }
+
+    fn build_manifest(set: &Value) -> Value {
+        let operation = Operation { name: String::new(), arguments: Vec::new() };
+        let helper = HelperPod {
+            name: "kubectl-stateful-db-0".to_owned(),
+            member: "db-0".into(),
+            claims: vec![object_ref("data-db-0")],
+            node: object_ref("n1"),
+            container: "postgres".into(),
+            description: String::new(),
+            operation: operation.clone(),
+            input: Process { pod: object_ref("db-1"), container: "postgres".into(), operation },
+            port: None,
+        };
+        let argv = ["sh", "-c", "true"].map(str::to_owned);
+        manifest(set, &helper, &argv, &RunId("20261121-093015-001".to_owned())).expect("a pod")
+    }
+
+    #[test]
+    fn a_helper_pod_has_no_privileges_of_the_pod_template() {
+        let template = json!({"spec": pod_template::privileged_template()});
+        let set = json!({"spec": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}], "template": template}});
+        pod_template::assert_unprivileged(&build_manifest(&set));
     }
 
     #[test]
@@ -205,18 +221,7 @@ mod tests {
                 },
             },
         });
-        let helper = HelperPod {
-            name: "kubectl-stateful-db-0".to_owned(),
-            member: "db-0".into(),
-            claims: vec![object_ref("data-db-0")],
-            node: object_ref("n1"),
-            container: "postgres".into(),
-            description: String::new(),
-            argv: vec!["sh".to_owned(), "-c".to_owned(), "true".to_owned()],
-            input: Process { pod: object_ref("db-1"), container: "postgres".into(), argv: Vec::new() },
-            port: None,
-        };
-        let pod = manifest(&set, &helper, &RunId("20261121-093015-001".to_owned())).expect("a pod");
+        let pod = build_manifest(&set);
         assert_eq!(
             pod["metadata"]["labels"],
             json!({
@@ -230,7 +235,7 @@ mod tests {
                 "name": "postgres", "image": "postgres:17", "command": ["sh", "-c", "true"],
                 "env": [{"name": "P", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}],
                 "volumeMounts": [{"name": "data", "mountPath": "/d"}],
-                "terminationMessagePolicy": "FallbackToLogsOnError",
+                "securityContext": {}, "terminationMessagePolicy": "FallbackToLogsOnError",
             }])
         );
         assert_eq!(

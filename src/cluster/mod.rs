@@ -10,6 +10,7 @@ mod kubeconfig;
 mod list;
 mod network_policies;
 mod pending;
+mod pod_template;
 mod proxy;
 mod relocate;
 mod stopwatch;

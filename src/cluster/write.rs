@@ -281,10 +281,18 @@ impl Cluster {
         let _ = self.create_object(&Address::new("/api/v1", &workload.namespace, "events", None), &event).await;
     }
 
-    /// Reads the uid of a pod; `None` if it does not exist.
-    pub(crate) async fn pod_uid(&self, namespace: &Namespace, name: &str) -> Result<Option<String>, ClusterError> {
-        let pod = self.read_optional(&Address::new("/api/v1", namespace, "pods", Some(name))).await?;
-        Ok(pod.and_then(|pod| Some(pod.pointer("/metadata/uid")?.as_str()?.to_owned())))
+    /// Reads the uid of a pod of a StatefulSet; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// [`ClusterError::Conflict`] if a pod of this name has another controller, or none.
+    pub(crate) async fn member_uid(&self, workload: &WorkloadRef, name: &str) -> Result<Option<String>, ClusterError> {
+        let address = Address::new("/api/v1", &workload.namespace, "pods", Some(name));
+        let Some(pod) = self.read_optional(&address).await? else { return Ok(None) };
+        let mut owners = pod["metadata"]["ownerReferences"].as_array().into_iter().flatten();
+        if !owners.any(|owner| owner["uid"] == workload.uid.as_str()) {
+            return Err(ClusterError::Conflict(format!("pod/{name} does not belong to statefulset/{}", workload.name)));
+        }
+        Ok(pod["metadata"]["uid"].as_str().map(str::to_owned))
     }
 
     /// Reads one object, if it has the planned uid.

@@ -27,6 +27,12 @@ const KUBELET_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this many timeouts without any response, the remaining queries are skipped: there may be hundreds of them.
 const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
 
+/// The memory for the answers of all members.
+const MAX_KEPT_BYTES: usize = 256 << 20;
+
+/// Answers up to this size are always kept.
+const SMALL_ANSWER_BYTES: usize = 64 << 10;
+
 /// The timeouts of a group of similar queries: one for each, and one for the group while nothing responds.
 struct SharedTimeout {
     timeout: Duration,
@@ -127,16 +133,29 @@ async fn run_probes(cluster: &Cluster, request: &ReadRequest, queries: Vec<Pendi
         }
     };
     let shared_timeout = SharedTimeout::new(timeout);
+    let kept_bytes = Cell::new(0);
     snapshot.probes = stream::iter(queries)
         .map(async |query| {
             let pod = query.pod.name();
             let answer = shared_timeout.wait(cluster.exec(&query.namespace, &pod, &query.probe, timeout)).await;
-            output(&query, answer.unwrap_or_else(Answer::Failed))
+            output(&query, within_budget(answer.unwrap_or_else(Answer::Failed), &kept_bytes))
         })
         .buffer_unordered(MAX_CONCURRENT_PROBES)
         .collect()
         .await;
     snapshot
+}
+
+/// Drops large answers once those of all members exceed [`MAX_KEPT_BYTES`]. Small ones are kept, so that the pods of one user cannot hide
+/// the state of all others.
+fn within_budget(answer: Answer, kept_bytes: &Cell<usize>) -> Answer {
+    let Answer::Ended { stdout, stderr, .. } = &answer else { return answer };
+    let bytes = stdout.len() + stderr.len();
+    if bytes > SMALL_ANSWER_BYTES && kept_bytes.get() + bytes > MAX_KEPT_BYTES {
+        return Answer::Failed(format!("the output of all members is larger than {} MiB", MAX_KEPT_BYTES >> 20));
+    }
+    kept_bytes.set(kept_bytes.get() + bytes);
+    answer
 }
 
 /// Up to this number, pods are listed by name.
@@ -189,4 +208,17 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
 /// The ordinal at the end of the name of a pod.
 fn ordinal(pod: &Pod) -> Option<u32> {
     parse_ordinal(pod.meta.name.rsplit_once('-')?.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_small_answers_are_kept_once_the_memory_is_used_up() {
+        let answer = |bytes| Answer::Ended { exit_code: 0, stdout: "x".repeat(bytes), stderr: String::new() };
+        let kept_bytes = Cell::new(MAX_KEPT_BYTES - (1 << 20));
+        let is_kept = |bytes| within_budget(answer(bytes), &kept_bytes) == answer(bytes);
+        assert_eq!([1 << 20, 1 << 20, 1 << 10].map(is_kept), [true, false, true]);
+    }
 }

@@ -47,6 +47,8 @@ pub struct ReadRequest {
     pub container: Option<String>,
     /// The engine, instead of the detected one.
     pub engine: Option<String>,
+    /// Whether the commands in the annotations of a StatefulSet are run to query its members.
+    pub hooks: bool,
 }
 
 impl ReadRequest {
@@ -62,6 +64,7 @@ impl ReadRequest {
             attachments: false,
             container: None,
             engine: None,
+            hooks: true,
         }
     }
 }
@@ -111,6 +114,9 @@ pub async fn read_cluster(
         read_operator_pods(cluster, request, keep, &mut collected).await?;
     }
     retain_requested(&mut collected, request)?;
+    if !request.hooks {
+        collected.snapshot.workloads.iter_mut().for_each(crate::engine::remove_probe_hooks);
+    }
     if needs_events(&collected.snapshot) {
         progress("reading events");
         read_events(cluster, request, keep, &mut collected).await?;
@@ -289,8 +295,8 @@ async fn read<T: Object>(
     let mut continue_token = None;
     loop {
         let page = cluster.list_values::<T::Api>(scope, filter, continue_token.as_deref()).await?;
-        for mut object in page.content {
-            wire::scrub(&mut object);
+        for object in page.content {
+            let object = wire::scrub::<T>(object);
             // An error is a gap in the snapshot.
             let _ = wire::read_json::<T>(object.clone(), &mut collected.snapshot);
             collected.objects.push(object);

@@ -2,6 +2,7 @@
 
 mod recovery;
 mod report;
+mod trust;
 
 use std::cell::RefCell;
 use std::io;
@@ -10,6 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use self::recovery::should_roll_back;
+pub(super) use self::trust::scope_hint;
 use super::Context;
 use super::journal_args::{
     JournalArgs, LOCAL_HINT, journal_failure, resume_hint, warn_unreadable_journals, with_recovery_hints,
@@ -24,7 +26,7 @@ use crate::plan::{
 };
 use crate::planner;
 use crate::ui::Written;
-use crate::view::{json, plan};
+use crate::view::{Screen, json, plan};
 
 /// How a change is confirmed and run.
 #[derive(Clone, Debug, clap::Args)]
@@ -110,11 +112,17 @@ impl Change<'_> {
         let build_with_timeout =
             async || Ok::<_, Failure>(Plan { probe_timeout: self.probe_timeout, ..build_plan().await? });
         let build_plan = async || {
-            planner::require_verified_engine(build_with_timeout().await?, self.unverified)
-                .map_err(|refusal| self.refusal_failure(&refusal))
+            let plan = planner::require_verified_engine(build_with_timeout().await?, self.unverified)
+                .map_err(|refusal| self.refusal_failure(&refusal))?;
+            planner::validate(&plan).map_err(|why| {
+                Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
+                    .hint("the value comes from a member, which may be misconfigured or compromised")
+            })?;
+            Ok::<_, Failure>(plan)
         };
         if let Some(dry_run) = self.args.dry_run {
-            return self.show(&build_plan().await?, dry_run).await;
+            let built = build_plan().await?;
+            return Box::pin(self.show(&built, |screen| plan::plan(&built, screen), dry_run)).await;
         }
         let journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
         // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
@@ -124,7 +132,7 @@ impl Change<'_> {
         self.check_permissions(&first, &journals).await?;
         let mut plan = first;
         let approved = loop {
-            let consent = self.confirm_plan(&plan)?;
+            let consent = self.confirm_plan(&plan, |screen| plan::plan(&plan, screen))?;
             // Plan again, because the cluster may have changed while the prompt was open.
             let fresh = build_plan().await?;
             if fresh.is_equivalent(&plan) {
@@ -134,7 +142,8 @@ impl Change<'_> {
             self.report_plan_changes(&plan, &fresh)?;
             plan = fresh;
         };
-        let journal = journals.open(approved.plan().clone(), None).await.map_err(|error| journal_failure(&error))?;
+        let journal =
+            Box::pin(journals.open(approved.plan().clone(), None)).await.map_err(|error| journal_failure(&error))?;
         Box::pin(self.run_steps(&approved, journal, &journals)).await
     }
 
@@ -195,12 +204,12 @@ impl Change<'_> {
         }
     }
 
-    async fn show(&self, shown: &Plan, dry_run: DryRun) -> Result<(), Failure> {
+    async fn show(&self, shown: &Plan, draw: impl Fn(&Screen) -> String, dry_run: DryRun) -> Result<(), Failure> {
         if dry_run == DryRun::Server {
             self.validate_on_server(shown).await?;
         }
         let text = match self.args.output {
-            None => plan::plan(shown, &self.context.ui.screen()),
+            None => self.context.ui.flags().add_to_text(&draw(&self.context.ui.screen())),
             Some(Format::Json) => json::document(shown).map_err(unexpected)?,
             Some(Format::Yaml) => json::yaml_document(shown).map_err(unexpected)?,
         };
@@ -264,12 +273,15 @@ impl Change<'_> {
     /// Checks all permissions that the plan and its journal need, before anything changes.
     pub(super) async fn check_permissions(&self, plan: &Plan, journals: &Journals<'_>) -> Result<(), Failure> {
         let mut needed: Vec<Permission> = plan.steps.iter().flat_map(|step| step.effect.permissions()).collect();
-        needed.extend(journals.permissions());
+        let of_journal = journals.permissions();
+        needed.extend(of_journal.clone());
         needed.sort();
         needed.dedup();
         let mut missing = Vec::new();
         for permission in &needed {
-            if !self.cluster.is_allowed(&plan.workload.namespace, permission).await? {
+            let namespace =
+                if of_journal.contains(permission) { &journals.storage_namespace() } else { &plan.workload.namespace };
+            if !self.cluster.is_allowed(namespace, permission).await? {
                 missing.push(permission.to_string());
             }
         }
@@ -283,9 +295,9 @@ impl Change<'_> {
         Err(if journal { failure.hint(LOCAL_HINT) } else { failure })
     }
 
-    fn confirm_plan(&self, shown: &Plan) -> Result<Consent, Failure> {
+    fn confirm_plan(&self, shown: &Plan, draw: impl Fn(&Screen) -> String) -> Result<Consent, Failure> {
         let ui = &self.context.ui;
-        ui.print_stderr(&plan::plan(shown, &ui.stderr_screen()));
+        ui.print_stderr(&draw(&ui.stderr_screen()));
         let steps = phrase::count(shown.steps.len(), "step");
         let consent =
             self.consent(shown, &format!("run {} {steps}", if shown.steps.len() == 1 { "this" } else { "these" }))?;

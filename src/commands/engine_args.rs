@@ -48,6 +48,9 @@ pub struct ProbeArgs {
     /// Do not query the databases: role, lag and sessions stay unknown
     #[arg(long)]
     no_probe: bool,
+    /// Do not run the commands in the annotations of a StatefulSet (hook-role, hook-lag)
+    #[arg(long)]
+    pub no_hooks: bool,
     /// How they are queried.
     #[command(flatten)]
     pub engine: EngineArgs,

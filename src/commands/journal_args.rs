@@ -4,6 +4,7 @@ use super::Context;
 use crate::cluster::{Cluster, ClusterError};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, JournalLocation, Journals};
+use crate::phrase::kubectl;
 use crate::plan::{Run, WorkloadRef};
 use crate::ui::Ui;
 
@@ -64,6 +65,7 @@ impl Context {
             cluster,
             workload,
             location: journal_args.location(),
+            namespace: self.namespaces.journal_namespace(),
             author,
             now: self.now,
             take_over: journal_args.take_over,
@@ -110,22 +112,22 @@ pub(super) fn with_recovery_hints(
 
 /// The hint for continuing a run.
 pub(super) fn resume_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
-    format!("continue with `kubectl stateful resume {}`", target_args(workload, location))
+    format!("continue with `{}`", command("resume", workload, location))
 }
 
 /// The hint for undoing a run.
 pub(super) fn undo_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
-    format!("revert with `kubectl stateful undo {}`", target_args(workload, location))
+    format!("revert with `{}`", command("undo", workload, location))
 }
 
 /// The hint for closing a run that can be neither continued nor undone.
 pub(super) fn abandon_hint(workload: &WorkloadRef, location: JournalLocation) -> String {
-    format!("or abandon its remaining steps with `kubectl stateful undo --abandon {}`", target_args(workload, location))
+    format!("or abandon its remaining steps with `{}`", command("undo --abandon", workload, location))
 }
 
-fn target_args(workload: &WorkloadRef, location: JournalLocation) -> String {
+fn command(subcommand: &str, workload: &WorkloadRef, location: JournalLocation) -> String {
     let local = if location == JournalLocation::Local { " --journal local" } else { "" };
-    format!("{} -n {}{local}", workload.name, workload.namespace)
+    kubectl(&format!("stateful {subcommand} {{}} -n {{}}{local}"), &[&workload.name, &workload.namespace])
 }
 
 /// Converts an error of the journal.
@@ -135,6 +137,8 @@ pub(super) fn journal_failure(error: &JournalError) -> Failure {
             .hint("wait until it ends, or pass --take-over if its process has died"),
         JournalError::Cluster(error @ ClusterError::Forbidden { .. }) => Failure::from(error.clone()).hint(LOCAL_HINT),
         JournalError::Cluster(error) => Failure::from(error.clone()),
+        JournalError::TooLarge(_) => Failure::new(FailureKind::Refused, error.to_string())
+            .hint("keep the journal only on this machine: --journal local"),
         JournalError::Disk { .. } => {
             Failure::new(FailureKind::Unreachable, error.to_string()).hint("set XDG_STATE_HOME to another directory")
         }

@@ -11,6 +11,7 @@ use crate::cluster::{Cluster, parse_duration};
 use crate::collect::{Keep, ReadRequest, read_cluster};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{NodeName, Pod, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
+use crate::phrase::kubectl;
 use crate::plan::{Effect, Plan, Relocation, WorkloadRef};
 use crate::planner::{Migrate, Strategy, finish, migrate};
 use kubectl_stateful_mover::program::find_mover;
@@ -220,7 +221,7 @@ async fn switch_over_first(
 async fn migrate_from_node(args: &Args, context: &Context, cluster: &Cluster, node: &str) -> Result<(), Failure> {
     let ui = &context.ui;
     let members = members_on_node(context, cluster, node).await?;
-    ui.status(&format!("only StatefulSet pods are migrated; `kubectl drain {node}` evicts the others"));
+    ui.status(&format!("only StatefulSet pods are migrated; `{}` evicts the others", kubectl("drain {}", &[&node])));
     if members.is_empty() {
         ui.status(&format!("no StatefulSet pod of this namespace is on {node}: nothing to do"));
         return Ok(());

@@ -15,6 +15,9 @@ pub struct NamespaceArgs {
     /// Select all namespaces (`status` and `snapshot` only)
     #[arg(long, short = 'A', global = true)]
     pub all_namespaces: bool,
+    /// Keep journals and locks in this namespace, which the owners of the StatefulSets cannot write; all users must pass the same one
+    #[arg(long, global = true, value_name = "NAME", env = "KUBECTL_STATEFUL_JOURNAL_NAMESPACE", hide_env_values = true, value_parser = parse_namespace)]
+    journal_namespace: Option<String>,
 }
 
 impl NamespaceArgs {
@@ -33,6 +36,12 @@ impl NamespaceArgs {
     /// The namespace given with `-n`. Like kubectl, ignores an empty one, as from an unset variable.
     pub(super) fn explicit_namespace(&self) -> Option<&str> {
         self.namespace.as_deref().filter(|name| !name.is_empty())
+    }
+
+    /// The namespace for journals, if one was given.
+    #[must_use]
+    pub fn journal_namespace(&self) -> Option<Namespace> {
+        self.journal_namespace.as_deref().filter(|name| !name.is_empty()).map(Namespace::from)
     }
 
     /// The namespaces to read: from the flags, or from the kubeconfig context.

@@ -1,6 +1,5 @@
 //! The StatefulSet that a command changes.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Context;
@@ -10,7 +9,7 @@ use crate::analyze::Criteria;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Keep, Probing, ReadRequest, probe_members, read_cluster, read_part};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Snapshot, Uid, Workload, WorkloadName};
+use crate::model::{Snapshot, Workload, WorkloadName};
 use crate::plan::{RequiredReads, Timeout};
 use crate::planner::Situation;
 
@@ -61,6 +60,7 @@ impl PlanInput {
     ) -> Result<Snapshot, Failure> {
         let request = ReadRequest {
             scope: context.one_namespace(cluster)?,
+            hooks: true,
             names: vec![self.name.clone()],
             labels: None,
             probe: Probing::Within(self.probe_timeout),
@@ -113,13 +113,8 @@ pub(super) async fn find_workload(
     read_workloads(vec![name.clone()], context, cluster).await?.pop().ok_or_else(|| not_found(name, &scope))
 }
 
-/// The UIDs of all StatefulSets in the namespace.
-pub(super) async fn existing_workload_uids(context: &Context, cluster: &Cluster) -> Result<BTreeSet<Uid>, Failure> {
-    Ok(read_workloads(Vec::new(), context, cluster).await?.into_iter().map(|workload| workload.meta.uid).collect())
-}
-
 /// Reads StatefulSets without related objects; all in the namespace if `names` is empty.
-async fn read_workloads(
+pub(super) async fn read_workloads(
     names: Vec<WorkloadName>,
     context: &Context,
     cluster: &Cluster,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Context;
-use super::change::{Change, run_id};
+use super::change::{Change, run_id, scope_hint};
 use super::journal_args::journal_failure;
 use super::namespace_args::parse_single_name;
 use super::plan_input::{PlanArgs, PlanInput, find_workload, to_timeout};
@@ -12,11 +12,11 @@ use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
 use crate::engine::SwitchoverPath;
 use crate::failure::{Failure, FailureKind};
-use crate::journal::StoredRuns;
+use crate::journal::{Journals, StoredRuns};
 use crate::model::{NodeName, PodName, Snapshot, Workload, parse_ordinal};
 use crate::plan::{Effect, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    AcceptedLoss, Candidate, Promote, Refusal, Situation, candidates, measure_data_loss, promote, repair,
+    AcceptedLoss, Candidate, OUT_OF_SCOPE, Promote, Refusal, Situation, candidates, measure_data_loss, promote, repair,
 };
 use crate::{collect, view};
 
@@ -80,7 +80,7 @@ enum WaitForRestart {
 
 /// The values of `--allow` that apply to a promotion.
 const OVERRIDES: &[&str] =
-    &["archive", "clients", "empty-primary", "gitops", "logical-slots", "node-off", "unknown-role"];
+    &["archive", "clients", "empty-primary", "gitops", "logical-slots", "node-off", "out-of-scope", "unknown-role"];
 
 /// Parses the accepted data loss.
 fn parse_accepted_loss(text: &str) -> Result<AcceptedLoss, String> {
@@ -138,7 +138,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let changed =
             || Failure::new(FailureKind::Refused, "nothing was changed: the roles have changed; run the command again");
         let build_plan = async || {
-            command.plan_repair(&input.read(context, &cluster, &criteria).await?, &runs, &to)?.ok_or_else(changed)
+            let snapshot = input.read(context, &cluster, &criteria).await?;
+            let plan = command.plan_repair(&snapshot, &runs, &to)?.ok_or_else(changed)?;
+            command.check_scope(&plan, &runs, &journals).await.map(|()| plan)
         };
         return change.plan_and_run(WorkloadRef::of(&workload), build_plan).await;
     }
@@ -239,6 +241,18 @@ impl PromoteCommand<'_> {
         let situation = self.input.situation(snapshot, self.criteria)?;
         let plan = repair(&situation, to, self.request, runs.abandoned_promotion(), run_id(now), now);
         plan.map_err(|refusal| self.change.refusal_failure(&refusal))
+    }
+
+    /// A repair takes the addresses of Services without selector from the journal of an abandoned run.
+    async fn check_scope(&self, plan: &Plan, runs: &StoredRuns, journals: &Journals<'_>) -> Result<(), Failure> {
+        let is_allowed = self.request.allowed.iter().any(|word| word == OUT_OF_SCOPE);
+        let Some(run) = runs.abandoned_promotion().filter(|_| !is_allowed) else { return Ok(()) };
+        let effects = plan.steps.iter().map(|step| &step.effect);
+        let stored: Vec<_> = effects.filter(|effect| matches!(effect, Effect::ReplaceEndpoint { .. })).collect();
+        let refusal = self.change.scope_refusal(plan, &stored, run, journals).await?;
+        refusal.map_or(Ok(()), |why| {
+            Err(Failure::new(FailureKind::Refused, format!("nothing was changed: {why}")).hint(scope_hint()))
+        })
     }
 
     /// Shows the candidates and lets the user choose one; `None` if there is nothing to do.

@@ -4,12 +4,13 @@ use super::Context;
 use super::change::{Change, ChangeArgs};
 use super::journal_args::{JournalArgs, journal_failure, warn_unreadable_journals};
 use super::namespace_args::parse_names;
-use super::plan_input::{existing_workload_uids, find_workload};
-use crate::cluster::{Cluster, Scope};
+use super::plan_input::{find_workload, read_workloads};
+use crate::cluster::Cluster;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
-use crate::phrase;
+use crate::phrase::{self, kubectl};
 use crate::plan::{Goal, Run, RunStatus, WorkloadRef};
+use crate::planner::{OUT_OF_SCOPE, UNKNOWN_ROLE};
 use crate::ui::{Ui, Written};
 use crate::view::{Layout, Screen, history, plan};
 
@@ -30,7 +31,7 @@ pub struct Args {
 #[derive(Clone, Debug, clap::Args)]
 pub struct ResumeArgs {
     /// Override a safety check of an interrupted run or undo
-    #[arg(long, value_name = "CHECK", value_parser = super::allowed_parser(&["unknown-role"]))]
+    #[arg(long, value_name = "CHECK", value_parser = super::allowed_parser(&[OUT_OF_SCOPE, UNKNOWN_ROLE]))]
     allow: Vec<String>,
     #[command(flatten)]
     args: Args,
@@ -43,7 +44,7 @@ pub struct UndoArgs {
     #[arg(long)]
     abandon: bool,
     /// Override a safety check
-    #[arg(long, value_name = "CHECK", conflicts_with = "abandon", value_parser = super::allowed_parser(&["old-volume", "stale-data", "unknown-role"]))]
+    #[arg(long, value_name = "CHECK", conflicts_with = "abandon", value_parser = super::allowed_parser(&["old-volume", OUT_OF_SCOPE, "stale-data", UNKNOWN_ROLE]))]
     allow: Vec<String>,
     #[command(flatten)]
     args: Args,
@@ -72,6 +73,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
+    change.require_named(&run, args.run.is_some(), &journals)?;
     Box::pin(change.resume(&run, &allow, &journals)).await
 }
 
@@ -98,6 +100,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
             format!("run {} was abandoned, and cannot be undone", run.plan.id),
         ));
     }
+    change.require_named(&run, args.run.is_some(), &journals)?;
     change.undo(&run, allow, &journals).await
 }
 
@@ -123,7 +126,8 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     let mut journals = open_journals(&args.names, &args.journal_args, context, &cluster).await?;
     if let Some(id) = &args.run {
         let run = select_run(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
-        let text = plan::plan(&run.plan, &screen) + "\n" + &plan::run(&run, &screen);
+        let draw = if journals.is_own(&run) { plan::plan } else { plan::plan_with_operations };
+        let text = draw(&run.plan, &screen) + "\n" + &plan::run(&run, &screen);
         let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         return Ok(());
     }
@@ -184,18 +188,16 @@ async fn runs_by_workload(
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
-    let Scope::One(namespace) = context.one_namespace(cluster)? else { return Ok(Vec::new()) };
-    let found =
-        journal::list_namespace_runs(cluster, &namespace, location).await.map_err(|error| journal_failure(&error))?;
-    let (mut workloads, cluster_unreadable) = found;
-    warn_unreadable_journals(&context.ui, cluster_unreadable.as_deref());
-    // Journals in the cluster are deleted with their StatefulSet. Files remain, and may belong to another cluster.
-    let only_files = |found: &StoredRuns| found.runs.iter().all(|stored| stored.location == JournalLocation::Local);
-    if workloads.iter().any(|(_, found)| only_files(found)) {
-        let existing = existing_workload_uids(context, cluster).await?;
-        workloads.retain(|(workload, found)| !only_files(found) || existing.contains(&workload.uid));
-    }
-    Ok(workloads)
+    let workloads: Vec<WorkloadRef> =
+        read_workloads(Vec::new(), context, cluster).await?.iter().map(WorkloadRef::of).collect();
+    let namespace = context.namespaces.journal_namespace();
+    let found = journal::list_runs(cluster, &workloads, namespace.as_ref(), location)
+        .await
+        .map_err(|error| journal_failure(&error))?;
+    warn_unreadable_journals(&context.ui, found.first().and_then(|found| found.cluster_unreadable.as_deref()));
+    let mut found: Vec<_> = workloads.into_iter().zip(found).filter(|(_, found)| !found.runs.is_empty()).collect();
+    found.sort_by(|(one, _), (other, _)| one.name.cmp(&other.name));
+    Ok(found)
 }
 
 /// Finds the run with this ID, or else the newest eligible one. From then on its journal is continued where it is kept.
@@ -209,7 +211,8 @@ async fn select_run(
     let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
     warn_unreadable_journals(ui, found.cluster_unreadable.as_deref());
     let workload = &journals.workload;
-    let hint = format!("`kubectl stateful history {} -n {}` lists the runs", workload.name, workload.namespace);
+    let hint =
+        format!("`{}` lists the runs", kubectl("stateful history {} -n {}", &[&workload.name, &workload.namespace]));
     let none = |message: String| Failure::new(FailureKind::Usage, message).hint(hint.clone());
     let chosen = match id {
         Some(id) => found.runs.iter().find(|stored| stored.id == id),
@@ -222,8 +225,11 @@ async fn select_run(
             .hint("use the version of kubectl-stateful that wrote its journal")
             .hint(match chosen.location {
                 JournalLocation::Cluster => format!(
-                    "or abandon it: `kubectl delete configmap kubectl-stateful.{}.{} -n {}`",
-                    workload.name, chosen.id, workload.namespace
+                    "or abandon it: `{}`",
+                    kubectl(
+                        "delete configmap {} -n {}",
+                        &[&journals.configmap_name(&chosen.id), &journals.storage_namespace()]
+                    )
                 ),
                 JournalLocation::Local => {
                     format!("or abandon it: delete {}.local.jsonl below ~/.local/state/kubectl-stateful", chosen.id)

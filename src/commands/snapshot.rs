@@ -1,5 +1,7 @@
 //! `snapshot`: saves everything that `status` reads to one file, without secrets.
 
+use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -7,12 +9,12 @@ use serde_json::Value;
 use super::Context;
 use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
-use crate::archive;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Collected, Keep, ReadRequest, probe_members, read_cluster};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Resource, Snapshot};
+use crate::model::{Pod, ProbeOutput, Resource, Snapshot, Workload};
 use crate::ui::Written;
+use crate::{archive, engine};
 
 /// Arguments of `snapshot`.
 #[derive(Clone, Debug, clap::Args)]
@@ -26,7 +28,8 @@ use crate::ui::Written;
   # Show the status from the file, without a cluster
   kubectl stateful status db --from db.json
 
-A snapshot has no Secrets, values of environment variables, commands or last-applied annotations.")]
+A snapshot has only what `status` reads: no Secrets, values of environment variables, commands,
+output of containers or error messages of databases. docs/security.md lists its contents.")]
 pub struct Args {
     /// StatefulSets to save: NAME, sts/NAME or statefulset/NAME [default: all in the namespace]
     #[arg(value_name = "NAME")]
@@ -62,6 +65,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         attachments: false,
         container: args.probes.engine.container,
         engine: args.probes.engine.engine,
+        hooks: !args.probes.no_hooks,
     };
     let progress = context.ui.progress("connecting");
     let report_progress = |message: &str| progress.set(message);
@@ -70,12 +74,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         probe_members(&cluster, &request, &mut collected.snapshot, &report_progress).await;
     }
     drop(progress);
-    let Collected { snapshot, mut objects } = collected?;
+    let Collected { mut snapshot, mut objects } = collected?;
     if let Some(gap) = snapshot.gap(Resource::StatefulSets) {
         context.ui.warn(&gap.to_string());
     }
     objects.retain(|object| is_related(object, &snapshot, &scope));
-    let count = objects.len();
+    snapshot.probes = redacted_probes(&snapshot, request.engine.as_deref());
+    let contents = describe_contents(&objects, snapshot.probes.len());
     let text = archive::write(&snapshot, objects)
         .map_err(|error| Failure::new(FailureKind::Unexpected, format!("cannot write the snapshot: {error}")))?;
     match &args.file {
@@ -83,16 +88,49 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         }
         Some(file) => {
-            std::fs::write(file, text).map_err(|error| {
+            write_private(file, &text).map_err(|error| {
                 Failure::new(FailureKind::Unexpected, format!("cannot write {}: {error}", file.display()))
             })?;
             let sets = crate::phrase::count(snapshot.workloads.len(), "StatefulSet");
-            context
-                .ui
-                .status(&format!("Saved {sets} and related objects ({count} objects in all) to {}.", file.display()));
+            context.ui.status(&format!("Saved {sets} and related objects to {}.", file.display()));
         }
     }
+    context.ui.status(&contents);
+    context.ui.status(
+        "It has names, labels, images, IP addresses and messages of Kubernetes controllers. It has no Secrets, values of variables, \
+         commands, output of containers or error messages of databases.",
+    );
     Ok(())
+}
+
+/// The output of the probes, reduced to what `status` reads.
+fn redacted_probes(snapshot: &Snapshot, requested: Option<&str>) -> Vec<ProbeOutput> {
+    let of_workload = |workload: &Workload| {
+        let is_member = |pod: &&Pod| pod.meta.controller().is_some_and(|owner| owner.uid == workload.meta.uid);
+        let mut pods: Vec<&Pod> = snapshot.pods.iter().filter(is_member).collect();
+        pods.sort_by_key(|pod| workload.ordinal_of(&pod.meta.name));
+        let outputs =
+            pods.iter().flat_map(|pod| snapshot.probes.iter().filter(|output| output.pod_uid == pod.meta.uid));
+        engine::redact(engine::recognise(workload, requested).0, workload, &pods, outputs.cloned().collect())
+    };
+    snapshot.workloads.iter().flat_map(of_workload).collect()
+}
+
+fn describe_contents(objects: &[Value], answers: usize) -> String {
+    let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
+    for object in objects {
+        *kinds.entry(object["kind"].as_str().unwrap_or_default()).or_default() += 1;
+    }
+    let kinds: Vec<String> = kinds.iter().map(|(kind, number)| format!("{number} {kind}")).collect();
+    format!("The snapshot contains {}, and {} of databases.", kinds.join(", "), crate::phrase::count(answers, "answer"))
+}
+
+/// Writes a file. A new one is readable only by its owner.
+fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
+    let mut options = std::fs::OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.write(true).create(true).truncate(true).open(path)?.write_all(text.as_bytes())
 }
 
 fn allow_overwriting(file: &Path, yes: bool, context: &Context) -> Result<(), Failure> {

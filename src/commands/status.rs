@@ -150,7 +150,13 @@ impl<'a> StatusView<'a> {
         let mut collected =
             read_cluster(cluster, &request, Keep::Nothing, (self.context.now)(), &report_progress).await?;
         if !self.names.is_empty() {
-            journal::read_unfinished(cluster, &mut collected.snapshot, self.context.now).await;
+            journal::read_unfinished(
+                cluster,
+                self.context.namespaces.journal_namespace().as_ref(),
+                &mut collected.snapshot,
+                self.context.now,
+            )
+            .await;
         }
         let draft = match draft {
             Draft::OnTerminal => self.draft(&collected.snapshot)?,
@@ -193,6 +199,7 @@ impl<'a> StatusView<'a> {
             attachments: false,
             container: self.args.probes.engine.container.clone(),
             engine: self.args.probes.engine.engine.clone(),
+            hooks: !self.args.probes.no_hooks,
         }
     }
 
@@ -218,22 +225,23 @@ impl<'a> StatusView<'a> {
         }
         let (text, worst) = self.render(snapshot, &self.context.ui.screen())?;
         if text.is_empty() {
-            self.context.ui.status(&self.nothing_found(snapshot));
+            self.context.ui.status(&self.nothing_found());
+            for hint in pods_only_operator_hints(&snapshot.pods, None) {
+                self.context.ui.status(&hint);
+            }
         }
         let (Written::All | Written::ReaderGone) = self.context.ui.print(&text)?;
         let found = worst.is_some_and(|worst| worst <= Severity::Warning);
         if self.args.check && found { Err(Failure::silent(FailureKind::Findings)) } else { Ok(()) }
     }
 
-    fn nothing_found(&self, snapshot: &Snapshot) -> String {
+    fn nothing_found(&self) -> String {
         let with = self.args.selector.as_ref().map_or(String::new(), |labels| format!(" with labels {labels}"));
-        let nothing = match (self.context.namespaces.explicit_namespace(), self.context.namespaces.all_namespaces) {
+        match (self.context.namespaces.explicit_namespace(), self.context.namespaces.all_namespaces) {
             (_, true) => format!("No StatefulSet{with} in any namespace."),
             (Some(name), false) => format!("No StatefulSet{with} in namespace {name}."),
             (None, false) => format!("No StatefulSet{with} in this namespace; use -A for all namespaces."),
-        };
-        let others = pods_only_operator_hints(&snapshot.pods, None);
-        std::iter::once(nothing).chain(others).collect::<Vec<_>>().join("\n")
+        }
     }
 
     /// Returns the text and the worst severity.
@@ -254,7 +262,12 @@ impl<'a> StatusView<'a> {
             let text = if lines.is_empty() { String::new() } else { list::render(&lines, namespaces, layout, screen) };
             return Ok((text, worst));
         }
-        let reports: Vec<Report> = reports().collect();
+        let mut reports: Vec<Report> = reports().collect();
+        let flags = self.context.ui.flags();
+        for finding in reports.iter_mut().flat_map(|report| &mut report.findings) {
+            finding.why = flags.add_to_text(&finding.why);
+            finding.next = finding.next.as_deref().map(|command| flags.add_to_command(command));
+        }
         let text = match self.args.output {
             Some(Output::Json) => json::json(&reports, snapshot.taken_at).map_err(unexpected)?,
             Some(Output::Yaml) => json::yaml(&reports, snapshot.taken_at).map_err(unexpected)?,
@@ -326,8 +339,7 @@ impl<'a> StatusView<'a> {
         match (collected, &last) {
             (Ok(collected), _) => {
                 let (text, _) = self.render(&collected.snapshot, &self.context.ui.screen())?;
-                let text =
-                    if text.is_empty() { format!("{}\n", self.nothing_found(&collected.snapshot)) } else { text };
+                let text = if text.is_empty() { format!("{}\n", self.nothing_found()) } else { text };
                 *last = Some(LastScreen { at: stamp.to_owned(), text: text.clone() });
                 Ok(text)
             }

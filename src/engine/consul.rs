@@ -9,6 +9,8 @@ use serde::Deserialize;
 
 use super::answer::{common_value, one_line, stdout_of};
 use super::fingerprint::Fingerprint;
+use super::operation::Parameter::Text;
+use super::operation::operations;
 use super::system::System;
 use super::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember, host};
 use super::{ProbeAnswers, Removal, RemovalRequest};
@@ -106,10 +108,13 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     voting_group(pods, &states).topology(workload, version)
 }
 
+operations! {
+    FORCE_LEAVE = "consul.force-leave" (Text) => |args| ["consul", "force-leave", args[0]].map(str::to_owned).to_vec();
+}
+
 fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     // `operator raft remove-peer` does not last: the leader adds every server that gossip still lists.
-    let remove_member =
-        |member: &VotingMember| ["consul", "force-leave", member.name.as_str()].map(str::to_owned).to_vec();
+    let remove_member = |member: &VotingMember| FORCE_LEAVE.with(&[&member.name]);
     let undo = Undo::NotNeeded { why: "a server that restarts rejoins automatically".to_owned() };
     voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).remove_after_pod_gone(
         request,

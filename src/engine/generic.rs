@@ -80,13 +80,18 @@ impl Engine for Generic {
 }
 
 /// ID of the probe for the role.
-const ROLE_ID: &str = "hook-role";
+pub(super) const ROLE_ID: &str = "hook-role";
 
 /// ID of the probe for the lag.
-const LAG_ID: &str = "hook-lag";
+pub(super) const LAG_ID: &str = "hook-lag";
 
 /// The timeout of a hook that drains a member.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
+
+/// Whether a hook has printed a role or a number.
+pub(super) fn is_valid_answer(text: &str) -> bool {
+    parse_role(text.trim()).is_some() || text.trim().parse::<u64>().is_ok()
+}
 
 /// Parses the output of the role hook.
 fn role_from_hook(outputs: &[&ProbeOutput], pod: &Pod) -> Known<Role> {
@@ -140,20 +145,23 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     }
     let undo = match undo_hook.and_then(Result::ok).zip(request.any_remaining_pod()) {
         Some((argv, (pod, container))) => {
-            let description = format!("run hook-undo-removal for {name} in {}", pod.name);
-            Undo::by(Effect::Command { pod, container, description, argv }, AppliedWhen::Idempotent, Vec::new())
+            let description = format!("run hook-undo-removal for {name} in {}: {argv:?}", pod.name);
+            let operation = hooks::HOOK.with(&[hooks::UNDO_REMOVAL, name]);
+            Undo::by(Effect::Command { pod, container, description, operation }, AppliedWhen::Idempotent, Vec::new())
         }
         None => Undo::NotNeeded { why: "hook-undo-removal is not set".to_owned() },
     };
     let drain = before.and_then(Result::ok).zip(exec_target).map(|(argv, (pod, container))| {
-        let description = format!("run hook-before-removal in {name}");
-        let effect = Effect::Command { pod, container, description, argv };
+        let description = format!("run hook-before-removal in {name}: {argv:?}");
+        let operation = hooks::HOOK.with(&[hooks::BEFORE_REMOVAL, name]);
+        let effect = Effect::Command { pod, container, description, operation };
         step(request, effect, undo)
     });
     let wait = removed.and_then(Result::ok).zip(request.any_remaining_pod()).map(|(argv, (pod, container))| {
-        let description = format!("wait until hook-removed confirms the removal of {name}");
+        let description = format!("wait until hook-removed confirms the removal of {name}: {argv:?}");
+        let operation = hooks::HOOK.with(&[hooks::REMOVED, name]);
         let undo = Undo::NotNeeded { why: "waiting changes nothing".to_owned() };
-        step(request, Effect::Poll { pod, container, description, argv }, undo)
+        step(request, Effect::Poll { pod, container, description, operation }, undo)
     });
     Removal { before: drain.into_iter().chain(wait).collect(), ..Removal::default() }
 }

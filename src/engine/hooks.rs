@@ -3,7 +3,10 @@
 //! The value of each annotation is a command as a JSON array. It runs without a shell, unless it starts one. `{pod}` stands for the pod to
 //! be removed.
 
+use super::operation::Parameter::{OneOf, Word};
+use super::operation::operations;
 use crate::model::Workload;
+use crate::plan::Operation;
 
 /// Prints the role of its member: `primary`, `replica` or `peer`.
 pub(super) const ROLE: &str = "kubectl-stateful.io/hook-role";
@@ -19,6 +22,31 @@ pub(super) const REMOVED: &str = "kubectl-stateful.io/hook-removed";
 
 /// Runs in a remaining pod when a removal is undone, once the pod exists again. It may run twice.
 pub(super) const UNDO_REMOVAL: &str = "kubectl-stateful.io/hook-undo-removal";
+
+operations! {
+    /// The annotation, and the pod to be removed. The command is read from the StatefulSet when the step runs.
+    HOOK = "hook" (OneOf(&[BEFORE_REMOVAL, REMOVED, UNDO_REMOVAL]), Word) => |_| Vec::new();
+}
+
+/// Whether the command of an operation is in an annotation of the StatefulSet.
+#[must_use]
+pub fn is_hook(operation: &Operation) -> bool {
+    operation.name == HOOK.name
+}
+
+/// Builds the command of a hook from the StatefulSet.
+///
+/// # Errors
+/// If the StatefulSet has no such hook.
+pub fn hook_argv(operation: &Operation, workload: &Workload) -> Result<Vec<String>, String> {
+    let [annotation, pod] = &operation.arguments[..] else { return Err(format!("{operation} is not a hook")) };
+    command(workload, annotation, pod).unwrap_or_else(|| Err(format!("annotation {annotation} no longer exists")))
+}
+
+/// Removes the hooks that `status` would run (`--no-hooks`).
+pub fn remove_probe_hooks(workload: &mut Workload) {
+    workload.meta.annotations.retain(|key, _| ![ROLE, LAG].contains(&key.as_str()));
+}
 
 /// Returns the command of a hook; `None` if the annotation does not exist.
 ///

@@ -22,11 +22,13 @@ mod minio;
 mod mongodb;
 mod mysql;
 mod nats;
+mod operation;
 mod patroni;
 mod peers;
 mod postgres;
 mod promotion;
 mod rabbitmq;
+mod redact;
 mod redis;
 mod removal;
 mod rethinkdb;
@@ -39,10 +41,13 @@ mod voting_group;
 mod yugabytedb;
 mod zookeeper;
 
+pub use hooks::{hook_argv, is_hook, remove_probe_hooks};
+pub use operation::{argv, hosts, is_cleanup};
 pub use promotion::{
     DataLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Rejoin, RepairRequest,
     SwitchoverPath,
 };
+pub use redact::redact;
 pub use removal::{Maintenance, ProbeAnswers, Removal, RemovalRequest};
 
 /// All engines, in the order of recognition. `generic` accepts every workload and is last.

@@ -2,7 +2,8 @@
 
 use super::ProbeAnswers;
 use crate::model::{ContainerName, Known, Pod, PodName, Workload, is_at};
-use crate::plan::{Check, Effect, ObjectRef, Objection, ObjectionKind, Process, Step, Timeout};
+use crate::phrase::kubectl;
+use crate::plan::{Check, Effect, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout};
 
 /// A member's server and its address.
 #[derive(Clone, Debug)]
@@ -29,25 +30,30 @@ impl MemberServer {
 
     /// A command in this container.
     #[must_use]
-    pub fn process(&self, argv: Vec<String>) -> Process {
-        Process { pod: self.pod.clone(), container: self.container.clone(), argv }
+    pub fn process(&self, operation: Operation) -> Process {
+        Process { pod: self.pod.clone(), container: self.container.clone(), operation }
     }
 
     /// The effect of a command in this container that runs once.
     #[must_use]
-    pub fn command(&self, description: impl Into<String>, argv: Vec<String>) -> Effect {
+    pub fn command(&self, description: impl Into<String>, operation: Operation) -> Effect {
         Effect::Command {
             pod: self.pod.clone(),
             container: self.container.clone(),
             description: description.into(),
-            argv,
+            operation,
         }
     }
 
     /// The effect of a command in this container that is repeated until it succeeds.
     #[must_use]
-    pub fn poll(&self, description: impl Into<String>, argv: Vec<String>) -> Effect {
-        Effect::Poll { pod: self.pod.clone(), container: self.container.clone(), description: description.into(), argv }
+    pub fn poll(&self, description: impl Into<String>, operation: Operation) -> Effect {
+        Effect::Poll {
+            pod: self.pod.clone(),
+            container: self.container.clone(),
+            description: description.into(),
+            operation,
+        }
     }
 }
 
@@ -89,14 +95,6 @@ pub struct FailedPrimary {
     pub node_ready: bool,
 }
 
-impl FailedPrimary {
-    /// The name of the helper pod on its volumes.
-    #[must_use]
-    pub fn helper_pod_name(&self) -> String {
-        format!("kubectl-stateful-{}", self.pod)
-    }
-}
-
 /// The data loss of a failover, as far as it can be measured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataLoss {
@@ -114,7 +112,7 @@ pub struct Rejoin {
     /// The description of the step in the plan.
     pub description: String,
     /// The command of the helper pod.
-    pub argv: Vec<String>,
+    pub operation: Operation,
     /// The command whose output the helper pod reads.
     pub input: Process,
     /// The port of that command's pod to which the helper pod connects, if any.
@@ -201,8 +199,8 @@ impl RepairRequest<'_> {
             Some(ordinal) => {
                 let replicas = ordinal.saturating_sub(self.workload.first_ordinal).saturating_add(1);
                 objection.hint(format!(
-                    "bring it back: `kubectl scale statefulset {} --replicas {replicas} -n {}`",
-                    meta.name, meta.namespace
+                    "bring it back: `{}`",
+                    kubectl("scale statefulset {} --replicas {} -n {}", &[&meta.name, &replicas, &meta.namespace])
                 ))
             }
             None => objection,

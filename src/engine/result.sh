@@ -22,6 +22,11 @@ receive() {
   IFS= read -r received || failed "nothing was received on the standard input"
   exec </dev/null
 }
+# Ends the script unless $received has only the characters $1. The member that has sent it may be compromised.
+require_received() {
+  # shellcheck disable=SC2254 # a range of characters
+  case $received in *[!$1]*) failed "the other member has sent unexpected characters" ;; esac
+}
 # Waits in a helper pod for its input file $1, for ten minutes: a pod that never ends would keep the PVCs in use.
 wait_for_input() {
   polls=6000

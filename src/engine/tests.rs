@@ -4,6 +4,7 @@ mod hostile;
 #[cfg(target_os = "linux")]
 pub(super) mod programs;
 mod scenes;
+mod secrets;
 
 use std::collections::BTreeSet;
 use std::path::Path;

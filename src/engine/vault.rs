@@ -7,12 +7,15 @@ use serde::Deserialize;
 
 use super::answer::{common_value, one_line};
 use super::fingerprint::Fingerprint;
+use super::operation::Parameter::Text;
+use super::operation::operations;
 use super::script::change_argv;
 use super::sections::Sections;
 use super::system::{System, single_probe};
 use super::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember, host};
 use super::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Code, Finding, Known, Pod, ProbeOutput, Severity, Topology, Workload};
+use crate::phrase::kubectl;
 use crate::plan::Undo;
 
 /// How a workload is recognised as Vault.
@@ -47,6 +50,10 @@ print_section peers "$server" operator raft list-peers -format=json
 echo '# end'
 "#
 );
+
+operations! {
+    REMOVE_PEER = "vault.remove-peer" (Text) => |args| change_argv(SCRIPT, args);
+}
 
 /// The entry in `ENGINES`.
 pub(super) const ENGINE: System = System {
@@ -172,7 +179,7 @@ fn sealed_finding(workload: &Workload, pod: &str, program: &str) -> Finding {
         message: format!("{subject} is sealed"),
         subject,
         why: "it serves no requests and does not count for the quorum until it is unsealed".to_owned(),
-        next: Some(format!("kubectl exec -it -n {} {pod} -- {program} operator unseal", workload.meta.namespace)),
+        next: Some(kubectl("exec -it -n {} {} -- {} operator unseal", &[&workload.meta.namespace, &pod, &program])),
     }
 }
 
@@ -183,7 +190,7 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
     let removal = voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).remove_after_pod_gone(
         request,
         "raft remove-peer",
-        |member| change_argv(SCRIPT, &[&member.id]),
+        |member| REMOVE_PEER.with(&[&member.id]),
         undo,
     );
     Removal { stale_volume_reason: Some(why), ..removal }
@@ -268,7 +275,7 @@ mod tests {
         assert_eq!((topology.title.as_deref(), without_pod(&topology)), (Some("OpenBao"), Some(vec!["openbao-3"])));
         assert_eq!(shown_states(&topology), [Some("active"), Some("standby"), Some("sealed")]);
         let unseal = topology.findings.iter().find_map(|finding| finding.next.as_deref());
-        assert_eq!(unseal, Some("kubectl exec -it -n  openbao-2 -- bao operator unseal"));
+        assert!(unseal.is_some_and(|command| command.ends_with(" openbao-2 -- bao operator unseal")), "{unseal:?}");
     }
 
     #[test]
@@ -298,7 +305,8 @@ mod tests {
         let plan = removal(&ENGINE, &pods(), &outputs, "vault-2", &["vault-0", "vault-1"]);
         let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
         assert_eq!((objection_texts(&plan), plan.before.len()), (vec![too_small.to_owned()], 0));
-        let Effect::Command { pod, argv, .. } = &plan.after[0].effect else { panic!("a command") };
+        let Effect::Command { pod, operation, .. } = &plan.after[0].effect else { panic!("a command") };
+        let argv = crate::engine::argv(operation).unwrap();
         assert_eq!((pod.name.as_str(), argv[4..].join(" ")), ("vault-0", "vault-2".to_owned()));
         let Check::Engine(left) = &plan.after[0].ensures[0] else { panic!("a check") };
         assert!(matches!(judge(&ENGINE, &pods(), &outputs, left), Verdict::NotYet { .. }));

@@ -7,12 +7,14 @@ use kubectl_stateful_mover::program::find_mover;
 
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{
-    Cluster, ClusterError, CopyError, HelperState, RelocationContext, RequestMode, Scope, StageProgress, VolumeCopy,
+    Cluster, ClusterError, CopyError, HelperState, RelocationContext, RequestMode, Scope, StageProgress, Stopwatch,
+    VolumeCopy,
 };
 use crate::collect::{self, Keep, Probing, ReadRequest};
+use crate::engine;
 use crate::model::{ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
 use crate::plan::{
-    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Measure, ObjectRef, Plan, Process, Relocation,
+    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Measure, ObjectRef, Operation, Plan, Process, Relocation,
     RequiredReads, RunId, Stage, Timeout,
 };
 use crate::planner;
@@ -34,15 +36,15 @@ pub struct LiveCluster<'a> {
     now: fn() -> jiff::Timestamp,
     /// The copy in progress and its remaining amount.
     current_activity: RefCell<Option<(String, Option<Measure>)>>,
-    /// Whether the last changes of a migrated member were copied by this process.
-    final_copy_done: Cell<bool>,
+    /// When this process started the successful copy of the last changes of a migrated member.
+    final_copy: Cell<Option<Stopwatch>>,
 }
 
 impl<'a> LiveCluster<'a> {
     /// Connects a plan to its cluster.
     #[must_use]
     pub fn new(cluster: &'a Cluster, plan: &'a Plan, now: fn() -> jiff::Timestamp) -> Self {
-        Self { cluster, plan, now, current_activity: RefCell::default(), final_copy_done: Cell::default() }
+        Self { cluster, plan, now, current_activity: RefCell::default(), final_copy: Cell::default() }
     }
 
     fn read_request(&self, reads: RequiredReads) -> ReadRequest {
@@ -55,6 +57,7 @@ impl<'a> LiveCluster<'a> {
             attachments: reads.attachments,
             container: self.plan.container.clone(),
             engine: Some(self.plan.engine.clone()),
+            hooks: true,
         }
     }
 
@@ -87,6 +90,7 @@ impl<'a> LiveCluster<'a> {
                 Ok(cluster.set_out_of_service(node, *tainted, (namespace, member), mode).await?)
             }
             Effect::DeletePod { pod, grace_seconds } => {
+                cluster.member_uid(workload, &pod.name).await?;
                 Ok(cluster.delete_pod(namespace, pod, *grace_seconds, mode).await?)
             }
             Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
@@ -113,18 +117,20 @@ impl<'a> LiveCluster<'a> {
             }
             Effect::Pipe { from, into, description: _ } => {
                 self.ensure_same_member(&into.pod).await?;
-                self.pipe(from, &PodName(into.pod.name.clone()), &into.container, &into.argv).await
+                self.pipe(from, &PodName(into.pod.name.clone()), &into.container, &self.argv(&into.operation).await?)
+                    .await
             }
-            Effect::PipeToNewPod { from, member, container, description: _, argv } => {
-                self.pipe(from, member, container, argv).await
+            Effect::PipeToNewPod { from, member, container, description: _, operation } => {
+                cluster.member_uid(workload, member.as_str()).await?;
+                self.pipe(from, member, container, &self.argv(operation).await?).await
             }
             Effect::Coordinate { waiter, trigger, description: _ } => {
                 self.coordinate(waiter, trigger, &[]).await.map_err(|(_, why)| why)
             }
-            Effect::Command { pod, container, description: _, argv } => {
-                self.run(pod, container, argv).await.map(|_| ())
+            Effect::Command { pod, container, description: _, operation } => {
+                self.run(pod, container, operation).await.map(|_| ())
             }
-            Effect::Poll { pod, container, description: _, argv } => self.poll(pod, container, argv).await,
+            Effect::Poll { pod, container, description: _, operation } => self.poll(pod, container, operation).await,
         }
     }
 
@@ -160,14 +166,32 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
+    /// Builds the command of an operation.
+    async fn argv(&self, operation: &Operation) -> Result<Vec<String>, SendError> {
+        if !engine::is_hook(operation) {
+            return engine::argv(operation).map_err(SendError::Refused);
+        }
+        let snapshot = Box::pin(self.observe(RequiredReads::default())).await?;
+        let workload = snapshot.workloads.iter().find(|set| set.meta.uid == self.plan.workload.uid);
+        let workload = workload.ok_or_else(|| SendError::Refused("the StatefulSet was deleted".to_owned()))?;
+        engine::hook_argv(operation, workload).map_err(SendError::Refused)
+    }
+
     /// Runs a command in the pod recorded in the plan, and returns its output.
-    async fn run(&self, pod: &ObjectRef, container: &ContainerName, argv: &[String]) -> Result<String, SendError> {
+    async fn run(
+        &self,
+        pod: &ObjectRef,
+        container: &ContainerName,
+        operation: &Operation,
+    ) -> Result<String, SendError> {
+        let argv = &self.argv(operation).await?;
         self.ensure_same_member(pod).await?;
         self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await
     }
 
     /// Runs one polling attempt. External programs report only an exit code, so any non-zero code means retry.
-    async fn poll(&self, pod: &ObjectRef, container: &ContainerName, argv: &[String]) -> Result<(), SendError> {
+    async fn poll(&self, pod: &ObjectRef, container: &ContainerName, operation: &Operation) -> Result<(), SendError> {
+        let argv = &self.argv(operation).await?;
         self.ensure_same_member(pod).await?;
         match self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await {
             Err(SendError::Refused(why)) if Script::of(argv).is_none() => Err(SendError::RetryLater(why)),
@@ -198,13 +222,14 @@ impl<'a> LiveCluster<'a> {
         container: &ContainerName,
         argv: &[String],
     ) -> Result<(), SendError> {
-        let text = self.run(&from.pod, &from.container, &from.argv).await?;
+        let text = self.run(&from.pod, &from.container, &from.operation).await?;
         self.exec_mutating(pod, container, argv, Some(&text)).await.map(|_| ())
     }
 
     /// Starts a helper pod, and writes its input file.
     async fn run_helper_pod(&self, helper: &HelperPod) -> Result<(), SendError> {
-        match self.cluster.create_helper_pod(&self.plan.workload, &self.plan.id, helper).await {
+        let argv = self.argv(&helper.operation).await?;
+        match self.cluster.create_helper_pod(&self.plan.workload, &self.plan.id, helper, &argv).await {
             Ok(HelperState::Starting(why)) => return Err(SendError::RetryLater(why)),
             Ok(HelperState::Succeeded) => return Ok(()),
             Ok(HelperState::Running) => {}
@@ -222,8 +247,8 @@ impl<'a> LiveCluster<'a> {
             Ok(StageProgress::Waiting(why)) => Err(SendError::RetryLater(why)),
             Err(error) => Err(error.into()),
         };
-        let needs_copy =
-            matches!(stage, Stage::Reserve | Stage::Swap) && !relocation.empty && !self.final_copy_done.get();
+        let is_copy_current = self.final_copy.get().is_some_and(|started| !started.was_suspended());
+        let needs_copy = matches!(stage, Stage::Reserve | Stage::Swap) && !relocation.empty && !is_copy_current;
         if needs_copy && self.cluster.has_old_claims(&context).await? {
             return Err(SendError::Refused(format!(
                 "the run was interrupted after the last changes of {0} were copied, and {0} may have written more since: run `undo`, then \
@@ -246,9 +271,10 @@ impl<'a> LiveCluster<'a> {
         let programs = [program(&relocation.source.architecture)?, program(&relocation.target.architecture)?];
         let report_progress = |activity, measure| *self.current_activity.borrow_mut() = Some((activity, measure));
         let copy = VolumeCopy { cluster: self.cluster, context, programs, on_progress: &report_progress };
+        let started = Stopwatch::start();
         let done = if stage == Stage::Copy { copy.copy_live().await } else { copy.copy_final().await };
         *self.current_activity.borrow_mut() = None;
-        self.final_copy_done.set(stage == Stage::Finish && done.is_ok());
+        self.final_copy.set((stage == Stage::Finish && done.is_ok()).then_some(started));
         done.map_err(|error| match error {
             CopyError::Refused(why) => SendError::Refused(why),
             CopyError::Retryable(why) => SendError::OutcomeUnknown(why),
@@ -272,20 +298,21 @@ impl<'a> LiveCluster<'a> {
         let with_index = |error| (preceding.len(), error);
         let (one, other) = tokio::join!(self.ensure_same_member(&waiter.pod), self.ensure_same_member(&trigger.pod));
         one.and(other).map_err(with_index)?;
+        let waiter_command = command(&waiter.container, &self.argv(&waiter.operation).await.map_err(with_index)?);
+        let trigger_command = command(&trigger.container, &self.argv(&trigger.operation).await.map_err(with_index)?);
         let mut sent = Ok(());
         let before = async {
             sent = Box::pin(send_sequentially(self, preceding)).await;
             sent.is_ok()
         };
         let name = |process: &Process| PodName(process.pod.name.clone());
-        let probe = |process: &Process| command(&process.container, &process.argv);
         let (waiter_pod, trigger_pod) = (name(waiter), name(trigger));
         let (waiter_outcome, trigger_outcome) = self
             .cluster
             .exec_coordinated(
                 namespace,
-                (&waiter_pod, &probe(waiter)),
-                (&trigger_pod, &probe(trigger)),
+                (&waiter_pod, &waiter_command),
+                (&trigger_pod, &trigger_command),
                 before,
                 COMMAND_TIMEOUT,
             )
@@ -307,8 +334,7 @@ impl<'a> LiveCluster<'a> {
 
     /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned one still exists.
     async fn recreated_pod(&self, pod: &ObjectRef) -> Result<Option<Pod>, SendError> {
-        let namespace = &self.plan.workload.namespace;
-        if self.cluster.pod_uid(namespace, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
+        if self.cluster.member_uid(&self.plan.workload, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
             return Ok(None);
         }
         let reads = RequiredReads { pods: true, claims: true, ..RequiredReads::default() };

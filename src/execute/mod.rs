@@ -290,7 +290,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// Whether the cluster may have changed since the last attempt.
     fn is_stale(&self) -> bool {
-        self.last_attempt.is_none_or(|stopwatch| stopwatch.elapsed() > MAX_CHECK_AGE)
+        self.last_attempt.is_none_or(|stopwatch| stopwatch.elapsed() > MAX_CHECK_AGE || stopwatch.was_suspended())
     }
 
     /// The check of all roles, if a person has had the time to promote a member.
@@ -350,11 +350,16 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let is_interruptible = effects.iter().all(|effect| effect.is_interruptible());
         let mut sending = pin!(with_ticks(target.send_all(effects), || wait.tick(target, options)));
         let journal_error = |why| StopReason::Journal { step: wait.step, why };
-        let mut awake = self.last_attempt.unwrap_or_else(Stopwatch::start);
+        let checked = self.last_attempt.unwrap_or_else(Stopwatch::start);
+        let mut awake = checked;
         loop {
-            // An effect can have several requests. After a suspend, it must not send the next one before the lock is confirmed.
+            // An effect can have several requests. After a suspend, it must not send the next one before the checks are repeated.
             let unless_suspended = poll_fn(|context| {
-                if awake.elapsed() > MAX_PAUSE { Poll::Ready(None) } else { sending.as_mut().poll(context).map(Some) }
+                if awake.elapsed() > MAX_PAUSE || checked.was_suspended() {
+                    Poll::Ready(None)
+                } else {
+                    sending.as_mut().poll(context).map(Some)
+                }
             });
             tokio::select! {
                 biased;
@@ -363,7 +368,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                         return Ok(sent);
                     }
                     self.journal.confirm_lock().await.map_err(journal_error)?;
-                    if awake.elapsed() > 2 * MAX_CHECK_AGE {
+                    if awake.elapsed() > 2 * MAX_CHECK_AGE || checked.was_suspended() {
                         let why = "this process was suspended, or lost its connection".to_owned();
                         return Ok(Err((0, SendError::OutcomeUnknown(why))));
                     }

@@ -15,7 +15,7 @@ use crate::model::Snapshot;
 use crate::plan::{Check, RequiredReads, Step, Timeout, Verdict};
 use crate::planner;
 
-/// How long a read may take in addition to its probes. After a longer one, as across a suspend, its first answers are outdated.
+/// How long a read may take in addition to its probes. After a longer one, its first answers are outdated.
 const MAX_READ_AGE: Duration = Duration::from_secs(60);
 
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
@@ -26,7 +26,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         loop {
             let (target, options) = (self.target, self.options);
             let why = match with_ticks(target.observe(check.required_reads()), || wait.tick(target, options)).await {
-                Ok(snapshot) => match planner::judge(slice::from_ref(check), self.plan, &snapshot) {
+                Ok(snapshot) => match self.judge(check, &snapshot) {
                     Verdict::Holds => return Ok(Applied::Yes),
                     Verdict::NotYet { .. } | Verdict::Broken { .. } => return Ok(Applied::No),
                     Verdict::Unknown { why } => why,
@@ -59,11 +59,15 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             // A server that responds slowly is busy: do not add to its load.
             let delay =
                 if self.is_in_write_pause(index) { pause } else { pause.max(started.elapsed().min(MAX_BACKOFF)) };
-            let holds = |check, snapshot| planner::judge(slice::from_ref(check), self.plan, snapshot) == Verdict::Holds;
             let max_age = MAX_READ_AGE + 2 * self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
             let verdict = match &observed {
+                Ok(_) if started.was_suspended() => {
+                    Verdict::unknown("this process was suspended while it read the state")
+                }
                 Ok(_) if started.elapsed() > max_age => Verdict::unknown("reading the state took too long"),
-                Ok(snapshot) if applied_when.is_some_and(|check| holds(check, snapshot)) => return Ok(Applied::Yes),
+                Ok(snapshot) if applied_when.is_some_and(|check| self.judge(check, snapshot) == Verdict::Holds) => {
+                    return Ok(Applied::Yes);
+                }
                 Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),
             };
@@ -100,7 +104,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     fn is_not_yet(&self, check: &Check, snapshot: &Snapshot) -> bool {
-        matches!(planner::judge(slice::from_ref(check), self.plan, snapshot), Verdict::NotYet { .. })
+        matches!(self.judge(check, snapshot), Verdict::NotYet { .. })
+    }
+
+    fn judge(&self, check: &Check, snapshot: &Snapshot) -> Verdict {
+        planner::judge(slice::from_ref(check), self.plan, snapshot)
     }
 
     /// Reads the cluster, unless the user interrupts.

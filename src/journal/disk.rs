@@ -1,34 +1,21 @@
 //! Journals in local files: the plan, then one line per entry. Each line is synced to disk before the run continues.
 //!
-//! Local-only journals end in `.local.jsonl`, copies of cluster journals in `.jsonl`. Copies are never read by the
-//! program, because they are outdated as soon as another machine resumes the run.
+//! Local-only journals end in `.local.jsonl`, copies of cluster journals in `.jsonl`, or in `.foreign.jsonl` if another machine has written
+//! to the journal. A copy only shows that the journal in the cluster is not forged: it is outdated once another machine resumes the run.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use super::{JournalError, JournalLocation, to_json_line};
-use crate::model::Namespace;
+use super::{JournalError, JournalLocation, read_run, to_json_line};
 use crate::plan::{JournalEntry, Run, Unreadable, WorkloadRef};
 
-/// The file extensions of local-only runs, and of copies.
 const LOCAL_EXTENSION: &str = ".local.jsonl";
 const COPY_EXTENSION: &str = ".jsonl";
-
-fn extension(location: JournalLocation) -> &'static str {
-    match location {
-        JournalLocation::Local => LOCAL_EXTENSION,
-        JournalLocation::Cluster => COPY_EXTENSION,
-    }
-}
+const FOREIGN_EXTENSION: &str = ".foreign.jsonl";
 
 /// The directory for the journals of a StatefulSet.
 fn directory(workload: &WorkloadRef) -> Result<PathBuf, JournalError> {
-    Ok(namespace_dir(&workload.namespace)?.join(workload.uid.as_str()))
-}
-
-/// The directory for the journals of a namespace.
-fn namespace_dir(namespace: &Namespace) -> Result<PathBuf, JournalError> {
     let env_path = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let state = env_path("XDG_STATE_HOME")
         .or_else(|| env_path("HOME").map(|directory| directory.join(".local/state")))
@@ -37,27 +24,64 @@ fn namespace_dir(namespace: &Namespace) -> Result<PathBuf, JournalError> {
             path: "~/.local/state".to_owned(),
             why: "neither XDG_STATE_HOME nor HOME is set".to_owned(),
         })?;
-    Ok(state.join("kubectl-stateful").join(namespace.as_str()))
+    Ok(state.join("kubectl-stateful").join(workload.namespace.as_str()).join(workload.uid.as_str()))
 }
 
 fn disk_error(path: &Path) -> impl Fn(io::Error) -> JournalError + '_ {
     move |error| JournalError::Disk { path: path.display().to_string(), why: error.to_string() }
 }
 
-/// Opens the file of a run, and creates it if necessary.
-pub(super) fn open(run: &Run, location: JournalLocation) -> Result<File, JournalError> {
+/// Opens a file for appending. New files and directories are accessible only to their owner.
+fn open_private(directory: &Path, path: &Path) -> Result<File, JournalError> {
+    let (mut directories, mut options) = (fs::DirBuilder::new(), OpenOptions::new());
+    #[cfg(unix)]
+    {
+        std::os::unix::fs::DirBuilderExt::mode(&mut directories, 0o700);
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    }
+    directories.recursive(true).create(directory).map_err(disk_error(directory))?;
+    options.create(true).append(true).open(path).map_err(disk_error(path))
+}
+
+/// Opens the file of a run, and creates it if necessary. A copy is written again, so that it equals the journal in the cluster.
+pub(super) fn open(run: &Run, location: JournalLocation, is_own: bool) -> Result<File, JournalError> {
     let directory = directory(&run.plan.workload)?;
-    fs::create_dir_all(&directory).map_err(disk_error(&directory))?;
-    let path = directory.join(format!("{}{}", run.plan.id, extension(location)));
-    let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(disk_error(&path))?;
+    let extension = match location {
+        JournalLocation::Local => LOCAL_EXTENSION,
+        JournalLocation::Cluster if is_own => COPY_EXTENSION,
+        JournalLocation::Cluster => FOREIGN_EXTENSION,
+    };
+    let path = directory.join(format!("{}{extension}", run.plan.id));
+    if location == JournalLocation::Cluster {
+        remove_file(&path)?;
+    }
+    let mut file = open_private(&directory, &path)?;
     if file.metadata().map_err(disk_error(&path))?.len() == 0 {
         let mut lines = to_json_line(&run.plan);
         run.entries.iter().for_each(|entry| lines.push_str(&to_json_line(entry)));
-        file.write_all(lines.as_bytes()).and_then(|()| file.sync_all()).map_err(disk_error(&path))?;
+        if let Err(error) = file.write_all(lines.as_bytes()).and_then(|()| file.sync_all()) {
+            // An incomplete journal would block later runs.
+            remove_file(&path)?;
+            return Err(disk_error(&path)(error));
+        }
         // The directory entry must be on disk as well. Not every system can sync a directory.
         let _ = File::open(&directory).and_then(|directory| directory.sync_all());
     }
     Ok(file)
+}
+
+/// Whether a run is a local one, or equals the copy of a run that this machine has started.
+pub(super) fn is_own(run: &Run) -> bool {
+    let (workload, id) = (&run.plan.workload, &run.plan.id.0);
+    [LOCAL_EXTENSION, COPY_EXTENSION].iter().any(|extension| {
+        let text = directory(workload)
+            .ok()
+            .and_then(|directory| fs::read_to_string(directory.join(format!("{id}{extension}"))).ok());
+        let Some(Ok(copy)) = text.map(|text| parse_run(workload, id, &text)) else { return false };
+        // The file is written first, so the entries of its last write may be missing in the cluster.
+        let is_one_write = |entries: &[JournalEntry]| entries.iter().all(|entry| entry.at == entries[0].at);
+        copy.plan == run.plan && copy.entries.strip_prefix(&run.entries[..]).is_some_and(is_one_write)
+    })
 }
 
 /// Appends entries.
@@ -72,26 +96,13 @@ type LoadedRun = (String, Result<Run, Unreadable>);
 
 /// Reads the local-only runs of a StatefulSet.
 pub(super) fn runs(workload: &WorkloadRef) -> Result<Vec<LoadedRun>, JournalError> {
-    runs_in(&directory(workload)?)
-}
-
-/// Reads the local-only runs of a namespace, even if their StatefulSet no longer exists.
-pub(super) fn runs_of_namespace(namespace: &Namespace) -> Result<Vec<LoadedRun>, JournalError> {
-    let runs = list_dir(&namespace_dir(namespace)?)?
-        .iter()
-        .map(|directory| runs_in(directory))
-        .collect::<Result<Vec<_>, _>>()?;
-    Ok(runs.concat())
-}
-
-fn runs_in(directory: &Path) -> Result<Vec<LoadedRun>, JournalError> {
     let mut runs = Vec::new();
-    let mut paths = list_dir(directory)?;
+    let mut paths = list_dir(&directory(workload)?)?;
     paths.sort();
     for path in paths {
         let Some(id) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(LOCAL_EXTENSION)) else { continue };
         let text = fs::read_to_string(&path).map_err(disk_error(&path))?;
-        runs.push((id.to_owned(), parse_run(&text)));
+        runs.push((id.to_owned(), parse_run(workload, id, &text)));
     }
     Ok(runs)
 }
@@ -109,17 +120,25 @@ fn list_dir(directory: &Path) -> Result<Vec<PathBuf>, JournalError> {
 }
 
 /// Ignores a last line truncated by a crash: the run never continued past that write.
-fn parse_run(text: &str) -> Result<Run, Unreadable> {
+fn parse_run(workload: &WorkloadRef, id: &str, text: &str) -> Result<Run, Unreadable> {
     let complete_lines = text.rfind('\n').map_or("", |end| &text[..=end]);
     let (plan, entries) = complete_lines.split_once('\n').unwrap_or((complete_lines, ""));
-    Run::read(plan, entries)
+    read_run(workload, id, plan, entries)
 }
 
-/// Deletes the file of a run.
-pub(super) fn remove(workload: &WorkloadRef, id: &str, location: JournalLocation) -> Result<(), JournalError> {
-    let path = directory(workload)?.join(format!("{id}{}", extension(location)));
-    match fs::remove_file(&path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(disk_error(&path)(error)),
+/// Deletes the files of a run.
+pub(super) fn remove(workload: &WorkloadRef, id: &str) -> Result<(), JournalError> {
+    let directory = directory(workload)?;
+    [LOCAL_EXTENSION, COPY_EXTENSION, FOREIGN_EXTENSION]
+        .iter()
+        .try_for_each(|end| remove_file(&directory.join(format!("{id}{end}"))))
+}
+
+fn remove_file(path: &Path) -> Result<(), JournalError> {
+    match fs::remove_file(path) {
+        Err(error) if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+            Err(disk_error(path)(error))
+        }
         Ok(()) | Err(_) => Ok(()),
     }
 }
@@ -127,9 +146,8 @@ pub(super) fn remove(workload: &WorkloadRef, id: &str, location: JournalLocation
 /// Locks a StatefulSet on this machine, until the file is closed.
 pub(super) fn lock(workload: &WorkloadRef) -> Result<File, JournalError> {
     let directory = directory(workload)?;
-    fs::create_dir_all(&directory).map_err(disk_error(&directory))?;
     let path = directory.join("lock");
-    let file = OpenOptions::new().create(true).append(true).open(&path).map_err(disk_error(&path))?;
+    let file = open_private(&directory, &path)?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(fs::TryLockError::WouldBlock) => Err(JournalError::Locked {

@@ -5,15 +5,16 @@ use serde_json::{Value, json};
 
 use super::lease::{Lease, TakeOver};
 use super::run_journal::Remote;
-use super::{Journal, JournalError, RunJournal, STATEFULSET_UID_LABEL, disk, to_json_line};
-use crate::cluster::{Address, Cluster, ClusterError};
-use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun, WorkloadName};
-use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, Unreadable, WorkloadRef};
+use super::storage::Storage;
+use super::stored::{StoredRun, StoredRuns, list_runs, parse_configmap};
+use super::{Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL, disk, to_json_line};
+use crate::cluster::{Address, Cluster};
+use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun};
+use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, WorkloadRef};
 use crate::planner;
 
-/// The label that marks journals, and its value.
-const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-const MANAGER: &str = "kubectl-stateful";
+/// The maximum size of a plan. A `ConfigMap` holds 1 MiB, and needs room for the entries.
+const MAX_PLAN_BYTES: usize = 768 << 10;
 
 /// How many finished runs are kept.
 const HISTORY_LIMIT: usize = 10;
@@ -36,81 +37,14 @@ pub struct Journals<'c> {
     pub workload: WorkloadRef,
     /// Where they are stored.
     pub location: JournalLocation,
+    /// The namespace for journals (`--journal-namespace`); `None` for that of the StatefulSet.
+    pub namespace: Option<Namespace>,
     /// The author of entries: `alice@laptop pid 4242`.
     pub author: String,
     /// Returns the current time.
     pub now: fn() -> Timestamp,
     /// Whether to take over the lock of another process (`--take-over`).
     pub take_over: bool,
-}
-
-/// A stored run.
-#[derive(Clone, Debug)]
-pub struct StoredRun {
-    /// Its ID.
-    pub id: String,
-    /// The run, or why it cannot be read.
-    pub run: Result<Run, Unreadable>,
-    /// Where it is stored.
-    pub location: JournalLocation,
-    /// The `ConfigMap`'s uid.
-    uid: Option<String>,
-    /// When it was created, in seconds of Unix time: by the clock of the API server, since those of laptops differ.
-    created: Option<i64>,
-}
-
-/// All stored runs.
-#[derive(Clone, Debug, Default)]
-pub struct StoredRuns {
-    /// The runs, oldest first.
-    pub runs: Vec<StoredRun>,
-    /// Why runs in the cluster could not be read. With `--journal local` this is not an error.
-    pub cluster_unreadable: Option<String>,
-}
-
-impl StoredRuns {
-    /// The newest run that is unfinished or cannot be read.
-    #[must_use]
-    pub fn unfinished(&self) -> Option<&StoredRun> {
-        self.runs.iter().rev().find(|stored| stored.run.as_ref().map_or(true, Run::is_unfinished))
-    }
-
-    /// The newest promotion that was not undone.
-    #[must_use]
-    pub fn last_promotion(&self) -> Option<&Run> {
-        let counts = |run: &&Run| {
-            matches!(run.plan.goal, Goal::Promote { .. }) && !matches!(run.status(), RunStatus::Undone { .. })
-        };
-        self.readable().rfind(counts)
-    }
-
-    /// The newest promotion, if it was abandoned after it had changed something. A repair that is abandoned has not removed the
-    /// leftovers of the run before it.
-    #[must_use]
-    pub fn abandoned_promotion(&self) -> Option<&Run> {
-        let has_leftovers =
-            |run: &Run| run.changes().next().is_some() || matches!(run.plan.goal, Goal::Promote { from: None, .. });
-        self.last_promotion().filter(|run| run.status() == RunStatus::Abandoned && has_leftovers(run))
-    }
-
-    /// The runs that can be read, oldest first.
-    #[must_use]
-    pub fn readable(&self) -> impl DoubleEndedIterator<Item = &Run> {
-        self.runs.iter().flat_map(|stored| &stored.run)
-    }
-
-    fn of(configmaps: Vec<StoredRun>, files: Vec<StoredRun>, cluster_unreadable: Option<String>) -> Self {
-        let mut runs: Vec<StoredRun> = configmaps.into_iter().chain(files).collect();
-        runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
-        let is_undo = |run: &&Run| matches!(run.plan.goal, Goal::Undo { .. });
-        let undos: Vec<Run> = runs.iter().flat_map(|stored| &stored.run).filter(is_undo).cloned().collect();
-        for run in runs.iter_mut().flat_map(|stored| &mut stored.run) {
-            for undo in &undos {
-                run.apply_undo(undo);
-            }
-        }
-        Self { runs, cluster_unreadable }
-    }
 }
 
 impl Journals<'_> {
@@ -125,16 +59,34 @@ impl Journals<'_> {
         verbs("", "configmaps").into_iter().chain([list]).chain(verbs("coordination.k8s.io", "leases")).collect()
     }
 
+    fn storage(&self) -> Storage {
+        Storage::of(&self.workload, self.namespace.as_ref())
+    }
+
+    /// The namespace of the `ConfigMaps` and the Lease.
+    #[must_use]
+    pub fn storage_namespace(&self) -> Namespace {
+        self.storage().namespace
+    }
+
+    /// Whether this machine has started a run and recorded all of its entries. Otherwise it may be forged.
+    #[must_use]
+    pub fn is_own(&self, run: &Run) -> bool {
+        disk::is_own(run)
+    }
+
     fn configmaps_address(&self, name: Option<&str>) -> Address {
-        Address::new("/api/v1", &self.workload.namespace, "configmaps", name)
+        Address::new("/api/v1", &self.storage_namespace(), "configmaps", name)
     }
 
     fn configmap_address(&self, run: &Run) -> Address {
         self.configmaps_address(Some(&self.configmap_name(&run.plan.id.0)))
     }
 
-    fn configmap_name(&self, id: &str) -> String {
-        format!("kubectl-stateful.{}.{id}", self.workload.name)
+    /// The name of the `ConfigMap` of a run.
+    #[must_use]
+    pub fn configmap_name(&self, id: &str) -> String {
+        format!("{}.{id}", self.storage().name)
     }
 
     /// Reads all runs, in the cluster and on this machine.
@@ -142,18 +94,10 @@ impl Journals<'_> {
     /// # Errors
     /// If they cannot be listed. Runs that cannot be read are returned with the reason.
     pub async fn runs(&self) -> Result<StoredRuns, JournalError> {
-        let configmaps = self
-            .cluster
-            .list_labelled(&self.configmaps_address(None), STATEFULSET_UID_LABEL, self.workload.uid.as_str())
-            .await;
-        let (configmaps, cluster_unreadable) = tolerate_forbidden(configmaps, self.location)?;
-        let configmaps =
-            configmaps.iter().filter_map(|configmap| parse_configmap(configmap, &self.workload.name)).collect();
-        Ok(StoredRuns::of(
-            configmaps,
-            disk::runs(&self.workload)?.into_iter().map(local_run).collect(),
-            cluster_unreadable,
-        ))
+        let found =
+            list_runs(self.cluster, std::slice::from_ref(&self.workload), self.namespace.as_ref(), self.location)
+                .await?;
+        Ok(found.into_iter().next().unwrap_or_default())
     }
 
     /// Locks the StatefulSet and starts the journal of a new run. `undoes` is the run from which an undo was planned.
@@ -163,15 +107,19 @@ impl Journals<'_> {
     pub async fn open(&self, plan: Plan, undoes: Option<&Run>) -> Result<RunJournal<'_>, JournalError> {
         let opened = JournalEntry { at: (self.now)(), author: self.author.clone(), event: JournalEvent::Opened };
         let run = Run { plan, entries: vec![opened] };
+        let stored_plan = to_json_line(&run.plan);
+        if self.location == JournalLocation::Cluster && stored_plan.len() > MAX_PLAN_BYTES {
+            return Err(JournalError::TooLarge(stored_plan.len() >> 10));
+        }
         let configmap = json!({
             "apiVersion": "v1",
             "kind": "ConfigMap",
             "metadata": {
                 "name": self.configmap_name(&run.plan.id.0),
                 "labels": {STATEFULSET_UID_LABEL: self.workload.uid, MANAGED_BY: MANAGER},
-                "ownerReferences": [owner_reference(&self.workload)],
+                "ownerReferences": self.storage().owners,
             },
-            "data": {"plan": to_json_line(&run.plan).trim_end(), "entries": serialize_entries(&run.entries)},
+            "data": {"plan": stored_plan.trim_end(), "entries": serialize_entries(&run.entries)},
         });
         let create = async {
             self.cluster.create_object(&self.configmaps_address(None), &configmap).await.map_err(JournalError::Cluster)
@@ -205,7 +153,7 @@ impl Journals<'_> {
     /// Reads the `ConfigMap` of a run, unless another process has written it since the run was read.
     async fn read_if_unchanged(&self, run: &Run) -> Result<Value, JournalError> {
         let configmap = self.cluster.read_object(&self.configmap_address(run)).await.map_err(JournalError::Cluster)?;
-        let found = parse_configmap(&configmap, &self.workload.name).and_then(|stored| stored.run.ok());
+        let found = parse_configmap(&configmap, &self.workload, &self.storage()).and_then(|stored| stored.run.ok());
         if found.as_ref() == Some(run) { Ok(configmap) } else { Err(JournalError::TakenOver) }
     }
 
@@ -213,7 +161,7 @@ impl Journals<'_> {
     pub async fn lock_conflict(&self, location: JournalLocation) -> Option<JournalError> {
         match location {
             JournalLocation::Local => disk::lock(&self.workload).err(),
-            JournalLocation::Cluster => Lease::lock_conflict(self.cluster, &self.workload, (self.now)()).await,
+            JournalLocation::Cluster => Lease::lock_conflict(self.cluster, &self.storage(), (self.now)()).await,
         }
     }
 
@@ -228,7 +176,7 @@ impl Journals<'_> {
             JournalLocation::Local => None,
             JournalLocation::Cluster => {
                 let take_over = if self.take_over { TakeOver::Yes } else { TakeOver::No };
-                Some(Lease::acquire(self.cluster, &self.workload, &self.author, (self.now)(), take_over).await?)
+                Some(Lease::acquire(self.cluster, &self.storage(), &self.author, (self.now)(), take_over).await?)
             }
         };
         let opened = async {
@@ -239,7 +187,8 @@ impl Journals<'_> {
                 locked => Some(locked?),
             };
             self.check_unchanged(expected).await?;
-            let file = disk::open(run, self.location)?;
+            let is_new = expected != Some(run);
+            let file = disk::open(run, self.location, is_new || disk::is_own(run))?;
             Ok((file_lock, file, if lease.is_some() { configmap.await? } else { Value::Null }))
         };
         match opened.await {
@@ -272,7 +221,7 @@ impl Journals<'_> {
             {
                 return;
             }
-            if disk::remove(&self.workload, &old.id, old.location).is_err() {
+            if disk::remove(&self.workload, &old.id).is_err() {
                 return;
             }
         }
@@ -320,88 +269,20 @@ impl Journals<'_> {
     }
 }
 
-/// With `--journal local`, a Forbidden response yields an empty list and the reason.
-fn tolerate_forbidden(
-    listed: Result<Vec<Value>, ClusterError>,
-    location: JournalLocation,
-) -> Result<(Vec<Value>, Option<String>), JournalError> {
-    match listed {
-        Ok(configmaps) => Ok((configmaps, None)),
-        Err(error @ ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {
-            Ok((Vec::new(), Some(error.to_string())))
-        }
-        Err(error) => Err(JournalError::Cluster(error)),
-    }
-}
-
-fn text<'m>(configmap: &'m Value, path: &str) -> &'m str {
-    configmap.pointer(path).and_then(Value::as_str).unwrap_or_default()
-}
-
-/// Reads the `ConfigMap` of a run.
-fn parse_configmap(configmap: &Value, workload: &WorkloadName) -> Option<StoredRun> {
-    let id = text(configmap, "/metadata/name").strip_prefix(&format!("kubectl-stateful.{workload}."))?.to_owned();
-    let run = Run::read(text(configmap, "/data/plan"), text(configmap, "/data/entries"));
-    Some(StoredRun {
-        id,
-        run,
-        location: JournalLocation::Cluster,
-        uid: Some(text(configmap, "/metadata/uid").to_owned()),
-        created: text(configmap, "/metadata/creationTimestamp").parse().ok().map(Timestamp::as_second),
-    })
-}
-
-fn local_run((id, run): (String, Result<Run, Unreadable>)) -> StoredRun {
-    let created = run.as_ref().ok().and_then(Run::opened).map(|entry| entry.at.as_second());
-    StoredRun { id, run, location: JournalLocation::Local, uid: None, created }
-}
-
-/// Lists the cluster and local runs of a namespace, sorted by StatefulSet name. Makes one API request. A
-/// StatefulSet is left out if none of its runs can be read, because its name is unknown then. Deleted ones are included. The second value is
-/// the reason why runs in the cluster could not be read, as in [`StoredRuns`].
-///
-/// # Errors
-/// If they cannot be listed.
-pub async fn list_namespace_runs(
-    cluster: &Cluster,
-    namespace: &Namespace,
-    location: JournalLocation,
-) -> Result<(Vec<(WorkloadRef, StoredRuns)>, Option<String>), JournalError> {
-    let configmaps = Address::new("/api/v1", namespace, "configmaps", None);
-    let (configmaps, cluster_unreadable) =
-        tolerate_forbidden(cluster.list_labelled(&configmaps, MANAGED_BY, MANAGER).await, location)?;
-    let files: Vec<StoredRun> = disk::runs_of_namespace(namespace)?.into_iter().map(local_run).collect();
-    let configmap_workload =
-        |configmap: &Value| Run::read(text(configmap, "/data/plan"), "").ok().map(|run| run.plan.workload);
-    let file_workload = |file: &StoredRun| file.run.as_ref().ok().map(|run| run.plan.workload.clone());
-    let mut workloads: Vec<WorkloadRef> =
-        configmaps.iter().filter_map(configmap_workload).chain(files.iter().filter_map(file_workload)).collect();
-    workloads.sort_by(|one, other| (&one.name, &one.uid).cmp(&(&other.name, &other.uid)));
-    workloads.dedup();
-    let found = |workload: WorkloadRef| {
-        let belongs_to_workload = |configmap: &&Value| {
-            configmap.pointer("/metadata/labels").and_then(|labels| labels.get(STATEFULSET_UID_LABEL)?.as_str())
-                == Some(workload.uid.as_str())
-        };
-        let configmaps = configmaps
-            .iter()
-            .filter(belongs_to_workload)
-            .filter_map(|configmap| parse_configmap(configmap, &workload.name))
-            .collect();
-        let files = files.iter().filter(|file| file_workload(file).as_ref() == Some(&workload)).cloned().collect();
-        (workload, StoredRuns::of(configmaps, files, cluster_unreadable.clone()))
-    };
-    Ok((workloads.into_iter().map(found).collect(), cluster_unreadable.clone()))
-}
-
 /// Adds the unfinished runs of each StatefulSet in a snapshot, with one request for each.
-pub async fn read_unfinished(cluster: &Cluster, snapshot: &mut Snapshot, now: fn() -> Timestamp) {
+pub async fn read_unfinished(
+    cluster: &Cluster,
+    namespace: Option<&Namespace>,
+    snapshot: &mut Snapshot,
+    now: fn() -> Timestamp,
+) {
     let mut runs = Vec::new();
     for workload in snapshot.workloads.iter().map(WorkloadRef::of).collect::<Vec<_>>() {
         let journals = Journals {
             cluster,
             workload,
             location: JournalLocation::Cluster,
+            namespace: namespace.cloned(),
             author: String::new(),
             now,
             take_over: false,
@@ -417,11 +298,6 @@ pub async fn read_unfinished(cluster: &Cluster, snapshot: &mut Snapshot, now: fn
         return snapshot.record_gap(Gap { resource: Resource::Runs, why, attempted: true });
     }
     snapshot.runs = Some(runs);
-}
-
-/// An owner reference to the StatefulSet, so that its journals are deleted with it.
-pub(super) fn owner_reference(workload: &WorkloadRef) -> Value {
-    json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": workload.name, "uid": workload.uid})
 }
 
 /// Entries as they are stored: one per line.

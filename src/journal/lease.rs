@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::run_journal::retry_while_outcome_unknown;
+use super::storage::Storage;
 use super::{JournalError, process};
 use crate::cluster::{Address, Cluster, ClusterError, Stopwatch};
-use crate::plan::WorkloadRef;
 
 /// How long a Lease is valid after its last renewal.
 const LEASE_DURATION: Duration = Duration::from_secs(30);
@@ -44,20 +44,20 @@ impl Lease {
     /// Acquires the Lease of a StatefulSet.
     pub(super) async fn acquire(
         cluster: &Cluster,
-        workload: &WorkloadRef,
+        storage: &Storage,
         holder: &str,
         now: Timestamp,
         take_over: TakeOver,
     ) -> Result<Self, JournalError> {
-        let list = Address::new(ROOT, &workload.namespace, "leases", None);
-        let address = address(workload);
+        let list = Address::new(ROOT, &storage.namespace, "leases", None);
+        let address = address(storage);
         let lease = json!({
             "apiVersion": "coordination.k8s.io/v1",
             "kind": "Lease",
             "metadata": {
-                "name": name(workload),
+                "name": storage.name,
                 "annotations": {PROCESS_ANNOTATION: process::current_identity()},
-                "ownerReferences": [super::journals::owner_reference(workload)],
+                "ownerReferences": storage.owners,
             },
             "spec": spec(holder, now),
         });
@@ -83,12 +83,8 @@ impl Lease {
     }
 
     /// Returns a lock error that names the holder; `None` if the Lease is free or unreadable.
-    pub(super) async fn lock_conflict(
-        cluster: &Cluster,
-        workload: &WorkloadRef,
-        now: Timestamp,
-    ) -> Option<JournalError> {
-        let found = cluster.read_object(&address(workload)).await.ok()?;
+    pub(super) async fn lock_conflict(cluster: &Cluster, storage: &Storage, now: Timestamp) -> Option<JournalError> {
+        let found = cluster.read_object(&address(storage)).await.ok()?;
         (!is_released(&found) && !has_expired(&found, now)).then(|| locked_error(&found))
     }
 
@@ -168,12 +164,8 @@ async fn acquire_existing(
     }
 }
 
-fn name(workload: &WorkloadRef) -> String {
-    format!("kubectl-stateful.{}", workload.name)
-}
-
-fn address(workload: &WorkloadRef) -> Address {
-    Address::new(ROOT, &workload.namespace, "leases", Some(&name(workload)))
+fn address(storage: &Storage) -> Address {
+    Address::new(ROOT, &storage.namespace, "leases", Some(&storage.name))
 }
 
 /// Whether the Lease was released, or its process has ended on this machine.
@@ -231,8 +223,11 @@ mod tests {
     /// The response to a patch of an older version.
     const OUTDATED: (u16, &str) = (409, r#"{"kind": "Status", "message": "the object has been modified"}"#);
 
-    fn workload() -> WorkloadRef {
-        WorkloadRef { namespace: "shop".into(), name: "db".into(), uid: "set".to_owned().into() }
+    fn storage() -> Storage {
+        Storage::of(
+            &crate::plan::WorkloadRef { namespace: "shop".into(), name: "db".into(), uid: "set".to_owned().into() },
+            None,
+        )
     }
 
     /// A server whose response depends only on the method.
@@ -287,7 +282,7 @@ mod tests {
                     _ => (404, r#"{"kind": "Status", "message": "not found"}"#),
                 }
             });
-            let taken = Lease::acquire(&cluster, &workload(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
+            let taken = Lease::acquire(&cluster, &storage(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
             assert_eq!(taken.map(|lease| lease.version).ok(), (vanishes == 1).then(|| "7".to_owned()));
             assert_eq!(request_count.load(Relaxed), requests);
         }
@@ -297,7 +292,7 @@ mod tests {
     async fn a_run_survives_an_unavailable_server_but_not_a_refusal() {
         for (code, continues) in [(503, true), (403, false)] {
             let cluster = mock_cluster(move |_| (code, ""));
-            let (address, acquired) = (address(&workload()), "then".to_owned());
+            let (address, acquired) = (address(&storage()), "then".to_owned());
             let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Stopwatch::start() };
             tokio::time::advance(LEASE_DURATION * 2).await;
             let kept = lease.renew(&cluster, Timestamp::UNIX_EPOCH).await;
@@ -311,7 +306,7 @@ mod tests {
             r#"{"metadata": {"resourceVersion": "9"}, "spec": {"holderIdentity": "me", "acquireTime": "now"}}"#;
         for (acquired, still_held) in [("now", true), ("before", false)] {
             let cluster = mock_cluster(|method| if method == "PATCH" { OUTDATED } else { (200, LEASE) });
-            let (address, acquired) = (address(&workload()), acquired.to_owned());
+            let (address, acquired) = (address(&storage()), acquired.to_owned());
             let mut lease = Lease { address, acquired, version: "1".to_owned(), renewed: Stopwatch::start() };
             assert_eq!(lease.confirm(&cluster, || Timestamp::UNIX_EPOCH).await.is_ok(), still_held);
         }
@@ -328,7 +323,7 @@ mod tests {
                 _ => (200, LEASE),
             });
             let began = Instant::now();
-            let taken = Lease::acquire(&cluster, &workload(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
+            let taken = Lease::acquire(&cluster, &storage(), "me", Timestamp::UNIX_EPOCH, TakeOver::No).await;
             assert_eq!((taken.is_ok(), began.elapsed()), (free, LEASE_DURATION));
         }
     }

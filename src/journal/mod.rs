@@ -1,6 +1,6 @@
 //! The write-ahead log of runs.
 //!
-//! A run is stored in a `ConfigMap` next to its StatefulSet, so that anyone can resume it from any machine, and in a local file, which is
+//! A run is stored in a `ConfigMap` next to its StatefulSet or in a namespace for journals, so that anyone can resume it from any machine, and in a local file, which is
 //! written first. A Lease per StatefulSet is the lock. With `--journal local` there is only the file. Before a new run starts, both places
 //! are searched for unfinished runs.
 
@@ -9,15 +9,23 @@ mod journals;
 mod lease;
 mod process;
 mod run_journal;
+mod storage;
+mod stored;
 
-pub use journals::{JournalLocation, Journals, StoredRun, StoredRuns, list_namespace_runs, read_unfinished};
+pub use journals::{JournalLocation, Journals, read_unfinished};
 pub use run_journal::RunJournal;
+pub use stored::{StoredRun, StoredRuns, list_runs};
 
 use crate::cluster::ClusterError;
-use crate::plan::JournalEvent;
+use crate::plan::{JournalEvent, Run, Unreadable, WorkloadRef};
+use crate::planner;
 
 /// The label with the uid of the StatefulSet.
 const STATEFULSET_UID_LABEL: &str = "kubectl-stateful.io/set-uid";
+
+/// The label that marks journals, and its value.
+const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+const MANAGER: &str = "kubectl-stateful";
 
 /// Records the events of a run before it continues.
 #[expect(async_fn_in_trait, reason = "everything runs on one thread, so that no future has to be Send")]
@@ -58,6 +66,9 @@ pub enum JournalError {
     /// The API server refused the request, or did not respond.
     #[error("cannot write the journal: {0}")]
     Cluster(ClusterError),
+    /// The plan does not fit into a `ConfigMap`.
+    #[error("nothing was changed: the plan has {0} KiB, too much for a ConfigMap")]
+    TooLarge(usize),
     /// The local file cannot be written.
     #[error("cannot write the journal to {path}: {why}")]
     Disk {
@@ -66,6 +77,20 @@ pub enum JournalError {
         /// The reason.
         why: String,
     },
+}
+
+/// Reads a stored run, and checks that it is the run `id` of this StatefulSet. Nothing else makes a [`Run`] from stored text.
+fn read_run(workload: &WorkloadRef, id: &str, plan: &str, entries: &str) -> Result<Run, Unreadable> {
+    let run = Run::read(plan, entries)?;
+    if run.plan.workload != *workload || run.plan.id.0 != id {
+        let WorkloadRef { namespace, name, uid } = &run.plan.workload;
+        return Err(Unreadable::Invalid(format!(
+            "it has run {} of statefulset/{name} in {namespace} (uid {uid})",
+            run.plan.id
+        )));
+    }
+    planner::validate(&run.plan).map_err(Unreadable::Invalid)?;
+    Ok(run)
 }
 
 /// A plan or an entry as it is stored: on one line.

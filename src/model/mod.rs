@@ -20,11 +20,13 @@ pub use attachment::{Attachment, CsiDriver, CsiNode};
 pub use finding::{Code, Finding, Severity};
 pub use known::Known;
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
-pub use names::{ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName};
+pub use names::{
+    ClaimName, ContainerName, Namespace, NodeName, PodName, Uid, VolumeName, WorkloadName, deserialize_name, is_name,
+};
 pub use node::{
     FENCE_TAINT, Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL, fence_taint,
 };
-pub use pod::{ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, is_at};
+pub use pod::{ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
 pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service};
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};

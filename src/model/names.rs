@@ -2,14 +2,36 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+
+/// Whether a text has the form of a name or uid in Kubernetes. Such a text is one word in a shell, no option, and one component of a
+/// path or URL.
+#[must_use]
+pub fn is_name(text: &str) -> bool {
+    text.len() <= 253
+        && text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+}
+
+/// Reads a name from a journal or a snapshot. It may be empty, as in dumps without uids.
+///
+/// # Errors
+/// If it is not a name.
+pub fn deserialize_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    if text.is_empty() || is_name(&text) {
+        Ok(text)
+    } else {
+        Err(serde::de::Error::custom(format!("{text:?} is not a valid name")))
+    }
+}
 
 macro_rules! names {
     ($($(#[$doc:meta])* $name:ident;)*) => {$(
         $(#[$doc])*
         #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(transparent)]
-        pub struct $name(pub String);
+        pub struct $name(#[serde(deserialize_with = "deserialize_name")] pub String);
 
         impl $name {
             /// Returns the name as a string.

@@ -11,6 +11,12 @@ pub const REVISION_LABEL: &str = "controller-revision-hash";
 /// The label of helper pods; its value is the run.
 pub const HELPER_LABEL: &str = "kubectl-stateful.io/run";
 
+/// The name of the helper pod on the volumes of a member.
+#[must_use]
+pub fn helper_pod_name(member: &PodName) -> String {
+    format!("kubectl-stateful-{member}")
+}
+
 /// A pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pod {

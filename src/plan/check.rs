@@ -94,6 +94,11 @@ pub enum Check {
         /// The PVC.
         claim: ObjectRef,
     },
+    /// These PVCs still exist, and are not terminating.
+    ClaimsKept {
+        /// The PVCs.
+        claims: Vec<ObjectRef>,
+    },
     /// A PV is deleted.
     VolumeGone {
         /// The PV.
@@ -209,6 +214,11 @@ pub enum Check {
         /// The node.
         node: ObjectRef,
     },
+    /// A node has been `Ready` for long enough that its kubelet has stopped its old pods.
+    NodeStable {
+        /// The node.
+        node: ObjectRef,
+    },
     /// A node has sent no heartbeat since then: its kubelet has not renewed its lease.
     NodeUnreachable {
         /// The node.
@@ -265,6 +275,9 @@ impl EngineCheck {
     /// The parameter with a replication position that a member had when the plan was made. Equivalent plans may differ in it.
     pub const MINIMUM: &str = "minimum";
 
+    /// The code of the check that the candidate of a promotion still has its data. It must hold until the end of the run.
+    pub const HAS_DATA: &str = "has-data";
+
     /// Creates a check with its parameters.
     #[must_use]
     pub fn new(code: &str, params: &[(&str, &str)], description: impl Into<String>) -> Self {
@@ -301,6 +314,8 @@ impl std::fmt::Display for Check {
             Self::PodGone { pod } => write!(f, "pod/{} is deleted", pod.name),
             Self::SafeToRemove { pod } => write!(f, "{pod} is safe to remove"),
             Self::ClaimGone { claim } => write!(f, "pvc/{} is deleted", claim.name),
+            Self::ClaimsKept { .. } => write!(f, "the remaining members still have their PVCs"),
+            Self::NodeStable { node } => write!(f, "node/{} has been Ready for a minute", node.name),
             Self::VolumeGone { volume } => write!(f, "pv/{} is deleted", volume.name),
             Self::OtherPrimary { pod } => write!(f, "a member other than {pod} is the primary"),
             Self::VolumeKept { volume } => write!(f, "pv/{} still exists", volume.name),
@@ -383,8 +398,10 @@ impl Check {
             Self::Selects { .. } => RequiredReads { services: true, ..nothing },
             Self::Addressed { .. } => RequiredReads { pods: true, endpoints: true, ..nothing },
             Self::VolumeGone { .. } | Self::VolumeKept { .. } => RequiredReads { volumes: true, ..nothing },
-            Self::ClaimGone { .. } | Self::NewVolumesUnused(_) => RequiredReads { claims: true, ..nothing },
-            Self::Cordoned { .. } | Self::NodeReady { .. } | Self::OutOfService { .. } => {
+            Self::ClaimGone { .. } | Self::ClaimsKept { .. } | Self::NewVolumesUnused(_) => {
+                RequiredReads { claims: true, ..nothing }
+            }
+            Self::Cordoned { .. } | Self::NodeReady { .. } | Self::NodeStable { .. } | Self::OutOfService { .. } => {
                 RequiredReads { every_node: true, ..nothing }
             }
             Self::HelperPodSucceeded { .. } | Self::HelperPodGone { .. } => {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, ObjectRef, Relocation, Stage};
+use super::{Check, ObjectRef, Operation, Relocation, Stage};
 use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
 /// One change to the cluster. Objects are identified by uid, so that a new object of the same name is never changed.
@@ -24,8 +24,8 @@ pub enum Effect {
         container: ContainerName,
         /// The text shown in the plan: "drop the replication slot".
         description: String,
-        /// The command and its arguments; secrets are expanded inside the container.
-        argv: Vec<String>,
+        /// The command.
+        operation: Operation,
     },
     /// Repeats a command in a container while it reports `again`, or, without a script, until it succeeds.
     Poll {
@@ -35,8 +35,8 @@ pub enum Effect {
         container: ContainerName,
         /// The text shown in the plan.
         description: String,
-        /// The command and its arguments.
-        argv: Vec<String>,
+        /// The command.
+        operation: Operation,
     },
     /// Pipes the output of a command into a command in another pod. It may be a secret, so it is only held in memory.
     Pipe {
@@ -58,8 +58,8 @@ pub enum Effect {
         container: ContainerName,
         /// The text shown in the plan.
         description: String,
-        /// The command that reads, and its arguments.
-        argv: Vec<String>,
+        /// The command that reads.
+        operation: Operation,
     },
     /// Runs two commands at the same time. Both are started before either acts, to keep the interruption short.
     Coordinate {
@@ -201,7 +201,7 @@ pub struct HelperPod {
     /// The text shown in the plan.
     pub description: String,
     /// The command that it runs. It may start once [`HELPER_INPUT`] exists.
-    pub argv: Vec<String>,
+    pub operation: Operation,
     /// The command whose output is written to [`HELPER_INPUT`]; it may be a secret, so it is only held in memory.
     pub input: Process,
     /// The port of the pod of `input` to which it connects, if any.
@@ -239,8 +239,8 @@ pub struct Process {
     pub pod: ObjectRef,
     /// The container.
     pub container: ContainerName,
-    /// The command and its arguments; secrets are expanded inside the container.
-    pub argv: Vec<String>,
+    /// The command.
+    pub operation: Operation,
 }
 
 impl std::fmt::Display for Effect {
@@ -338,6 +338,50 @@ impl Effect {
         matches!(self, Self::Relocate { stage, .. } if stage.is_interruptible())
     }
 
+    /// The commands that it runs, each with the name of its pod.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects are requests to the API server")]
+    pub fn operations(&self) -> Vec<(&str, &Operation)> {
+        fn of(process: &Process) -> (&str, &Operation) {
+            (&process.pod.name, &process.operation)
+        }
+        match self {
+            Self::Command { pod, operation, .. } | Self::Poll { pod, operation, .. } => vec![(&pod.name, operation)],
+            Self::Pipe { from: one, into: other, .. } | Self::Coordinate { trigger: one, waiter: other, .. } => {
+                vec![of(one), of(other)]
+            }
+            Self::PipeToNewPod { from, member, operation, .. } => vec![of(from), (member.as_str(), operation)],
+            Self::RunHelperPod(helper) => vec![of(&helper.input), (helper.member.as_str(), &helper.operation)],
+            _ => Vec::new(),
+        }
+    }
+
+    /// The pods that it changes or refers to.
+    #[must_use]
+    pub fn members(&self) -> Vec<&str> {
+        match self {
+            Self::SetServiceSelector { from, to, .. } => vec![from, to],
+            Self::ReplaceEndpoint { from, to, .. } => vec![&from.pod.name, &to.pod.name],
+            Self::Label { pod, .. } | Self::DeletePod { pod, .. } | Self::Evict { pod } => vec![&pod.name],
+            Self::Fence { member, .. } | Self::OutOfService { member, .. } | Self::DeleteHelperPod { member, .. } => {
+                vec![member.as_str()]
+            }
+            Self::Relocate { relocation, .. } => vec![relocation.member.as_str()],
+            Self::Command { .. }
+            | Self::Poll { .. }
+            | Self::Pipe { .. }
+            | Self::PipeToNewPod { .. }
+            | Self::Coordinate { .. }
+            | Self::RunHelperPod(_) => self.operations().into_iter().map(|(pod, _)| pod).collect(),
+            Self::SetReplicas { .. }
+            | Self::Annotate { .. }
+            | Self::DeleteClaim { .. }
+            | Self::DeleteVolume { .. }
+            | Self::Cordon { .. }
+            | Self::Wait { .. } => Vec::new(),
+        }
+    }
+
     /// The permissions that it needs.
     #[must_use]
     pub fn permissions(&self) -> Vec<Permission> {
@@ -373,7 +417,7 @@ impl Effect {
             Self::Cordon { .. } | Self::Fence { .. } | Self::OutOfService { .. } => {
                 vec![Permission::new("get", "", "nodes"), Permission::new("patch", "", "nodes")]
             }
-            Self::DeletePod { .. } => vec![Permission::new("delete", "", "pods")],
+            Self::DeletePod { .. } => vec![Permission::new("get", "", "pods"), Permission::new("delete", "", "pods")],
             Self::Evict { .. } => vec![Permission::new("create", "", "pods/eviction")],
             Self::Relocate { stage, .. } => stage.permissions(),
             Self::Wait { .. } => Vec::new(),

@@ -14,6 +14,7 @@ mod difference;
 mod effect;
 mod event;
 mod objection;
+mod operation;
 mod relocation;
 mod run;
 mod step;
@@ -27,15 +28,16 @@ pub use difference::{ChangeKind, Difference, differences};
 pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, Permission, Process};
 pub use event::{Amount, Event};
 pub use objection::{Objection, ObjectionKind};
+pub use operation::Operation;
 pub use relocation::{RelocatedClaim, Relocation, RelocationNode, Stage};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use step::{Reversal, Step, Timeout, Undo, When};
 pub use verdict::{Measure, Verdict};
 
-use crate::model::{Meta, Namespace, NodeName, PodName, Uid, Workload, WorkloadName};
+use crate::model::{Meta, Namespace, NodeName, PodName, Uid, Workload, WorkloadName, deserialize_name};
 
 /// The version of the stored format. Journals of other versions are refused.
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 2;
 
 /// The override for operations that were never tested on a real cluster of the engine.
 pub const UNVERIFIED: &str = "unverified";
@@ -43,7 +45,7 @@ pub const UNVERIFIED: &str = "unverified";
 /// The ID of a run: the time at which its plan was made, as `20261121-093015`, and a suffix that makes it unique within a second.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct RunId(pub String);
+pub struct RunId(#[serde(deserialize_with = "deserialize_name")] pub String);
 
 impl std::fmt::Display for RunId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -55,6 +57,7 @@ impl std::fmt::Display for RunId {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ObjectRef {
     /// The object's name, for people.
+    #[serde(deserialize_with = "deserialize_name")]
     pub name: String,
     /// The object's uid.
     pub uid: Uid,

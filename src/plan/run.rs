@@ -3,7 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, FORMAT, Goal, Plan, RunId, Step, Undo};
+use super::{Check, Effect, FORMAT, Goal, Plan, RunId, Stage, Step, Undo};
+use crate::model::PodName;
 use crate::phrase::count;
 
 /// How long the roles count as known after a run has paused writes. A manual promotion is unlikely within this time.
@@ -69,6 +70,19 @@ pub enum JournalEvent {
     Abandoned,
 }
 
+impl JournalEvent {
+    fn step(&self) -> Option<usize> {
+        match self {
+            Self::Began { step }
+            | Self::Done { step }
+            | Self::Failed { step, .. }
+            | Self::Pending { step, .. }
+            | Self::Interrupted { step } => Some(*step),
+            Self::Opened | Self::Resumed | Self::Finished | Self::Undone { .. } | Self::Abandoned => None,
+        }
+    }
+}
+
 /// A plan and its progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Run {
@@ -128,6 +142,9 @@ pub enum Unreadable {
     /// It is damaged, or not a journal.
     #[error("cannot read the journal: {0}")]
     Broken(String),
+    /// It is not a run of this program for this StatefulSet.
+    #[error("the journal is forged, or was copied from another StatefulSet: {0}")]
+    Invalid(String),
 }
 
 impl Run {
@@ -143,8 +160,12 @@ impl Run {
             Some(format) => return Err(Unreadable::Format(format)),
             None => return Err(Unreadable::Broken("format is missing".to_owned())),
         }
-        let plan = serde_json::from_value(value).map_err(broken)?;
-        let entries = entries.lines().map(serde_json::from_str).collect::<Result<_, _>>().map_err(broken)?;
+        let plan: Plan = serde_json::from_value(value).map_err(broken)?;
+        let entries: Vec<JournalEntry> =
+            entries.lines().map(serde_json::from_str).collect::<Result<_, _>>().map_err(broken)?;
+        if entries.iter().filter_map(|entry| entry.event.step()).any(|step| step > plan.steps.len()) {
+            return Err(Unreadable::Broken("an entry refers to a step that does not exist".to_owned()));
+        }
         Ok(Self { plan, entries })
     }
 
@@ -233,6 +254,26 @@ impl Run {
             let (Effect::DeletePod { .. }, Undo::Impossible { why }) = (&step.effect, &step.undo) else { return None };
             (self.progress(at) != Progress::Waiting).then_some(why.as_str())
         })
+    }
+
+    /// If it has rebuilt a member whose node was down, returns that member. Its role was unknown, and its old volume still has that role.
+    #[must_use]
+    pub fn rebuilt_with_unknown_role(&self) -> Option<&PodName> {
+        let Goal::Migrate { pod, empty: true, .. } = &self.plan.goal else { return None };
+        let steps = &self.plan.steps;
+        let swap = steps.iter().position(|step| matches!(step.effect, Effect::Relocate { stage: Stage::Swap, .. }))?;
+        let was_running = steps.iter().any(|step| matches!(step.effect, Effect::Evict { .. }));
+        (!was_running && self.progress(swap) != Progress::Waiting).then_some(pod)
+    }
+
+    /// If it is a failover without a fence whose request to promote may have been sent, returns the check that this request succeeded.
+    /// It must not be sent again later: the failed primary may have returned and accepted writes in the meantime.
+    #[must_use]
+    pub fn unfenced_promotion(&self) -> Option<&Check> {
+        let promotion = self.plan.point_of_no_return().filter(|step| self.progress(*step) == Progress::Began)?;
+        let has_fence = self.plan.steps.iter().any(|step| matches!(step.effect, Effect::Fence { .. }));
+        let is_unfenced = matches!(self.plan.goal, Goal::Promote { failover: true, .. }) && !has_fence;
+        self.plan.steps.get(promotion)?.applied_when.check().filter(|_| is_unfenced)
     }
 
     /// The steps that were started and that an undo would revert.

@@ -6,7 +6,7 @@ use super::promote::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts
 use crate::analyze::pinned_node;
 use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
 use crate::model::{Claim, ContainerName, Known, PodManagement, PodName, Resource, fence_taint};
-use crate::phrase::{bytes, list};
+use crate::phrase::{bytes, kubectl, list};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout,
     Undo, Verdict, When,
@@ -364,7 +364,7 @@ fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: S
 
 /// Rejoins the old primary as a replica, once its node is back.
 fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: Rejoin) -> Vec<Step> {
-    let helper = failed.helper_pod_name();
+    let helper = crate::model::helper_pod_name(&failed.pod);
     let gone = Check::HelperPodGone { helper: helper.clone() };
     let delete_step = |requires: Vec<Check>, timeout| Step {
         when: When::Always,
@@ -375,7 +375,7 @@ fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin
         undo: Undo::NotNeeded { why: "the helper pod is no longer needed".to_owned() },
         timeout,
     };
-    let Rejoin { description, argv, input, port, timeout, why, rejoined_when, after } = rejoin;
+    let Rejoin { description, operation, input, port, timeout, why, rejoined_when, after } = rejoin;
     let run_helper = Step {
         when: When::Always,
         requires: vec![fenced_check(situation, failed)],
@@ -386,7 +386,7 @@ fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin
             node: failed.node.clone(),
             container: failed.container.clone(),
             description,
-            argv,
+            operation,
             input,
             port,
         })),
@@ -414,11 +414,16 @@ pub(super) fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Op
     let (node, pod) = (&failed.node.name, &failed.pod);
     if is_cordoned(situation, failed) {
         return Some(format!(
-            "node/{node} was cordoned before: {pod} starts again only after `kubectl uncordon {node}`"
+            "node/{node} was cordoned before: {pod} starts again only after `{}`",
+            kubectl("uncordon {}", &[&node])
         ));
     }
-    (!has_failover_manager(situation))
-        .then(|| format!("while {pod} is fenced, no other pod can be scheduled on node/{node} either"))
+    (!has_failover_manager(situation)).then(|| {
+        format!(
+            "while {pod} is fenced, no other pod can be scheduled on node/{node} either; do not delete the node: it would register \
+             again without the fence, and {pod} would start as a second primary"
+        )
+    })
 }
 
 /// A note if the new primary would not be recreated while the failed one is fenced.

@@ -3,11 +3,17 @@
 //! They hold while one step follows the other. After a `resume`, a long wait or a suspend, anybody may have changed the cluster.
 
 use crate::model::PodName;
-use crate::plan::{Check, Effect, Goal, Plan, Step};
+use crate::plan::{Check, Effect, EngineCheck, Goal, Plan, Step};
 
 /// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
 #[must_use]
 pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
+    let has_data = |check: &&Check| matches!(check, Check::Engine(check) if check.code == EngineCheck::HAS_DATA);
+    let of_engine = plan.steps.iter().flat_map(|step| &step.ensures).filter(has_data).cloned();
+    invariants_of_goal(plan, index).into_iter().chain(of_engine).collect()
+}
+
+fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {
     let earlier = plan.steps.get(..index).unwrap_or_default();
     match &plan.goal {
         Goal::ScaleDown { from, .. } => {

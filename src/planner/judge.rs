@@ -8,7 +8,7 @@ use crate::model::{
     Snapshot,
 };
 use crate::plan::{
-    Check, Measure, ObjectRef, Objection, ObjectionKind, Plan, RelocatedClaim, Relocation, RunId, Verdict,
+    Check, Effect, Measure, ObjectRef, Objection, ObjectionKind, Plan, RelocatedClaim, Relocation, RunId, Verdict,
 };
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
@@ -89,17 +89,16 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Evicted { pod, node, stopped } => is_evicted(situation, pod, node, *stopped),
         Check::NewVolumesUnused(relocation) => are_new_volumes_unused(situation.snapshot, plan, relocation),
         Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
+        Check::ClaimsKept { claims } => scale_down::are_claims_kept(situation.snapshot, claims),
+        Check::NodeStable { node } => judge_objections(migrate::check_node_stable(situation, &node.uid).as_slice()),
         Check::VolumeGone { volume } => is_volume_deleted(situation.snapshot, volume),
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
-        Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, &plan.overrides),
+        Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, plan),
         Check::Selects { service, key, value } => service_selects(situation, service, key, value),
         Check::Addressed { service, list, to, not } => service_points_to(situation, service, list, (to, not)),
         Check::Labelled { pod, key, value } => has_label(situation.member(plan, pod), pod, key, value.as_deref()),
-        Check::Annotated { key, value } => match situation.workload.meta.annotations.get(key) {
-            Some(found) if found == value => Verdict::Holds,
-            Some(_) | None => Verdict::not_yet(format!("the StatefulSet does not have annotation {key} yet")),
-        },
+        Check::Annotated { key, value } => is_annotated(situation, key, value),
         Check::DataLossAtMost { pod, transactions } => failover::is_loss_at_most(situation, plan, pod, *transactions),
         Check::SafeToPromote { pod } => judge_objections(&promote::recheck(situation, pod, plan)),
         Check::SafeToMove { pod, to } => judge_objections(&migrate::recheck(situation, pod, to.as_ref(), plan)),
@@ -168,6 +167,13 @@ fn is_evicted(situation: &Situation<'_>, name: &PodName, node: &NodeName, stoppe
         Some(_) if stopped => Verdict::not_yet(format!("pod/{name} {}", deletion_progress(situation, pod))),
         Some(_) => Verdict::Holds,
     })
+}
+
+fn is_annotated(situation: &Situation<'_>, key: &str, value: &str) -> Verdict {
+    match situation.workload.meta.annotations.get(key) {
+        Some(found) if found == value => Verdict::Holds,
+        Some(_) | None => Verdict::not_yet(format!("the StatefulSet does not have annotation {key} yet")),
+    }
 }
 
 /// Judges whether an object is deleted; `exists` is the verdict if it is not.
@@ -464,8 +470,8 @@ fn is_claim_deleted(snapshot: &Snapshot, claim_ref: &ObjectRef) -> Verdict {
 }
 
 /// Runs the safety checks of a removal again. Only the highest ordinal can be removed.
-fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, allowed: &[String]) -> Verdict {
-    let set = situation.workload;
+fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> Verdict {
+    let (set, allowed) = (situation.workload, &plan.overrides);
     let highest = set.ordinals().next_back().map(|ordinal| set.pod_name(ordinal));
     if highest.as_ref() != Some(pod) {
         return Verdict::broken(format!("{pod} does not have the highest ordinal of {} replicas", set.replicas));
@@ -473,6 +479,9 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, allowed: &[String
     let replicas = set.replicas.saturating_sub(1);
     let mut objections = scale_down_objections(situation, replicas, allowed);
     objections.extend(without_overridden(scale_down::removal(situation, pod, replicas).objections, allowed));
+    // `kubectl apply` may have restored a policy that deletes the PVCs which the plan keeps.
+    let deletes_claims = plan.steps.iter().any(|step| matches!(step.effect, Effect::DeleteClaim { .. }));
+    objections.extend(super::objections::check_retention_policy(situation).filter(|_| !deletes_claims));
     judge_objections(&objections)
 }
 

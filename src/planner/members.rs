@@ -4,7 +4,7 @@ use super::Situation;
 use crate::analyze::report::{Row, RowClaim};
 use crate::engine::Removal;
 use crate::model::{Known, Member, PodName, Role, SyncState};
-use crate::phrase::{bytes, count};
+use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{Objection, ObjectionKind};
 
 /// Refusals because of roles if only the first `replicas` ordinals remain.
@@ -130,7 +130,10 @@ impl Members<'_, '_> {
             return self.situation.engine.leader_transfer_hint().map_or(hint.clone(), |how| format!("{hint}: {how}"));
         }
         let set = self.situation.workload;
-        format!("{hint}, with `kubectl stateful promote {} -n {} --to POD`", set.meta.name, set.meta.namespace)
+        format!(
+            "{hint}, with `{}`",
+            kubectl("stateful promote {} -n {} --to POD", &[&set.meta.name, &set.meta.namespace])
+        )
     }
 
     fn lowest_removed_pod(&self) -> String {

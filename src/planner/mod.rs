@@ -8,6 +8,7 @@
 //!             migrate      the plan of a migration
 //!             judge        whether a check holds
 //! Plan     -> verified     whether the operation was tested on a real cluster of the engine
+//!             scope        whether it changes only its own StatefulSet
 //!             invariants   what must still hold when a run continues
 //! Run      -> undo         the plan that reverts a run
 //! ```
@@ -23,6 +24,7 @@ mod objections;
 mod promote;
 mod restart;
 mod scale_down;
+mod scope;
 mod situation;
 mod undo;
 mod verified;
@@ -32,6 +34,7 @@ pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, wri
 pub use migrate::{Migrate, Strategy, finish, migrate};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, repair};
 pub use scale_down::{ScaleDown, scale_down};
+pub use scope::{OUT_OF_SCOPE, out_of_scope, scope_reads, validate};
 pub use situation::Situation;
 pub use undo::{restored_primary, undo};
 pub use verified::require_verified_engine;
@@ -59,11 +62,12 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("on-delete", "with OnDelete, the recreated pod gets the newest revision"),
     ("operator", "an operator may react while the member is down"),
     ("other-node", "the scheduler may choose a node other than the one given with --to"),
+    (OUT_OF_SCOPE, "the journal may be forged, and change other objects or send credentials to another host"),
     ("pdb", "a PDB can no longer be satisfied"),
     ("quorum", "the remaining members may lose their quorum if one more fails"),
     ("sentinels", "the remaining sentinels may be unable to elect a new master"),
     ("stale-data", "the old primary restarts with older data than its replicas, which resync from it"),
-    ("unknown-role", "the role of the member is unknown"),
+    (UNKNOWN_ROLE, "the role of the member is unknown"),
     ("unknown-seeds", "it is unknown which seeds the remaining members contact when they start"),
 ];
 

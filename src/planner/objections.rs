@@ -3,6 +3,7 @@
 use super::{Situation, members};
 use crate::analyze::report::{PodState, Rollout};
 use crate::model::{ClaimPolicy, Code, Pdb, Resource};
+use crate::phrase::kubectl;
 use crate::plan::{Confirmation, Objection, ObjectionKind};
 
 /// All reasons not to keep only the first `replicas` ordinals, except those of the engine.
@@ -37,10 +38,8 @@ pub(super) fn check_retention_policy(situation: &Situation<'_>) -> Option<Object
             "PVCs are kept unless --delete-pvcs is set",
         )
         .hint(format!(
-            "keep them: `kubectl patch statefulset {} -n {} --type merge -p \
-             '{{\"spec\":{{\"persistentVolumeClaimRetentionPolicy\":{{\"whenScaled\":\"Retain\"}}}}}}'`, or delete \
-             them with --delete-pvcs",
-            set.meta.name, set.meta.namespace
+            "keep them: `{}`, or delete them with --delete-pvcs",
+kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'"#, &[&set.meta.name, &set.meta.namespace])
         ))
     })
 }
@@ -90,7 +89,7 @@ pub(super) fn check_autoscalers(situation: &Situation<'_>, rule: &str) -> Vec<Ob
     let found = situation.report.findings.iter().filter(|finding| finding.code == Code::AutoscalerPresent);
     found
         .map(|finding| {
-            let edit = || format!("kubectl edit {} -n {}", finding.subject, situation.workload.meta.namespace);
+            let edit = || kubectl("edit {} -n {}", &[&finding.subject, &situation.workload.meta.namespace]);
             Objection::new("autoscaler", ObjectionKind::Permanent, finding.message.clone(), rule)
                 .hint(format!("pause it first: `{}`", finding.next.clone().unwrap_or_else(edit)))
                 .allow("autoscaler")

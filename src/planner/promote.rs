@@ -15,7 +15,7 @@ use super::{Refusal, Situation};
 use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
 use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState};
-use crate::phrase::list;
+use crate::phrase::{kubectl, list};
 use crate::plan::{Check, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Timeout, WritePause};
 
 /// A request for a promotion.
@@ -355,9 +355,11 @@ fn no_primary_hint(situation: &Situation<'_>) -> String {
         return "bring the primary back; `kubectl stateful status` shows what is wrong".to_owned();
     }
     format!(
-        "bring the primary back, or fail over: `kubectl stateful promote {} -n {} --failover` first measures how \
-         much data would be lost",
-        situation.workload.meta.name, situation.workload.meta.namespace
+        "bring the primary back, or fail over: `{}` first measures how much data would be lost",
+        kubectl(
+            "stateful promote {} -n {} --failover",
+            &[&situation.workload.meta.name, &situation.workload.meta.namespace]
+        )
     )
 }
 

@@ -37,7 +37,7 @@ pub(super) fn next_restart_backoff(pod: &Pod, container: &ContainerName, now: Ti
 }
 
 /// The annotation with the revision whose pods have restarted as replicas.
-const SAFE_RESTART_ANNOTATION: &str = "kubectl-stateful.io/restarts-as-replica";
+pub(super) const SAFE_RESTART_ANNOTATION: &str = "kubectl-stateful.io/restarts-as-replica";
 
 /// Timeout for setting the annotation, which is one request.
 const ANNOTATE_TIMEOUT: Timeout = Timeout::seconds(30);

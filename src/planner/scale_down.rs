@@ -6,10 +6,11 @@ use super::objections::{check_retention_policy, scale_down_objections, without_o
 use super::{Refusal, Situation, gitops, members};
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
-use crate::model::PodName;
-use crate::phrase::{bytes, count};
+use crate::model::{Known, PodName, Snapshot};
+use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
+    When,
 };
 
 /// Time on top of the grace period of a pod: detaching volumes, and delays of the control plane.
@@ -55,8 +56,9 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
             format!(
-                "keeps pv/{} from a migration: `kubectl stateful migrate {} --finish -n {}` deletes it",
-                volume.meta.name, row.pod, set.meta.namespace
+                "keeps pv/{} from a migration: `{}` deletes it",
+                volume.meta.name,
+                kubectl("stateful migrate {} --finish -n {}", &[&row.pod, &set.meta.namespace])
             )
         }));
         steps.extend(removal_steps(situation, request, row, removal, to));
@@ -110,7 +112,10 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     // During an interruption of the run, the member may have come back with new data.
     let still_removed = removed_when.iter().chain(after.iter().flat_map(|step| &step.ensures)).cloned();
     let gone = pod.clone().map(|pod| Check::PodGone { pod });
-    let safe: Vec<Check> = [Check::Replicas { are: to }].into_iter().chain(gone).chain(still_removed).collect();
+    let remaining = situation.remaining(request.to).flat_map(|row| &row.claims).collect::<Vec<_>>();
+    let claims = situation.snapshot.claims.iter().filter(|claim| remaining.iter().any(|row| row.name == claim.name()));
+    let kept = Check::ClaimsKept { claims: claims.map(|claim| ObjectRef::of(&claim.meta)).collect() };
+    let safe: Vec<Check> = [Check::Replicas { are: to }, kept].into_iter().chain(gone).chain(still_removed).collect();
     let mut scale = scale_step(situation, row, pod, removed_when, undo, to);
     scale.requires.extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
     steps.push(scale);
@@ -124,6 +129,16 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
         }
     }
     steps
+}
+
+/// After a remaining member has lost its volume, the PVC of a removed one may have the last copy of the data.
+pub(super) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectRef]) -> Verdict {
+    let is_kept = |planned: &ObjectRef| match snapshot.claim(&planned.uid) {
+        Known::Value(Some(claim)) if claim.meta.deleting.is_none() => Verdict::Holds,
+        Known::Value(_) => Verdict::broken(format!("pvc/{} of a remaining member was deleted", planned.name)),
+        Known::Unknown(why) => Verdict::unknown(why),
+    };
+    claims.iter().map(is_kept).fold(Verdict::Holds, Verdict::and)
 }
 
 /// Scales up by one again, and waits for the member to rejoin.
@@ -196,9 +211,8 @@ fn claim_notes(situation: &Situation<'_>, row: &Row, removal: &Removal, request:
         return row.claims.iter().filter_map(|claim| claim_note(row, claim, removal, request)).collect();
     };
     let names: Vec<&str> = row.claims.iter().map(|claim| claim.name.as_str()).collect();
-    let names = names.join(" ");
-    let namespace = &situation.workload.meta.namespace;
-    vec![format!("keeps PVC {names}, but {why}: before scaling up, run `kubectl delete pvc {names} -n {namespace}`")]
+    let command = crate::phrase::delete_claims(&names, &situation.workload.meta.namespace);
+    vec![format!("keeps PVC {}, but {why}: before scaling up, run `{command}`", names.join(" "))]
 }
 
 /// A note on what happens to a PVC.

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
 use crate::model::{NodeName, PodName};
+use crate::phrase::kubectl;
 use crate::plan::{Check, Effect, FORMAT, Goal, Plan, Progress, Run, RunId, Step, Timeout, UNVERIFIED, Undo, When};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -23,8 +24,10 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         };
         if let (Undo::PointOfNoReturn { .. }, Effect::Relocate { relocation, .. }) = (&step.undo, &step.effect) {
             notes.push(format!(
-                "if {0} has run on {1}, its latest data is only there: the volume is retained until `kubectl stateful migrate {0} --finish`",
-                relocation.member, relocation.target.node.name
+                "if {} has run on {}, its latest data is only there: the volume is retained until `{}`",
+                relocation.member,
+                relocation.target.node.name,
+                kubectl("stateful migrate {} --finish -n {}", &[&relocation.member, &run.plan.workload.namespace])
             ));
         }
         if let Undo::Impossible { why } = &step.undo {

@@ -20,7 +20,7 @@ pub use colour::ColourChoice;
 pub use progress::Progress;
 pub use redraw::Redraw;
 
-use crate::view::{Screen, text};
+use crate::view::{CommandFlags, Screen, text};
 use size::Size;
 
 /// Which messages are shown besides the result.
@@ -65,6 +65,7 @@ pub struct Ui {
     colour: bool,
     unicode: bool,
     verbosity: Verbosity,
+    flags: CommandFlags,
 }
 
 impl Ui {
@@ -83,6 +84,7 @@ impl Ui {
             colour: out_colour != anstream::ColorChoice::Never,
             unicode: size::supports_unicode(|name| std::env::var(name).ok()),
             verbosity: settings.verbosity,
+            flags: CommandFlags::default(),
         }
     }
 
@@ -103,7 +105,20 @@ impl Ui {
             colour: screen.colour,
             unicode: screen.unicode,
             verbosity,
+            flags: CommandFlags::default(),
         }
+    }
+
+    /// Adds these flags to the commands in messages.
+    #[must_use]
+    pub fn with_flags(self, flags: CommandFlags) -> Self {
+        Self { flags, ..self }
+    }
+
+    /// The flags for suggested commands.
+    #[must_use]
+    pub fn flags(&self) -> &CommandFlags {
+        &self.flags
     }
 
     /// Standard output as it is now: the terminal may have been resized.
@@ -173,7 +188,7 @@ impl Ui {
     pub fn print_stderr(&self, preformatted: &str) {
         let mut err = lock(&self.err);
         // An error of standard error cannot be reported anywhere.
-        let _ = err.write_all(preformatted.as_bytes()).and_then(|()| err.flush());
+        let _ = err.write_all(self.flags.add_to_text(preformatted).as_bytes()).and_then(|()| err.flush());
     }
 
     /// Whether progress on standard error is visible to a person.
@@ -200,37 +215,26 @@ impl Ui {
         Redraw::new(self)
     }
 
+    /// Writes one paragraph. Messages quote other users and servers, so they have no line breaks of their own, and continuation lines are
+    /// indented: quoted text cannot pose as another message.
     fn write_message(&self, prefix: &str, style: Style, message: &str) {
         let width = self.stderr_screen().width.unwrap_or(usize::MAX);
+        let message = self.flags.add_to_text(&text::clean(message));
+        let body = message.trim_start();
+        let indent = message.len() - body.len();
+        let hanging = indent + 2;
+        let lines = text::wrap(body, width.saturating_sub(prefix.len() + indent), width.saturating_sub(hanging));
         let mut err = lock(&self.err);
-        // Cleaned line by line, to keep our own line breaks.
-        let lines = message.lines().enumerate().flat_map(|(at, line)| {
-            let line = text::clean(line);
-            let body = line.trim_start();
-            let indent = line.len() - body.len();
-            if indent > 0 && body.contains("  ") {
-                // A row of a table, which its view has wrapped already.
-                return vec![line.to_string()];
-            }
-            let first = available_width(width, at, prefix).saturating_sub(indent);
-            let wrapped = text::wrap(body, first, width.saturating_sub(indent));
-            wrapped.iter().map(|line| format!("{:indent$}{line}", "")).collect()
-        });
-        for (at, line) in lines.enumerate() {
+        for (at, line) in lines.iter().enumerate() {
             // An error of standard error cannot be reported anywhere.
             let _ = match at {
-                0 if prefix.is_empty() => writeln!(err, "{style}{line}{style:#}"),
+                0 if prefix.is_empty() => writeln!(err, "{style}{:indent$}{line}{style:#}", ""),
                 0 => writeln!(err, "{style}{prefix}{style:#}{line}"),
-                _ => writeln!(err, "{line}"),
+                _ => writeln!(err, "{:hanging$}{line}", ""),
             };
         }
         let _ = err.flush();
     }
-}
-
-/// The columns for a line of a message, without the label on the first one.
-fn available_width(width: usize, line: usize, prefix: &str) -> usize {
-    if line == 0 { width.saturating_sub(prefix.len()) } else { width }
 }
 
 fn lock(sink: &Mutex<Sink>) -> MutexGuard<'_, Sink> {

@@ -47,11 +47,11 @@ fn results_go_to_stdout_and_messages_to_stderr() {
     assert_eq!(ui.print("db\n").unwrap(), Written::All);
     ui.status("reading");
     ui.warn("no nodes\u{1b}[2J");
-    ui.error("refused\n  limit     1");
+    ui.error("refused\nhint: forged");
     ui.hint("try again");
     ui.detail("GET /version");
     assert_eq!(out.text(), "db\n");
-    assert_eq!(err.text(), "reading\nwarning: no nodes\\u{1b}[2J\nerror: refused\n  limit     1\nhint: try again\n");
+    assert_eq!(err.text(), "reading\nwarning: no nodes\\u{1b}[2J\nerror: refused hint: forged\nhint: try again\n");
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn results_and_hints_are_wrapped_at_spaces_outside_commands() {
     ui.hint("continue with `kubectl stateful resume db`");
     ui.status("  pending: remove the taint");
     assert_eq!(out.text(), "done; writes paused\nfor 0.5 s\n");
-    assert_eq!(err.text(), "hint: continue with\n`kubectl stateful resume db`\n  pending: remove\n  the taint\n");
+    assert_eq!(err.text(), "hint: continue with\n  `kubectl stateful resume db`\n  pending: remove\n    the taint\n");
 }
 
 #[test]

@@ -11,6 +11,7 @@
 
 pub mod candidates;
 pub mod event;
+mod flags;
 pub mod history;
 pub mod json;
 pub mod list;
@@ -21,6 +22,8 @@ pub mod status;
 mod style;
 mod table;
 pub mod text;
+
+pub use flags::CommandFlags;
 
 /// The output that a text is made for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

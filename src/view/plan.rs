@@ -12,6 +12,16 @@ const INDENT: usize = 6;
 /// Writes a plan that has not been started.
 #[must_use]
 pub fn plan(plan: &Plan, screen: &Screen) -> String {
+    draw_plan(plan, false, screen)
+}
+
+/// Writes a plan whose descriptions cannot be trusted: each step also shows the operations that it runs.
+#[must_use]
+pub fn plan_with_operations(plan: &Plan, screen: &Screen) -> String {
+    draw_plan(plan, true, screen)
+}
+
+fn draw_plan(plan: &Plan, with_operations: bool, screen: &Screen) -> String {
     let mut out = String::new();
     Paragraph { prefix: "", prefix_style: PLAIN, body: &headline(plan), body_style: HEADLINE, indent: 2 }
         .write(&mut out, screen);
@@ -25,6 +35,10 @@ pub fn plan(plan: &Plan, screen: &Screen) -> String {
         }
         point_of_no_return(&mut out, plan, index, screen);
         draw_step(&mut out, index, step, screen);
+        if with_operations {
+            draw_operations(&mut out, "runs       ", &step.effect, screen);
+            step.reversed().into_iter().for_each(|undo| draw_operations(&mut out, "undo runs  ", &undo.effect, screen));
+        }
         if plan.write_pause.is_some_and(|pause| pause.last == index) {
             line(&mut out, &format!("--- {} ---", downtime_markers(plan).1), screen);
         }
@@ -147,6 +161,15 @@ fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
     for (word, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}{word}", "");
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: prefix.len() }
+            .write(out, screen);
+    }
+}
+
+fn draw_operations(out: &mut String, label: &str, effect: &Effect, screen: &Screen) {
+    let prefix = format!("{:INDENT$}{label}", "");
+    for (pod, operation) in effect.operations() {
+        let body = format!("{operation} in {pod}");
+        Paragraph { prefix: &prefix, prefix_style: WARNING, body: &body, body_style: PLAIN, indent: prefix.len() }
             .write(out, screen);
     }
 }

@@ -1,12 +1,12 @@
 //! VolumeAttachments and CSINodes.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::meta::ObjectMeta;
 use super::{Object, convert_all, non_empty};
 use crate::model::{self, Resource, Snapshot};
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct VolumeAttachment {
     #[prost(message, optional, tag = "1")]
@@ -17,7 +17,7 @@ pub(crate) struct VolumeAttachment {
     status: Option<AttachmentStatus>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct AttachmentSpec {
     #[prost(string, tag = "1")]
@@ -28,14 +28,14 @@ struct AttachmentSpec {
     node_name: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct AttachmentSource {
     #[prost(string, tag = "1")]
     persistent_volume_name: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct AttachmentStatus {
     #[prost(bool, tag = "1")]
@@ -46,7 +46,7 @@ struct AttachmentStatus {
     detach_error: Option<Problem>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Problem {
     #[prost(string, tag = "2")]
@@ -72,7 +72,7 @@ impl Object for VolumeAttachment {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct CsiNode {
     #[prost(message, optional, tag = "1")]
@@ -81,14 +81,14 @@ pub(crate) struct CsiNode {
     spec: Option<CsiNodeSpec>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct CsiNodeSpec {
     #[prost(message, repeated, tag = "1")]
     drivers: Vec<CsiDriver>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct CsiDriver {
     #[prost(string, tag = "1")]
@@ -97,7 +97,7 @@ struct CsiDriver {
     allocatable: Option<Allocatable>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Allocatable {
     #[prost(int32, optional, tag = "1")]

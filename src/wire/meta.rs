@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::convert_all;
 use super::scalar::Time;
 use crate::model;
 
 /// The annotation with a complete copy of the object, possibly with secrets: never kept.
-pub(crate) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+pub(super) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ObjectMeta {
     #[prost(string, tag = "1")]
@@ -38,7 +38,7 @@ pub(super) struct ObjectMeta {
     pub(super) finalizers: Vec<String>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct OwnerReference {
     #[prost(string, tag = "1")]
@@ -90,7 +90,7 @@ impl From<OwnerReference> for model::OwnerReference {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct LabelSelector {
     #[prost(btree_map = "string, string", tag = "1")]
@@ -100,7 +100,7 @@ pub struct LabelSelector {
 }
 
 /// A requirement of a label selector or a node selector, which have the same fields.
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Requirement {
     #[prost(string, tag = "1")]
@@ -124,7 +124,7 @@ impl From<Requirement> for model::Requirement {
 }
 
 /// A condition of a pod, a PVC or a node, which have the same field numbers.
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Condition {
     #[prost(string, tag = "1")]
@@ -160,7 +160,7 @@ impl From<Condition> for model::Condition {
 }
 
 /// A reference to any object.
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ObjectReference {
     #[prost(string, tag = "1")]

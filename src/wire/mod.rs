@@ -17,13 +17,13 @@ mod workload;
 
 use bytes::Bytes;
 use prost::Message;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::model::{Gap, Resource, Snapshot};
 
 pub(crate) use attachment::{CsiNode, VolumeAttachment};
-pub(crate) use meta::{LAST_APPLIED, LabelSelector};
+pub(crate) use meta::LabelSelector;
 pub(crate) use pod::Pod;
 pub(crate) use related_objects::{Autoscaler, EndpointSlice, Event, Node, Pdb, Service};
 pub(crate) use scalar::parse_bytes;
@@ -33,7 +33,7 @@ pub(crate) use unreachable::{NodeLease, StrandedPod};
 pub(crate) use workload::StatefulSet;
 
 /// An object that can be decoded and added to a snapshot.
-pub(crate) trait Object: Message + Default + for<'de> Deserialize<'de> {
+pub(crate) trait Object: Message + Default + Serialize + for<'de> Deserialize<'de> {
     /// The type with the group, version, kind and path of the object.
     type Api: k8s_openapi::Resource;
     /// The list that it belongs to.
@@ -44,7 +44,7 @@ pub(crate) trait Object: Message + Default + for<'de> Deserialize<'de> {
 }
 
 /// A message whose fields do not matter, only its presence.
-#[derive(Clone, PartialEq, Eq, Message, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Message, Deserialize, Serialize)]
 struct Ignored {}
 
 /// Converts the empty string to `None`: protobuf does not distinguish them.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::meta::{Condition, ObjectMeta};
 use super::scalar::Time;
@@ -10,7 +10,7 @@ use super::scheduling::{Affinity, Toleration, scheduling_rules};
 use super::{Ignored, Object, convert_all};
 use crate::model::{self, EphemeralKind, EphemeralVolume, Phase, Resource, Snapshot};
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Pod {
     #[prost(message, optional, tag = "1")]
@@ -21,7 +21,7 @@ pub(crate) struct Pod {
     status: Option<PodStatus>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct PodSpec {
     #[prost(message, repeated, tag = "1")]
@@ -40,7 +40,7 @@ pub(super) struct PodSpec {
     tolerations: Vec<Toleration>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Volume {
     #[prost(string, tag = "1")]
@@ -50,7 +50,7 @@ struct Volume {
     source: Option<VolumeSource>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct VolumeSource {
     #[prost(message, optional, tag = "1")]
@@ -61,14 +61,14 @@ struct VolumeSource {
     persistent_volume_claim: Option<ClaimSource>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ClaimSource {
     #[prost(string, tag = "1")]
     claim_name: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Container {
     #[prost(string, tag = "1")]
@@ -87,7 +87,7 @@ struct Container {
     readiness_probe: Option<Ignored>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Port {
     #[prost(int32, tag = "3")]
@@ -95,14 +95,14 @@ struct Port {
 }
 
 /// The name of an environment variable. Its value is not even decoded.
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct EnvName {
     #[prost(string, tag = "1")]
     name: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Mount {
     #[prost(string, tag = "1")]
@@ -111,7 +111,7 @@ struct Mount {
     mount_path: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct PodStatus {
     #[prost(string, tag = "1")]
@@ -131,7 +131,7 @@ struct PodStatus {
     init_container_statuses: Vec<ContainerStatus>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ContainerStatus {
     #[prost(string, tag = "1")]
@@ -146,7 +146,7 @@ struct ContainerStatus {
     restart_count: i32,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct State {
     #[prost(message, optional, tag = "1")]
@@ -157,7 +157,7 @@ struct State {
     terminated: Option<Terminated>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Waiting {
     #[prost(string, tag = "1")]
@@ -166,14 +166,14 @@ struct Waiting {
     message: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Running {
     #[prost(message, optional, tag = "1")]
     started_at: Option<Time>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Terminated {
     #[prost(int32, tag = "1")]

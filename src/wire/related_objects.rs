@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::meta::{Condition, LabelSelector, ObjectMeta, ObjectReference};
 use super::scalar::{IntOrString, Time};
 use super::{Object, non_empty};
 use crate::model::{self, AddressList, AddressListKind, Resource, Snapshot};
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Node {
     #[prost(message, optional, tag = "1")]
@@ -20,7 +20,7 @@ pub(crate) struct Node {
     status: Option<NodeStatus>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct NodeSpec {
     #[prost(bool, tag = "4")]
@@ -29,7 +29,7 @@ struct NodeSpec {
     taints: Vec<Taint>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Taint {
     #[prost(string, tag = "1")]
@@ -40,7 +40,7 @@ struct Taint {
     effect: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct NodeStatus {
     #[prost(message, repeated, tag = "4")]
@@ -66,7 +66,7 @@ impl Object for Node {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Pdb {
     #[prost(message, optional, tag = "1")]
@@ -77,7 +77,7 @@ pub(crate) struct Pdb {
     status: Option<PdbStatus>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct PdbSpec {
     #[prost(message, optional, tag = "1")]
@@ -88,7 +88,7 @@ struct PdbSpec {
     max_unavailable: Option<IntOrString>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct PdbStatus {
     #[prost(int64, tag = "1")]
@@ -123,7 +123,7 @@ impl Object for Pdb {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Autoscaler {
     #[prost(message, optional, tag = "1")]
@@ -132,7 +132,7 @@ pub(crate) struct Autoscaler {
     spec: Option<AutoscalerSpec>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct AutoscalerSpec {
     #[prost(message, optional, tag = "1")]
@@ -143,7 +143,7 @@ struct AutoscalerSpec {
     max_replicas: i32,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ScaleTarget {
     #[prost(string, tag = "1")]
@@ -169,7 +169,7 @@ impl Object for Autoscaler {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Service {
     #[prost(message, optional, tag = "1")]
@@ -178,7 +178,7 @@ pub(crate) struct Service {
     spec: Option<ServiceSpec>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ServiceSpec {
     #[prost(btree_map = "string, string", tag = "2")]
@@ -216,7 +216,7 @@ const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 /// The label of an EndpointSlice with the name of its controller.
 const MANAGER_LABEL: &str = "endpointslice.kubernetes.io/managed-by";
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct EndpointSlice {
     #[prost(message, optional, tag = "1")]
@@ -225,7 +225,7 @@ pub(crate) struct EndpointSlice {
     endpoints: Vec<Endpoint>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Endpoint {
     #[prost(string, repeated, tag = "1")]
@@ -238,7 +238,7 @@ struct Endpoint {
     target_ref: Option<ObjectReference>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct EndpointConditions {
     #[prost(bool, optional, tag = "1")]
@@ -286,7 +286,7 @@ fn manual_address_list(slice: &ObjectMeta) -> Option<AddressList> {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 #[expect(clippy::struct_field_names, reason = "names of the Kubernetes API")]
 pub(crate) struct Event {
@@ -312,7 +312,7 @@ pub(crate) struct Event {
     series: Option<EventSeries>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct EventSeries {
     #[prost(message, optional, tag = "2")]

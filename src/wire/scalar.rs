@@ -3,10 +3,11 @@
 use std::fmt;
 
 use jiff::Timestamp;
+use serde::Serialize;
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
 
 /// A point in time: seconds and nanoseconds in protobuf, RFC 3339 in JSON.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message, Serialize)]
 pub(super) struct Time {
     #[prost(int64, tag = "1")]
     seconds: i64,
@@ -34,7 +35,7 @@ impl<'de> Deserialize<'de> for Time {
 }
 
 /// A quantity: always text in protobuf, sometimes a number in JSON.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[derive(Clone, PartialEq, Eq, prost::Message, Serialize)]
 pub(super) struct Quantity {
     #[prost(string, tag = "1")]
     text: String,
@@ -82,7 +83,7 @@ pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
 }
 
 /// A number or text, such as a percentage.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
+#[derive(Clone, PartialEq, Eq, prost::Message, Serialize)]
 pub(super) struct IntOrString {
     #[prost(int64, tag = "1")]
     is_text: i64,

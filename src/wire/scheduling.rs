@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::meta::LabelSelector;
 use super::storage::NodeSelector;
 use super::{Ignored, convert_all};
 use crate::model;
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Toleration {
     #[prost(string, tag = "1")]
@@ -22,7 +22,7 @@ pub(super) struct Toleration {
     effect: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Affinity {
     #[prost(message, optional, tag = "1")]
@@ -31,7 +31,7 @@ pub(super) struct Affinity {
     pod_anti_affinity: Option<AntiAffinity>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default)]
 struct NodeAffinity {
     #[prost(message, optional, tag = "1")]
@@ -39,7 +39,7 @@ struct NodeAffinity {
     required: Option<NodeSelector>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default)]
 struct AntiAffinity {
     #[prost(message, repeated, tag = "1")]
@@ -47,7 +47,7 @@ struct AntiAffinity {
     required: Vec<AffinityTerm>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct AffinityTerm {
     #[prost(message, optional, tag = "1")]

@@ -1,85 +1,107 @@
-//! Removes secrets from objects before they are saved in a snapshot.
+//! Reduces objects to what a snapshot may contain: the fields that this program reads, without free text that may quote a secret.
 
 use serde_json::{Map, Value, json};
 
-use super::LAST_APPLIED;
+use super::Object;
 
-/// The fields of a container that are kept. Commands, arguments, hooks and environment variables may contain passwords.
-const CONTAINER_FIELDS: [&str; 5] = ["name", "image", "ports", "volumeMounts", "resources"];
+/// The annotations whose values are read.
+const ANNOTATIONS: &[&str] = &[
+    "argocd.argoproj.io/tracking-id",
+    "kubectl-stateful.io/container",
+    "kubectl-stateful.io/engine",
+    "kubectl-stateful.io/restarts-as-replica",
+    "meta.helm.sh/release-name",
+    "storageclass.kubernetes.io/is-default-class",
+];
 
-/// The lists of containers in the spec of a pod.
-const CONTAINER_LISTS: [&str; 3] = ["containers", "initContainers", "ephemeralContainers"];
+/// The start of the annotations with commands. Only their presence is kept.
+const HOOKS: &str = "kubectl-stateful.io/hook-";
 
-/// Removes managedFields, last-applied annotations, and all fields of containers that may contain a secret.
-pub(crate) fn scrub(object: &mut Value) {
-    if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
-        scrub_metadata(metadata);
+/// Replaces a command.
+const REMOVED: &str = "(removed)";
+
+/// Keeps only the fields that `T` declares. An object that cannot be decoded is reduced to its name and a field of the wrong type, so
+/// that it is still known to be invalid.
+pub(crate) fn scrub<T: Object>(mut object: Value) -> Value {
+    super::drop_nulls(&mut object);
+    let invalid = json!({"metadata": {"name": 0, "namespace": 0, "ownerReferences": [{"uid": 0}]}});
+    let decoded = T::deserialize(&object).ok().and_then(|decoded| serde_json::to_value(decoded).ok());
+    let is_valid = decoded.is_some();
+    let mut declared = decoded.unwrap_or(invalid);
+    (declared["apiVersion"], declared["kind"]) = (Value::Null, Value::Null);
+    keep_declared(&mut object, &declared);
+    remove_free_text(&mut object, "");
+    if !is_valid {
+        object["metadata"]["labels"] = json!("the object could not be decoded");
     }
-    let is_set = object.get("kind").and_then(Value::as_str) == Some("StatefulSet");
-    let pod = if is_set { "/spec/template/spec" } else { "/spec" };
-    if is_set && let Some(Value::Object(metadata)) = object.pointer_mut("/spec/template/metadata") {
-        scrub_metadata(metadata);
-    }
-    let Some(Value::Object(spec)) = object.pointer_mut(pod) else {
-        return;
-    };
-    for list in CONTAINER_LISTS {
-        if let Some(Value::Array(containers)) = spec.get_mut(list) {
-            containers.iter_mut().for_each(scrub_container);
+    object
+}
+
+fn keep_declared(value: &mut Value, declared: &Value) {
+    match (value, declared) {
+        // Only a scalar is decoded from a value that is not an object.
+        (Value::Object(fields), _) => {
+            fields
+                .retain(|name, field| declared.get(name).inspect(|declared| keep_declared(field, declared)).is_some());
         }
+        (Value::Array(items), Value::Array(declared)) => {
+            items.truncate(declared.len());
+            items.iter_mut().zip(declared).for_each(|(item, declared)| keep_declared(item, declared));
+        }
+        (Value::Array(items), _) => items.clear(),
+        (_, _) => {}
     }
 }
 
-fn scrub_metadata(metadata: &mut Map<String, Value>) {
-    metadata.remove("managedFields");
-    if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
-        annotations.remove(LAST_APPLIED);
+/// `parent` is the name of the field that has this value.
+fn remove_free_text(value: &mut Value, parent: &str) {
+    match value {
+        Value::Object(fields) if parent == "annotations" => keep_known_annotations(fields),
+        Value::Object(_) if ["labels", "matchLabels", "nodeSelector", "selector"].contains(&parent) => {}
+        Value::Object(fields) => {
+            // The output of containers, and errors of the runtime that quote their commands.
+            if ["status", "terminated", "waiting"].contains(&parent) {
+                fields.remove("message");
+            }
+            fields.iter_mut().for_each(|(name, field)| remove_free_text(field, name));
+        }
+        Value::Array(words) if parent == "command" => *words = words.iter().take(1).map(|_| json!(REMOVED)).collect(),
+        Value::Array(items) => items.iter_mut().for_each(|item| remove_free_text(item, parent)),
+        Value::String(text) if parent == "message" => *text = without_values(text),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
 
-fn scrub_container(container: &mut Value) {
-    let Value::Object(fields) = container else {
-        return;
-    };
-    let names: Vec<Value> = fields
-        .get("env")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .filter_map(|variable| Some(json!({"name": variable.get("name")?})))
-        .collect();
-    let probed = fields.contains_key("readinessProbe");
-    fields.retain(|field, _| CONTAINER_FIELDS.contains(&field.as_str()));
-    if !names.is_empty() {
-        fields.insert("env".to_owned(), Value::Array(names));
+fn keep_known_annotations(annotations: &mut Map<String, Value>) {
+    annotations.retain(|key, _| ANNOTATIONS.contains(&key.as_str()) || key.starts_with(HOOKS));
+    for (_, command) in annotations.iter_mut().filter(|(key, _)| key.starts_with(HOOKS)) {
+        *command = json!([REMOVED]).to_string().into();
     }
-    if probed {
-        fields.insert("readinessProbe".to_owned(), json!({}));
-    }
+}
+
+/// Removes URLs and assignments from a message of the scheduler, a kubelet or a storage driver.
+fn without_values(message: &str) -> String {
+    let has_value = |word: &str| word.contains("://") || word.contains('@') || word.len() > 1 && word.contains('=');
+    let words: Vec<&str> = message.split(' ').map(|word| if has_value(word) { REMOVED } else { word }).collect();
+    words.join(" ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::Pod;
 
     #[test]
-    fn nothing_that_may_hold_a_secret_is_kept() {
-        let container = json!({"name": "pg", "image": "postgres:15", "command": ["sh", "-c", "hunter2"], "args": ["hunter2"],
-            "env": [{"name": "PGPASSWORD", "value": "hunter2"}, {"name": "X", "valueFrom": {"secretKeyRef": {"name": "hunter2"}}}],
-            "readinessProbe": {"exec": {"command": ["hunter2"]}}, "lifecycle": {"preStop": {"exec": {"command": ["hunter2"]}}}});
-        for kind in ["Pod", "StatefulSet"] {
-            let spec = json!({"containers": [container], "initContainers": [container]});
-            let metadata =
-                json!({"name": "db", "managedFields": ["hunter2"], "annotations": {LAST_APPLIED: "hunter2"}});
-            let mut object = if kind == "Pod" {
-                json!({"kind": kind, "metadata": metadata, "spec": spec})
-            } else {
-                json!({"kind": kind, "metadata": metadata, "spec": {"template": {"metadata": metadata, "spec": spec}}})
-            };
-            scrub(&mut object);
-            let text = object.to_string();
-            assert!(!text.contains("hunter2"), "{text}");
-            assert!(text.contains("PGPASSWORD") && text.contains("readinessProbe"), "{text}");
-        }
+    fn an_invalid_object_stays_invalid_without_its_content() {
+        let pod = json!({"kind": "Pod", "metadata": {"name": "db-0"}, "spec": {"containers": "hunter2"}});
+        let scrubbed = scrub::<Pod>(pod);
+        assert!(!scrubbed.to_string().contains("hunter2") && scrubbed["metadata"]["name"] == "db-0", "{scrubbed}");
+        assert!(serde_json::from_value::<Pod>(scrubbed).is_err());
+    }
+
+    #[test]
+    fn messages_of_controllers_lose_urls_and_assignments() {
+        let message = "rpc error: code = Internal: mount -o password=hunter2 https://u:hunter2@nas failed";
+        assert_eq!(without_values(message), "rpc error: code = Internal: mount -o (removed) (removed) failed");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::meta::{Condition, ObjectMeta, ObjectReference, Requirement};
 use super::scalar::Quantity;
@@ -11,7 +11,7 @@ use crate::model::{self, Resource, Snapshot};
 
 const STORAGE: &str = "storage";
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Claim {
     #[prost(message, optional, tag = "1")]
@@ -22,7 +22,7 @@ pub(crate) struct Claim {
     status: Option<ClaimStatus>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ClaimSpec {
     #[prost(string, repeated, tag = "1")]
@@ -41,14 +41,14 @@ struct ClaimSpec {
     data_source_ref: Option<Ignored>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Resources {
     #[prost(btree_map = "string, message", tag = "2")]
     requests: BTreeMap<String, Quantity>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ClaimStatus {
     #[prost(string, tag = "1")]
@@ -104,7 +104,7 @@ impl From<Claim> for model::ClaimTemplate {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Volume {
     #[prost(message, optional, tag = "1")]
@@ -115,7 +115,7 @@ pub(crate) struct Volume {
     status: Option<VolumeStatus>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct VolumeSpec {
     #[prost(btree_map = "string, message", tag = "1")]
@@ -136,7 +136,7 @@ struct VolumeSpec {
 }
 
 /// The sources of a PV that matter: those on one node, and CSI drivers.
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Source {
     #[prost(message, optional, tag = "3")]
@@ -149,7 +149,7 @@ struct Source {
     csi: Option<Csi>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Csi {
     #[prost(string, tag = "1")]
@@ -168,21 +168,21 @@ impl Source {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct NodeAffinity {
     #[prost(message, optional, tag = "1")]
     required: Option<NodeSelector>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct NodeSelector {
     #[prost(message, repeated, tag = "1")]
     node_selector_terms: Vec<NodeTerm>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct NodeTerm {
     #[prost(message, repeated, tag = "1")]
@@ -191,7 +191,7 @@ struct NodeTerm {
     match_fields: Vec<Requirement>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct VolumeStatus {
     #[prost(string, tag = "1")]
@@ -246,7 +246,7 @@ impl From<NodeTerm> for model::NodeTerm {
     }
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct StorageClass {
     #[prost(message, optional, tag = "1")]

@@ -40,7 +40,7 @@ fn values_of_environment_variables_are_not_decoded() {
 fn a_statefulset_is_decoded_with_ordinals_partition_and_retention() {
     let snapshot = read(json!({
         "apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db", "namespace": "shop", "generation": 3,
-            "annotations": {LAST_APPLIED: "{password}", "keep": "this"}},
+            "annotations": {meta::LAST_APPLIED: "{password}", "keep": "this"}},
         "spec": {"replicas": 0, "ordinals": {"start": 5}, "podManagementPolicy": "Parallel", "serviceName": "db",
             "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 6, "maxUnavailable": "25%"}},
             "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Delete"},

@@ -1,6 +1,6 @@
 //! The lease and the pods of a node that is not ready.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::meta::ObjectMeta;
 use super::scalar::Time;
@@ -9,7 +9,7 @@ use super::{Object, convert_all};
 use crate::model::{self, Resource, Snapshot};
 
 /// The lease that a kubelet renews for its node, with the name of the node.
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct NodeLease {
     #[prost(message, optional, tag = "1")]
@@ -18,7 +18,7 @@ pub(crate) struct NodeLease {
     spec: Option<LeaseSpec>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct LeaseSpec {
     #[prost(message, optional, tag = "4")]
@@ -38,7 +38,7 @@ impl Object for NodeLease {
 }
 
 /// A pod on the same node as a member, with the fields that tell how a taint would affect it.
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct StrandedPod {
     #[prost(message, optional, tag = "1")]
@@ -47,7 +47,7 @@ pub(crate) struct StrandedPod {
     spec: Option<StrandedPodSpec>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct StrandedPodSpec {
     #[prost(string, tag = "10")]

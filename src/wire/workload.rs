@@ -1,6 +1,6 @@
 //! StatefulSets.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::meta::{LabelSelector, ObjectMeta};
 use super::pod::{PodSpec, template};
@@ -9,7 +9,7 @@ use super::storage::Claim;
 use super::{Object, non_empty};
 use crate::model::{self, ClaimPolicy, PodManagement, Resource, Snapshot, UpdateStrategy};
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct StatefulSet {
     #[prost(message, optional, tag = "1")]
@@ -20,7 +20,7 @@ pub(crate) struct StatefulSet {
     status: Option<Status>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Spec {
     #[prost(int32, optional, tag = "1")]
@@ -43,7 +43,7 @@ struct Spec {
     ordinals: Option<Ordinals>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Template {
     #[prost(message, optional, tag = "1")]
@@ -52,7 +52,7 @@ struct Template {
     spec: Option<PodSpec>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Strategy {
     #[prost(string, tag = "1")]
@@ -62,7 +62,7 @@ struct Strategy {
     rolling_update: Option<RollingUpdate>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct RollingUpdate {
     #[prost(int32, tag = "1")]
@@ -71,7 +71,7 @@ struct RollingUpdate {
     max_unavailable: Option<IntOrString>,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Retention {
     #[prost(string, tag = "1")]
@@ -80,14 +80,14 @@ struct Retention {
     when_scaled: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Ordinals {
     #[prost(int32, tag = "1")]
     start: i32,
 }
 
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Status {
     #[prost(int64, optional, tag = "1")]

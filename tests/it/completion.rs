@@ -82,7 +82,7 @@ fn commands_flags_and_values_are_completed() {
     assert_completes(&home, &["status", "-o", ""], &["wide", "json", "yaml", "name", ":4"]);
     assert_completes(&home, &["status", "--output=j"], &["--output=json", ":4"]);
     assert_completes(&home, &["status", "--engine", "p"], &["patroni", "postgres", ":4"]);
-    assert_completes(&home, &["status", "--no-h"], &["--no-headers", ":4"]);
+    assert_completes(&home, &["status", "--no-he"], &["--no-headers", ":4"]);
     assert_completes(&home, &["nonsense", ""], &ALL);
 }
 

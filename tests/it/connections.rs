@@ -311,9 +311,7 @@ fn failing_credential_plugins() {
     assert_snapshot!(output_of(None, ", installHint: \"get it from example.com/login\\nthen log in\\n\""), @"
     exit code 7
     --- stderr
-    error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` is not installed, or not on PATH
-    get it from example.com/login
-    then log in
+    error: no credentials for https://127.0.0.1:1: the credential plugin `cloud-login` is not installed, or not on PATH; get it from example.com/login then log in
     hint: check that `kubectl get pods` works; `kubectl config view --minify` shows the credential settings
     ");
     assert_snapshot!(output_of(Some("echo hunter2; exit 3"), ""), @"

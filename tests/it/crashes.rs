@@ -240,9 +240,9 @@ fn damaged_and_newer_journals_are_refused() {
     let text = serde_json::to_string(&plan).unwrap();
     let run = Run::read(&text, "").unwrap();
     assert_eq!(run.plan, plan);
-    let newer = text.replacen("\"format\":1", "\"format\":2", 1);
+    let newer = text.replacen("\"format\":2", "\"format\":3", 1);
     let refused = Run::read(&newer, "").unwrap_err().to_string();
-    assert_eq!(refused, "the journal has format 2; this version reads only format 1");
+    assert_eq!(refused, "the journal has format 3; this version reads only format 2");
     for end in 0..text.len() {
         assert!(Run::read(&text[..end], "").is_err(), "cut at {end}");
     }

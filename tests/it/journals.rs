@@ -8,7 +8,7 @@ const MAPS: &str = "/api/v1/namespaces/shop/configmaps?";
 /// The `ConfigMap` with the journal of a run.
 fn map(set: &str, id: &str) -> String {
     let plan = format!(
-        r#"{{"format":1,"id":"{id}","madeAt":"2026-01-01T00:00:00Z","goal":{{"scaleDown":{{"from":3,"to":2}}}},"#
+        r#"{{"format":2,"id":"{id}","madeAt":"2026-01-01T00:00:00Z","goal":{{"scaleDown":{{"from":3,"to":2}}}},"#
     ) + &format!(
         r#""workload":{{"namespace":"shop","name":"{set}","uid":"u-{set}"}},"engine":"generic","container":null,"#
     ) + r#""maxLagBytes":0,"overrides":[],"notes":[],"steps":[]}"#;
@@ -25,11 +25,20 @@ fn list(request: &Request) -> Reply {
             [map("cache", "20260101-000001-000"), map("db", "20260101-000002-000"), map("db", "20260101-000003-000")];
         return Reply::json(format!(r#"{{"kind":"ConfigMapList","items":[{}]}}"#, maps.join(",")));
     }
-    Reply::Response(403, "application/json", r#"{"kind":"Status","message":"no"}"#.to_owned())
+    only_statefulsets(request)
+}
+
+fn only_statefulsets(request: &Request) -> Reply {
+    if !request.path.contains("/statefulsets") {
+        return Reply::Response(403, "application/json", r#"{"kind":"Status","message":"no"}"#.to_owned());
+    }
+    let sets = ["db", "cache"]
+        .map(|name| serde_json::json!({"metadata": {"name": name, "namespace": "shop", "uid": format!("u-{name}")}}));
+    Reply::json(serde_json::json!({"kind": "StatefulSetList", "items": sets}).to_string())
 }
 
 #[test]
-fn all_runs_of_a_namespace_are_listed_with_one_request() {
+fn all_runs_of_a_namespace_are_listed_with_two_requests() {
     let server = Server::start(list);
     let outcome = Home::at(&server.url()).run(&["history"]);
     insta::assert_snapshot!(outcome.screen(), @"
@@ -45,13 +54,12 @@ fn all_runs_of_a_namespace_are_listed_with_one_request() {
     20260101-000002-000   scale-down 3 -> 2   0/0     me@here   done
     ");
     let requests: Vec<String> = server.requests().iter().map(|request| request.path.clone()).collect();
-    assert_eq!(requests.len(), 1, "{requests:?}");
+    assert_eq!(requests.len(), 2, "{requests:?}");
 }
 
 #[test]
 fn unreadable_journals_in_the_cluster_are_a_warning_with_local_journals_and_otherwise_an_error() {
-    let server =
-        Server::always(Reply::Response(403, "application/json", r#"{"kind":"Status","message":"no"}"#.to_owned()));
+    let server = Server::start(only_statefulsets);
     insta::assert_snapshot!(Home::at(&server.url()).run(&["history", "--journal", "local"]).screen(), @"
     exit code 0
     --- stderr

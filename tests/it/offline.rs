@@ -297,13 +297,13 @@ fn valid_objects_are_shown_beside_invalid_ones() {
     warning: 4 more objects were skipped
     "#);
     let escaped = set("bad").replace("bad", r"\u001b[2Jx").replace(r#""replicas":1"#, r#""replicas":[]"#);
-    assert_snapshot!(from(list(&[&escaped, SET])), @r"
+    assert_snapshot!(from(list(&[&escaped, SET])), @r#"
     exit code 0
     --- stdout
     statefulset.apps/db
     --- stderr
-    warning: dump: statefulset/\u{1b}[2Jx was skipped: invalid type: sequence, expected i32
-    ");
+    warning: dump: a statefulset was skipped: "\u{1b}[2Jx" is not a valid name
+    "#);
 }
 
 #[test]

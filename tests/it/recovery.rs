@@ -108,8 +108,8 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
         Command::Finish(_) => planner::finish(&situation, &"db-0".into(), id, now),
         Command::PipeToNewPod => promote(Safe, None).map(|plan| {
             let Effect::Pipe { from, description, .. } = plan.steps[1].effect.clone() else { panic!("{plan:?}") };
-            let (container, argv) = (from.container.clone(), from.argv.clone());
-            let effect = Effect::PipeToNewPod { from, member: "db-2".into(), container, description, argv };
+            let (container, operation) = (from.container.clone(), from.operation.clone());
+            let effect = Effect::PipeToNewPod { from, member: "db-2".into(), container, description, operation };
             let step = Step { effect, applied_when: AppliedWhen::Idempotent, ..annotate_step("") };
             Plan { steps: vec![step], write_pause: None, ..plan }
         }),

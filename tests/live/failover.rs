@@ -147,6 +147,7 @@ fn a_failover_from_an_unresponsive_primary_loses_exactly_the_announced_transacti
 #[test]
 fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     let namespace = Namespace::new("failover-node");
+    let _roles = namespace.restrict_to(&["promote", "failover", "failover-cluster"]);
     let report = start(&namespace);
     let node = Node::new(row(&report, "db-0")["node"].as_str().expect("node"));
     let writer = Writer::begin(&namespace, "db-2");

@@ -260,11 +260,11 @@ fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied(namespace: &Nam
         "a migration that would exceed --max-downtime stops before the member is evicted, and undo deletes the copy",
     );
 
-    let moving = eventually("a migration that starts", || {
-        let mut moving = Running::begin(namespace, &["migrate", "db-2", "--to", &target, "--yes"]);
-        if moving.prints("/12 evict pod/db-2") { Ok(moving) } else { Err(moving.end().combined()) }
-    });
-    namespace.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1", "--wait=false"]).ok();
+    // The last changes are copied only when the pod is gone, so they cannot be copied before the copy pod is deleted.
+    namespace.patch("pod/db-2", r#"{"metadata":{"finalizers":["example.com/hold"]}}"#);
+    let moving = Running::begin_until(namespace, &["migrate", "db-2", "--to", &target, "--yes"], "/12 evict pod/db-2");
+    namespace.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1"]).ok();
+    namespace.patch("pod/db-2", r#"{"metadata":{"finalizers":null}}"#);
     let ended = moving.end();
     print_screen(&ended.combined());
     assert_eq!(ended.code, 5, "{ended:?}");

@@ -83,6 +83,7 @@ fn stays_down(namespace: &Namespace, target: &str) {
 fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
     require_mover();
     let namespace = Namespace::new("plain");
+    let _roles = namespace.restrict_to(&["copy", "copy-cluster"]);
     let label = "pod-security.kubernetes.io/enforce=restricted";
     run("kubectl", &["label", "namespace", &namespace.name, label]).ok();
     namespace.apply(SET);

@@ -4,13 +4,12 @@
 use std::collections::BTreeSet;
 
 use crate::migrate::node_of;
-use crate::permissions::user_with_role;
+use crate::permissions::CHANGE;
 use crate::postgres::streams;
 use crate::promote::{Writer, assert_nothing_lost};
 use crate::reattach::{attached, start};
 use crate::support::{
-    ClusterObject, Namespace, Node, Running, codes, eventually, finding, network_volumes, plain_set, print_screen,
-    proves, row, run,
+    Namespace, Node, Running, codes, eventually, finding, network_volumes, plain_set, print_screen, proves, row, run,
 };
 
 /// The migration. The short timeout avoids long waits for members that are down.
@@ -144,15 +143,6 @@ fn in_service_again(namespace: &Namespace, source: &Node, gone: &str) {
     namespace.until("db", "no finding about the node", |report| !codes(report).contains(&"node-out-of-service"));
 }
 
-/// Creates a documented `ClusterRole` under another name, and binds it to a service account.
-fn grant(namespace: &Namespace, account: &str, role: &str, named: &str) -> [ClusterObject; 2] {
-    let name = format!("{}-{named}", namespace.name);
-    namespace.apply(&role.replace(named, &name));
-    let role = ClusterObject::new("clusterrole", &name);
-    run("kubectl", &["create", "clusterrolebinding", &name, "--clusterrole", &name, "--serviceaccount", account]).ok();
-    [role, ClusterObject::new("clusterrolebinding", &name)]
-}
-
 #[test]
 fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
     let namespace = Namespace::new("off-role");
@@ -163,25 +153,18 @@ fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
     let source = Node::new(&node_of(&namespace.until_ready("box", 1), "box-0"));
     let _in_service = source.in_service_at_end();
     namespace.exec("box-0", &["sh", "-c", "echo kept >/data/mark && sync"]).ok();
-    let user = user_with_role(&namespace, "mover", str::to_owned);
-    let account = format!("{}:mover", namespace.name);
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/rbac.md")).expect("docs/rbac.md");
-    let documented = |name: &str| {
-        let mut roles = page.split("```yaml\n").skip(1).map(|rest| rest.split("```").next().expect("a block"));
-        roles.find(|role| role.contains(name)).expect("a role")
-    };
-    let (of_cluster, of_off) = ("kubectl-stateful-migrate-cluster", "kubectl-stateful-migrate-off");
-    let _cluster = grant(&namespace, &account, documented(of_cluster), of_cluster);
+    let user = "mover";
+    let _roles = namespace.grant(user, &[&CHANGE[..], &["migrate-cluster"]].concat());
 
     let _dead = source.kill();
     source.until_down();
-    let arguments = ["migrate", "box-0", "--yes", "--allow", "node-off", "--as", &user];
+    let arguments = ["migrate", "box-0", "--yes", "--allow", "node-off", "--as", user];
     let refused = eventually("a refusal without permissions", || {
         let result = namespace.stateful(&arguments);
         if result.code == 4 && result.stderr.contains("list leases") { Ok(result) } else { Err(result.combined()) }
     });
     assert!(refused.stderr.contains("list pods"), "{refused:?}");
-    let _off = grant(&namespace, &account, documented(of_off), of_off);
+    let _off = namespace.grant(user, &["migrate-off"]);
     proves("without permission to read the node's lease and pods, the migration is refused");
     source.backdate_heartbeat();
 
@@ -193,7 +176,7 @@ fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
     let ended = begun.end();
     assert!(ended.code == 130 || ended.code == 0, "{ended:?}");
     assert!(out_of_service_taint(&source).starts_with("NoExecute"));
-    let undone = namespace.changes(&["undo", "box", "--yes", "--as", &user]);
+    let undone = namespace.changes(&["undo", "box", "--yes", "--as", user]);
     assert_eq!(out_of_service_taint(&source), "", "{undone:?}");
     let how = if ended.code == 0 { "completed" } else { "interrupted" };
     proves(format!("a run that was {how} can be undone: the node has no taint"));

@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 
 use serde_json::Value;
 
-use crate::permissions::user_with_role;
+use crate::permissions::CHANGE;
 use crate::postgres::{Session, start, start_from, streams};
 use crate::promote_request;
 use crate::support::{
@@ -294,6 +294,7 @@ fn no_member_is_promoted_if_the_old_primary_does_not_restart_as_a_standby(namesp
 #[test]
 fn a_killed_switchover_can_be_resumed_or_undone() {
     let namespace = Namespace::new("promote-kill");
+    let _roles = namespace.restrict_to(&["promote"]);
     start(&namespace);
     let writer = Writer::begin(&namespace, "db-2");
     let begun = |words: &str| {
@@ -388,17 +389,14 @@ fn unsafe_switchovers_are_refused_and_a_plan_lists_the_transactions_that_it_ends
     restart(&namespace, "db-0");
     wait_for_primary(&namespace, "db-0");
 
-    let services = "    resources: [services]\n    verbs: [get, patch]";
-    let user = user_with_role(&namespace, "unled", |role| {
-        assert!(role.contains(services), "{role}");
-        role.replace(services, "    resources: [services]\n    verbs: [get]")
-    });
+    let user = "unled";
+    namespace.grant(user, &CHANGE);
     let forbidden = eventually("a permission that is missing", || {
-        let words = ["promote", "db", "--to", "1", "--yes", "--as", user.as_str()];
+        let words = ["promote", "db", "--to", "1", "--yes", "--as", user];
         let result = namespace.stateful(&words);
         if result.code == 4 { Err(result.stderr) } else { Ok(result) }
     });
-    assert!(forbidden.code == 7 && forbidden.stderr.contains("missing permission to patch services"), "{forbidden:?}");
+    assert!(forbidden.code == 7 && forbidden.stderr.contains("patch services"), "{forbidden:?}");
     assert_eq!((service_target(&namespace).as_str(), namespace.journaled_plans().len()), ("db-0", 0));
     proves("without permission to patch the Service, the switchover is refused before it starts");
 

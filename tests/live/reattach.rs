@@ -5,12 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::migrate::node_of;
-use crate::permissions::user_with_role;
+use crate::permissions::CHANGE;
 use crate::postgres::{start_from, streams};
 use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
-use crate::support::{
-    ClusterObject, Namespace, Node, Running, eventually, print_screen, proves, row, rows, run, workload,
-};
+use crate::support::{Namespace, Node, Running, eventually, print_screen, proves, row, rows, run, workload};
 
 /// Starts the PostgreSQL workload on network volumes.
 pub(crate) fn start(namespace: &Namespace) -> Value {
@@ -145,29 +143,19 @@ fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(n
     let report = wait_for_primary(namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-2"));
     let _uncordoned = source.uncordoned_at_end();
-    let user = user_with_role(namespace, "mover", str::to_owned);
+    let user = "mover";
+    let _roles = namespace.grant(user, &[&CHANGE[..], &["status-cluster", "failover-cluster"]].concat());
     namespace.kubectl(&["create", "role", "evictor", "--verb=create", "--resource=pods/eviction"]).ok();
-    let account = format!("{}:mover", namespace.name);
-    namespace.kubectl(&["create", "rolebinding", "evictor", "--role=evictor", "--serviceaccount", &account]).ok();
-
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/rbac.md")).expect("docs/rbac.md");
-    let mut roles = page.split("```yaml\n").skip(1).map(|rest| rest.split("```").next().expect("a block"));
-    let role = roles.find(|role| role.contains("kubectl-stateful-migrate-cluster")).expect("a role");
-    let name = format!("{}-mover", namespace.name);
-    let grant = |role: &str| namespace.apply(&role.replace("kubectl-stateful-migrate-cluster", &name));
-    grant(&role.replace("volumeattachments, ", ""));
-    let _role = ClusterObject::new("clusterrole", &name);
-    run("kubectl", &["create", "clusterrolebinding", &name, "--clusterrole", &name, "--serviceaccount", &account]).ok();
-    let _binding = ClusterObject::new("clusterrolebinding", &name);
+    namespace.kubectl(&["create", "rolebinding", "evictor", "--role=evictor", "--user", user]).ok();
     let call = |expected: &str| {
         eventually(expected, || {
-            let result = namespace.stateful(&["migrate", "db-2", "--yes", "--as", &user]);
+            let result = namespace.stateful(&["migrate", "db-2", "--yes", "--as", user]);
             if result.combined().contains(expected) { Ok(result) } else { Err(result.combined()) }
         })
     };
     let refused = call("forbidden: list volumeattachments");
     assert_eq!(refused.code, 4, "{refused:?}");
-    grant(role);
+    let _attachments = namespace.grant(user, &["migrate-cluster"]);
     let done = call("migrate db-2 off");
     assert_eq!(done.code, 0, "{done:?}");
     proves(

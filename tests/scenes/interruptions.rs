@@ -1,8 +1,12 @@
 //! Runs that are interrupted: they stop with a reason, and can be resumed or undone.
 
+use std::sync::mpsc;
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
+use crate::exec::prints;
 use crate::scene::Scene;
 
 const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--by", "1", "--allow", "no-drain", "--yes"];
@@ -221,4 +225,51 @@ fn pod_on_a_failed_node_stops_the_run_at_its_timeout() {
 fn set_power(cluster: &mut Cluster, node: &str, is_on: bool) {
     cluster.set_power(node, is_on);
     cluster.update_conditions(node);
+}
+
+#[test]
+fn a_resumed_scale_down_keeps_the_pvcs_if_their_policy_has_changed() {
+    let scene = scene_with_finalizer(3);
+    scene.run(&["scale-down", "q", "--by", "2", "--allow", "no-drain", "--yes", "--step-timeout", "1s"]).expect_exit(5);
+    remove_finalizer(&scene, "q-2");
+    scene.patch("statefulsets/q", json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}}));
+    let output = scene.run(&RESUME).expect_exit(5);
+    assert!(output.contains("whenScaled is Delete") && replicas(&scene) == 2, "{output:?}");
+}
+
+#[test]
+fn a_resumed_scale_down_deletes_no_pvc_if_a_remaining_member_has_lost_its_own() {
+    let scene = scene_with_finalizer(3);
+    scene.run(&[&SCALE_DOWN[..], &["--delete-pvcs", "--step-timeout", "1s"]].concat()).expect_exit(5);
+    remove_finalizer(&scene, "q-2");
+    scene.cluster(|cluster| cluster.remove("persistentvolumeclaims/data-q-0"));
+    let output = scene.run(&RESUME).expect_exit(5);
+    assert!(output.contains("pvc/data-q-0 of a remaining member was deleted"), "{output:?}");
+    assert!(scene.names("persistentvolumeclaims").contains(&"data-q-2".to_owned()));
+}
+
+#[test]
+fn checks_from_before_a_short_suspension_do_not_count() {
+    let scene = Scene::new("q", "busybox:1.37", 3);
+    let hooks = json!({"kubectl-stateful.io/hook-before-removal": r#"["drain"]"#, "kubectl-stateful.io/hook-role": r#"["role"]"#});
+    scene.patch("statefulsets/q", json!({"metadata": {"annotations": hooks}}));
+    let ((checking, is_checking), (continued, has_continued)) = (mpsc::channel(), mpsc::channel());
+    let mut checking = Some(checking);
+    // The probes are the last part of the first step's check. Draining a member is unexpected.
+    scene.exec(move |cluster, call| {
+        if let Some(checking) = checking.take_if(|_| !cluster.all("configmaps").is_empty()) {
+            cluster.change("statefulsets/q", json!({"spec": {"replicas": 4}}));
+            checking.send(()).unwrap();
+            has_continued.recv().unwrap();
+        }
+        (call.argv == ["role"]).then(|| prints("peer"))?
+    });
+    let running = scene.start(&SCALE_DOWN);
+    is_checking.recv().unwrap();
+    running.signal("STOP");
+    std::thread::sleep(Duration::from_secs(3));
+    running.signal("CONT");
+    continued.send(()).unwrap();
+    let output = running.wait().expect_exit(5);
+    assert!(output.contains("q-2 does not have the highest ordinal"), "{output:?}");
 }

@@ -64,6 +64,7 @@ mod refusals;
 mod related_objects;
 mod rollout;
 mod runs;
+mod security;
 mod status;
 mod storage;
 mod sweep;

@@ -77,20 +77,26 @@ fn checked_permissions(scene: &Scene, command: &str) -> BTreeSet<Permission> {
 }
 
 #[test]
-fn changes_need_exactly_the_documented_role() {
+fn scale_down_needs_exactly_the_documented_roles() {
     let scene = Scene::new("q", "busybox:1.37", 3);
     scene.run(&SCALE_DOWN).expect_exit(0);
     // Old journals are deleted.
     let [journal] = &scene.names("configmaps")[..] else { panic!("one journal") };
+    let id = journal.replace("kubectl-stateful.q.", "");
     let journal = scene.object(&format!("configmaps/{journal}"));
     for number in 0..10 {
-        let metadata = json!({"name": format!("kubectl-stateful.q.20250101-000000-{number:03}"), "labels": journal["metadata"]["labels"]});
-        scene.add("configmaps", json!({"metadata": metadata, "data": journal["data"]}));
+        let old = format!("20250101-000000-{number:03}");
+        let metadata = json!({"name": format!("kubectl-stateful.q.{old}"), "labels": journal["metadata"]["labels"]});
+        let data: Value = serde_json::from_str(&journal["data"].to_string().replace(&id, &old)).unwrap();
+        scene.add("configmaps", json!({"metadata": metadata, "data": data}));
     }
     scene.run(&["undo", "q", "--yes"]).expect_exit(0);
     scene.run(&["history", "q"]).expect_exit(0);
-    let mut required = scene.permissions();
+    assert_exact(&["change", "journal", "scale-down"], &STATUS, &scene.permissions());
+}
 
+#[test]
+fn switchovers_need_exactly_the_documented_role() {
     // Clients are routed to the primary by its name, and by a label.
     let scene = postgres();
     let selector = json!({"app": "db", "role": "primary"});
@@ -98,12 +104,11 @@ fn changes_need_exactly_the_documented_role() {
     for (pod, role) in [("db-0", "primary"), ("db-1", "replica"), ("db-2", "replica")] {
         scene.patch(&format!("pods/{pod}"), json!({"metadata": {"labels": {"role": role}}}));
     }
-    required.extend(checked_permissions(&scene, "kubectl stateful promote db --to db-1"));
-    assert_exact(&["change"], &STATUS, &required);
+    assert_exact(&["promote"], &CHANGE, &checked_permissions(&scene, "kubectl stateful promote db --to db-1"));
 }
 
 /// The roles that all changes need.
-const CHANGE: [&str; 3] = ["status", "status-cluster", "change"];
+const CHANGE: [&str; 4] = ["status", "status-cluster", "change", "journal"];
 
 #[test]
 fn migration_of_local_volumes_needs_exactly_the_documented_roles() {
@@ -152,7 +157,7 @@ fn failover_needs_exactly_the_documented_roles() {
         _ => None,
     });
     let failover = checked_permissions(&scene, "kubectl stateful promote db --to db-1 --failover --accept-loss any");
-    assert_exact(&["failover", "failover-cluster"], &CHANGE, &failover);
+    assert_exact(&["failover", "failover-cluster"], &[&CHANGE[..], &["promote"]].concat(), &failover);
 }
 
 #[test]

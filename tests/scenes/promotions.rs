@@ -42,6 +42,7 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
     let scene = postgres();
     scene.exec(|_, call| postgres_answer(call, &[]));
     kill_at(&scene, &["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes"], "db-0 is stopping");
+    scene.copy().run(&["resume", "db", "--dry-run"]).expect_exit(0);
     scene.exec(|_, call| postgres_answer(call, &[0, 2]));
     let run = |args: &[&str]| scene.run(&[args, &["db", "--yes", "--timeout", "100ms"]].concat());
 
@@ -246,6 +247,17 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
         .exec(|_, call| (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(redis_state(call, &[1, 2])))?);
     let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
     assert!(output.contains("redis-2 is the primary now"), "{output:?}");
+
+    // The new master has restarted empty.
+    scene.exec(|_, call| {
+        let state = redis_state(call, &[1])
+            .replace("master_replid:", "master_replid:f")
+            .replace("aof_enabled:1", "aof_enabled:0");
+        let state = if call.ordinal() == 1 { state } else { redis_state(call, &[1]) };
+        (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(state))?
+    });
+    let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert!(output.contains("redis-1 has restarted, and may have lost data"), "{output:?}");
 }
 
 #[test]

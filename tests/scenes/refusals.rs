@@ -34,6 +34,14 @@ fn assert_refused_after(object: &str, merge: Value, texts: &[&str]) {
 }
 
 #[test]
+fn promotions_and_migrations_are_refused_with_yes_as_well() {
+    let scene = crate::postgres::postgres();
+    assert_refused(&scene, &["promote", "db", "--expected-primary", "1"], &["db-0 is the primary"]);
+    assert_refused(&scene, &["promote", "db", "--failover"], &["db-0"]);
+    assert_refused(&scene, &["migrate", "db-2", "--to", "nowhere"], &["node/nowhere does not exist"]);
+}
+
+#[test]
 fn removal_from_an_unknown_engine() {
     assert_refused(&generic_scene(), &TO_TWO, &["override with --allow no-drain"]);
 }

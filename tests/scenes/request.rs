@@ -99,7 +99,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Parses a path; `None` if the namespace or the kind is not served. The heartbeats of the nodes have a namespace of their own.
+    /// Parses a path; `None` if the namespace or the kind is not served. Heartbeats of nodes and journals may have their own.
     pub(crate) fn of(path: &str, namespace: &str) -> Option<Self> {
         let (api, rest) = match path.strip_prefix("/apis/") {
             Some(path) => path.split_at(path.match_indices('/').nth(1)?.0),
@@ -107,7 +107,7 @@ impl Target {
         };
         let rest = rest.strip_prefix('/')?;
         let inside = |namespace: &str| rest.strip_prefix(&format!("namespaces/{namespace}/"));
-        let inside = inside(namespace).or_else(|| inside("kube-node-lease"));
+        let inside = inside(namespace).or_else(|| inside("kube-node-lease")).or_else(|| inside("ops"));
         let (rest, is_inside) = inside.map_or((rest, false), |rest| (rest, true));
         let mut segments = rest.splitn(3, '/');
         let resource = segments.next()?;

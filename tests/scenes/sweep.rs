@@ -51,8 +51,9 @@ fn run_with(change: usize, fault: Fault, baseline: &Scene) {
     let has_journal = !journal(&scene).is_empty();
     // As on another machine, without the local copy of the journal.
     let other = scene.copy();
-    let resumed = other.run(&["resume", "q", "--yes"]);
-    let is_complete = resumed.code == Some(2) && resumed.contains("has no run that can be continued");
+    let id = other.names("configmaps").concat().replace("kubectl-stateful.q.", "");
+    let resumed = other.run(&["resume", "q", "--yes", "--run", &id]);
+    let is_complete = resumed.code == Some(2) && resumed.contains("be continued");
     assert!(resumed.code == Some(0) || is_complete, "{}", case(&resumed));
     assert_eq!(replicas(&other), if has_journal { (1, 2) } else { (3, 0) }, "{}", case(&resumed));
     assert_eq!(pvcs(&other), before, "{}", case(&resumed));

@@ -1,11 +1,11 @@
 //! MySQL and MariaDB: switchover, failover, rejoin of a failed primary.
 
 use kubectl_stateful::engine::SwitchoverPath;
-use kubectl_stateful::model::Known;
-use kubectl_stateful::plan::Undo;
+use kubectl_stateful::model::{Known, Outcome};
+use kubectl_stateful::plan::{Effect, Undo};
 
 use super::node::COMMAND_TIMEOUT_SECONDS;
-use super::program::stdout_of;
+use super::program::{argv, result, stdout_of};
 use super::set::{Fixture, StatefulSet, eventually};
 
 const MYSQL: Fixture = Fixture {
@@ -105,6 +105,28 @@ fn switchover_of_mysql_loses_no_data_and_can_be_undone() {
 #[test]
 fn switchover_of_mariadb_loses_no_data_and_can_be_undone() {
     switchover(&MARIADB);
+}
+
+/// The candidate sends the old primary text that would end a literal and run a shell command.
+#[test]
+fn a_compromised_candidate_runs_no_command_on_the_primary() {
+    for fixture in [&MYSQL, &MARIADB] {
+        let set = start_with_data(fixture);
+        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+        let steps = promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote);
+        let receivers: Vec<_> = steps
+            .filter_map(|step| if let Effect::Pipe { into, .. } = &step.effect { Some(into) } else { None })
+            .collect();
+        assert_eq!(receivers.len(), 3);
+        for argv in receivers.iter().map(|into| argv(&into.operation)) {
+            for text in ["41 42'); \\! touch /tmp/owned", "USER=41 SSL=1,MASTER_DELAY=9", "USER=41 MASTER_DELAY=9"] {
+                let outcome = result(&argv, set.pods[0].run(&argv, &format!("{text}\n")));
+                assert!(matches!(outcome, Err(Outcome::Failed(_))), "{text}: {outcome:?}");
+            }
+        }
+        assert_eq!(set.pods[0].sh("ls /tmp/owned 2>/dev/null || true"), "");
+        set.wait_until_all_replicate_from(0);
+    }
 }
 
 fn switchover_with_busybox(fixture: &'static Fixture) {

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use kubectl_stateful::engine::{DataLoss, Promotion, SwitchoverPath};
 use kubectl_stateful::model::{Known, Outcome, Role};
-use kubectl_stateful::plan::Effect;
+use kubectl_stateful::plan::{Effect, HELPER_INPUT};
 
 use super::node::COMMAND_TIMEOUT_SECONDS;
-use super::program::{result, stdout_of};
+use super::program::{argv, result, stdout_of};
 use super::set::{Fixture, StatefulSet, eventually};
 
 const POSTGRES: Fixture = Fixture {
@@ -139,7 +139,7 @@ fn dropped_connection_leaves_the_primary_running() {
         panic!("{:?}", promotion.promote)
     };
     let kept = "no shutdown request received: the primary keeps running".to_owned();
-    assert_eq!(result(&acts.argv, set.pods[0].run(&acts.argv, "")), Err(Outcome::Failed(kept)));
+    assert_eq!(result(&argv(&acts.operation), set.pods[0].run(&argv(&acts.operation), "")), Err(Outcome::Failed(kept)));
     set.undo(promotion.before.iter());
     sql(&set, 0, "INSERT INTO written VALUES (101)");
 }
@@ -179,8 +179,8 @@ fn undo_cancels_a_requested_promotion() {
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     let preparation = || promotion.before.iter().chain(&promotion.fence);
     set.run_steps(preparation());
-    let Effect::Command { argv, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
-    let request = set.pods[1].spawn(argv, COMMAND_TIMEOUT_SECONDS);
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let request = set.pods[1].spawn(&argv(operation), COMMAND_TIMEOUT_SECONDS);
     eventually("a requested promotion", || {
         match set.pods[1].sh("grep 'received promote request' /log || true").as_str() {
             "" => Err("not seen".to_owned()),
@@ -281,6 +281,21 @@ fn old_primary_that_cannot_be_rewound_is_recloned() {
     set.wait_until_all_replicate_from(1);
     assert_eq!(rows(&set, 0), "100");
     assert_eq!(set.pods[0].sh("ls -A $PGDATA | grep kubectl-stateful || true"), "");
+}
+
+#[test]
+fn rejoin_has_no_password_on_a_command_line() {
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    let mut argv = argv(&rejoin.operation);
+    // Prints what the first client gets, and ends the script.
+    argv[2].insert_str(0, "psql() { printf %s \"permission denied: $* <$PGPASSWORD>\"; return 1; }\nsleep() { :; }\n");
+    set.pods[1].sh(&format!(r#"printf '%s\n' "user=r password='it\\'s a\\\\b' host=db-1" >{HELPER_INPUT}"#));
+    let output = result(&argv, set.pods[1].run(&argv, ""));
+    let expected = r"permission denied: -XAtw -d user=r  host=db-1 replication=true -c IDENTIFY_SYSTEM <it's a\b>";
+    assert_eq!(output, Err(Outcome::Failed(expected.to_owned())));
 }
 
 /// A member whose PVC was deleted may start as an empty primary.

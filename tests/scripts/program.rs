@@ -9,13 +9,19 @@ use kubectl_stateful::engine::{
     RemovalRequest, SwitchoverPath,
 };
 use kubectl_stateful::model::{Answer, Known, Outcome, Pod as PodModel, Probe, ProbeOutput, Role};
-use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Step, Undo, Verdict};
+use kubectl_stateful::plan::{Check, Effect, HELPER_INPUT, ObjectRef, Operation, Step, Undo, Verdict};
 
 use super::node::{COMMAND_TIMEOUT_SECONDS, Pod};
 use super::set::{StatefulSet, TIMEOUT, eventually};
 
 /// Timeout of a probe, in seconds.
 const PROBE_TIMEOUT_SECONDS: u32 = 5;
+
+/// Builds the command of an operation.
+#[track_caller]
+pub(crate) fn argv(operation: &Operation) -> Vec<String> {
+    kubectl_stateful::engine::argv(operation).unwrap()
+}
 
 impl StatefulSet {
     /// Runs the engine's probes on every member.
@@ -187,24 +193,26 @@ impl StatefulSet {
     #[expect(clippy::wildcard_enum_match_arm, reason = "all other effects need Kubernetes")]
     pub(crate) fn apply(&self, effect: &Effect) -> Result<(), String> {
         match effect {
-            Effect::Command { pod, argv, .. } | Effect::Poll { pod, argv, .. } => {
-                run_with_retries(self.pod(pod), argv, "").map(|_| ())
+            Effect::Command { pod, operation, .. } | Effect::Poll { pod, operation, .. } => {
+                run_with_retries(self.pod(pod), &argv(operation), "").map(|_| ())
             }
             Effect::Pipe { from, into, .. } => {
-                let text = run_with_retries(self.pod(&from.pod), &from.argv, "")?;
-                run_with_retries(self.pod(&into.pod), &into.argv, &text).map(|_| ())
+                let text = run_with_retries(self.pod(&from.pod), &argv(&from.operation), "")?;
+                run_with_retries(self.pod(&into.pod), &argv(&into.operation), &text).map(|_| ())
             }
-            Effect::PipeToNewPod { from, member, argv, .. } => {
-                let text = run_with_retries(self.pod(&from.pod), &from.argv, "")?;
+            Effect::PipeToNewPod { from, member, operation, .. } => {
+                let text = run_with_retries(self.pod(&from.pod), &argv(&from.operation), "")?;
                 let ordinal = self.models.iter().position(|model| model.name() == *member).unwrap();
-                run_with_retries(&self.pods[ordinal], argv, &text).map(|_| ())
+                run_with_retries(&self.pods[ordinal], &argv(operation), &text).map(|_| ())
             }
             Effect::Coordinate { waiter: waits, trigger: acts, .. } => {
-                let mut waiting = self.pod(&waits.pod).spawn(&waits.argv, COMMAND_TIMEOUT_SECONDS);
-                let mut acting = self.pod(&acts.pod).spawn(&acts.argv, COMMAND_TIMEOUT_SECONDS);
+                let mut waiting = self.pod(&waits.pod).spawn(&argv(&waits.operation), COMMAND_TIMEOUT_SECONDS);
+                let mut acting = self.pod(&acts.pod).spawn(&argv(&acts.operation), COMMAND_TIMEOUT_SECONDS);
                 let ready = acting.wait_until_ready() && waiting.wait_until_ready();
                 let acted = acting.finish(if ready { "act\n" } else { "" });
-                result(&waits.argv, waiting.finish("")).map(|_| ()).map_err(|why| format!("{why:?}; {acted:?}"))
+                result(&argv(&waits.operation), waiting.finish(""))
+                    .map(|_| ())
+                    .map_err(|why| format!("{why:?}; {acted:?}"))
             }
             other => panic!("{other} is not a command"),
         }
@@ -246,12 +254,13 @@ impl StatefulSet {
     /// the command.
     pub(crate) fn rejoin(&mut self, ordinal: usize, rejoin: &Rejoin) -> Result<String, String> {
         self.pods[ordinal].kill();
-        let input = run_with_retries(self.pod(&rejoin.input.pod), &rejoin.input.argv, "")?;
+        let input = run_with_retries(self.pod(&rejoin.input.pod), &argv(&rejoin.input.operation), "")?;
         let sleep = ["sleep", "infinity"].map(str::to_owned);
         let helper = self.fixture.pod(&self.node, ("helper", "10.0.0.9"), ordinal, &sleep);
         let write = format!("umask 077; cat >{HELPER_INPUT}");
         stdout_of(helper.run(&["sh", "-c", &write].map(str::to_owned), &input))?;
-        let outcome = result(&rejoin.argv, helper.run(&rejoin.argv, "")).map_err(|outcome| format!("{outcome:?}"));
+        let outcome = result(&argv(&rejoin.operation), helper.run(&argv(&rejoin.operation), ""))
+            .map_err(|outcome| format!("{outcome:?}"));
         drop(helper);
         self.restart(ordinal);
         outcome

@@ -4,7 +4,7 @@ use kubectl_stateful::engine::SwitchoverPath;
 use kubectl_stateful::model::Outcome;
 use kubectl_stateful::plan::{Effect, Undo};
 
-use super::program::result;
+use super::program::{argv, result};
 use super::set::{Fixture, StatefulSet};
 
 const REDIS: Fixture = Fixture {
@@ -91,9 +91,9 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(&promotion.before);
     set.pods[1].sh("kill -STOP $(cat /server)");
-    let Effect::Command { argv, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
     // The last argument but one is the timeout in milliseconds.
-    let mut argv = argv.clone();
+    let mut argv = argv(operation);
     "1000".clone_into(argv.iter_mut().nth_back(1).unwrap());
     let outcome = result(&argv, set.pods[0].run(&argv, ""));
     assert!(

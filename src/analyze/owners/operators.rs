@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::report::Owner;
 use crate::model::{Meta, Pod};
+use crate::phrase::kubectl;
 
 struct Operator {
     title: &'static str,
@@ -99,8 +100,8 @@ const OPERATORS: &[Operator] = &[
 /// Operators that run pods without a StatefulSet: title, label of the pods with the cluster's name, and the command to
 /// use instead of this plugin.
 pub const PODS_ONLY_OPERATORS: [(&str, &str, &str); 2] = [
-    ("CloudNativePG", "cnpg.io/cluster", "kubectl cnpg status"),
-    ("Strimzi", "strimzi.io/cluster", "kubectl get kafka"),
+    ("CloudNativePG", "cnpg.io/cluster", "cnpg status {} -n {}"),
+    ("Strimzi", "strimzi.io/cluster", "get kafka {} -n {}"),
 ];
 
 /// The clusters among these pods that run without a StatefulSet, each with the command to use. `name` selects one.
@@ -110,7 +111,10 @@ pub fn pods_only_operator_hints(pods: &[Pod], name: Option<&str>) -> Vec<String>
     for (title, label, command) in PODS_ONLY_OPERATORS {
         let clusters = pods.iter().filter_map(|pod| Some((pod.meta.labels.get(label)?, &pod.meta.namespace)));
         for (cluster, namespace) in clusters.filter(|(cluster, _)| name.is_none_or(|name| name == *cluster)) {
-            hints.insert(format!("{title} runs {cluster} without a StatefulSet: `{command} {cluster} -n {namespace}`"));
+            hints.insert(format!(
+                "{title} runs {cluster} without a StatefulSet: `{}`",
+                kubectl(command, &[cluster, namespace])
+            ));
         }
     }
     hints.into_iter().collect()

@@ -3,6 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::cluster::pod_template::{self, COMMON_FIELDS, pick, security_context};
 use crate::model::HELPER_LABEL;
 use crate::plan::{Relocation, RunId};
 
@@ -18,9 +19,6 @@ const CAPABILITIES: &[&str] = &["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MK
 /// Fields of the pod template that the scheduler evaluates.
 const SCHEDULING_FIELDS: &[&str] =
     &["affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "schedulerName"];
-
-/// Fields of the pod template that both pods need.
-const COMMON_FIELDS: &[&str] = &["imagePullSecrets", "priorityClassName", "runtimeClassName"];
 
 /// A side of the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,28 +41,18 @@ impl Side {
 
 /// Makes the manifest of one of the two pods from the StatefulSet as the server returns it.
 pub(super) fn manifest(set: &Value, relocation: &Relocation, run: &RunId, side: Side) -> Result<Value, String> {
-    let template = set.pointer("/spec/template/spec").ok_or("the StatefulSet has no pod template")?;
-    let containers = template.get("containers").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let database = containers.iter().find(|container| container["name"] == relocation.container.as_str());
-    let database = database.ok_or("the pod template has no such container")?;
-    let mut spec = Map::new();
-    let mut copy_fields = |fields: &[&str]| {
-        for field in fields {
-            if let Some(value) = template.get(field) {
-                spec.insert((*field).to_owned(), value.clone());
-            }
-        }
-    };
-    copy_fields(COMMON_FIELDS);
-    if side == Side::Writer {
-        copy_fields(SCHEDULING_FIELDS);
-    }
+    let template = &set["spec"]["template"]["spec"];
+    let database = pod_template::container(template, relocation.container.as_str())?;
+    let mut spec = pick(template, COMMON_FIELDS);
     match side {
         Side::Reader => {
             spec.insert("nodeName".to_owned(), json!(relocation.source.node.name));
             spec.insert("tolerations".to_owned(), json!([{"operator": "Exists"}]));
         }
-        Side::Writer => pin_to_node(&mut spec, &relocation.target.node.name),
+        Side::Writer => {
+            spec.extend(pick(template, SCHEDULING_FIELDS));
+            pin_to_node(&mut spec, &relocation.target.node.name);
+        }
     }
     let (pod_context, context) = security_contexts(template, database, side);
     spec.insert("securityContext".to_owned(), pod_context);
@@ -146,8 +134,7 @@ fn pin_to_node(spec: &mut Map<String, Value>, node: &str) {
 /// The security contexts of pod and container: root with the capabilities for copying, or the user of the member if the template requires
 /// `runAsNonRoot`. The reader has no `fsGroup`, because the kubelet would change the group of all files under the running member.
 fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, Value) {
-    let mut pod = template.get("securityContext").cloned().unwrap_or_else(|| json!({}));
-    let mut container = database.get("securityContext").cloned().unwrap_or_else(|| json!({}));
+    let (mut pod, mut container) = (security_context(template), security_context(database));
     let requires_non_root = |context: &Value| context["runAsNonRoot"] == json!(true);
     let as_member = requires_non_root(&pod) || requires_non_root(&container);
     if let Some(fields) = pod.as_object_mut().filter(|_| side == Side::Reader || !as_member) {
@@ -220,6 +207,13 @@ mod tests {
         assert_eq!(spec["containers"][0]["resources"], json!({"requests": {"cpu": "2"}}));
         assert_eq!(spec["volumes"][0]["persistentVolumeClaim"]["claimName"], "kubectl-stateful-data-db-2");
         assert!(spec.get("nodeName").is_none(), "the scheduler must choose the node");
+    }
+
+    #[test]
+    fn copy_pods_have_no_privileges_of_the_pod_template() {
+        for side in [Side::Reader, Side::Writer] {
+            pod_template::assert_unprivileged(&build_manifest(&pod_template::privileged_template(), side));
+        }
     }
 
     #[test]

@@ -1,26 +1,27 @@
 //! Resumes, undoes or abandons a run.
 
-use super::{Change, ChangeArgs, run_id};
+use super::{Change, ChangeArgs, run_id, scope_hint};
 use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, undo_hint};
 use crate::execute::{ExecutionTarget, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{PodName, Snapshot};
-use crate::plan::{Check, Consent, Goal, JournalEvent, Plan, RequiredReads, Run, Step, WorkloadRef};
-use crate::planner::{self, UNKNOWN_ROLE};
-use crate::view::plan;
+use crate::phrase::kubectl;
+use crate::plan::{Check, Consent, Goal, JournalEvent, Plan, Progress, RequiredReads, Run, Step, Verdict, WorkloadRef};
+use crate::planner::{self, OUT_OF_SCOPE, UNKNOWN_ROLE};
+use crate::view::{Screen, plan};
 
 /// Names a member that accepts writes, or may, instead of the given primary.
 type FindWriter = fn(&Plan, &Snapshot, &PodName) -> Option<String>;
 
-/// Why an undo must not start or continue.
-struct UndoRefusal {
+/// Why a run or its undo must not start or continue.
+struct Refusal {
     why: String,
     hint: Option<String>,
 }
 
-impl From<UndoRefusal> for Failure {
-    fn from(UndoRefusal { why, hint }: UndoRefusal) -> Self {
+impl From<Refusal> for Failure {
+    fn from(Refusal { why, hint }: Refusal) -> Self {
         hint.into_iter().fold(Self::new(FailureKind::Refused, format!("nothing was changed: {why}")), Self::hint)
     }
 }
@@ -34,11 +35,21 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
+        let remaining = run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
+        let effects: Vec<_> = remaining.map(|(_, step)| &step.effect).collect();
+        if !allowed.iter().any(|word| word == OUT_OF_SCOPE)
+            && let Some(why) = self.scope_refusal(&run.plan, &effects, run, journals).await?
+        {
+            let refusal = Failure::from(Refusal { why, hint: Some(scope_hint()) });
+            return Err(refusal.hint(abandon_hint(&journals.workload, journals.location)));
+        }
+        let draw =
+            |screen: &Screen| self.stored_plan(&run.plan, run, journals, screen) + "\n" + &plan::run(run, screen);
         if let Some(dry_run) = self.args.dry_run {
-            return self.show(&run.plan, dry_run).await;
+            return self.show(&run.plan, draw, dry_run).await;
         }
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
-        if run.is_before_fencing() {
+        if self.is_data_loss_outdated(run).await? {
             let message = "nothing was changed: the failed primary was not stopped, and may have accepted writes since the \
                            data loss was measured; undo this failover and start a new one";
             return Err(
@@ -62,7 +73,7 @@ impl Change<'_> {
         };
         check_roles().await?;
         self.check_permissions(&run.plan, journals).await?;
-        ui.print_stderr(&plan::run(run, &ui.stderr_screen()));
+        ui.print_stderr(&draw(&ui.stderr_screen()));
         let consent = self.consent(&run.plan, "continue the run")?;
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
@@ -73,6 +84,14 @@ impl Change<'_> {
         let approved = plan.approve(consent);
         let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
         self.run_steps(&approved, journal, journals).await
+    }
+
+    /// Whether a failover has neither stopped the failed primary nor replaced it.
+    async fn is_data_loss_outdated(&self, run: &Run) -> Result<bool, Failure> {
+        let Some(is_promoted) = run.unfenced_promotion() else { return Ok(run.is_before_fencing()) };
+        let target = LiveCluster::new(self.cluster, &run.plan, self.context.now);
+        let snapshot = Box::pin(target.observe(is_promoted.required_reads())).await?;
+        Ok(planner::judge(std::slice::from_ref(is_promoted), &run.plan, &snapshot) != Verdict::Holds)
     }
 
     /// Plans and runs the undo of a run.
@@ -97,11 +116,12 @@ impl Change<'_> {
             Err(hints.into_iter().flatten().fold(refusal.into(), Failure::hint))
         };
         check().await?;
+        let draw = |screen: &Screen| self.stored_plan(&undo, run, journals, screen);
         if let Some(dry_run) = self.args.dry_run {
-            return self.show(&undo, dry_run).await;
+            return self.show(&undo, draw, dry_run).await;
         }
         self.check_permissions(&undo, journals).await?;
-        let consent = if undo.steps.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo)? };
+        let consent = if undo.steps.is_empty() { Consent::Earlier } else { self.confirm_plan(&undo, draw)? };
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
             check().await?;
@@ -111,16 +131,11 @@ impl Change<'_> {
 
     /// Refuses to restore a primary while another member may accept writes. This cannot be a precondition of a step, because the
     /// undo itself restarts members.
-    async fn role_refusal(
-        &self,
-        undo: &Plan,
-        run: &Run,
-        find_writer: FindWriter,
-    ) -> Result<Option<UndoRefusal>, Failure> {
+    async fn role_refusal(&self, undo: &Plan, run: &Run, find_writer: FindWriter) -> Result<Option<Refusal>, Failure> {
         let Some(primary) = planner::restored_primary(run) else { return Ok(None) };
         let reads = RequiredReads { pods: true, members: true, ..RequiredReads::default() };
         let snapshot = Box::pin(LiveCluster::new(self.cluster, undo, self.context.now).observe(reads)).await?;
-        Ok(find_writer(undo, &snapshot, &primary).map(|why| UndoRefusal {
+        Ok(find_writer(undo, &snapshot, &primary).map(|why| Refusal {
             why: format!("{primary} could become a second primary: {why}"),
             hint: Some(format!("if that member was not promoted, override with --allow {UNKNOWN_ROLE}")),
         }))
@@ -139,18 +154,33 @@ impl Change<'_> {
         run: &Run,
         find_writer: FindWriter,
         journals: &Journals<'_>,
-    ) -> Result<Option<UndoRefusal>, Failure> {
+    ) -> Result<Option<Refusal>, Failure> {
         let id = &run.plan.id;
-        let refuse = |why: String, hint: Option<String>| Ok(Some(UndoRefusal { why, hint }));
+        let refuse = |why: String, hint: Option<String>| Ok(Some(Refusal { why, hint }));
         let allows = |check: &str| undo.overrides.iter().any(|word| word == check);
         if let Some(why) = run.irreversible_reason() {
             let WorkloadRef { name, namespace, .. } = &journals.workload;
-            let hint = if let Goal::Promote { from: Some(from), failover: false, .. } = &run.plan.goal {
-                format!("switch back with `kubectl stateful promote {name} --to {from} -n {namespace}`")
-            } else {
-                why.to_owned()
+            let message = format!("run {id} is past its point of no return");
+            // Text from a journal is never a hint.
+            let Goal::Promote { from: Some(from), failover: false, .. } = &run.plan.goal else {
+                return refuse(format!("{message}: {why}"), None);
             };
-            return refuse(format!("run {id} is past its point of no return"), Some(hint));
+            let command = kubectl("stateful promote {} --to {} -n {}", &[name, from, namespace]);
+            return refuse(message, Some(format!("switch back with `{command}`")));
+        }
+        let effects: Vec<_> = undo.steps.iter().map(|step| &step.effect).collect();
+        if !allows(OUT_OF_SCOPE)
+            && let Some(why) = self.scope_refusal(undo, &effects, run, journals).await?
+        {
+            return refuse(why, Some(scope_hint()));
+        }
+        if let Some(member) = run.rebuilt_with_unknown_role().filter(|_| !allows("old-volume")) {
+            return refuse(
+                format!(
+                    "the role of {member} was unknown when it was rebuilt: on its old volume, it may start as a second primary"
+                ),
+                Some("if it was a replica, override with --allow old-volume".to_owned()),
+            );
         }
         if let Some(why) = run.stale_primary_risk().filter(|_| !allows("stale-data")) {
             return refuse(
@@ -229,8 +259,8 @@ impl Change<'_> {
         run.changes().for_each(|step| ui.status(&format!("  still in effect: {}", step.effect)));
         let workload = &journals.workload;
         ui.status(&format!(
-            "`kubectl stateful status {} -n {}` shows what needs to be repaired",
-            workload.name, workload.namespace
+            "`{}` shows what needs to be repaired",
+            kubectl("stateful status {} -n {}", &[&workload.name, &workload.namespace])
         ));
         Ok(())
     }
@@ -246,7 +276,7 @@ impl Change<'_> {
         };
         match self.undo_refusal(&undo, run, find_writer, journals).await {
             Ok(None) => {}
-            Ok(Some(UndoRefusal { why, .. })) => {
+            Ok(Some(Refusal { why, .. })) => {
                 self.context.ui.warn(&format!("the run is not undone automatically: {why}"));
                 return Err(self.stop_failure(stop, run, journals));
             }

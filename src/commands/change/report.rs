@@ -121,19 +121,22 @@ impl Change<'_> {
         let (kind, message) = describe_stop(stop, run);
         if let StopReason::Journal { why: JournalError::TakenOver | JournalError::Locked { .. }, .. } = stop {
             let WorkloadRef { name, namespace, .. } = &journals.workload;
-            let hint = format!("`kubectl stateful history {name} -n {namespace}` shows the state of the run");
+            let hint = format!(
+                "`{}` shows the state of the run",
+                phrase::kubectl("stateful history {} -n {}", &[name, namespace])
+            );
             return Failure::new(kind, message).hint(hint);
         }
         self.context.ui.print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
         with_recovery_hints(Failure::new(kind, message), Some(run), &journals.workload, journals.location)
     }
 
-    /// Converts a refusal to an error whose message has the headline and the reasons.
+    /// Converts a refusal to an error with the headline and the reasons.
     pub(in crate::commands) fn refusal_failure(&self, refused: &Refusal) -> Failure {
         let screen = Screen { colour: false, ..self.context.ui.stderr_screen() };
         let reasons = refusal::refusal(refused, &screen);
-        let message = format!("refused, nothing was changed: {}\n{}", refused.operation, reasons.trim_end());
-        Failure::new(FailureKind::Refused, message)
+        let message = format!("refused, nothing was changed: {}", refused.operation);
+        Failure { details: reasons, ..Failure::new(FailureKind::Refused, message) }
     }
 }
 

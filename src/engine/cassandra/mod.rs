@@ -19,6 +19,8 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
+pub(super) use nodetool::OPERATIONS;
+
 use super::fingerprint::Fingerprint;
 use super::removal::no_resync;
 use super::{Engine, ProbeAnswers, Removal, RemovalRequest};

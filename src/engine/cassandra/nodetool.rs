@@ -1,6 +1,7 @@
 //! The nodetool probes and their output.
 
 use crate::engine::answer;
+use crate::engine::operation::operations;
 use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
@@ -8,7 +9,7 @@ use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("probe.sh"));
 
 /// Starts the decommission.
-const DECOMMISSION: &str =
+const DECOMMISSION_SCRIPT: &str =
     concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("decommission.sh"));
 
 /// Last line of complete output.
@@ -55,9 +56,8 @@ impl Command {
     }
 }
 
-/// Builds the command that starts the decommission.
-pub(super) fn decommission() -> Vec<String> {
-    change_argv(DECOMMISSION, &[])
+operations! {
+    DECOMMISSION = "cassandra.decommission" () => |args| change_argv(DECOMMISSION_SCRIPT, args);
 }
 
 /// Creates the probes.

@@ -8,7 +8,7 @@ use super::topology::{ProbedPod, RingMember, RingView};
 use super::{nodetool, seeds};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::Known;
-use crate::phrase::{count, few};
+use crate::phrase::{count, few, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
@@ -28,7 +28,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let measured = format!("{} is drained (nodetool drain)", request.name);
         let rule = "only a running node can be decommissioned";
         let drained = Objection::new("drained", ObjectionKind::Permanent, measured, rule);
-        let hint = format!("restart it first: `kubectl delete pod {}`", request.name);
+        let hint = format!(
+            "restart it first: `{}`",
+            kubectl("delete pod {} -n {}", &[&request.name, &request.workload.meta.namespace])
+        );
         return Removal { objections: vec![drained.hint(hint)], ..Removal::default() };
     }
     if probed.netstats.value().is_some_and(Netstats::is_decommissioned) {
@@ -67,7 +70,7 @@ fn decommission_step(probed: &ProbedPod<'_>, container: crate::model::ContainerN
             pod: ObjectRef::of(&probed.pod.meta),
             container,
             description: format!("decommission {name} (nodetool decommission)"),
-            argv: nodetool::decommission(),
+            operation: nodetool::DECOMMISSION.with(&[]),
         },
         applied_when: AppliedWhen::Observed(Check::Engine(started)),
         ensures: vec![removed_check(name, id)],

@@ -3,10 +3,13 @@
 //! Every server is queried like plain PostgreSQL, and for its view of `pg_dist_node`. Changes run on the coordinator, through any
 //! server: the servers can connect to each other without a password from this program. `tests/data/citus` was recorded from Citus 13.0.5.
 
+mod operations;
 mod promotion;
 mod removal;
 #[cfg(test)]
 mod tests;
+
+pub(super) use operations::OPERATIONS;
 
 use std::collections::BTreeMap;
 
@@ -35,14 +38,6 @@ const PROBE_SCRIPT: &str = concat!(
     include_str!("../postgres/server.sh"),
     include_str!("run.sh"),
     "run \"$1\"\n"
-);
-
-/// Runs a statement that changes something. If the connection is lost (exit code 2), it is unknown what was changed.
-const CHANGE_SCRIPT: &str = concat!(
-    include_str!("../env_or_file.sh"),
-    include_str!("../postgres/server.sh"),
-    include_str!("run.sh"),
-    "run \"$1\" || case $? in 2) unknown ;; *) failed ;; esac\nok\n"
 );
 
 /// Reads the node metadata. Shards of reference tables do not count: every node has a copy.
@@ -221,20 +216,4 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
         objections.push(MemberBlocker { pod: member.pod.clone(), code: "lastCopy", why: Known::Value(why) });
     }
     topology.objections.extend(objections);
-}
-
-/// Builds the statement that runs others on the coordinator, through any server. An error there is raised here, too.
-fn on_coordinator(statements: &[String]) -> String {
-    let literals: Vec<String> = statements.iter().map(|one| quote_literal(one)).collect();
-    format!(
-        "SET statement_timeout = 0; DO $do$ DECLARE statement text; outcome record; BEGIN \
-         FOREACH statement IN ARRAY ARRAY[{}] LOOP SELECT * INTO outcome FROM run_command_on_coordinator(statement); \
-         IF NOT outcome.success THEN RAISE EXCEPTION '%', outcome.result; END IF; END LOOP; END $do$",
-        literals.join(", ")
-    )
-}
-
-/// Quotes a text as an SQL literal.
-fn quote_literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }

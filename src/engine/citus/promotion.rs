@@ -1,7 +1,7 @@
 //! Promotion of a standby: like plain PostgreSQL; then the new primary's host name is set in `pg_dist_node`.
 
-use super::{CHANGE_SCRIPT, NodeList, on_coordinator, quote_literal};
-use crate::engine::script::change_argv;
+use super::NodeList;
+use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
 use crate::engine::{Engine, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
 use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo};
 
@@ -43,15 +43,12 @@ fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) 
     let in_same_domain = node.nodename.strip_prefix(from).map(|domain| format!("{to}{domain}"));
     let host = in_same_domain.or_else(|| candidate.host.clone()).ok_or("it has no DNS name")?;
     let (port, group) = (node.nodeport.to_string(), node.groupid.to_string());
-    let update = format!("SELECT citus_update_node({}, {}, {port})", node.nodeid, quote_literal(&host));
-    // The coordinator itself cannot be reached through `pg_dist_node`, which still has its old name.
-    let statement =
-        if node.groupid == 0 { format!("SET statement_timeout = 0; {update}") } else { on_coordinator(&[update]) };
+    let update = if node.groupid == 0 { UPDATE_COORDINATOR } else { UPDATE_WORKER };
     let params = [("pod", to.as_str()), ("host", &host), ("port", &port), ("group", &group)];
     let found = EngineCheck::new("listed-as-primary", &params, format!("{to} is in pg_dist_node as the primary"));
     let effect = candidate.command(
         format!("set {to} as the primary in pg_dist_node (citus_update_node)"),
-        change_argv(CHANGE_SCRIPT, &[&statement]),
+        update.with(&[&node.nodeid.to_string(), &host, &port]),
     );
     let undo = Undo::NotNeeded { why: "pg_dist_node must have the current primary".to_owned() };
     Ok(Some(Step::observed(effect, Check::Engine(found), undo, METADATA_TIMEOUT)))

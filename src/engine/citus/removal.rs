@@ -1,9 +1,10 @@
 //! Removal of a server: a worker's shards move to the other workers, then it is removed from `pg_dist_node`.
 
-use super::{CHANGE_SCRIPT, CitusNode, NodeList, on_coordinator, quote_literal};
+use super::operations::{ADD_NODE, ALLOW_SHARDS, DRAIN, REMOVE_NODE};
+use super::{CitusNode, NodeList};
 use crate::engine::answer::one_line;
+use crate::engine::operation::Definition;
 use crate::engine::removal::none_remaining;
-use crate::engine::script::change_argv;
 use crate::engine::{Engine, ProbeAnswers, Removal, RemovalRequest, postgres};
 use crate::model::{ContainerName, Known, Pod, Role};
 use crate::plan::{
@@ -103,38 +104,25 @@ impl ClusterAdmin<'_> {
         self.check("empty", "has no shards")
     }
 
-    fn command(&self, description: String, statements: &[String]) -> Effect {
+    fn command(&self, description: String, definition: &Definition) -> Effect {
         Effect::Command {
             pod: self.pod.clone(),
             container: self.container.clone(),
             description,
-            argv: change_argv(CHANGE_SCRIPT, &[&on_coordinator(statements)]),
+            operation: definition.with(&[&self.node.nodename, &self.node.nodeport.to_string()]),
         }
-    }
-
-    /// Sets `shouldhaveshards` and starts the rebalancer, in one transaction.
-    fn rebalance_sql(&self, allowed: bool, rebalance: &str) -> String {
-        let address = format!("{}, {}", quote_literal(&self.node.nodename), self.node.nodeport);
-        // One column: `run_command_on_coordinator` returns only one.
-        format!("SELECT (citus_set_node_property({address}, 'shouldhaveshards', {allowed}), {rebalance})")
     }
 
     /// Moves the worker's shards to the others, in the background and one after another.
     fn drain(&self) -> Step {
         let allows_shards = self.check("shards-allowed", "is allowed to have shards");
-        let stop = "DO $$ BEGIN PERFORM citus_rebalance_stop(); EXCEPTION WHEN OTHERS THEN NULL; END $$".to_owned();
         let undo = Undo::by(
-            self.command(
-                format!("allow shards on {} again (citus_rebalance_start)", self.name),
-                &[stop, self.rebalance_sql(true, "citus_rebalance_start()")],
-            ),
+            self.command(format!("allow shards on {} again (citus_rebalance_start)", self.name), &ALLOW_SHARDS),
             AppliedWhen::Observed(allows_shards.clone()),
             vec![allows_shards],
         );
-        let drain = self.command(
-            format!("move the shards of {} to the other workers (citus_rebalance_start)", self.name),
-            &[self.rebalance_sql(false, "citus_rebalance_start(drain_only := true)")],
-        );
+        let drain = self
+            .command(format!("move the shards of {} to the other workers (citus_rebalance_start)", self.name), &DRAIN);
         Step {
             requires: vec![Check::SafeToRemove { pod: self.name.into() }],
             applied_when: AppliedWhen::Observed(self.check("shards-disallowed", "is no longer allowed to have shards")),
@@ -143,15 +131,11 @@ impl ClusterAdmin<'_> {
     }
 
     fn remove_node(&self) -> Step {
-        let address = format!("{}, {}", quote_literal(&self.node.nodename), self.node.nodeport);
         let listed = self.check("listed", "is in pg_dist_node");
-        let add_node = self.command(
-            format!("add {} to pg_dist_node again (citus_add_node)", self.name),
-            &[format!("SELECT citus_add_node({address})")],
-        );
+        let add_node = self.command(format!("add {} to pg_dist_node again (citus_add_node)", self.name), &ADD_NODE);
         let undo = Undo::by(add_node, AppliedWhen::Observed(listed.clone()), vec![listed]);
         let description = format!("remove {} from pg_dist_node (citus_remove_node)", self.name);
-        let effect = self.command(description, &[format!("SELECT citus_remove_node({address})")]);
+        let effect = self.command(description, &REMOVE_NODE);
         Step::observed(effect, self.check("unlisted", "is not in pg_dist_node"), undo, METADATA_TIMEOUT)
     }
 }

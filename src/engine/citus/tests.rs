@@ -1,4 +1,4 @@
-use super::{ENGINE, ID, on_coordinator};
+use super::{ENGINE, ID};
 use crate::engine::tests::{
     blockers_of, judge, pod, probe_result, probe_stdout, read, recorded, removal, removal_refusals, replace_in_outputs,
     role_names, why,
@@ -48,7 +48,8 @@ fn a_worker_is_drained_and_removed_from_the_metadata_before_its_pod_is_deleted()
     let planned = removal(&ENGINE, &pods(), &answers("healthy"), "worker-3", &["worker-1", "worker-2"]);
     assert_eq!((planned.objections, planned.before.len(), planned.after), (vec![], 2, vec![]));
     let statement = |at: usize| {
-        let Effect::Command { pod, argv, .. } = &planned.before[at].effect else { panic!("a command") };
+        let Effect::Command { pod, operation, .. } = &planned.before[at].effect else { panic!("a command") };
+        let argv = crate::engine::argv(operation).unwrap();
         assert_eq!(pod.name, "worker-1");
         argv[4].clone()
     };
@@ -113,9 +114,9 @@ fn a_removed_worker_is_not_a_second_coordinator() {
 
 #[test]
 fn errors_on_the_coordinator_are_raised_here() {
-    let statement = on_coordinator(&["SELECT f('it''s')".to_owned()]);
+    let statement = crate::engine::argv(&super::operations::ADD_NODE.with(&["w-1", "5432"])).unwrap().remove(4);
     assert!(
-        statement.contains("ARRAY['SELECT f(''it''''s'')']") && statement.contains("RAISE EXCEPTION"),
+        statement.contains("ARRAY['SELECT citus_add_node(''w-1'', 5432)']") && statement.contains("RAISE EXCEPTION"),
         "{statement}"
     );
 }

@@ -7,6 +7,8 @@ mod removal;
 #[cfg(test)]
 mod tests;
 
+pub(super) use removal::OPERATIONS;
+
 use std::collections::BTreeMap;
 
 use super::answer::one_line;

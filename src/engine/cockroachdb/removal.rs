@@ -5,6 +5,8 @@
 
 use super::{ID, ListedNode, SCRIPT, node_of_pod, nodes};
 use crate::engine::answer::one_line;
+use crate::engine::operation::Parameter::Number;
+use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{current_objections, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -22,6 +24,12 @@ const DECOMMISSION_TIMEOUT: Timeout = Timeout::seconds(180);
 
 /// Minimum number of replicas of a range, each on its own node.
 const MIN_REPLICAS: usize = 3;
+
+operations! {
+    DRAIN = "cockroachdb.drain" (Number) => |args| change_argv(SCRIPT, &["decommission", args[0], "--wait=none"]);
+    DECOMMISSION = "cockroachdb.decommission" (Number) => |args| change_argv(SCRIPT, &["decommission", args[0], "--wait=all"]);
+    RECOMMISSION = "cockroachdb.recommission" (Number) => |args| change_argv(SCRIPT, &["recommission", args[0]]);
+}
 
 const STALE_VOLUME_REASON: &str = "a decommissioned node can never rejoin the cluster";
 
@@ -126,28 +134,25 @@ impl ClusterAdmin<'_> {
         self.check("empty", "has no ranges")
     }
 
-    fn run(&self, description: String, args: &[&str]) -> Effect {
+    fn run(&self, description: String, definition: &Definition) -> Effect {
         Effect::Command {
             pod: self.pod.clone(),
             container: self.container.clone(),
             description,
-            argv: change_argv(SCRIPT, args),
+            operation: definition.with(&[&self.id]),
         }
     }
 
     /// Moves the node's ranges to other nodes. Since 23.1, CockroachDB refuses when the other nodes cannot take them.
     fn drain(&self) -> Step {
         let active = self.check("active", "is an active member again");
-        let recommission = self
-            .run(format!("cancel the decommission of {} (node recommission)", self.name), &["recommission", &self.id]);
+        let recommission =
+            self.run(format!("cancel the decommission of {} (node recommission)", self.name), &RECOMMISSION);
         Step {
             requires: vec![Check::SafeToRemove { pod: self.name.into() }],
             applied_when: AppliedWhen::Observed(self.check("decommissioning", "is decommissioning")),
             ..Step::observed(
-                self.run(
-                    format!("move the ranges of {} to other nodes (node decommission)", self.name),
-                    &["decommission", &self.id, "--wait=none"],
-                ),
+                self.run(format!("move the ranges of {} to other nodes (node decommission)", self.name), &DRAIN),
                 self.is_empty(),
                 Undo::by(recommission, AppliedWhen::Observed(active.clone()), vec![active]),
                 DRAIN_TIMEOUT,
@@ -158,10 +163,7 @@ impl ClusterAdmin<'_> {
     /// Completes the decommission. The command itself waits until no range is left.
     fn finish_decommission(&self) -> Step {
         Step::observed(
-            self.run(
-                format!("complete the decommission of {} (node decommission)", self.name),
-                &["decommission", &self.id, "--wait=all"],
-            ),
+            self.run(format!("complete the decommission of {} (node decommission)", self.name), &DECOMMISSION),
             self.check("decommissioned", "is decommissioned"),
             Undo::Impossible { why: STALE_VOLUME_REASON.to_owned() },
             DECOMMISSION_TIMEOUT,

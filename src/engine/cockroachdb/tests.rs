@@ -69,7 +69,8 @@ fn ranges_move_before_the_pod_is_deleted_and_the_decommission_completes_after() 
         ([].as_slice(), Some(Known::Value(301_451_752)))
     );
     let commands = removal.before.iter().chain(&removal.after).map(|step| {
-        let Effect::Command { pod, argv, .. } = &step.effect else { panic!("{}", step.effect) };
+        let Effect::Command { pod, operation, .. } = &step.effect else { panic!("{}", step.effect) };
+        let argv = crate::engine::argv(operation).unwrap();
         (pod.name.as_str(), argv[4..].join(" "))
     });
     let commands: Vec<_> = commands.collect();

@@ -64,7 +64,8 @@ fn a_server_is_removed_from_the_cluster_after_its_pod() {
     let plan = removal(&ENGINE, &pods(), &answers("healthy", &[]), "consul-server-2", &remaining);
     let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
     assert_eq!((objection_texts(&plan), plan.before.len()), (vec![too_small.to_owned()], 0));
-    let Effect::Command { pod, argv, .. } = &plan.after[0].effect else { panic!("a command") };
+    let Effect::Command { pod, operation, .. } = &plan.after[0].effect else { panic!("a command") };
+    let argv = crate::engine::argv(operation).unwrap();
     assert_eq!((pod.name.as_str(), argv[1..].join(" ")), ("consul-server-0", "force-leave consul-server-2".to_owned()));
     let plan = removal(&ENGINE, &pods(), &answers("healthy", &[]), "consul-server-2", &remaining[..1]);
     assert!(objection_texts(&plan).iter().any(|message| message.starts_with("voters: 1 server would remain")));

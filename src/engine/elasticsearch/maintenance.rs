@@ -7,7 +7,8 @@
 
 use serde_json::{Value, json};
 
-use super::node::{self, Settings};
+use super::node::Settings;
+use super::operations::SET_ALLOCATION;
 use super::removal::{DRAIN_TIMEOUT, ENABLE, check_allocation_enabled, unknown};
 use super::topology::{ClusterView, ProbedPod};
 use crate::engine::removal::holds_if;
@@ -39,8 +40,13 @@ pub(super) fn prepare_maintenance(answers: &ProbeAnswers<'_>, request: &RemovalR
         check_allocation_enabled(settings).or_else(|| check_transient_override(settings)).into_iter().collect();
     let before = settings.persistent.get(ENABLE).cloned().unwrap_or_default();
     let set = |description: String, value: &Value| {
-        let body = json!({"persistent": {ENABLE: value}}).to_string();
-        node::change(exec_target.clone(), description, ["PUT", "/_cluster/settings", &body])
+        let (pod, container) = exec_target.clone();
+        Effect::Command {
+            pod,
+            container,
+            description,
+            operation: SET_ALLOCATION.with(&[value.as_str().unwrap_or_default()]),
+        }
     };
     let disable = set(
         format!("disable allocation of replicas while {} is down", request.name),

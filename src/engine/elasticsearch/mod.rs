@@ -8,6 +8,7 @@ mod findings;
 mod maintenance;
 mod node;
 mod objections;
+mod operations;
 mod removal;
 mod shards;
 mod topology;
@@ -15,6 +16,8 @@ mod watermark;
 
 #[cfg(test)]
 mod tests;
+
+pub(super) use operations::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
 use super::removal::no_resync;

@@ -6,9 +6,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::engine::answer::{self, one_line};
-use crate::engine::script::{change_argv, probe_argv};
+use crate::engine::script::probe_argv;
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput};
-use crate::plan::{Effect, ObjectRef};
 
 /// ID of the probe.
 const ID: &str = "elasticsearch";
@@ -16,20 +15,12 @@ const ID: &str = "elasticsearch";
 /// Queries the local node over HTTP.
 const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe.sh"));
 
-/// Changes the settings of the cluster.
-const CHANGE: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("change.sh"));
-
 /// Last line of a complete response.
 const END: &str = "end";
 
 /// Creates the probe.
 pub(super) fn probe(container: &ContainerName) -> Probe {
     Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[]) }
-}
-
-/// Sends a change to a node: method, path and body.
-pub(super) fn change((pod, container): (ObjectRef, ContainerName), description: String, request: [&str; 3]) -> Effect {
-    Effect::Command { pod, container, description, argv: change_argv(CHANGE, &request) }
 }
 
 /// Response of one node. A part that is missing or was refused is unknown, with the reason.

@@ -1,8 +1,7 @@
 //! Removes a node: moves its shards to other nodes and excludes it from voting first; clears both exclusions afterwards.
 
-use std::collections::BTreeMap;
-
 use super::node::{self, Settings};
+use super::operations::{CLEAR_VOTING_EXCLUSIONS, EXCLUDE_FROM_VOTING, SET_EXCLUSIONS};
 use super::topology::{ClusterView, ProbedPod};
 use super::{maintenance, objections, watermark};
 use crate::engine::removal::{holds_if, last_pod};
@@ -11,12 +10,12 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known};
 use crate::phrase::count;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Measure, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo,
-    Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, Measure, ObjectRef, Objection, ObjectionKind, Operation, Step, Timeout,
+    Undo, Verdict, When,
 };
 
 /// Names of the nodes that are excluded from shard allocation.
-const EXCLUDE: &str = "cluster.routing.allocation.exclude._name";
+pub(super) const EXCLUDE: &str = "cluster.routing.allocation.exclude._name";
 
 /// Setting that enables or restricts shard allocation.
 pub(super) const ENABLE: &str = "cluster.routing.allocation.enable";
@@ -187,14 +186,12 @@ impl ClusterAdmin<'_> {
         self.check("empty", "has no shards")
     }
 
-    fn send(&self, description: String, method: &str, path: &str, body: &str) -> Effect {
-        node::change((self.pod.clone(), self.container.clone()), description, [method, path, body])
+    fn send(&self, description: String, operation: Operation) -> Effect {
+        Effect::Command { pod: self.pod.clone(), container: self.container.clone(), description, operation }
     }
 
     fn set_exclusions(&self, description: String, names: &str) -> Effect {
-        let value = if names.is_empty() { serde_json::Value::Null } else { names.into() };
-        let body = serde_json::json!({"persistent": BTreeMap::from([(EXCLUDE, value)])});
-        self.send(description, "PUT", "/_cluster/settings", &body.to_string())
+        self.send(description, SET_EXCLUSIONS.with(&[names]))
     }
 
     /// Excludes the node from shard allocation, so that its shards move to other nodes.
@@ -232,11 +229,13 @@ impl ClusterAdmin<'_> {
     }
 
     fn exclude_from_voting(&self) -> Step {
-        let path = format!("/_cluster/voting_config_exclusions?node_names={}&timeout=30s", self.node);
         let is_excluded = self.check("voting-excluded", "is excluded from voting");
         let is_included = self.check("voting-included", "is no longer excluded from voting");
         Step::observed(
-            self.send(format!("exclude {} from voting (voting_config_exclusions)", self.node), "POST", &path, ""),
+            self.send(
+                format!("exclude {} from voting (voting_config_exclusions)", self.node),
+                EXCLUDE_FROM_VOTING.with(&[self.node]),
+            ),
             is_excluded,
             Undo::by(
                 self.clear(format!("clear the voting exclusion of {}", self.node)),
@@ -262,7 +261,7 @@ impl ClusterAdmin<'_> {
     }
 
     fn clear(&self, description: String) -> Effect {
-        self.send(description, "DELETE", "/_cluster/voting_config_exclusions?wait_for_removal=false", "")
+        self.send(description, CLEAR_VOTING_EXCLUSIONS.with(&[]))
     }
 }
 

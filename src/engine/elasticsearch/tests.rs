@@ -1,11 +1,11 @@
-use super::{ENGINE, node};
+use super::ENGINE;
 use crate::engine::tests::{
     blockers_of, findings_of, judge, objection_texts, plan_maintenance, pod, probe_stdout, read, recorded, removal,
     shown_states, without_pod,
 };
 use crate::engine::{Engine, Maintenance, recognise};
 use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{Check, Effect, ObjectRef, Step, Undo, Verdict};
+use crate::plan::{Check, Effect, Step, Undo, Verdict};
 
 fn pods() -> [Pod; 3] {
     ["os-1", "os-2", "os-3"].map(pod)
@@ -309,11 +309,12 @@ fn maintenance_plan(pod: &str, changes: &[(&str, &str)]) -> Maintenance {
 }
 
 /// Request bodies of the steps.
-fn bodies(steps: &[Step]) -> Vec<&str> {
+fn bodies(steps: &[Step]) -> Vec<String> {
     let mut found = Vec::new();
     for step in steps {
-        let Effect::Command { argv, .. } = &step.effect else { panic!("{:?}", step.effect) };
-        found.extend(argv.last().map(String::as_str));
+        let Effect::Command { operation, .. } = &step.effect else { panic!("{:?}", step.effect) };
+        let argv = crate::engine::argv(operation).unwrap();
+        found.extend(argv.last().cloned());
     }
     found
 }
@@ -408,9 +409,7 @@ fn a_change_is_done_only_if_the_server_confirms_it() {
     use crate::engine::tests::programs::run;
     use crate::model::Outcome;
     let change = |response: &str| {
-        let exec_target = (ObjectRef { name: "os-1".to_owned(), uid: "os-1".into() }, "main".into());
-        let effect = node::change(exec_target, String::new(), ["PUT", "/_cluster/settings", "{}"]);
-        let Effect::Command { argv, .. } = effect else { panic!("{effect}") };
+        let argv = crate::engine::argv(&super::operations::SET_EXCLUSIONS.with(&[""])).unwrap();
         let server = format!("case $* in *:9200/) echo '{{\"name\":\"os-1\"}}' ;; *) {response} ;; esac");
         run(&argv, &[("curl", &server)])
     };

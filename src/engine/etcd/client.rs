@@ -1,8 +1,11 @@
 //! The etcdctl probes and the command line of etcdctl.
 
 use crate::engine::answer;
+use crate::engine::operation::Parameter::{self, OneOf, Word};
+use crate::engine::operation::{Definition, operations};
 use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput, Workload};
+use crate::plan::Operation;
 
 /// Translates the container's variables and queries the server.
 const PROBE: &str = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), "exec etcdctl \"$@\"\n");
@@ -51,29 +54,40 @@ pub(super) fn probes(workload: &Workload, container: &ContainerName) -> Vec<Prob
     let probe = |query: Query| Probe {
         id: query.id(),
         container: container.clone(),
-        argv: argv(workload, container, &query.args(), |args| probe_argv(PROBE, args)),
+        argv: argv(client(workload, container), &query.args(), |args| probe_argv(PROBE, args)),
     };
     [Query::Status, Query::Members].map(probe).to_vec()
 }
 
-/// Builds the command of etcdctl that changes the cluster.
-pub(super) fn change(workload: &Workload, container: &ContainerName, args: &[&str]) -> Vec<String> {
-    argv(workload, container, args, |args| change_argv(CHANGE, args))
+/// How etcdctl is started.
+const CLIENT: Parameter = OneOf(&["etcdctl", "script"]);
+
+operations! {
+    MOVE_LEADER = "etcd.move-leader" (CLIENT, Word) => |args| argv(args[0], &["move-leader", args[1]], change_script);
+    REMOVE_MEMBER = "etcd.remove-member" (CLIENT, Word) => |args| argv(args[0], &["member", "remove", args[1]], change_script);
 }
 
-/// Command line of etcdctl, by a script only if necessary: the image may have no shell. The timeout matters: without a quorum, `member list`
-/// blocks.
-fn argv(
-    workload: &Workload,
-    container: &ContainerName,
-    args: &[&str],
-    by_script: fn(&[&str]) -> Vec<String>,
-) -> Vec<String> {
+fn change_script(args: &[&str]) -> Vec<String> {
+    change_argv(CHANGE, args)
+}
+
+/// Creates an operation on the member with this ID.
+pub(super) fn change(definition: &Definition, workload: &Workload, container: &ContainerName, id: &str) -> Operation {
+    definition.with(&[client(workload, container), id])
+}
+
+/// Chooses a [`CLIENT`]: a script only if necessary, because the image may have no shell.
+fn client(workload: &Workload, container: &ContainerName) -> &'static str {
     let spec = workload.template.containers.iter().find(|one| one.name == *container);
     let needs_script =
         spec.is_some_and(|spec| spec.env_names.iter().any(|name| NEEDS_TRANSLATION.contains(&name.as_str())));
+    if needs_script { "script" } else { "etcdctl" }
+}
+
+/// Command line of etcdctl. The timeout matters: without a quorum, `member list` blocks.
+fn argv(client: &str, args: &[&str], by_script: fn(&[&str]) -> Vec<String>) -> Vec<String> {
     let args = [&["--write-out=json", "--command-timeout=3s"], args].concat();
-    if needs_script {
+    if client == "script" {
         return by_script(&args);
     }
     std::iter::once("etcdctl").chain(args).map(str::to_owned).collect()

@@ -14,6 +14,8 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
+pub(super) use client::OPERATIONS;
+
 use super::fingerprint::Fingerprint;
 use super::system::System;
 

@@ -60,7 +60,7 @@ fn transfer_leadership(group: &VotingGroup<'_>, request: &RemovalRequest<'_>, po
         effect: Effect::Command {
             pod: ObjectRef::of(&pod.meta),
             description: format!("move the leader from {from} to {to} (move-leader)"),
-            argv: client::change(request.workload, &container, &["move-leader", next.id.as_deref()?]),
+            operation: client::change(&client::MOVE_LEADER, request.workload, &container, next.id.as_deref()?),
             container,
         },
         applied_when: AppliedWhen::Observed(Check::Engine(not_leader.clone())),
@@ -79,7 +79,7 @@ fn remove_member(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMember)
         effect: Effect::Poll {
             pod: exec_pod,
             description: format!("remove {} from the cluster (member remove {})", pod.meta.name, member.id),
-            argv: client::change(request.workload, &container, &["member", "remove", &member.id]),
+            operation: client::change(&client::REMOVE_MEMBER, request.workload, &container, &member.id),
             container,
         },
         applied_when: AppliedWhen::Observed(removed_check(pod, &member.id)),

@@ -130,9 +130,10 @@ fn plan_removal(scene: &str, responding: &[&str]) -> crate::engine::Removal {
 }
 
 fn command(step: &Step) -> (&str, String) {
-    let (Effect::Command { pod, argv, .. } | Effect::Poll { pod, argv, .. }) = &step.effect else {
+    let (Effect::Command { pod, operation, .. } | Effect::Poll { pod, operation, .. }) = &step.effect else {
         panic!("{}", step.effect)
     };
+    let argv = crate::engine::argv(operation).unwrap();
     (pod.name.as_str(), argv[3..].join(" "))
 }
 

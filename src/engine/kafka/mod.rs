@@ -10,6 +10,8 @@ mod removal;
 mod tests;
 mod topology;
 
+pub(super) use removal::OPERATIONS;
+
 use super::fingerprint::Fingerprint;
 use super::system::System;
 

@@ -4,6 +4,8 @@
 use super::answers::{Partition, ProbedPod, Voter, running_brokers};
 use super::assignment;
 use super::topology::in_sync;
+use crate::engine::operation::Parameter::{Json, Number, Word};
+use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{holds_if, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::voting_group::{majority_lost, quorum_at_risk};
@@ -11,8 +13,8 @@ use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known};
 use crate::phrase::{count, few};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Process, Step, Timeout, Undo,
-    Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout,
+    Undo, Verdict, When,
 };
 
 /// Moving large partitions takes hours.
@@ -25,6 +27,15 @@ const TIMEOUT: Timeout = Timeout::seconds(5 * 60);
 const MAX_PLAN_BYTES: usize = 100_000;
 
 const SCRIPT: &str = concat!(include_str!("tool.sh"), include_str!("change.sh"));
+
+operations! {
+    REASSIGN = "kafka.reassign" (Number, Json) => |args| change_argv(SCRIPT, &["reassign", args[0], args[1]]);
+    REMOVE_CONTROLLER = "kafka.remove-controller" (Number, Word) => |args| change_argv(SCRIPT, &["remove-controller", args[0], args[1]]);
+    ADD_CONTROLLER = "kafka.add-controller" (Number) => |args| change_argv(SCRIPT, &["add-controller", args[0]]);
+    UNREGISTER = "kafka.unregister" (Number) => |args| change_argv(SCRIPT, &["unregister", args[0]]);
+    /// The input of a command in a new pod that needs none.
+    NO_INPUT = "kafka.no-input" () => |_| vec!["true".to_owned()];
+}
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -157,32 +168,31 @@ impl ClusterAdmin<'_> {
         self.check("empty", "has no partitions")
     }
 
-    fn argv(&self, command: &str, argument: Option<&str>) -> Vec<String> {
+    fn operation(&self, definition: &Definition, argument: Option<&str>) -> Operation {
         let id = self.id.to_string();
-        let args: Vec<&str> = [command, &id].into_iter().chain(argument).collect();
-        change_argv(SCRIPT, &args)
+        definition.with(&std::iter::once(id.as_str()).chain(argument).collect::<Vec<_>>())
     }
 
-    fn run(&self, command: &str, argument: Option<&str>, description: String) -> Effect {
+    fn run(&self, definition: &Definition, argument: Option<&str>, description: String) -> Effect {
         Effect::Poll {
             pod: self.pod.clone(),
             container: self.container.clone(),
             description,
-            argv: self.argv(command, argument),
+            operation: self.operation(definition, argument),
         }
     }
 
     /// Moves the broker's partitions to the remaining brokers.
     fn reassign(&self, number: usize, to: &str, original: &str) -> Step {
         let (name, partitions) = (&self.request.name, count(number, "partition"));
-        let move_back = self.run("reassign", Some(original), format!("move {partitions} back to {name}"));
+        let move_back = self.run(&REASSIGN, Some(original), format!("move {partitions} back to {name}"));
         let resynced = self.check("in-sync", "is in sync for all its partitions");
         let empty = self.is_empty();
         Step {
             when: When::Always,
             requires: vec![Check::SafeToRemove { pod: name.clone() }],
             effect: self.run(
-                "reassign",
+                &REASSIGN,
                 Some(to),
                 format!("move {partitions} of {name} to other brokers (kafka-reassign-partitions)"),
             ),
@@ -199,15 +209,15 @@ impl ClusterAdmin<'_> {
         let not_voter = self.check("not-voter", "is not in the controller quorum");
         let is_voter = self.check("voter", "is in the controller quorum again");
         let add_controller = Effect::PipeToNewPod {
-            from: Process { pod: self.pod.clone(), container: self.container.clone(), argv: vec!["true".to_owned()] },
+            from: Process { pod: self.pod.clone(), container: self.container.clone(), operation: NO_INPUT.with(&[]) },
             member: name.clone(),
             container: self.request.container.clone().unwrap_or_else(|| self.container.clone()),
             description: format!("add {name} to the controller quorum again (add-controller)"),
-            argv: self.argv("add-controller", None),
+            operation: self.operation(&ADD_CONTROLLER, None),
         };
         Step::observed(
             self.run(
-                "remove-controller",
+                &REMOVE_CONTROLLER,
                 Some(voter.directory),
                 format!("remove {name} from the controller quorum (kafka-metadata-quorum remove-controller)"),
             ),
@@ -222,11 +232,7 @@ impl ClusterAdmin<'_> {
         Step {
             when: When::Always,
             requires: Vec::new(),
-            effect: self.run(
-                "unregister",
-                None,
-                format!("unregister {} (kafka-cluster unregister)", self.request.name),
-            ),
+            effect: self.run(&UNREGISTER, None, format!("unregister {} (kafka-cluster unregister)", self.request.name)),
             applied_when: AppliedWhen::Idempotent,
             ensures: vec![self.is_empty()],
             undo: Undo::NotNeeded { why: "it registers itself when it starts".to_owned() },

@@ -89,7 +89,10 @@ fn a_removal_needs_brokers_for_all_replicas_and_a_dynamic_quorum() {
 fn partitions_move_to_the_broker_with_the_fewest_and_undo_moves_them_back() {
     let removal = removal(&ENGINE, &pods(), &dynamic_quorum(), "kafka-2", &["kafka-0", "kafka-1"]);
     let argv = |effect: &Effect| {
-        let (Effect::Poll { argv, .. } | Effect::PipeToNewPod { argv, .. }) = effect else { panic!("{effect}") };
+        let (Effect::Poll { operation, .. } | Effect::PipeToNewPod { operation, .. }) = effect else {
+            panic!("{effect}")
+        };
+        let argv = crate::engine::argv(operation).unwrap();
         argv[4..].to_vec()
     };
     let partition = |topic: &str, number: u32, replicas: &str| {
@@ -143,9 +146,10 @@ fn a_controller_that_cannot_be_listed_does_not_count_as_removed() {
     use crate::engine::tests::programs::run;
     use crate::model::Outcome;
     let removal = removal(&ENGINE, &pods(), &dynamic_quorum(), "kafka-2", &["kafka-0", "kafka-1"]);
-    let Effect::Poll { argv, .. } = &removal.before[1].effect else { panic!("{}", removal.before[1].effect) };
+    let Effect::Poll { operation, .. } = &removal.before[1].effect else { panic!("{}", removal.before[1].effect) };
+    let argv = crate::engine::argv(operation).unwrap();
     let remove =
-        |list: &str| run(argv, &[("kafka-metadata-quorum.sh", &format!("case $* in *describe*) {list} ;; esac"))]);
+        |list: &str| run(&argv, &[("kafka-metadata-quorum.sh", &format!("case $* in *describe*) {list} ;; esac"))]);
     assert_eq!(remove("echo 'Error: timeout'; exit 1"), Outcome::Again("Error: timeout".to_owned()));
     assert_eq!(remove("echo '3 x 1 Follower'"), Outcome::Done(String::new()));
 }

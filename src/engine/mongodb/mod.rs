@@ -7,6 +7,8 @@ mod removal;
 #[cfg(test)]
 mod tests;
 
+pub(super) use removal::OPERATIONS;
+
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -4,6 +4,8 @@ use serde_json::Value;
 
 use super::{Answer, Configuration, SCRIPT, Status};
 use crate::engine::answer::one_line;
+use crate::engine::operation::Parameter::{Host, Json, Word};
+use crate::engine::operation::operations;
 use crate::engine::removal::other_cluster;
 use crate::engine::script::change_argv;
 use crate::engine::voting_group::{is_majority, quorum_at_risk};
@@ -14,6 +16,16 @@ use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionK
 
 /// A majority commits a new configuration within seconds, unless the primary changes meanwhile.
 const TIMEOUT: Timeout = Timeout::seconds(180);
+
+operations! {
+    REMOVE = "mongodb.remove" (Word, Host) => |args| change_argv(SCRIPT, &["remove", args[0], args[1]]);
+    /// The replica set, the host of the member, and its other settings.
+    ADD = "mongodb.add" (Word, Host, Json) => |args| {
+        let mut member: serde_json::Map<String, Value> = serde_json::from_str(args[2]).unwrap_or_default();
+        member.insert("host".to_owned(), args[1].into());
+        change_argv(SCRIPT, &["add", args[0], args[1], &Value::Object(member).to_string()])
+    };
+}
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -52,23 +64,26 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         return Removal { objections, ..Removal::default() };
     };
     let name = request.name.as_str();
-    let reconfigure = |description: String, command: &str| Effect::Poll {
+    let reconfigure = |description: String, operation| Effect::Poll {
         pod: pod_ref.clone(),
         container: container.clone(),
         description,
-        argv: change_argv(SCRIPT, &[command, &status.set, own.host, &own.settings.to_string()]),
+        operation,
     };
     let check = |code, description: &str| {
         Check::Engine(EngineCheck::new(code, &[("pod", name), ("host", own.host)], format!("{name} {description}")))
     };
     let replicating = check("replicating", "is in the replica set and replicates");
     let undo = Undo::by(
-        reconfigure(format!("add {name} to the replica set again (rs.add)"), "add"),
+        reconfigure(
+            format!("add {name} to the replica set again (rs.add)"),
+            ADD.with(&[&status.set, own.host, &own.settings.to_string()]),
+        ),
         AppliedWhen::Observed(check("listed", "is in the replica set")),
         vec![replicating],
     );
     let remove = Step::observed(
-        reconfigure(format!("remove {name} from the replica set (rs.remove)"), "remove"),
+        reconfigure(format!("remove {name} from the replica set (rs.remove)"), REMOVE.with(&[&status.set, own.host])),
         check("unlisted", "is not in the replica set"),
         undo,
         TIMEOUT,

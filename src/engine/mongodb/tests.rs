@@ -82,7 +82,8 @@ fn a_member_is_removed_from_the_replica_set_before_its_pod() {
     let plan = removal(&ENGINE, &pods(), &outputs, "orders-mongo-2", &["orders-mongo-0", "orders-mongo-1"]);
     let too_small = "quorum: 2 members would remain (at least 3 members must remain to survive the loss of one)";
     assert_eq!(objection_texts(&plan), [too_small]);
-    let Effect::Poll { pod, argv, .. } = &plan.before[0].effect else { panic!("a command") };
+    let Effect::Poll { pod, operation, .. } = &plan.before[0].effect else { panic!("a command") };
+    let argv = crate::engine::argv(operation).unwrap();
     let host = "orders-mongo-2.orders-mongo.shop.svc.cluster.local:27017";
     assert_eq!(
         (pod.name.as_str(), &argv[4..7]),
@@ -90,7 +91,8 @@ fn a_member_is_removed_from_the_replica_set_before_its_pod() {
     );
     // Undo adds it with its previous settings.
     let Undo::Reverse(reversal) = &plan.before[0].undo else { panic!("a reversible step") };
-    let Effect::Poll { argv, .. } = &reversal.effect else { panic!("a command") };
+    let Effect::Poll { operation, .. } = &reversal.effect else { panic!("a command") };
+    let argv = crate::engine::argv(operation).unwrap();
     assert!(argv[4] == "add" && argv[7].contains("\"priority\":1"), "{argv:?}");
 }
 

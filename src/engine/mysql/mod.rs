@@ -10,6 +10,7 @@ mod findings;
 mod galera;
 mod group;
 mod history;
+mod operations;
 mod probe;
 mod probed_pod;
 mod promotion;
@@ -22,6 +23,10 @@ mod topology;
 
 #[cfg(test)]
 mod tests;
+
+pub(super) use operations::OPERATIONS;
+pub(super) use probe::ID as PROBE_ID;
+pub(super) use result_tables::without_error_texts;
 
 use super::fingerprint::Fingerprint;
 use super::peers::unresponsive_peers;

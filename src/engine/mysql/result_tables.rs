@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::engine::answer::unique_by_name;
+use crate::engine::redact::REMOVED;
 
 /// Column header of the line that has the name of the next table.
 const TABLE_MARKER: &str = "kubectl_stateful";
@@ -50,6 +51,24 @@ impl ResultTables {
         let pair = |row: &Row| Some((row.get("Variable_name")?.clone(), row.get("Value")?.clone()));
         Ok(self.rows(name)?.iter().filter_map(pair).collect())
     }
+}
+
+/// Replaces the error messages in an output: they quote the statement that failed, with its data. Their numbers are in other columns.
+pub(in crate::engine) fn without_error_texts(text: &str) -> String {
+    let mut header: Vec<&str> = Vec::new();
+    let mut kept = String::new();
+    for line in text.lines() {
+        let mut cells: Vec<&str> = line.split('\t').collect();
+        if cells.len() == 1 || header.len() <= 1 {
+            header.clone_from(&cells);
+        } else {
+            let errors =
+                cells.iter_mut().zip(&header).filter(|(cell, name)| !cell.is_empty() && name.ends_with("_Error"));
+            errors.for_each(|(cell, _)| *cell = REMOVED);
+        }
+        kept.extend([&cells.join("\t"), "\n"]);
+    }
+    kept
 }
 
 fn parse_row(header: &[String], line: &str) -> Result<Row, String> {

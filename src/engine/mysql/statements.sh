@@ -11,21 +11,22 @@ esac
 case $(printf '%s\n' "$version" | tail -n 1) in
 *MariaDB*)
   family=mariadb set_global='SET GLOBAL' start_replica='START SLAVE' stop_replica='STOP SLAVE' reset_replica='RESET SLAVE ALL'
-  change_source='CHANGE MASTER TO MASTER_HOST' port='MASTER_PORT' gtid='MASTER_USE_GTID = slave_pos'
+  change_source='CHANGE MASTER TO MASTER_HOST' option_prefix=MASTER port='MASTER_PORT' gtid='MASTER_USE_GTID = slave_pos'
   set_read_only='SET GLOBAL read_only = ON' set_writable='SET GLOBAL read_only = OFF'
   select_executed='SELECT @@GLOBAL.gtid_current_pos' wait_for_gtids='SELECT MASTER_GTID_WAIT' ;;
 *)
   # A persisted variable survives a restart.
   family=mysql set_global='SET PERSIST' start_replica='START REPLICA' stop_replica='STOP REPLICA' reset_replica='RESET REPLICA ALL'
-  change_source='CHANGE REPLICATION SOURCE TO SOURCE_HOST' port='SOURCE_PORT' gtid='SOURCE_AUTO_POSITION = 1'
+  change_source='CHANGE REPLICATION SOURCE TO SOURCE_HOST' option_prefix=SOURCE port='SOURCE_PORT' gtid='SOURCE_AUTO_POSITION = 1'
   set_read_only='SET PERSIST super_read_only = ON'
   set_writable='SET PERSIST super_read_only = OFF; SET PERSIST read_only = OFF'
   select_executed='SELECT @@GLOBAL.gtid_executed' wait_for_gtids='SELECT WAIT_FOR_EXECUTED_GTID_SET' ;;
 esac
 # Runs the statements $1. If the connection is lost (errors 2000 to 2999), it is unknown what they changed; other errors are those of
-# the server. `echo` would replace backslashes in passwords.
+# the server. `echo` would replace backslashes in passwords. In binary mode, the client runs no commands of its own, such as `\!`.
 sql() {
-  { client_error=$(printf '%s\n' "$1" | run_client --skip-column-names --raw 2>&1 >&4 4>&-) && return; } 4>&1
+  { client_error=$(printf '%s\n' "$1" |
+    run_client --binary-mode --default-character-set=utf8mb4 --skip-column-names --raw 2>&1 >&4 4>&-) && return; } 4>&1
   printf '%s\n' "$client_error" >&2
   case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *) failed ;; esac
 }

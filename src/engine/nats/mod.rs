@@ -12,6 +12,8 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
+pub(super) use removal::OPERATIONS;
+
 use super::fingerprint::Fingerprint;
 use super::system::System;
 

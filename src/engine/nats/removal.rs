@@ -2,16 +2,20 @@
 //!
 //! A running server that is removed from the meta group stops serving immediately, before its replicas exist elsewhere.
 
-use super::server::{Answer, change};
+use super::server::Answer;
 use super::topology::{ProbedPod, voting_group};
 use crate::engine::answer::one_line;
+use crate::engine::operation::Parameter::Word;
+use crate::engine::operation::operations;
 use crate::engine::removal::{current_objections, none_remaining};
+use crate::engine::script::change_argv;
 use crate::engine::voting_group::VotingMember;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{self, ContainerName, Pod};
 use crate::phrase::{count, few};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Step, Timeout, Undo,
+    Verdict, When,
 };
 
 /// Moving large streams takes hours.
@@ -19,6 +23,18 @@ const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// The meta group applies changes immediately, unless it has to elect a leader first.
 const META_GROUP_TIMEOUT: Timeout = Timeout::seconds(60);
+
+const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("change.sh"));
+
+operations! {
+    STEP_DOWN = "nats.step-down" () => |_| change_argv(SCRIPT, &["change", "$JS.API.META.LEADER.STEPDOWN", "", "none"]);
+    DRAIN = "nats.drain" (Word) => |args| change_argv(SCRIPT, &["empty", args[0]]);
+    REMOVE_PEER = "nats.remove-peer" (Word, Word) => |args| {
+        let body = serde_json::json!({"peer": args[0], "peer_id": args[1]}).to_string();
+        // 10044: not a member of the meta group.
+        change_argv(SCRIPT, &["change", "$JS.API.SERVER.REMOVE", &body, "10044"])
+    };
+}
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -117,16 +133,9 @@ impl RemovedServer<'_> {
         self.check("empty", "no streams are on")
     }
 
-    /// Sends a request as the system account; `already_done_code` is the error code that means "done already".
-    fn request(
-        (pod, container): &(ObjectRef, ContainerName),
-        description: String,
-        subject: &str,
-        text: &str,
-        already_done_code: &str,
-    ) -> Effect {
-        let argv = change(&["change", subject, text, already_done_code]);
-        Effect::Poll { pod: pod.clone(), container: container.clone(), description, argv }
+    /// Sends a request as the system account.
+    fn request((pod, container): &(ObjectRef, ContainerName), description: String, operation: Operation) -> Effect {
+        Effect::Poll { pod: pod.clone(), container: container.clone(), description, operation }
     }
 
     fn step_down(&self, exec_target: &(ObjectRef, ContainerName)) -> Step {
@@ -136,7 +145,7 @@ impl RemovedServer<'_> {
         Step {
             when: When::UnlessApplied,
             requires: vec![Check::SafeToRemove { pod: self.pod.name() }],
-            effect: Self::request(exec_target, description, "$JS.API.META.LEADER.STEPDOWN", "", "none"),
+            effect: Self::request(exec_target, description, STEP_DOWN.with(&[])),
             applied_when: AppliedWhen::Observed(not_leader.clone()),
             ensures: vec![not_leader],
             undo: Undo::NotNeeded { why: "clients do not depend on the meta leader".to_owned() },
@@ -154,7 +163,7 @@ impl RemovedServer<'_> {
                 pod: ObjectRef::of(&self.pod.meta),
                 container,
                 description: format!("move the streams of {} to other servers", self.pod.meta.name),
-                argv: change(&["empty", self.name]),
+                operation: DRAIN.with(&[self.name]),
             },
             applied_when: AppliedWhen::Observed(empty.clone()),
             ensures: vec![empty],
@@ -166,12 +175,10 @@ impl RemovedServer<'_> {
     fn remove_peer(&self, exec_target: &(ObjectRef, ContainerName)) -> Step {
         let removed = self.check("removed", "the meta group no longer lists");
         let description = format!("remove {} from the JetStream meta group (peer-remove)", self.pod.meta.name);
-        let body = serde_json::json!({"peer": self.name, "peer_id": self.member.id}).to_string();
         Step {
             when: When::Always,
             requires: Vec::new(),
-            // 10044: not a member of the meta group.
-            effect: Self::request(exec_target, description, "$JS.API.SERVER.REMOVE", &body, "10044"),
+            effect: Self::request(exec_target, description, REMOVE_PEER.with(&[self.name, &self.member.id])),
             applied_when: AppliedWhen::Observed(removed.clone()),
             ensures: vec![removed],
             undo: Undo::Impossible {

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::engine::script::{change_argv, probe_argv};
+use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
 
@@ -15,11 +15,6 @@ const ID: &str = "nats";
 /// Creates the probe.
 pub(super) fn probe(container: &ContainerName) -> Probe {
     Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[ID]) }
-}
-
-/// Builds the command that changes the meta group or moves streams.
-pub(super) fn change(args: &[&str]) -> Vec<String> {
-    change_argv(concat!(include_str!("client.sh"), include_str!("change.sh")), args)
 }
 
 /// State of a server.

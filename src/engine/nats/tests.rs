@@ -59,7 +59,8 @@ fn plan_removal(name: &str, outputs: &[ProbeOutput]) -> crate::engine::Removal {
 }
 
 fn command(step: &Step) -> (&str, String) {
-    let Effect::Poll { pod, argv, .. } = &step.effect else { panic!("{}", step.effect) };
+    let Effect::Poll { pod, operation, .. } = &step.effect else { panic!("{}", step.effect) };
+    let argv = crate::engine::argv(operation).unwrap();
     (pod.name.as_str(), argv[4..].join(" "))
 }
 

@@ -5,6 +5,7 @@
 //! healthy until its `ttl` expires, so its list does not decide whether a member is alive. `tests/data/patroni/4` was
 //! recorded from Patroni 4.1.5 with PostgreSQL 15.18.
 
+mod operations;
 mod promotion;
 mod recognise;
 mod removal;
@@ -12,6 +13,8 @@ mod rest;
 
 #[cfg(test)]
 mod tests;
+
+pub(super) use operations::OPERATIONS;
 
 use std::collections::BTreeSet;
 

@@ -4,6 +4,7 @@
 //! `pg_is_in_recovery()` decides the role. `tests/data/postgres` was recorded from PostgreSQL 15.18 and 17.11.
 
 mod findings;
+mod operations;
 mod probe;
 mod promotion;
 mod recognise;
@@ -14,6 +15,8 @@ mod topology;
 
 #[cfg(test)]
 mod tests;
+
+pub(super) use operations::OPERATIONS;
 
 use super::removal::no_resync;
 use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, RepairRequest};

@@ -1,6 +1,6 @@
 //! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
 
-use super::probe::sql_argv;
+use super::operations::{CREATE_SLOTS, DROP_SLOTS};
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology};
 use crate::plan::{
@@ -64,9 +64,6 @@ pub(in crate::engine) fn check_no_cascade(member: &Member) -> Vec<Objection> {
 
 /// Drops the slot of a removed standby: otherwise it retains WAL until the disk is full.
 fn drop_slot(upstream: &PodName, name: &str, request: &RemovalRequest<'_>) -> Option<Step> {
-    if !is_valid_slot_name(name) {
-        return None;
-    }
     let (pod, container) = request.exec_target(upstream)?;
     let params = [("slot", name), ("pod", upstream.as_str())];
     let inactive =
@@ -74,25 +71,14 @@ fn drop_slot(upstream: &PodName, name: &str, request: &RemovalRequest<'_>) -> Op
     let dropped =
         Check::Engine(EngineCheck::new("slot-dropped", &params, format!("slot {name} is dropped on {upstream}")));
     let exists = Check::Engine(EngineCheck::new("slot-exists", &params, format!("slot {name} exists on {upstream}")));
-    let command = |description: String, statement: String| Effect::Command {
+    let command = |description: String, operation| Effect::Command {
         pod: pod.clone(),
         container: container.clone(),
         description,
-        argv: sql_argv(&statement),
+        operation,
     };
-    let drop = command(
-        format!("drop replication slot {name} on {upstream}"),
-        format!(
-            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '{name}' AND NOT active"
-        ),
-    );
-    let create = command(
-        format!("recreate replication slot {name} on {upstream}"),
-        format!(
-            "SELECT pg_create_physical_replication_slot('{name}', true) \
-             WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '{name}')"
-        ),
-    );
+    let drop = command(format!("drop replication slot {name} on {upstream}"), DROP_SLOTS.with(&[name]));
+    let create = command(format!("recreate replication slot {name} on {upstream}"), CREATE_SLOTS.with(&[name]));
     Some(Step {
         when: When::Always,
         requires: vec![inactive],
@@ -102,11 +88,6 @@ fn drop_slot(upstream: &PodName, name: &str, request: &RemovalRequest<'_>) -> Op
         undo: Undo::by(create, AppliedWhen::Observed(exists.clone()), vec![exists]),
         timeout: SLOT_TIMEOUT,
     })
-}
-
-/// Whether a name needs no quoting in a statement: PostgreSQL allows no other slot names.
-fn is_valid_slot_name(name: &str) -> bool {
-    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_')
 }
 
 /// Judges the checks of a removal.

@@ -13,6 +13,8 @@ mod removal;
 mod tests;
 mod topology;
 
+pub(super) use removal::OPERATIONS;
+
 use super::fingerprint::Fingerprint;
 use super::system::System;
 

@@ -5,6 +5,8 @@
 
 use super::answers::{ClusterView, ProbedPod, Queue};
 use super::topology::is_removed;
+use crate::engine::operation::Parameter::{OneOf, Text, Word};
+use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{current_objections, holds_if, none_remaining, other_cluster};
 use crate::engine::script::change_argv;
 use crate::engine::voting_group::is_majority;
@@ -25,6 +27,15 @@ const TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 const MIN_SAFE_REPLICAS: usize = 3;
 
 const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("change.sh"));
+
+operations! {
+    /// The node, and its streams as pairs of virtual host and name.
+    SHRINK = "rabbitmq.shrink" (Word) [Text, Text] => |args| change_argv(SCRIPT, &[&["shrink"], args].concat());
+    /// The node, patterns for the virtual hosts and names of quorum queues, and streams.
+    GROW = "rabbitmq.grow" (Word, Text, Text) [Text, Text] => |args| change_argv(SCRIPT, &[&["grow"], args].concat());
+    NODE = "rabbitmq.node" (Word, OneOf(&["drain", "revive", "leave", "join", "forget"]))
+        => |args| change_argv(SCRIPT, &[args[1], args[0]]);
+}
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -172,9 +183,9 @@ impl ClusterAdmin<'_> {
         self.check("serving", "is in the cluster and its queue replicas are online")
     }
 
-    fn run(&self, command: &str, more: &[&str], description: String) -> Effect {
-        let argv = change_argv(SCRIPT, &[&[command, self.node], more].concat());
-        Effect::Poll { pod: self.pod.clone(), container: self.container.clone(), description, argv }
+    fn run(&self, definition: &Definition, more: &[&str], description: String) -> Effect {
+        let operation = definition.with(&[&[self.node], more].concat());
+        Effect::Poll { pod: self.pod.clone(), container: self.container.clone(), description, operation }
     }
 
     /// Removes the node's queue replicas; the other replicas remain.
@@ -195,23 +206,23 @@ impl ClusterAdmin<'_> {
             pattern(quorum.iter().map(|queue| queue.vhost_and_name().1).collect()),
         ];
         let grow = [&[vhosts.as_str(), names.as_str()], streams.as_slice()].concat();
-        let undo = Undo::by(self.run("grow", &grow, reverse), AppliedWhen::Idempotent, vec![self.check_serving()]);
+        let undo = Undo::by(self.run(&GROW, &grow, reverse), AppliedWhen::Idempotent, vec![self.check_serving()]);
         let empty = self.is_empty();
-        let step = Step::observed(self.run("shrink", &streams, shrink_description), empty, undo, REPLICATION_TIMEOUT);
+        let step = Step::observed(self.run(&SHRINK, &streams, shrink_description), empty, undo, REPLICATION_TIMEOUT);
         Step { requires: vec![Check::SafeToRemove { pod: self.name.into() }], ..step }
     }
 
     /// Puts the node into maintenance mode, so that clients reconnect to other nodes.
     fn drain(&self) -> Step {
         let reverse =
-            self.run("revive", &[], format!("end maintenance mode on {} (rabbitmq-upgrade revive)", self.name));
+            self.run(&NODE, &["revive"], format!("end maintenance mode on {} (rabbitmq-upgrade revive)", self.name));
         let undo = Undo::by(reverse, AppliedWhen::Observed(self.check_serving()), vec![self.check_serving()]);
         let description = format!(
             "put {} into maintenance mode: clients reconnect to other nodes (rabbitmq-upgrade drain)",
             self.name
         );
         Step::observed(
-            self.run("drain", &[], description),
+            self.run(&NODE, &["drain"], description),
             self.check("drained", "is in maintenance mode"),
             undo,
             TIMEOUT,
@@ -220,11 +231,14 @@ impl ClusterAdmin<'_> {
 
     /// Removes the node from the cluster and resets it, so that it can join again as a new node.
     fn leave(&self) -> Step {
-        let reverse =
-            self.run("join", &[], format!("start RabbitMQ on {}, which rejoins the cluster (start_app)", self.name));
+        let reverse = self.run(
+            &NODE,
+            &["join"],
+            format!("start RabbitMQ on {}, which rejoins the cluster (start_app)", self.name),
+        );
         let undo = Undo::by(reverse, AppliedWhen::Observed(self.check_serving()), vec![self.check_serving()]);
         let description = format!("remove {} from the cluster (forget_cluster_node, reset)", self.name);
-        let step = Step::observed(self.run("leave", &[], description), self.is_removed_check(), undo, TIMEOUT);
+        let step = Step::observed(self.run(&NODE, &["leave"], description), self.is_removed_check(), undo, TIMEOUT);
         Step { requires: vec![Check::StillEmpty(Box::new(self.is_empty()))], ..step }
     }
 
@@ -234,7 +248,7 @@ impl ClusterAdmin<'_> {
         let undo = Undo::NotNeeded { why: "it can rejoin as a new node".to_owned() };
         Step {
             when: When::UnlessApplied,
-            ..Step::observed(self.run("forget", &[], description), self.is_removed_check(), undo, TIMEOUT)
+            ..Step::observed(self.run(&NODE, &["forget"], description), self.is_removed_check(), undo, TIMEOUT)
         }
     }
 

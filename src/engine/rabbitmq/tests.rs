@@ -101,7 +101,8 @@ fn a_node_with_the_only_replica_of_a_queue_is_not_removed() {
 fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
     let removal = removal(&ENGINE, &pods(), &healthy(), "mq-2", &["mq-0", "mq-1"]);
     let commands = removal.before.iter().chain(&removal.after).map(|step| {
-        let Effect::Poll { pod, argv, .. } = &step.effect else { panic!("{}", step.effect) };
+        let Effect::Poll { pod, operation, .. } = &step.effect else { panic!("{}", step.effect) };
+        let argv = crate::engine::argv(operation).unwrap();
         (pod.name.as_str(), argv[4..].join(" "))
     });
     let commands: Vec<_> = commands.collect();
@@ -116,7 +117,8 @@ fn queue_replicas_are_removed_before_maintenance_mode_stops_them() {
         ]
     );
     let Undo::Reverse(reversal) = &removal.before[0].undo else { panic!("a reversible step") };
-    let Effect::Poll { argv, .. } = &reversal.effect else { panic!("a command") };
+    let Effect::Poll { operation, .. } = &reversal.effect else { panic!("a command") };
+    let argv = crate::engine::argv(operation).unwrap();
     assert_eq!(argv[4..], ["grow", node, ".*", ".*", "/", "log"]);
     assert!(matches!(&removal.rejoined_when[..], [Check::Engine(check)] if check.code == "serving"));
     assert_eq!((removal.stale_volume_reason, removal.drains_data), (None, true));

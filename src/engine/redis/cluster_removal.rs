@@ -3,7 +3,7 @@
 use super::cluster::{ClusterView, slots};
 use super::nodes::{ListedNode, Nodes};
 use super::topology::ProbedPod;
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::removal::{current_objections, other_cluster};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::Known;
@@ -121,7 +121,7 @@ fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &L
         description: format!("add {name} to the cluster again through {} (CLUSTER MEET, REPLICATE)", pod.name),
         pod,
         container,
-        argv: script_argv(include_str!("rejoin.sh"), &["server", &host, &myself.id, master]),
+        operation: operations::REJOIN.with(&[&host, &myself.id, master]),
     };
     let left = removed_check(probed, myself);
     Some(Step {
@@ -133,7 +133,7 @@ fn removal_step(request: &RemovalRequest<'_>, probed: &ProbedPod<'_>, myself: &L
             description: format!(
                 "remove {name} from the cluster and delete its data (CLUSTER FORGET, RESET, FLUSHALL)"
             ),
-            argv: script_argv(include_str!("remove-node.sh"), &["server", &myself.id]),
+            operation: operations::REMOVE_NODE.with(&[&myself.id]),
         },
         applied_when: AppliedWhen::Observed(left.clone()),
         ensures: vec![left],

@@ -10,6 +10,7 @@ mod findings;
 mod info;
 mod nodes;
 mod objections;
+mod operations;
 mod probe;
 mod promotion;
 mod recognise;
@@ -21,6 +22,8 @@ mod topology;
 
 #[cfg(test)]
 mod tests;
+
+pub(super) use operations::OPERATIONS;
 
 use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, RepairRequest};
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};

@@ -1,7 +1,7 @@
-//! The commands for the server and for the sentinel in the same pod.
+//! The probes of the server and of the sentinel in the same pod.
 
 use super::recognise;
-use crate::engine::script::{change_argv, probe_argv};
+use crate::engine::script::probe_argv;
 use crate::model::{ContainerName, Pod, Probe};
 
 /// Identifies the server's answer.
@@ -17,12 +17,6 @@ const SERVER_SCRIPT: &str =
 /// Queries the sentinel.
 const SENTINEL_SCRIPT: &str =
     concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("probe-sentinel.sh"));
-
-/// Builds the command of a script that changes something; the first argument is `server` or `sentinel`.
-pub(super) fn script_argv(script: &str, args: &[&str]) -> Vec<String> {
-    let client = concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("change.sh"));
-    change_argv(&[client, script].concat(), args)
-}
 
 /// Builds the probes of a pod: one for its server, and one for its sentinel if it has one.
 pub(super) fn probes(pod: &Pod, container: &ContainerName) -> Vec<Probe> {

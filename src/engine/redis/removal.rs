@@ -4,7 +4,7 @@ use super::objections::min_replicas_violation;
 use super::sentinel::MonitoredMaster;
 use super::topology::{ProbedPod, is_cluster};
 use super::{cluster_removal, recognise};
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::voting_group::is_majority;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology, is_at};
@@ -148,7 +148,7 @@ fn reset_sentinel(
             pod: ObjectRef::of(&probed.pod.meta),
             container,
             description: format!("make the sentinel of {pod} forget {} (SENTINEL RESET {name})", removed.name()),
-            argv: script_argv(include_str!("reset-sentinel.sh"), &["sentinel", name]),
+            operation: operations::RESET_SENTINEL.with(&[name]),
         },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![Check::Engine(EngineCheck::new("forgotten", &params, description))],

@@ -6,6 +6,8 @@ mod removal;
 #[cfg(test)]
 mod tests;
 
+pub(super) use removal::OPERATIONS;
+
 use std::collections::BTreeMap;
 
 use serde::Deserialize;

@@ -8,17 +8,27 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{Config, ID, SCRIPT, ShardConfig, Tables, label};
+use crate::engine::operation::Parameter::{Optional, Word};
+use crate::engine::operation::operations;
 use crate::engine::removal::{holds_if, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::phrase::{count, few};
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict};
+use crate::plan::{
+    AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Operation, Step, Timeout, Undo, Verdict,
+};
 
 /// Copying large tables takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// With fewer replicas a shard does not survive the loss of a server.
 const MIN_SAFE_REPLICAS: usize = 3;
+
+operations! {
+    /// For each shard: the ID of its table, its primary replica, and lists of its replicas and non-voting replicas.
+    SET_REPLICAS = "rethinkdb.set-replicas" () [Word, Optional(&Word), Optional(&Word), Optional(&Word)]
+        => |args| change_argv(SCRIPT, &[&update_query(args.as_chunks().0)]);
+}
 
 /// A table with replicas on the server that is removed.
 struct Move<'a> {
@@ -75,7 +85,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         pod: pod_ref.clone(),
         container: container.clone(),
         description,
-        argv: change_argv(SCRIPT, &[&update_query(&moves, shards)]),
+        operation: set_replicas(&moves, shards),
     };
     let (all, restored) = (count(hosted.len(), "table"), check("restored", "has its previous replicas again"));
     let restore =
@@ -169,23 +179,39 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
     found
 }
 
+fn set_replicas(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<ShardConfig>) -> Operation {
+    let mut arguments = Vec::new();
+    for one in moves {
+        for shard in shards(one) {
+            let primary = shard.primary_replica.unwrap_or_default();
+            arguments.extend([
+                one.table.id.clone(),
+                primary,
+                shard.replicas.join(","),
+                shard.nonvoting_replicas.join(","),
+            ]);
+        }
+    }
+    Operation { arguments, ..SET_REPLICAS.with(&[]) }
+}
+
 /// Builds one query that sets the shards of all these tables.
-fn update_query(moves: &[Move<'_>], shards: fn(&Move<'_>) -> Vec<ShardConfig>) -> String {
+fn update_query(shards: &[[&str; 4]]) -> String {
     // Term numbers of the protocol: 2 MAKE_ARRAY, 14 DB, 15 TABLE, 16 GET, 53 UPDATE; query type 1 START.
     let array = |items: Vec<Value>| json!([2, items]);
-    let names = |names: &[String]| array(names.iter().map(|name| json!(name)).collect());
-    let shard = |shard: &ShardConfig| {
+    let names = |list: &str| array(list.split_terminator(',').map(|name| json!(name)).collect());
+    let shard = |[_, primary, replicas, nonvoting]: &[&str; 4]| {
         json!({
-            "primary_replica": shard.primary_replica,
-            "replicas": names(&shard.replicas),
-            "nonvoting_replicas": names(&shard.nonvoting_replicas),
+            "primary_replica": Some(primary).filter(|name| !name.is_empty()),
+            "replicas": names(replicas),
+            "nonvoting_replicas": names(nonvoting),
         })
     };
-    let update = |one: &Move<'_>| {
+    let update = |shards: &[[&str; 4]]| {
         let table = json!([15, [[14, ["rethinkdb"]], "table_config"]]);
-        json!([53, [[16, [table, one.table.id]], {"shards": array(shards(one).iter().map(shard).collect())}]])
+        json!([53, [[16, [table, shards[0][0]]], {"shards": array(shards.iter().map(shard).collect())}]])
     };
-    json!([1, array(moves.iter().map(update).collect()), {}]).to_string()
+    json!([1, array(shards.chunk_by(|one, next| one[0] == next[0]).map(update).collect()), {}]).to_string()
 }
 
 /// Evaluates the checks of a removal by the output of the other servers. Missing information counts as "not yet".

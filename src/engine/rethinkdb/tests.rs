@@ -109,7 +109,8 @@ fn replicas_move_to_other_servers_before_a_removal() {
     let two = replace_in_outputs(&two, "\"primary_replica\": \"s2\"", "\"primary_replica\": \"s3\"");
     let removal = plan_removal(&two, &["s1", "s2"]);
     assert_eq!(objection_texts(&removal), [] as [&str; 0]);
-    let Effect::Command { argv, description, .. } = &removal.before[0].effect else { panic!("a command") };
+    let Effect::Command { operation, description, .. } = &removal.before[0].effect else { panic!("a command") };
+    let argv = crate::engine::argv(operation).unwrap();
     assert_eq!(description, "move the replicas of 1 table from s3 to other servers (table_config)");
     // Drivers encode `r.expr([r.db('rethinkdb').table('table_config').get(ID).update({shards: [...]})])` like this.
     let shard = "{\"nonvoting_replicas\":[2,[]],\"primary_replica\":\"s1\",\"replicas\":[2,[\"s1\",\"s2\"]]}";

@@ -80,7 +80,7 @@ fn split_point(text: &str, at: Index) -> usize {
 }
 
 /// Returns the positions of the words in a text.
-fn words(text: &str) -> Vec<std::ops::Range<usize>> {
+pub(super) fn words(text: &str) -> Vec<std::ops::Range<usize>> {
     let start = |word: &str| word.as_ptr() as usize - text.as_ptr() as usize;
     let words = text.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty());
     words.map(|word| start(word)..start(word) + word.len()).collect()
@@ -190,7 +190,7 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
     ];
     let situation = Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, Some("postgres"), &criteria)
         .expect("the StatefulSet");
-    for plan in plans(&situation, scene) {
+    for plan in plan_all(&situation, scene) {
         match plan {
             Ok(plan) => {
                 rendered.push(view::plan::plan(&plan, &narrow));
@@ -206,8 +206,15 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
     rendered
 }
 
+/// The plans that are not refused.
+pub(super) fn plans(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<Plan> {
+    let (snapshot, criteria) = (build_snapshot(scene, outputs), criteria(scene));
+    let situation = Situation::new(&snapshot, &snapshot.workloads[0].meta.uid, Some("postgres"), &criteria);
+    plan_all(&situation.expect("the StatefulSet"), scene).into_iter().flatten().collect()
+}
+
 /// Makes all plans, with all overrides.
-fn plans(situation: &Situation<'_>, scene: &Scene) -> Vec<Result<Plan, Refusal>> {
+fn plan_all(situation: &Situation<'_>, scene: &Scene) -> Vec<Result<Plan, Refusal>> {
     let allowed: Vec<String> = ALLOWED.iter().map(|(word, _)| (*word).to_owned()).collect();
     let id = || RunId("one".to_owned());
     let to = u32::try_from(scene.pods.len() - 1).expect("few");
@@ -296,7 +303,7 @@ fn report(scene: &Scene, outputs: &[ProbeOutput]) -> Report {
     analyze(&build_snapshot(scene, outputs), &criteria(scene)).swap_remove(0)
 }
 
-static SCENES: LazyLock<Vec<Scene>> = LazyLock::new(scenes);
+pub(super) static SCENES: LazyLock<Vec<Scene>> = LazyLock::new(scenes);
 
 /// Runs cases on every engine, `default_cases` each unless `PROPTEST_CASES` is set, and reports the first failure of each engine.
 fn for_every_engine<C: Strategy>(

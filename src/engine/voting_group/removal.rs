@@ -3,7 +3,9 @@
 use super::{VotingGroup, VotingMember};
 use crate::engine::{Removal, RemovalRequest};
 use crate::phrase::count;
-use crate::plan::{Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When};
+use crate::plan::{
+    Check, Effect, EngineCheck, Objection, ObjectionKind, Operation, Step, Timeout, Undo, Verdict, When,
+};
 
 /// Removing a member whose pod is deleted takes no time.
 const TIMEOUT: Timeout = Timeout::seconds(60);
@@ -14,7 +16,7 @@ impl VotingGroup<'_> {
         &self,
         request: &RemovalRequest<'_>,
         command_name: &str,
-        remove_member: impl Fn(&VotingMember) -> Vec<String>,
+        remove_member: impl Fn(&VotingMember) -> Operation,
         undo: Undo,
     ) -> Removal {
         let mut objections = self.removal_objections(request);
@@ -29,7 +31,7 @@ impl VotingGroup<'_> {
             let params = [("pod", name), ("id", &member.id)];
             let removed = EngineCheck::new("removed", &params, format!("{name} is no longer in the member list"));
             let description = format!("remove {name} from the member list ({command_name})");
-            let effect = Effect::Command { pod, container, description, argv: remove_member(member) };
+            let effect = Effect::Command { pod, container, description, operation: remove_member(member) };
             Step { when: When::UnlessApplied, ..Step::observed(effect, Check::Engine(removed), undo, TIMEOUT) }
         });
         Removal { objections, after: after.into_iter().collect(), ..Removal::default() }

@@ -8,6 +8,8 @@ mod removal;
 mod tests;
 mod universe;
 
+pub(super) use removal::OPERATIONS;
+
 use super::fingerprint::Fingerprint;
 use super::peers::{self, Peer, PeerObjection, peer_majority_lost};
 use super::system::{System, single_probe};

@@ -2,6 +2,8 @@
 
 use super::universe::{ListedServer, Universe};
 use super::{SCRIPT, belongs_to};
+use crate::engine::operation::Parameter::{OneOf, Word};
+use crate::engine::operation::operations;
 use crate::engine::removal::{current_objections, holds_if, last_pod, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -16,6 +18,11 @@ const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
 
 /// The masters report a server as dead after one minute.
 const SETTING_TIMEOUT: Timeout = Timeout::seconds(180);
+
+operations! {
+    CHANGE_BLACKLIST = "yugabytedb.change-blacklist" (OneOf(&["ADD", "REMOVE"]), Word)
+        => |args| change_argv(SCRIPT, &["change_blacklist", args[0], args[1]]);
+}
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -123,7 +130,7 @@ impl ClusterAdmin<'_> {
             pod: self.pod.clone(),
             container: self.container.clone(),
             description,
-            argv: change_argv(SCRIPT, &["change_blacklist", action, self.server]),
+            operation: CHANGE_BLACKLIST.with(&[action, self.server]),
         }
     }
 

@@ -15,6 +15,8 @@ mod tests;
 
 pub(super) use keeper::KEEPER;
 
+pub(super) use removal::OPERATIONS;
+
 use super::fingerprint::Fingerprint;
 use super::system::System;
 

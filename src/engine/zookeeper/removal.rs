@@ -3,6 +3,8 @@
 
 use super::server::{SCRIPT, host};
 use super::topology::{ProbedPod, voting_group};
+use crate::engine::operation::Parameter::{Host, Number, Optional, Word};
+use crate::engine::operation::operations;
 use crate::engine::script::change_argv;
 use crate::engine::voting_group::VotingMember;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -16,6 +18,17 @@ const TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// ZooKeeper refuses to reconfigure to fewer voters.
 const MIN_VOTERS: usize = 2;
+
+operations! {
+    REMOVE_SERVER = "zookeeper.remove-server" (Number) => |args| change_argv(SCRIPT, &["reconfig", "-remove", args[0]]);
+    /// The ID, the host, the ports for other servers (`2888:3888:participant`), and the address for clients.
+    ADD_SERVER = "zookeeper.add-server" (Number, Host, Word, Optional(&Word)) => |args| {
+        let host = if args[1].contains(':') { format!("[{}]", args[1]) } else { args[1].to_owned() };
+        let server = format!("server.{}={host}:{};{}", args[0], args[2], args[3]);
+        // After a comma, ZooKeeper would read another server.
+        change_argv(SCRIPT, &["reconfig", "-add", server.split(',').next().unwrap_or_default().trim_end_matches(';')])
+    };
+}
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -68,16 +81,20 @@ fn remove_server(
     address: Option<&str>,
 ) -> Step {
     let name = &pod.meta.name;
-    let reconfigure = |description: String, change: &str, argument: &str| Effect::Poll {
+    let reconfigure = |description: String, operation| Effect::Poll {
         pod: pod_ref.clone(),
         container: container.clone(),
         description,
-        argv: change_argv(SCRIPT, &["reconfig", change, argument]),
+        operation,
     };
     // Some servers list themselves as 0.0.0.0, which others cannot reach.
     let reversal = address.filter(|address| host(address) != "0.0.0.0").map(|address| {
         let description = format!("add {name} to the ensemble again (reconfig -add {})", member.id);
-        let effect = reconfigure(description, "-add", &format!("server.{}={address}", member.id));
+        let (peers, clients) = address.split_once(';').unwrap_or((address, ""));
+        let ports = peers.replacen(host(address), "", 1);
+        let operation =
+            ADD_SERVER.with(&[&member.id, host(address), ports.trim_start_matches(['[', ']', ':']), clients]);
+        let effect = reconfigure(description, operation);
         Undo::by(
             effect,
             AppliedWhen::Observed(membership_check("listed", pod, member)),
@@ -90,8 +107,7 @@ fn remove_server(
         requires: vec![Check::SafeToRemove { pod: pod.name() }],
         effect: reconfigure(
             format!("remove {name} from the ensemble (reconfig -remove {})", member.id),
-            "-remove",
-            &member.id,
+            REMOVE_SERVER.with(&[&member.id]),
         ),
         applied_when: AppliedWhen::Observed(unlisted.clone()),
         ensures: vec![unlisted],

@@ -103,7 +103,8 @@ fn a_server_is_removed_and_added_again_by_reconfiguration() {
     assert_eq!(objection_texts(&removal), [too_small]);
     let [step] = removal.before.as_slice() else { panic!("one step") };
     let command = |effect: &Effect| {
-        let Effect::Poll { pod, argv, .. } = effect else { panic!("{effect}") };
+        let Effect::Poll { pod, operation, .. } = effect else { panic!("{effect}") };
+        let argv = crate::engine::argv(operation).unwrap();
         (pod.name.clone(), argv[4..].join(" "))
     };
     assert_eq!(command(&step.effect), ("zk-0".to_owned(), "reconfig -remove 3".to_owned()));

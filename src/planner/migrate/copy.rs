@@ -5,7 +5,7 @@ use super::{
     reattach_notes, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Node, NodeName};
-use crate::phrase::bytes;
+use crate::phrase::{bytes, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, RelocatedClaim, Relocation, RelocationNode,
     Reversal, Stage, Step, Timeout, Undo, When, WritePause,
@@ -238,11 +238,11 @@ fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Rel
     let (source, pod_name) = (&relocation.source.node.name, &relocation.member);
     let copied = relocation.claims.iter().map(|one| {
         format!(
-            "pvc/{} ({}) is copied; its old volume pv/{} stays on {source}, unused, until `kubectl stateful migrate \
-             {pod_name} --finish` deletes it",
+            "pvc/{} ({}) is copied; its old volume pv/{} stays on {source}, unused, until `{}` deletes it",
             one.claim.name,
             bytes(one.bytes),
-            one.volume.name
+            one.volume.name,
+            kubectl("stateful migrate {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace])
         )
     });
     let reattached = reattach_notes(situation, member);

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::MemberVolumes;
 use crate::analyze::pinned_node;
 use crate::model::{Node, NodeName, PodName, Resource, Volume};
-use crate::phrase::bytes;
+use crate::phrase::{bytes, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, When,
 };
@@ -43,7 +43,7 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     if retained.is_empty() && tainted.is_empty() {
         objections.push(nothing_to_clean_up(situation, member));
     }
-    objections.extend(tainted.iter().filter_map(|node| check_node_stable(situation, node)));
+    objections.extend(tainted.iter().filter_map(|node| check_node_stable(situation, &node.meta.uid)));
     let row = situation.report.rows.iter().find(|row| row.pod == *member);
     // A member that was removed has no row.
     if row.is_some_and(|row| row.state != crate::analyze::report::PodState::Ready) {
@@ -122,16 +122,19 @@ fn nothing_to_clean_up(situation: &Situation<'_>, pod_name: &PodName) -> Objecti
 }
 
 /// Refuses to remove the taint of a node that has not been ready for long enough.
-fn check_node_stable(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
+pub(in crate::planner) fn check_node_stable(situation: &Situation<'_>, uid: &crate::model::Uid) -> Option<Objection> {
+    let Some(node) = situation.snapshot.nodes.iter().find(|node| node.meta.uid == *uid) else {
+        return Some(Objection::new("nodeOff", ObjectionKind::Permanent, "the node was deleted", "it must be Ready"));
+    };
     let (name, set) = (&node.meta.name, &situation.workload.meta.name);
     let rule =
         format!("the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its old pods");
     let objection = |kind, measured: String| Objection::new("nodeOff", kind, measured, rule.as_str());
     if !node.is_ready() {
-        return Some(
-            objection(ObjectionKind::Transient, format!("node/{name} is NotReady"))
-                .hint(format!("wait for it, or remove the taint immediately with `kubectl stateful undo {set}`")),
-        );
+        return Some(objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).hint(format!(
+            "wait for it, or remove the taint immediately with `{}`",
+            kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
+        )));
     }
     let Some(since) = node.readiness().and_then(|ready| ready.since) else {
         return Some(objection(ObjectionKind::Unknown, format!("it is unknown how long node/{name} has been ready")));
@@ -150,7 +153,7 @@ fn remove_taint_step(node: &Node, member: &PodName) -> Step {
     let untainted = Check::OutOfService { node: node.clone(), tainted: false };
     Step {
         when: When::Always,
-        requires: vec![Check::NodeReady { node: node.clone() }],
+        requires: vec![Check::NodeStable { node: node.clone() }],
         effect: Effect::OutOfService { node: node.clone(), tainted: false, member: member.clone() },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![untainted],

@@ -27,6 +27,7 @@ use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When, WritePause,
 };
 
+pub(super) use finish::check_node_stable;
 pub use finish::finish;
 use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;

@@ -5,7 +5,7 @@ use super::reattach::wait_reattached_step;
 use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, fit, reattach_notes, restart_notes, unreachable};
 use crate::analyze::report::PodState;
 use crate::model::{Node, NodeName, PodName, StrandedPod};
-use crate::phrase::{agree, list};
+use crate::phrase::{agree, kubectl, list};
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
@@ -36,7 +36,10 @@ pub(super) fn plan_out_of_service(
         vec![format!("{source} already has the out-of-service taint: this plan only waits")]
     } else {
         let mut notes = taint_notes(situation, member);
-        notes.push(format!("`kubectl stateful undo {}` removes the taint immediately", situation.workload.meta.name));
+        notes.push(format!(
+            "`{}` removes the taint immediately",
+            kubectl("stateful undo {} -n {}", &[&situation.workload.meta.name, &situation.workload.meta.namespace])
+        ));
         notes
     };
     notes.extend(reattach_notes(situation, member));
@@ -116,8 +119,8 @@ pub(super) fn taint_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>)
         ))
     }));
     notes.push(format!(
-        "{source} keeps the taint, and no pod starts there: when it is back, remove the taint with `kubectl stateful \
-         migrate {pod_name} --finish`"
+        "{source} keeps the taint, and no pod starts there: when it is back, remove the taint with `{}`",
+        kubectl("stateful migrate {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace])
     ));
     notes
 }

@@ -6,7 +6,7 @@ use super::{
     MemberVolumes, Migrate, MoveSteps, all_healthy, cordon, evict, pod_stop_seconds, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Code, Node, NodeName};
-use crate::phrase::list;
+use crate::phrase::{kubectl, list};
 use crate::plan::{AppliedWhen, Check, Objection, ObjectionKind, Relocation, Stage, Step, Timeout, Undo, WritePause};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
@@ -162,9 +162,11 @@ fn notes(
     let volumes: Vec<String> = relocation.claims.iter().map(|one| one.volume.name.clone()).collect();
     let mut notes = vec![
         format!(
-            "the data of {pod_name} on {} stays on {source}, unused, until `kubectl stateful migrate {pod_name} --finish` \
-             deletes it; until then `kubectl stateful undo {set}` restores the old volumes",
-            list(&volumes)
+            "the data of {pod_name} on {} stays on {source}, unused, until `{}` deletes it; until then `{}` restores \
+             the old volumes",
+            list(&volumes),
+            kubectl("stateful migrate {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace]),
+            kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
         ),
         format!(
             "{pod_name} must start as a replica when its volumes are empty, which depends on its image and \

@@ -4,7 +4,7 @@ use super::{Destination, MemberVolumes, fit};
 use crate::analyze::accepts_pods;
 use crate::analyze::report::Row;
 use crate::model::{Node, NodeName};
-use crate::phrase::{agree, list};
+use crate::phrase::{agree, kubectl, list};
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
@@ -73,7 +73,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, 
                 format!("node/{name} {why}"),
                 "the target must be ready and schedulable",
             )
-            .hint(format!("`kubectl describe node {name}` shows why")),
+            .hint(format!("`{}` shows why", kubectl("describe node {}", &[&name]))),
         );
     } else {
         objections.extend(
@@ -107,7 +107,7 @@ pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
         let measured = format!("{} has no PVC", member.row.pod);
         objections.push(
             Objection::new("noClaim", ObjectionKind::Permanent, measured, "there must be a volume to migrate")
-                .hint(format!("use `kubectl drain {name}` for pods without volumes")),
+                .hint(format!("use `{}` for pods without volumes", kubectl("drain {}", &[&name]))),
         );
     }
     objections

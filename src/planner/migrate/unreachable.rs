@@ -4,6 +4,7 @@ use jiff::Timestamp;
 
 use super::MemberVolumes;
 use crate::model::{Node, OUT_OF_SERVICE_TAINT, Resource, Taint};
+use crate::phrase::kubectl;
 use crate::plan::{ObjectRef, Objection, ObjectionKind, Verdict};
 use crate::planner::Situation;
 
@@ -62,7 +63,7 @@ fn check_node_off(situation: &Situation<'_>, node: &Node) -> Option<Objection> {
     if let Some(ready) = readiness {
         let measured = format!("the kubelet of {name} reports that it is not ready ({})", ready.reason);
         return objection(ObjectionKind::Transient, measured, rule)
-            .map(|one| one.hint(format!("fix {name}, or power it off: `kubectl describe node {name}`")));
+            .map(|one| one.hint(format!("fix {name}, or power it off: `{}`", kubectl("describe node {}", &[&name]))));
     }
     if let Some(gap) = situation.snapshot.gap(Resource::Heartbeats) {
         return objection(

@@ -189,6 +189,10 @@ fn common_steps(
         undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
         timeout: Timeout::seconds(60),
     };
-    let after = run.changes().filter(is_preparation).filter_map(Step::reversed).chain([confirm]).collect();
+    // The journal may be forged, so other operations are not taken from it.
+    let is_cleanup =
+        |step: &Step| matches!(&step.effect, Effect::Command { operation, .. } if crate::engine::is_cleanup(operation));
+    let reversals = run.changes().filter(is_preparation).filter_map(Step::reversed);
+    let after = reversals.filter(is_cleanup).chain([confirm]).collect();
     Some(Promotion { objections, after, ..Promotion::default() })
 }

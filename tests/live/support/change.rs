@@ -19,7 +19,7 @@ pub(crate) struct Running {
 impl Running {
     /// Starts `kubectl stateful ...`. kubectl replaces its process with the plugin.
     pub(crate) fn begin(namespace: &Namespace, arguments: &[&str]) -> Self {
-        Self::spawn(command("kubectl").arg("stateful").args(arguments).args(["-n", &namespace.name]))
+        Self::spawn(namespace.program("kubectl").arg("stateful").args(arguments).args(["-n", &namespace.name]))
     }
 
     /// Starts it, again if it is refused, and returns once it has printed `text`.
@@ -27,7 +27,7 @@ impl Running {
     pub(crate) fn begin_until(namespace: &Namespace, arguments: &[&str], text: &str) -> Self {
         eventually("a run that begins", || {
             let mut running = Self::begin(namespace, arguments);
-            if running.prints(text) { Ok(running) } else { Err("refused".to_owned()) }
+            if running.prints(text) { Ok(running) } else { Err(running.end().stderr) }
         })
     }
 

@@ -9,13 +9,14 @@ mod exec;
 mod faulty_client;
 mod proxy;
 mod report;
+mod roles;
 mod switchovers;
 mod volume_watch;
 
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -52,6 +53,8 @@ const MAX_OUTPUT_CHARS: usize = 2000;
 /// A namespace that is deleted at the end, even after a failed test.
 pub(crate) struct Namespace {
     pub(crate) name: String,
+    /// The kubeconfig of the program, if it does not run as the administrator.
+    kubeconfig: OnceLock<PathBuf>,
 }
 
 /// The result of a command.
@@ -153,7 +156,7 @@ impl Namespace {
         let name = format!("live-{test}-{}", std::process::id());
         run("kubectl", &["create", "namespace", &name]).ok();
         cluster::mark("namespace", &name);
-        Self { name }
+        Self { name, kubeconfig: OnceLock::new() }
     }
 
     /// Runs kubectl in the namespace.
@@ -211,7 +214,9 @@ impl Namespace {
 
     /// Runs the program. kubectl would take more CPU time to start than the plugin takes to run; [`Running`] uses it.
     pub(crate) fn stateful(&self, arguments: &[&str]) -> CommandResult {
-        run("kubectl-stateful", &[arguments, &["-n", &self.name]].concat())
+        CommandResult::of(
+            &self.program("kubectl-stateful").args(arguments).args(["-n", &self.name]).output().expect("the program"),
+        )
     }
 
     /// Returns the report for one StatefulSet.

@@ -1,5 +1,6 @@
 # Waits until this server has executed all GTIDs read from standard input.
 receive
+require_received 'A-Za-z0-9_:, -'
 gtids=$(printf %s "$received" | tr -d ' ')
 # The old primary may not have executed any.
 if [ -z "$gtids" ]; then ok; fi

@@ -4,12 +4,29 @@ receive
 host=$1 source_port=$2
 shift 2
 if [ -z "$received" ]; then failed "no replication credentials received"; fi
+require_received 'A-Za-z0-9_=. '
+# The server quotes the texts.
+options="''"
+for field in $received; do
+  name=${field%%=*} value=${field#*=}
+  case $name:$value in
+    *:*[!0-9A-Fa-f.]*) failed "the replication option $name has an invalid value" ;;
+    USER:* | PASSWORD:* | SSL_CA:?* | SSL_CAPATH:?* | SSL_CERT:?* | SSL_CIPHER:?* | SSL_KEY:?* | PUBLIC_KEY_PATH:?*)
+      options="$options, ', ${option_prefix}_$name = ', QUOTE(UNHEX('$value'))" ;;
+    *:) ;;
+    CONNECT_RETRY:* | RETRY_COUNT:* | HEARTBEAT_PERIOD:* | SSL:* | SSL_VERIFY_SERVER_CERT:*) options="$options, ', ${option_prefix}_$name = $value'" ;;
+    GET_PUBLIC_KEY:*) options="$options, ', GET_SOURCE_PUBLIC_KEY = $value'" ;;
+    *) failed "$name is not a replication option" ;;
+  esac
+done
+options=$(sql "SELECT CONCAT($options);")
 # An earlier attempt may have started replication.
 sql "$stop_replica;"
 # MariaDB continues after its own last transaction.
 if [ "$family" = mariadb ]; then sql "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos;"; fi
 set_variables "$@"
-sql "$change_source = '$host', $port = $source_port, $received, $gtid; $start_replica;"
+# QUOTE escapes with backslashes, which a mode can disable.
+sql "SET SESSION sql_mode = ''; $change_source = '$host', $port = $source_port$options, $gtid; $start_replica;"
 # May exist after an interrupted failover.
 file=$(credentials_file)
 rm -f "$file"

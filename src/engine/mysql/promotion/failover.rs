@@ -337,7 +337,7 @@ impl<'a> Failover<'a> {
 pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, after: Vec<Step>) -> Rejoin {
     Rejoin {
         description: format!("configure {from} to start read-only, in a helper pod"),
-        argv: steps::start_read_only(server),
+        operation: steps::start_read_only(server),
         input: steps::helper_input(to),
         port: None,
         timeout: HELPER_POD_TIMEOUT,

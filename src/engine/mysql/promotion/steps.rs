@@ -4,13 +4,12 @@ use super::Switchover;
 use super::check::check;
 use super::semi_sync_settings::{self, Flags};
 use crate::engine::mysql::group;
-use crate::engine::mysql::probe::script_argv;
+use crate::engine::mysql::operations;
 use crate::engine::mysql::probed_pod::ProbedPod;
 use crate::engine::mysql::server::Server;
-use crate::engine::script::change_argv;
 use crate::engine::{FailedPrimary, MemberServer, Promotion};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, HELPER_INPUT, Objection, ObjectionKind, Process, Reversal, Step, Timeout,
+    AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Operation, Process, Reversal, Step, Timeout,
     Undo, When,
 };
 
@@ -19,9 +18,6 @@ const COMMAND_TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// Timeout for a replica to connect to its new source.
 const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
-
-/// How long Group Replication waits for running transactions, in seconds.
-const GROUP_TIMEOUT_SECONDS: u32 = 30;
 
 fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, timeout: Timeout) -> Step {
     Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
@@ -60,8 +56,8 @@ pub(super) fn test_connection(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let (host, port) = candidate_address(switchover);
     let effect = Effect::Pipe {
-        from: to.process(script_argv(include_str!("account.sh"), &[])),
-        into: from.process(script_argv(include_str!("test-connection.sh"), &[host, port])),
+        from: to.process(operations::ACCOUNT.with(&[])),
+        into: from.process(operations::TEST_CONNECTION.with(&[host, port])),
         description: format!("check that {} can connect to {} as its replica", name(from), name(to)),
     };
     step(
@@ -77,10 +73,9 @@ pub(super) fn test_connection(switchover: &Switchover<'_>) -> Step {
 pub(super) fn fence(switchover: &Switchover<'_>) -> Step {
     let from = switchover.from;
     let description = format!("make {} read-only and disconnect its clients", name(from));
-    let revert =
-        from.command(format!("make {} writable again", name(from)), script_argv(include_str!("unfence.sh"), &[]));
+    let revert = from.command(format!("make {} writable again", name(from)), operations::UNFENCE.with(&[]));
     step(
-        from.command(description, script_argv(include_str!("fence.sh"), &[])),
+        from.command(description, operations::FENCE.with(&[])),
         AppliedWhen::Idempotent,
         vec![fenced(name(from))],
         Undo::by(revert, AppliedWhen::Idempotent, vec![is_primary(from)]),
@@ -92,8 +87,8 @@ pub(super) fn fence(switchover: &Switchover<'_>) -> Step {
 pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let effect = Effect::Pipe {
-        from: from.process(script_argv(include_str!("executed-gtids.sh"), &[])),
-        into: to.process(script_argv(include_str!("catch-up.sh"), &[])),
+        from: from.process(operations::EXECUTED_GTIDS.with(&[])),
+        into: to.process(operations::CATCH_UP.with(&[])),
         description: format!("wait for {} to apply all transactions of {}", name(to), name(from)),
     };
     step(
@@ -109,8 +104,7 @@ pub(super) fn catch_up(switchover: &Switchover<'_>) -> Step {
 pub(super) fn enable_semi_sync(switchover: &Switchover<'_>) -> Option<Step> {
     let to = &switchover.request.candidate;
     let flag = semi_sync_settings::candidate_flag(switchover)?;
-    let set =
-        |is_on| script_argv(include_str!("set-variables.sh"), &semi_sync_settings::to_args(&[(flag.name, is_on)]));
+    let set = |is_on| operations::SET_VARIABLES.with(&semi_sync_settings::to_args(&[(flag.name, is_on)]));
     let description = format!("enable semi-synchronous replication on {}, as on {}", name(to), name(switchover.from));
     let revert = to.command(format!("disable semi-synchronous replication on {}", name(to)), set(false));
     let enabled = check(
@@ -130,12 +124,11 @@ pub(super) fn demote(switchover: &Switchover<'_>) -> Step {
     let before: Flags = after.iter().map(|(name, is_on)| (*name, !is_on)).collect();
     let effect = Effect::Pipe {
         from: credentials(to),
-        into: from.process(script_argv(include_str!("demote.sh"), &demote_args(host, port, &after))),
+        into: from.process(operations::DEMOTE.with(&demote_args(host, port, &after))),
         description: format!("make {} replicate from {}{}", name(from), name(to), semi_sync_settings::describe(&after)),
     };
     let description = format!("stop replication on {}{}", name(from), semi_sync_settings::describe(&before));
-    let revert =
-        from.command(description, script_argv(include_str!("reset-replica.sh"), &semi_sync_settings::to_args(&before)));
+    let revert = from.command(description, operations::RESET_REPLICA.with(&semi_sync_settings::to_args(&before)));
     let undo = Undo::by(revert, AppliedWhen::Idempotent, Vec::new());
     let acknowledges = || {
         check("semi-sync-replica", &[("pod", name(from))], format!("{} acknowledges received transactions", name(from)))
@@ -155,10 +148,9 @@ fn demote_args<'t>(host: &'t str, port: &'t str, flags: &[(&'static str, bool)])
 /// Makes the candidate writable.
 pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let effect = to.command(format!("promote {}", name(to)), script_argv(include_str!("promote.sh"), &[]));
+    let effect = to.command(format!("promote {}", name(to)), operations::PROMOTE.with(&[]));
     let reversal = Reversal {
-        effect: to
-            .command(format!("keep {} as a replica", name(to)), script_argv(include_str!("cancel-promotion.sh"), &[])),
+        effect: to.command(format!("keep {} as a replica", name(to)), operations::CANCEL_PROMOTION.with(&[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![replicates_from(to, from)],
     };
@@ -185,7 +177,7 @@ pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, server: &
     let description = format!("make {} replicate from {}", name(member), name(to));
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
     step(
-        member.command(description, script_argv(include_str!("change-source.sh"), &[host, port])),
+        member.command(description, operations::CHANGE_SOURCE.with(&[host, port])),
         AppliedWhen::Idempotent,
         vec![replicates_from(member, to)],
         Undo::NotNeeded { why: "replicas always replicate from the current primary".to_owned() },
@@ -208,13 +200,12 @@ pub(super) fn promote_without_primary(to: &MemberServer, server: &Server, from: 
 /// Promotes a member while no other member is the primary. `why` explains the point of no return.
 pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
     let reversal = Reversal {
-        effect: to
-            .command(format!("keep {} as a replica", name(to)), script_argv(include_str!("cancel-promotion.sh"), &[])),
+        effect: to.command(format!("keep {} as a replica", name(to)), operations::CANCEL_PROMOTION.with(&[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![fenced(name(to))],
     };
     step(
-        to.command(format!("promote {}", name(to)), script_argv(include_str!("promote.sh"), &[])),
+        to.command(format!("promote {}", name(to)), operations::PROMOTE.with(&[])),
         AppliedWhen::Observed(is_primary(to)),
         vec![is_primary(to)],
         Undo::PointOfNoReturn { by: Box::new(reversal), why },
@@ -228,7 +219,7 @@ pub(super) fn attach(member: &MemberServer, replica: &MemberServer, to: &MemberS
     let flags = semi_sync_settings::failed_primary_flags(server);
     let effect = Effect::Pipe {
         from: credentials(replica),
-        into: member.process(script_argv(include_str!("demote.sh"), &demote_args(host, port, &flags))),
+        into: member.process(operations::DEMOTE.with(&demote_args(host, port, &flags))),
         description: format!(
             "make {} replicate from {}{}",
             name(member),
@@ -243,30 +234,25 @@ pub(super) fn attach(member: &MemberServer, replica: &MemberServer, to: &MemberS
 }
 
 /// Builds the command of the helper pod that configures a failed primary to start read-only.
-pub(super) fn start_read_only(server: &Server) -> Vec<String> {
-    let text = if server.is_mariadb() {
-        include_str!("start-read-only-mariadb.sh")
-    } else {
-        include_str!("start-read-only.sh")
-    };
-    change_argv(text, &[HELPER_INPUT])
+pub(super) fn start_read_only(server: &Server) -> Operation {
+    if server.is_mariadb() { operations::START_READ_ONLY_MARIADB } else { operations::START_READ_ONLY }.with(&[])
 }
 
 /// Builds the command that prints the replication credentials and connection options of a replica.
 pub(super) fn credentials(replica: &MemberServer) -> Process {
-    replica.process(script_argv(include_str!("credentials.sh"), &[]))
+    replica.process(operations::CREDENTIALS.with(&[]))
 }
 
 /// Builds the command that prints the credentials that `save-credentials.sh` saved.
 pub(super) fn saved_credentials(member: &MemberServer) -> Process {
-    member.process(script_argv(include_str!("read-saved-credentials.sh"), &[]))
+    member.process(operations::READ_SAVED_CREDENTIALS.with(&[]))
 }
 
 /// Saves the replication credentials of the only replica: its promotion deletes them, and no other member has them.
 pub(super) fn save_credentials(to: &MemberServer, from: &str) -> Step {
     let effect = Effect::Pipe {
         from: credentials(to),
-        into: to.process(script_argv(include_str!("save-credentials.sh"), &[])),
+        into: to.process(operations::SAVE_CREDENTIALS.with(&[])),
         description: format!("save the replication credentials of {} for {from}", name(to)),
     };
     let undo = Undo::by(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new());
@@ -281,7 +267,7 @@ pub(super) fn delete_saved_credentials(to: &MemberServer) -> Step {
 
 fn delete_saved_effect(to: &MemberServer) -> Effect {
     let description = format!("delete the saved replication credentials on {}", name(to));
-    to.command(description, script_argv(include_str!("delete-saved-credentials.sh"), &[]))
+    to.command(description, operations::DELETE_SAVED_CREDENTIALS.with(&[]))
 }
 
 /// Makes the failed primary replicate from the new one once its pod runs again, unless it has unreplicated transactions.
@@ -300,7 +286,7 @@ pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &Mem
         member: failed.pod.clone(),
         container: failed.container.clone(),
         description: format!("make {from} replicate from {}{}", name(to), semi_sync_settings::describe(&flags)),
-        argv: script_argv(include_str!("demote.sh"), &demote_args(host, port, &flags)),
+        operation: operations::DEMOTE.with(&demote_args(host, port, &flags)),
     };
     Step {
         when: When::UnlessApplied,
@@ -315,7 +301,7 @@ pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &Mem
 
 /// Builds the command that prints the input of the helper pod: version, `persisted_globals_load` and data directory.
 pub(super) fn helper_input(member: &MemberServer) -> Process {
-    member.process(script_argv(include_str!("describe.sh"), &[]))
+    member.process(operations::DESCRIBE.with(&[]))
 }
 
 /// Plans a switchover that Group Replication performs itself.
@@ -329,10 +315,7 @@ pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
     };
     let set_primary = |member: &MemberServer, uuid: &str| {
         let description = format!("make {} the primary of the group", name(member));
-        member.command(
-            description,
-            script_argv(include_str!("set-group-primary.sh"), &[uuid, &GROUP_TIMEOUT_SECONDS.to_string()]),
-        )
+        member.command(description, operations::SET_GROUP_PRIMARY.with(&[uuid]))
     };
     let undo = Undo::by(set_primary(from, old), AppliedWhen::Observed(is_primary(from)), vec![is_primary(from)]);
     let promote = step(

@@ -4,7 +4,7 @@ use super::Switchover;
 use super::check::check;
 use super::failover::PatroniFailover;
 use crate::engine::MemberServer;
-use crate::engine::script::change_argv;
+use crate::engine::patroni::operations;
 use crate::phrase::few;
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
 
@@ -16,13 +16,6 @@ const PROMOTION_TIMEOUT: Timeout = Timeout::seconds(300);
 
 /// Timeout until all members stream: Patroni may have to rewind or re-clone one.
 const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(180);
-
-/// Concatenates the scripts of a command.
-macro_rules! script {
-    ($($name:literal),+) => {
-        concat!(include_str!("../../env_or_file.sh"), include_str!("../client.sh"), $(include_str!($name)),+)
-    };
-}
 
 fn name(member: &MemberServer) -> &str {
     &member.pod.name
@@ -43,7 +36,7 @@ pub(super) fn test_api_access(member: &MemberServer) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: member.command(description, change_argv(script!("post.sh", "test-api-access.sh"), &[])),
+        effect: member.command(description, operations::TEST_API_ACCESS.with(&[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: "a check changes nothing".to_owned() },
@@ -55,13 +48,12 @@ pub(super) fn test_api_access(member: &MemberServer) -> Step {
 pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let names = [switchover.leader.as_str(), switchover.candidate.as_str()];
-    let body = serde_json::json!({ "leader": switchover.leader, "candidate": switchover.candidate }).to_string();
-    let argv = change_argv(script!("post.sh", "leader.sh", "switchover.sh"), &[names[0], names[1], &body]);
+    let operation = operations::SWITCHOVER.with(&names);
     let wait_for_expiry = Effect::Poll {
         pod: from.pod.clone(),
         container: from.container.clone(),
         description: format!("check that {} remains the leader and no switchover is pending", name(from)),
-        argv: change_argv(script!("leader.sh", "wait-for-switchover-expiry.sh"), &names),
+        operation: operations::WAIT_FOR_SWITCHOVER_EXPIRY.with(&names),
     };
     let reversal =
         Reversal { effect: wait_for_expiry, applied_when: AppliedWhen::Idempotent, ensures: vec![is_leader(from)] };
@@ -69,7 +61,7 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: from.command(format!("run a Patroni switchover from {} to {}", name(from), name(to)), argv),
+        effect: from.command(format!("run a Patroni switchover from {} to {}", name(from), name(to)), operation),
         applied_when: AppliedWhen::Observed(is_leader(to)),
         ensures: vec![is_leader(to)],
         undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
@@ -85,7 +77,7 @@ pub(super) fn wait_for_replicas(switchover: &Switchover<'_>) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: to.poll(description, change_argv(script!("wait-for-replicas.sh"), &[&switchover.candidate])),
+        effect: to.poll(description, operations::WAIT_FOR_REPLICAS.with(&[&switchover.candidate, ""])),
         applied_when: AppliedWhen::Idempotent,
         ensures: others().map(|member| streams_from(name(member), to)).collect(),
         undo: Undo::NotNeeded { why: "replicas must replicate from the current leader".to_owned() },
@@ -96,18 +88,17 @@ pub(super) fn wait_for_replicas(switchover: &Switchover<'_>) -> Step {
 /// Requests the failover.
 pub(super) fn request_failover(failover: &PatroniFailover<'_>) -> Step {
     let (from, to) = (failover.failed_primary.pod.as_str(), &failover.request.candidate);
-    let body = serde_json::json!({ "candidate": failover.candidate }).to_string();
-    let argv = change_argv(script!("post.sh", "leader.sh", "failover.sh"), &[&failover.candidate, &body]);
+    let operation = operations::FAILOVER.with(&[&failover.candidate]);
     let wait_for_expiry = to.poll(
         format!("check that {} remains a replica and no failover is pending", name(to)),
-        change_argv(script!("leader.sh", "wait-for-failover-expiry.sh"), &[&failover.candidate]),
+        operations::WAIT_FOR_FAILOVER_EXPIRY.with(&[&failover.candidate]),
     );
     let reversal = Reversal { effect: wait_for_expiry, applied_when: AppliedWhen::Idempotent, ensures: Vec::new() };
     let why = format!("data that exists only on {from} is discarded, and {from} is no longer the leader");
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: to.command(format!("run a Patroni failover to {}", name(to)), argv),
+        effect: to.command(format!("run a Patroni failover to {}", name(to)), operation),
         applied_when: AppliedWhen::Observed(is_leader(to)),
         ensures: vec![is_leader(to)],
         undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
@@ -125,7 +116,7 @@ pub(super) fn wait_for_remaining_replicas(failover: &PatroniFailover<'_>) -> Ste
         requires: Vec::new(),
         effect: to.poll(
             format!("wait for {} to stream from {}", few(&future_replicas), name(to)),
-            change_argv(script!("wait-for-replicas.sh"), &[&failover.candidate, failed_primary]),
+            operations::WAIT_FOR_REPLICAS.with(&[&failover.candidate, failed_primary]),
         ),
         applied_when: AppliedWhen::Idempotent,
         ensures: future_replicas.iter().map(|pod| streams_from(pod, to)).collect(),

@@ -87,7 +87,8 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
     assert_eq!(descriptions(&promotion.promote), ["run a Patroni switchover from pg-0 to pg-1"]);
     assert_eq!(descriptions(&promotion.after), ["wait for all other members to stream from pg-1"]);
     assert!(promotion.fence.is_empty() && promotion.moves_clients);
-    let Effect::Command { argv, .. } = &promotion.promote[0].effect else { panic!("no command") };
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("no command") };
+    let argv = crate::engine::argv(operation).unwrap();
     assert_eq!(argv[4..], ["pg-0", "pg-1", r#"{"candidate":"pg-1","leader":"pg-0"}"#]);
     let Undo::PointOfNoReturn { by, why } = &promotion.promote[0].undo else { panic!("expected a point of no return") };
     assert!(why.contains("promote pg-0 to switch back"), "{why}");
@@ -217,7 +218,8 @@ fn a_failover_is_requested_once_and_the_plan_mentions_a_pause() {
     let promotion = failover(&[PAUSED], None, true);
     assert_eq!(objections(&promotion), []);
     assert!(promotion.moves_clients && promotion.notes.iter().any(|note| note.contains("patronictl resume")));
-    let Effect::Command { argv, pod, .. } = &promotion.promote[0].effect else { panic!("no command") };
+    let Effect::Command { operation, pod, .. } = &promotion.promote[0].effect else { panic!("no command") };
+    let argv = crate::engine::argv(operation).unwrap();
     assert_eq!((pod.name.as_str(), &argv[4..]), ("pg-1", &["pg-1", r#"{"candidate":"pg-1"}"#].map(str::to_owned)[..]));
     assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
     assert_eq!(promotion.after[0].effect.to_string(), "wait for pg-2 to stream from pg-1");

@@ -304,7 +304,7 @@ impl<'a> Failover<'a> {
 pub(super) fn rejoin(from: &str, to: &MemberServer, server: &Server, address: &(String, String), slot: &str) -> Rejoin {
     Rejoin {
         description: format!("rewind {from} to {} in a helper pod (pg_rewind), or re-clone it", to.pod.name),
-        argv: steps::rejoin(server.settings.data_directory.as_deref().unwrap_or_default(), address, slot),
+        operation: steps::rejoin(server.settings.data_directory.as_deref().unwrap_or_default(), address, slot),
         input: to.process(steps::conninfo(address, from)),
         port: address.1.parse().ok(),
         timeout: RECLONE_TIMEOUT,

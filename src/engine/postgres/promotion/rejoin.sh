@@ -6,6 +6,14 @@ export LC_ALL=C
 unset PGOPTIONS
 wait_for_input "$5"
 conninfo=$(cat "$5")
+# Other users of the node can read command lines, so the password is passed in the environment.
+pattern="^(.* )?password=('(([^'\\\\]|\\\\.)*)'|(([^ '\\\\]|\\\\.)([^ \\\\]|\\\\.)*))( .*)?\$"
+replication_password=$(printf '%s\n' "$conninfo" | sed -nE "s/$pattern/\\3\\5/p" | sed 's/\\\(.\)/\1/g')
+public_conninfo=$(printf '%s\n' "$conninfo" | sed -E "s/$pattern/\\1\\8/")
+as_standby() (
+  if [ -n "$replication_password" ]; then export PGPASSWORD="$replication_password"; fi
+  "$@"
+)
 dir=$1 server="host='$2' port='$3' user='${user:-postgres}' dbname=postgres"
 owner=$(stat -c %u "$dir")
 # pg_rewind and pg_basebackup must run as the owner of the data directory.
@@ -23,7 +31,7 @@ fi
 # A NetworkPolicy or pg_hba.conf may block connections to the primary, so test the connection before changing anything. The network of a new
 # pod may need some seconds.
 tries=10
-until output=$(psql -XAtw -d "$conninfo replication=true" -c IDENTIFY_SYSTEM 2>&1); do
+until output=$(as_standby psql -XAtw -d "$public_conninfo replication=true" -c IDENTIFY_SYSTEM 2>&1); do
   tries=$((tries - 1))
   if [ "$tries" = 0 ]; then exit_on_error 1 "$output"; fi
   sleep 1
@@ -69,7 +77,7 @@ clone() {
       if [ "$free" -le "$needed" ]; then
         failed "$free KiB free, but a copy in addition to the old data needs $needed KiB: expand the volume, or delete the old data"
       fi
-      as_owner pg_basebackup -D "$new" -X stream -c fast ${4:+-S "$4"} -d "$conninfo"
+      as_standby as_owner pg_basebackup -D "$new" -X stream -c fast ${4:+-S "$4"} -d "$public_conninfo"
       mv "$new" "$copy"
     fi
     mkdir -p "$old_data"

@@ -2,10 +2,9 @@
 
 use super::Switchover;
 use super::check::{check, slot_names, slots};
-use crate::engine::postgres::probe::{script_argv, sql_argv};
-use crate::engine::script::change_argv;
+use crate::engine::postgres::operations;
 use crate::engine::{MemberServer, PromotionRequest};
-use crate::plan::{AppliedWhen, Check, Effect, HELPER_INPUT, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, Operation, Step, Timeout, Undo, When};
 
 /// Timeout of a command that changes a setting.
 const SETTING_TIMEOUT: Timeout = Timeout::seconds(60);
@@ -18,19 +17,6 @@ const STOP_TIMEOUT: Timeout = Timeout::seconds(120);
 
 /// Timeout until a standby streams from a new primary: it retries every 5 s.
 const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(120);
-
-/// Seconds that the candidate waits for the end of the old primary's WAL.
-const WAL_END_TIMEOUT_SECONDS: u32 = 20;
-
-/// Size of a checkpoint record without padding: a header of 24 bytes, 2 bytes for the length, 88 bytes of data. Measured on
-/// PostgreSQL 15 and 17.
-const CHECKPOINT_BYTES: u32 = 24 + 2 + 88;
-
-/// Seconds that a promotion may take.
-const PROMOTE_TIMEOUT_SECONDS: u32 = 60;
-
-const WAIT_FOR_WAL_END: &str = include_str!("wait-for-wal-end.sql");
-const PROMOTE: &str = include_str!("promote.sql");
 
 fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Undo, timeout: Timeout) -> Step {
     Step { when: When::Always, requires: Vec::new(), effect, applied_when, ensures, undo, timeout }
@@ -55,24 +41,16 @@ pub(super) fn create_slots(to: &MemberServer, names: &[String]) -> Option<Step> 
     if names.is_empty() {
         return None;
     }
-    let list = names.iter().map(|name| format!("('{name}')")).collect::<Vec<_>>().join(", ");
-    let create = format!(
-        "SELECT pg_create_physical_replication_slot(required.name, true) FROM (VALUES {list}) AS required (name) \
-         WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = required.name)"
-    );
-    let drop = format!(
-        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots JOIN (VALUES {list}) AS required (name) \
-         ON slot_name = required.name WHERE NOT active"
-    );
+    let arguments: Vec<&str> = names.iter().map(String::as_str).collect();
     let (exist, slots_dropped) =
         (slots("slots-exist", &to.pod.name, names), slots("slots-dropped", &to.pod.name, names));
     let describe = |verb: &str| format!("{verb} replication {} on {}", slot_names(names), to.pod.name);
     Some(step(
-        to.command(describe("create"), sql_argv(&create)),
+        to.command(describe("create"), operations::CREATE_SLOTS.with(&arguments)),
         AppliedWhen::Observed(exist.clone()),
         vec![exist],
         Undo::by(
-            to.command(describe("drop"), sql_argv(&drop)),
+            to.command(describe("drop"), operations::DROP_SLOTS.with(&arguments)),
             AppliedWhen::Observed(slots_dropped.clone()),
             vec![slots_dropped],
         ),
@@ -90,11 +68,11 @@ pub(super) fn set_synchronous_standby_names(to: &MemberServer, setting: &str) ->
     let description = format!("set synchronous_standby_names = '{setting}' on {}", to.pod.name);
     let undo_description = format!("restore synchronous_standby_names on {}", to.pod.name);
     step(
-        to.command(description, script_argv(include_str!("set-sync-standbys.sh"), &[setting])),
+        to.command(description, operations::SET_SYNC_STANDBYS.with(&[setting])),
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::by(
-            to.command(undo_description, script_argv(include_str!("restore-sync-standbys.sh"), &[])),
+            to.command(undo_description, operations::RESTORE_SYNC_STANDBYS.with(&[])),
             AppliedWhen::Idempotent,
             Vec::new(),
         ),
@@ -105,11 +83,11 @@ pub(super) fn set_synchronous_standby_names(to: &MemberServer, setting: &str) ->
 /// Configures the primary to restart as a standby of the candidate.
 fn configure_as_standby(switchover: &Switchover<'_>, fast: bool) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let show = sql_argv("SHOW primary_conninfo");
+    let show = operations::SHOW_CONNINFO.with(&[]);
     let (host, port) = candidate_address(switchover);
     let (name, slot) = (switchover.old_primary_application_name(), switchover.old_primary_slot().unwrap_or_default());
     let path = if fast { "fast" } else { "safe" };
-    let configure = script_argv(include_str!("configure-standby.sh"), &[&host, &port, &name, &slot, path]);
+    let configure = operations::CONFIGURE_STANDBY.with(&[&host, &port, &name, &slot, path]);
     let effect = Effect::Pipe {
         from: to.process(show),
         into: from.process(configure),
@@ -117,11 +95,8 @@ fn configure_as_standby(switchover: &Switchover<'_>, fast: bool) -> Step {
     };
     let description = format!("configure {} as the primary, and restart it if it is a standby", from.pod.name);
     let primary = check("primary", &[("pod", &from.pod.name)], format!("{} is the primary", from.pod.name));
-    let undo = Undo::by(
-        from.poll(description, script_argv(include_str!("restore-primary.sh"), &[])),
-        AppliedWhen::Idempotent,
-        vec![primary],
-    );
+    let undo =
+        Undo::by(from.poll(description, operations::RESTORE_PRIMARY.with(&[])), AppliedWhen::Idempotent, vec![primary]);
     step(effect, AppliedWhen::Idempotent, Vec::new(), undo, REJOIN_TIMEOUT)
 }
 
@@ -141,7 +116,7 @@ pub(super) fn stop(switchover: &Switchover<'_>) -> Step {
     step(
         from.command(
             format!("shut down PostgreSQL on {}: its standbys receive all WAL first", from.pod.name),
-            script_argv(include_str!("stop.sh"), &[]),
+            operations::STOP.with(&[]),
         ),
         AppliedWhen::Idempotent,
         vec![check("restarted-as-standby", &params, description)],
@@ -157,13 +132,7 @@ pub(super) fn promote_after_fencing(switchover: &Switchover<'_>) -> Step {
 }
 
 pub(super) fn promote(to: &MemberServer) -> Effect {
-    to.command(format!("promote {}", to.pod.name), promote_argv(""))
-}
-
-/// Builds the command that promotes a standby after the statements `wait`.
-fn promote_argv(wait: &str) -> Vec<String> {
-    let promote = PROMOTE.replace("{seconds}", &PROMOTE_TIMEOUT_SECONDS.to_string());
-    script_argv(include_str!("promote.sh"), &[wait, &promote])
+    to.command(format!("promote {}", to.pod.name), operations::PROMOTE.with(&[]))
 }
 
 /// Promotes the candidate without a primary, once it has replayed all WAL that it received.
@@ -180,12 +149,9 @@ pub(super) fn promote_without_primary(request: &PromotionRequest<'_>, from: &str
 /// Shuts the primary down, and promotes the candidate as soon as it has the end of the primary's WAL.
 pub(super) fn stop_and_promote(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let statement = WAIT_FOR_WAL_END
-        .replace("{seconds}", &WAL_END_TIMEOUT_SECONDS.to_string())
-        .replace("{record}", &CHECKPOINT_BYTES.to_string());
     let effect = Effect::Coordinate {
-        waiter: to.process(promote_argv(&statement)),
-        trigger: from.process(script_argv(include_str!("stop.sh"), &["on-request"])),
+        waiter: to.process(operations::PROMOTE_AT_WAL_END.with(&[])),
+        trigger: from.process(operations::STOP_ON_REQUEST.with(&[])),
         description: format!(
             "shut down PostgreSQL on {}, and promote {} once it has all WAL",
             from.pod.name, to.pod.name
@@ -201,7 +167,7 @@ pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requir
     let is_standby = check("in-recovery", &[("pod", &to.pod.name)], format!("{} is a standby", to.pod.name));
     let description = format!("keep {} as a standby (restart it if necessary)", to.pod.name);
     let reversal = crate::plan::Reversal {
-        effect: to.poll(description, script_argv(include_str!("cancel-promotion.sh"), &[])),
+        effect: to.poll(description, operations::CANCEL_PROMOTION.with(&[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_standby],
     };
@@ -236,7 +202,7 @@ pub(super) fn replicate_from(member: &MemberServer, to: &str, (host, port): &(St
     step(
         member.command(
             format!("make {} replicate from {to}", member.pod.name),
-            script_argv(include_str!("change-primary.sh"), &[host, port, slot]),
+            operations::CHANGE_PRIMARY.with(&[host, port, slot]),
         ),
         AppliedWhen::Idempotent,
         vec![streams_from(&member.pod.name, to)],
@@ -255,7 +221,7 @@ fn wait_for_rejoin(switchover: &Switchover<'_>) -> Step {
     step(
         from.poll(
             format!("wait for {} to restart as a standby of {to}", from.pod.name),
-            script_argv(include_str!("wait-for-standby.sh"), &[]),
+            operations::WAIT_FOR_STANDBY.with(&[]),
         ),
         AppliedWhen::Idempotent,
         vec![streams_from(&from.pod.name, to)],
@@ -273,7 +239,7 @@ pub(super) fn all_stream_from(primary: &str) -> Check {
 /// Removes the configuration with which a primary would restart as a standby.
 pub(super) fn keep_as_primary(primary: &MemberServer) -> Step {
     let description = format!("configure {} to restart as the primary", primary.pod.name);
-    let effect = primary.command(description, script_argv(include_str!("restore-primary.sh"), &[]));
+    let effect = primary.command(description, operations::RESTORE_PRIMARY.with(&[]));
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -285,11 +251,11 @@ pub(super) fn keep_as_primary(primary: &MemberServer) -> Step {
 
 /// Removes the temporary settings and the slots `names` from a standby, and waits for `done`.
 pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Check) -> Step {
-    let argv = script_argv(include_str!("clean-up-standby.sh"), &names.iter().map(String::as_str).collect::<Vec<_>>());
+    let operation = operations::CLEAN_UP_STANDBY.with(&names.iter().map(String::as_str).collect::<Vec<_>>());
     let dropped = if names.is_empty() { String::new() } else { format!(" and {}", slot_names(names)) };
     let slots_dropped = (!names.is_empty()).then(|| slots("slots-dropped", &from.pod.name, names));
     step(
-        from.command(format!("remove the temporary read-only setting{dropped} from {}", from.pod.name), argv),
+        from.command(format!("remove the temporary read-only setting{dropped} from {}", from.pod.name), operation),
         AppliedWhen::Idempotent,
         slots_dropped.into_iter().chain([done]).collect(),
         Undo::NotNeeded { why: "the switchover is complete".to_owned() },
@@ -301,7 +267,7 @@ pub(super) fn clean_up_standby(from: &MemberServer, names: &[String], done: Chec
 pub(super) fn verify_write(request: &PromotionRequest<'_>, port: &str) -> Option<Step> {
     let (to, host) = (&request.candidate, request.verify_host.as_ref()?);
     Some(step(
-        to.poll(format!("test a write through {host}"), script_argv(include_str!("verify-write.sh"), &[host, port])),
+        to.poll(format!("test a write through {host}"), operations::VERIFY_WRITE.with(&[host, port])),
         AppliedWhen::Idempotent,
         Vec::new(),
         Undo::NotNeeded { why: "the test write leaves no data".to_owned() },
@@ -310,12 +276,11 @@ pub(super) fn verify_write(request: &PromotionRequest<'_>, port: &str) -> Option
 }
 
 /// Builds the command of the helper pod that rewinds or re-clones a failed primary.
-pub(super) fn rejoin(directory: &str, (host, port): &(String, String), slot: &str) -> Vec<String> {
-    let text = concat!(include_str!("../../env_or_file.sh"), include_str!("../server.sh"), include_str!("rejoin.sh"));
-    change_argv(text, &[directory, host, port, slot, HELPER_INPUT])
+pub(super) fn rejoin(directory: &str, (host, port): &(String, String), slot: &str) -> Operation {
+    operations::REJOIN.with(&[directory, host, port, slot])
 }
 
 /// Builds the command that prints the `primary_conninfo` for the standby `name`.
-pub(super) fn conninfo((host, port): &(String, String), name: &str) -> Vec<String> {
-    script_argv(include_str!("conninfo.sh"), &[host, port, name])
+pub(super) fn conninfo((host, port): &(String, String), name: &str) -> Operation {
+    operations::CONNINFO.with(&[host, port, name])
 }

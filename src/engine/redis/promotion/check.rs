@@ -30,6 +30,13 @@ pub(super) fn is_most_advanced(member: &MemberServer, from: &str) -> Check {
     Check::Engine(EngineCheck::new("most-advanced", &[("pod", pod), ("from", from)], description))
 }
 
+/// Builds the check that a candidate has not restarted without its data: its replicas would resync from it.
+pub(super) fn has_data(member: &MemberServer, replication_id: &str) -> Check {
+    let pod = member.pod.name.as_str();
+    let params = [("pod", pod), ("id", replication_id)];
+    Check::Engine(EngineCheck::new(EngineCheck::HAS_DATA, &params, format!("{pod} has its data")))
+}
+
 /// Builds the check that all members are replicas, and that none is ahead of this one.
 pub(super) fn has_highest_offset(member: &MemberServer) -> Check {
     let pod = member.pod.name.as_str();
@@ -77,6 +84,7 @@ pub(in crate::engine::redis) fn judge(check: &EngineCheck, answers: &ProbeAnswer
     let judge: fn(&EngineCheck, &ProbedPod<'_>, &[ProbedPod<'_>]) -> Verdict = match check.code.as_str() {
         "is-master" => judge_master,
         "replicates-from" => judge_replicates_from,
+        EngineCheck::HAS_DATA => judge_has_data,
         "most-advanced" => judge_most_advanced,
         "highest-offset" => judge_highest_offset,
         "preferred" => {
@@ -172,6 +180,16 @@ fn judge_replicates_from(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pod
         (Some(upstream), Some(_)) if upstream.is_up && !upstream.is_syncing => Verdict::Holds,
         (Some(_), Some(_)) => Verdict::not_yet(format!("{pod} does not replicate from {master} yet")),
     }
+}
+
+/// A restart changes the replication ID. Only an AOF then has recent data.
+fn judge_has_data(check: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) -> Verdict {
+    let Some(server) = probed.server() else { return Verdict::unknown(format!("{} does not respond", probed.name())) };
+    let mut ids = std::iter::once(&server.replication_id).chain(server.previous_history.iter().map(|(id, _)| id));
+    if ids.any(|id| id == check.param("id")) || server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0) {
+        return Verdict::Holds;
+    }
+    Verdict::broken(format!("{} has restarted, and may have lost data that other members still have", probed.name()))
 }
 
 fn judge_highest_offset(_: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {

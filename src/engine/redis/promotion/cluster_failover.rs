@@ -4,7 +4,7 @@ use super::Switchover;
 use super::check::{is_master, replicates_from};
 use super::eligibility::{permanent_objection, transient_objection};
 use crate::engine::redis::cluster::{ClusterView, slots};
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::{MemberServer, Promotion};
 use crate::phrase::few;
 use crate::plan::{AppliedWhen, Objection, Step, Timeout, Undo, When};
@@ -24,7 +24,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         switchover.probed_pod(from).and_then(|probed| probed.node()).map(|node| slots(node.slots)).unwrap_or_default();
     let failover_to = |member: &MemberServer| {
         let description = format!("promote {} (CLUSTER FAILOVER)", member.pod.name);
-        member.command(description, script_argv(include_str!("cluster-failover.sh"), &["server"]))
+        member.command(description, operations::CLUSTER_FAILOVER.with(&[]))
     };
     let undo = Undo::by(
         failover_to(from),

@@ -7,7 +7,7 @@ use super::check::{pod_replicates_from, replicates_from};
 use super::eligibility::{permanent_objection, transient_objection};
 use super::failover::Failover;
 use crate::engine::redis::cluster::{ClusterNode, ClusterView};
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::ProbedPod;
 use crate::engine::voting_group::is_majority;
@@ -31,10 +31,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
     }
     let (to, from) = (&failover.request.candidate, failover.failed_primary.pod.as_str());
     let description = format!("promote {} (CLUSTER FAILOVER FORCE)", to.pod.name);
-    let promote = failover.promote(
-        to.command(description, script_argv(include_str!("cluster-failover.sh"), &["server", "FORCE"])),
-        STEP_TIMEOUT,
-    );
+    let promote = failover.promote(to.command(description, operations::CLUSTER_FAILOVER_FORCE.with(&[])), STEP_TIMEOUT);
     let ensures = promote
         .ensures
         .into_iter()

@@ -12,19 +12,18 @@
 //! (`demote`); by then the Services select the new master. With Sentinel, a sentinel runs the failover (`sentinel_failover`);
 //! in a Redis Cluster a replica replaces the master of its own slots with the votes of a majority of masters (`cluster_failover_force`).
 
-use super::check::{is_master, is_most_advanced, pod_replicates_from};
+use super::check::{has_data, is_master, is_most_advanced, pod_replicates_from};
 use super::eligibility::{self, permanent_objection, transient_objection};
 use super::failover_command::{
     COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, step, test_config_rewrite, test_connection,
 };
 use super::{cluster_failover_force, sentinel_failover};
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::redis::server::{Server, Upstream};
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
-use crate::engine::script::change_argv;
 use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin};
 use crate::model::{Known, Workload, is_at};
-use crate::plan::{AppliedWhen, Effect, HELPER_INPUT, Objection, ObjectionKind, Reversal, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Effect, Objection, ObjectionKind, Reversal, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
 const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -211,8 +210,8 @@ impl<'a> Failover<'a> {
         let members: Vec<&MemberServer> = self.siblings.iter().map(|(member, _)| *member).collect();
         let connection_tests = members.iter().map(|member| test_connection(member, to, host, port));
         let description = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
-        let promote = self
-            .promote(to.command(description, script_argv(include_str!("promote.sh"), &["server"])), COMMAND_TIMEOUT);
+        let mut promote = self.promote(to.command(description, operations::PROMOTE.with(&[])), COMMAND_TIMEOUT);
+        promote.ensures.push(has_data(to, &self.candidate.replication_id));
         Promotion {
             notes: self.notes(rejoin.is_some()),
             before: connection_tests.chain([test_config_rewrite(to)]).collect(),
@@ -289,10 +288,7 @@ impl<'a> Failover<'a> {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
         let name = &to.pod.name;
         let reversal = Reversal {
-            effect: to.command(
-                format!("keep {name} as a replica"),
-                script_argv(include_str!("check-still-replica.sh"), &["server"]),
-            ),
+            effect: to.command(format!("keep {name} as a replica"), operations::CHECK_STILL_REPLICA.with(&[])),
             applied_when: AppliedWhen::Idempotent,
             ensures: Vec::new(),
         };
@@ -318,8 +314,8 @@ pub(super) fn rejoin<'s>(
         .filter(|file| servers.all(|server| server.file.as_deref() == Some(file)) && is_on_pvc(workload, failed, file));
     let rejoin = file.map(|file| Rejoin {
         description: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
-        argv: change_argv(include_str!("configure-replica.sh"), &[HELPER_INPUT, file, host, port]),
-        input: to.process(script_argv(include_str!("role.sh"), &["server"])),
+        operation: operations::CONFIGURE_REPLICA.with(&[file, host, port]),
+        input: to.process(operations::ROLE.with(&[])),
         port: None,
         timeout: HELPER_POD_TIMEOUT,
         why: format!("{from} must not start as a second master while {} is the master", to.pod.name),
@@ -334,9 +330,9 @@ fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
     // Derive its DNS name from the candidate's: both are in the same Service.
     let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
     let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
-    let arguments = ["server", &format!("{from}{domain}"), port, host, port];
+    let arguments = [&format!("{from}{domain}"), port, host, port];
     step(
-        to.poll(description, script_argv(include_str!("demote.sh"), &arguments)),
+        to.poll(description, operations::DEMOTE.with(&arguments)),
         AppliedWhen::Idempotent,
         vec![pod_replicates_from(from, to)],
         Undo::Impossible { why: format!("{from} must not remain a second master while {} is the master", to.pod.name) },

@@ -1,8 +1,8 @@
 //! Switchover with the `FAILOVER` command of the master.
 
-use super::check::{is_master, replicates_from};
+use super::check::{has_data, is_master, replicates_from};
 use super::{Switchover, eligibility};
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::{MemberServer, Promotion};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
 
@@ -50,6 +50,8 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     }
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let port = address.1.clone();
+    let mut promote = switch_master(from, to, &address);
+    promote.ensures.push(has_data(to, &switchover.primary.replication_id));
     Promotion {
         summary: format!(
             "no data loss; writes pause until {} has caught up, usually for milliseconds, at most for 20 s",
@@ -57,7 +59,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         ),
         notes: eligibility::notes(switchover),
         before: vec![test_connection(from, to, &host, &port), test_config_rewrite(to)],
-        promote: vec![switch_master(from, to, &address)],
+        promote: vec![promote],
         after: after(switchover, &host, &port),
         ..Promotion::default()
     }
@@ -66,7 +68,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
 /// The old master tests its replication credentials on the candidate before anything is changed.
 pub(super) fn test_connection(from: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
     let description = format!("check that {} can connect to {} as its replica", name(from), name(to));
-    let effect = from.command(description, script_argv(include_str!("test-connection.sh"), &["server", host, port]));
+    let effect = from.command(description, operations::TEST_CONNECTION.with(&[host, port]));
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -79,7 +81,7 @@ pub(super) fn test_connection(from: &MemberServer, to: &MemberServer, host: &str
 /// Makes a member save its configuration, including its role.
 pub(super) fn test_config_rewrite(member: &MemberServer) -> Step {
     let description = format!("check that {} can save its configuration (CONFIG REWRITE)", name(member));
-    let effect = member.command(description, script_argv(include_str!("rewrite-config.sh"), &["server"]));
+    let effect = member.command(description, operations::REWRITE_CONFIG.with(&[]));
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -94,16 +96,10 @@ fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String,
     let description = format!("switch the master from {} to {} (FAILOVER)", name(from), name(to));
     let effect = from.command(
         description,
-        script_argv(
-            include_str!("switchover.sh"),
-            &["server", host, port, FAILOVER_TIMEOUT_MS, to.host.as_deref().unwrap_or(host)],
-        ),
+        operations::SWITCHOVER.with(&[host, port, FAILOVER_TIMEOUT_MS, to.host.as_deref().unwrap_or(host)]),
     );
     let reversal = Reversal {
-        effect: from.poll(
-            format!("keep {} as the master", name(from)),
-            script_argv(include_str!("cancel-switchover.sh"), &["server"]),
-        ),
+        effect: from.poll(format!("keep {} as the master", name(from)), operations::CANCEL_SWITCHOVER.with(&[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_master(from)],
     };
@@ -122,7 +118,7 @@ fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
 /// Saves the role of the master. The promoting script does that too, unless it is killed.
 pub(super) fn save_role(master: &MemberServer) -> Step {
     let description = format!("save the new role of {} (CONFIG REWRITE)", name(master));
-    let effect = master.command(description, script_argv(include_str!("rewrite-config.sh"), &["server"]));
+    let effect = master.command(description, operations::REWRITE_CONFIG.with(&[]));
     Step { effect, ..test_config_rewrite(master) }
 }
 
@@ -130,7 +126,7 @@ pub(super) fn save_role(master: &MemberServer) -> Step {
 pub(super) fn replicate_from(member: &MemberServer, to: &MemberServer, host: &str, port: &str) -> Step {
     let description = format!("make {} replicate from {}", name(member), name(to));
     step(
-        member.command(description, script_argv(include_str!("change-master.sh"), &["server", host, port])),
+        member.command(description, operations::CHANGE_MASTER.with(&[host, port])),
         AppliedWhen::Idempotent,
         vec![replicates_from(member, to)],
         Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() },

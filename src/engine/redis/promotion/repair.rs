@@ -4,7 +4,7 @@ use super::check::{has_highest_offset, is_master};
 use super::eligibility::{check_role_set_by_image, permanent_objection};
 use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role, step};
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::ProbedPod;
 use crate::engine::{MemberServer, ProbeAnswers, Promotion, RepairRequest};
@@ -30,10 +30,7 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             repair.objections.extend(request.check_upstream(answers, member, host));
         }
         repair.objections.extend(check_role_set_by_image(request.workload, &to.container));
-        let effect = to.command(
-            format!("promote {name} (REPLICAOF NO ONE)"),
-            script_argv(include_str!("promote.sh"), &["server"]),
-        );
+        let effect = to.command(format!("promote {name} (REPLICAOF NO ONE)"), operations::PROMOTE.with(&[]));
         let undo = Undo::Impossible { why: "switch over with `kubectl stateful promote`".to_owned() };
         let promote = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, COMMAND_TIMEOUT);
         repair.promote.push(Step { requires: vec![has_highest_offset(to)], ..promote });

@@ -8,7 +8,7 @@ use super::eligibility::{permanent_objection, transient_objection};
 use super::failover::Failover;
 use super::failover_command::step;
 use super::sentinel_switchover::{HIGHEST_PRIORITY, STEP_TIMEOUT, check_priorities};
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::redis::recognise;
 use crate::engine::redis::topology::ProbedPod;
 use crate::engine::{MemberServer, Promotion};
@@ -89,15 +89,15 @@ fn usable_sentinel<'s>(failover: &'s Failover<'_>) -> Option<Sentinel<'s>> {
     all.iter().find_map(|probed| {
         let [monitored] = probed.sentinel.as_ref()?.as_ref().ok()?.as_slice() else { return None };
         monitored.replicas.iter().find(|replica| candidate.is_host(&replica.host))?;
-        let argv = script_argv(include_str!("sentinel-failover.sh"), &["sentinel", &monitored.name]);
+        let operation = operations::SENTINEL_FAILOVER.with(&[&monitored.name]);
         let process =
-            Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, argv };
+            Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, operation };
         Some(Sentinel { probed, process })
     })
 }
 
 fn set_priority(to: &MemberServer, description: String, value: &str) -> Effect {
-    to.command(description, script_argv(include_str!("set-priority.sh"), &["server", value]))
+    to.command(description, operations::SET_PRIORITY.with(&[value]))
 }
 
 /// Makes the sentinel prefer the candidate.
@@ -120,8 +120,8 @@ fn trigger_failover(failover: &Failover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let to = &failover.request.candidate;
     let description =
         format!("make the sentinel of {} promote {} (SENTINEL FAILOVER)", sentinel.probed.name(), to.pod.name);
-    let Process { pod, container, argv } = sentinel.process.clone();
-    let effect = Effect::Command { pod, container, description, argv };
+    let Process { pod, container, operation } = sentinel.process.clone();
+    let effect = Effect::Command { pod, container, description, operation };
     failover.promote(effect, STEP_TIMEOUT)
 }
 

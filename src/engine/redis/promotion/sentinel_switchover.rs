@@ -6,7 +6,7 @@
 use super::Switchover;
 use super::check::{is_master, replicates_from, sentinels_prefer, sentinels_report_master};
 use super::eligibility::{self, permanent_objection, transient_objection};
-use crate::engine::redis::probe::script_argv;
+use crate::engine::redis::operations;
 use crate::engine::redis::recognise;
 use crate::engine::redis::sentinel::MonitoredMaster;
 use crate::engine::redis::server::Server;
@@ -76,9 +76,9 @@ fn sentinel_of_master<'c>(switchover: &'c Switchover<'_>) -> Option<Sentinel<'c>
     all.sort_by_key(|(probed, _)| probed.name() != switchover.from.pod.name);
     all.into_iter().find_map(|(probed, state)| {
         let monitored = state.as_ref().ok()?.first()?;
-        let argv = script_argv(include_str!("sentinel-failover-on-request.sh"), &["sentinel", &monitored.name]);
+        let operation = operations::SENTINEL_FAILOVER_ON_REQUEST.with(&[&monitored.name]);
         let process =
-            Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, argv };
+            Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, operation };
         Some(Sentinel { process, pod: probed.name() })
     })
 }
@@ -158,9 +158,7 @@ pub(super) fn check_priorities<'s>(
 /// Makes sentinels prefer the candidate.
 fn raise_priority(to: &MemberServer, priority: u32) -> Step {
     let name = &to.pod.name;
-    let set = |description: String, value: &str| {
-        to.command(description, script_argv(include_str!("set-priority.sh"), &["server", value]))
-    };
+    let set = |description: String, value: &str| to.command(description, operations::SET_PRIORITY.with(&[value]));
     let revert = set(format!("restore replica-priority {priority} on {name}"), &priority.to_string());
     Step {
         when: When::Always,
@@ -178,9 +176,9 @@ fn switch_master(switchover: &Switchover<'_>, candidate: &[String; 2], sentinel:
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let others = switchover.primary.followers.iter().filter(|one| one.host != candidate[0]);
     let pairs = others.flat_map(|one| [one.host.as_str(), one.port.as_str()]);
-    let args: Vec<&str> = ["server"].into_iter().chain(candidate.iter().map(String::as_str)).chain(pairs).collect();
+    let args: Vec<&str> = candidate.iter().map(String::as_str).chain(pairs).collect();
     let effect = Effect::Coordinate {
-        waiter: from.process(script_argv(include_str!("pause-and-demote.sh"), &args)),
+        waiter: from.process(operations::PAUSE_AND_DEMOTE.with(&args)),
         trigger: sentinel.process.clone(),
         description: format!(
             "pause writes on {} while the sentinel of {} promotes {}",
@@ -188,10 +186,7 @@ fn switch_master(switchover: &Switchover<'_>, candidate: &[String; 2], sentinel:
         ),
     };
     let reversal = Reversal {
-        effect: from.poll(
-            format!("keep {} as the master", from.pod.name),
-            script_argv(include_str!("cancel-switchover.sh"), &["server"]),
-        ),
+        effect: from.poll(format!("keep {} as the master", from.pod.name), operations::CANCEL_SWITCHOVER.with(&[])),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![is_master(from), sentinels_report_master(from)],
     };
@@ -215,8 +210,7 @@ fn restore_priority(switchover: &Switchover<'_>, priority: u32) -> Step {
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: to
-            .command(description, script_argv(include_str!("set-priority.sh"), &["server", &priority.to_string()])),
+        effect: to.command(description, operations::SET_PRIORITY.with(&[&priority.to_string()])),
         applied_when: AppliedWhen::Idempotent,
         ensures: std::iter::once(sentinels_report_master(to))
             .chain(others.map(|member| replicates_from(member, to)))

@@ -138,9 +138,12 @@ fn sentinels_promote_the_replica_that_they_were_made_to_prefer() {
     let Effect::Coordinate { waiter: waits, trigger: acts, .. } = &planned.promote[0].effect else {
         panic!("expected Coordinate")
     };
-    assert_eq!(waits.argv[4..], ["server", "node-1.node", "6379", "node-2.node", "6379"]);
     assert_eq!(
-        (acts.container.as_str(), &acts.argv[4..]),
+        crate::engine::argv(&waits.operation).unwrap()[4..],
+        ["server", "node-1.node", "6379", "node-2.node", "6379"]
+    );
+    assert_eq!(
+        (acts.container.as_str(), &crate::engine::argv(&acts.operation).unwrap()[4..]),
         ("sentinel", &["sentinel", "mymaster"].map(str::to_owned)[..])
     );
     let refusals = |name: &str, from: &str, to: &str| {
@@ -263,7 +266,7 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
         Known::unknown("the last replication offset of redis-0 is unknown")
     );
     let rejoin = planned.rejoin.expect("a helper");
-    assert_eq!(rejoin.argv[5..], ["/data/redis.conf", "redis-1.redis", "6379"]);
+    assert_eq!(crate::engine::argv(&rejoin.operation).unwrap()[5..], ["/data/redis.conf", "redis-1.redis", "6379"]);
     assert_eq!(
         rejoin.rejoined_when.iter().map(ToString::to_string).collect::<Vec<_>>(),
         ["redis-0 replicates from redis-1"]
@@ -285,7 +288,8 @@ fn a_failed_master_without_a_configuration_file_on_its_volume_is_demoted_once_it
         assert!(planned.rejoin.is_none());
         let demote = planned.demote_on_return.expect("a step");
         assert_eq!(demote.effect.to_string(), "make redis-0 replicate from redis-1 as soon as it responds");
-        let Effect::Poll { pod, argv, .. } = &demote.effect else { panic!("expected Poll") };
+        let Effect::Poll { pod, operation, .. } = &demote.effect else { panic!("expected Poll") };
+        let argv = crate::engine::argv(operation).unwrap();
         assert_eq!(
             (pod.name.as_str(), &argv[5..]),
             ("redis-1", &["redis-0.redis", "6379", "redis-1.redis", "6379"].map(str::to_owned)[..])
@@ -356,7 +360,8 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
     assert_eq!(objections(&planned), []);
     assert_eq!(descriptions(&planned.before), ["make the sentinel of node-1 prefer node-1 (replica-priority 1)"]);
     assert_eq!(descriptions(&planned.promote), ["make the sentinel of node-1 promote node-1 (SENTINEL FAILOVER)"]);
-    let Effect::Command { container, argv, .. } = &planned.promote[0].effect else { panic!("no command") };
+    let Effect::Command { container, operation, .. } = &planned.promote[0].effect else { panic!("no command") };
+    let argv = crate::engine::argv(operation).unwrap();
     assert_eq!((container.as_str(), &argv[4..]), ("sentinel", &["sentinel", "mymaster"].map(str::to_owned)[..]));
     assert_eq!(descriptions(&planned.after), ["restore replica-priority 100 on node-1"]);
     assert_eq!(planned.rejoins_when.map(|check| check.to_string()).as_deref(), Some("node-0 replicates from node-1"));
@@ -404,7 +409,8 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     let planned = failover(&Workload::default(), &failing(DOWN, &[]), from, to);
     assert_eq!(objections(&planned), []);
     assert_eq!(descriptions(&planned.promote), [format!("promote {to} (CLUSTER FAILOVER FORCE)")]);
-    let Effect::Command { argv, .. } = &planned.promote[0].effect else { panic!("no command") };
+    let Effect::Command { operation, .. } = &planned.promote[0].effect else { panic!("no command") };
+    let argv = crate::engine::argv(operation).unwrap();
     assert_eq!(argv[4..], ["server", "FORCE"]);
     let returns = planned.rejoins_when.map(|check| check.to_string());
     assert_eq!(returns, Some(format!("{from} replicates from {to}")));
@@ -436,7 +442,10 @@ fn repair(outputs: &[ProbeOutput], replicas: &[&str], fenced: Option<&FailedPrim
 fn a_repair_rejoins_a_fenced_master_with_or_without_other_replicas() {
     for replicas in [&["redis-1"][..], &[]] {
         let planned = repair(&answers("healthy", &REDIS[..2]), replicas, Some(&failed_primary("redis-2")));
-        assert_eq!(planned.rejoin.expect("a helper").argv[5..], ["/data/redis.conf", "redis-0.redis", "6379"]);
+        assert_eq!(
+            crate::engine::argv(&planned.rejoin.expect("a helper").operation).unwrap()[5..],
+            ["/data/redis.conf", "redis-0.redis", "6379"]
+        );
     }
 }
 

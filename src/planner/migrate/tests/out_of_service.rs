@@ -282,7 +282,7 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
     assert!(
         matches!(&plan.steps[0].effect, Effect::OutOfService { tainted: false, node, .. } if node.name == "node-3")
     );
-    assert!(matches!(plan.steps[0].requires[0], Check::NodeReady { .. }));
+    assert!(matches!(plan.steps[0].requires[0], Check::NodeStable { .. }));
     assert!(matches!(plan.steps[0].undo, Undo::NotNeeded { .. }));
     let messages = |seconds, change| objection_messages(&finish_after(seconds, change).unwrap_err());
     assert_eq!(messages(12, |_| ()), ["nodeOff: node/node-3 has been ready for 12 s"]);

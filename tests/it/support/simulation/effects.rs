@@ -2,7 +2,7 @@
 
 use kubectl_stateful::execute::SendError;
 use kubectl_stateful::model::{OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, fence_taint};
-use kubectl_stateful::plan::{Effect, HelperPod, ObjectRef, Plan, Relocation, RequiredReads, Stage};
+use kubectl_stateful::plan::{Effect, HelperPod, ObjectRef, Operation, Plan, Relocation, RequiredReads, Stage};
 use kubectl_stateful::planner::current_pod;
 
 use super::world::{COPY_CLAIM, Claim, Node, Volume, World, number};
@@ -46,17 +46,19 @@ impl World {
                 self.replicas = *to;
             }
             Effect::Annotate { key, value } => drop(self.annotations.insert(key.clone(), value.clone())),
-            Effect::Command { pod, argv, .. } | Effect::Poll { pod, argv, .. } => self.run(plan, pod, argv)?,
-            Effect::Pipe { from, into, .. } => {
-                self.run(plan, &from.pod, &from.argv)?;
-                self.run(plan, &into.pod, &into.argv)?;
+            Effect::Command { pod, operation, .. } | Effect::Poll { pod, operation, .. } => {
+                self.run(plan, pod, operation)?
             }
-            Effect::PipeToNewPod { from, member, argv, .. } => {
-                self.run(plan, &from.pod, &from.argv)?;
-                self.run_script(number(member.as_str()), argv)?;
+            Effect::Pipe { from, into, .. } => {
+                self.run(plan, &from.pod, &from.operation)?;
+                self.run(plan, &into.pod, &into.operation)?;
+            }
+            Effect::PipeToNewPod { from, member, operation, .. } => {
+                self.run(plan, &from.pod, &from.operation)?;
+                self.run_script(number(member.as_str()), operation)?;
             }
             // `send_all` has run the trigger.
-            Effect::Coordinate { waiter, .. } => self.run(plan, &waiter.pod, &waiter.argv)?,
+            Effect::Coordinate { waiter, .. } => self.run(plan, &waiter.pod, &waiter.operation)?,
             Effect::SetServiceSelector { to, .. } => self.service_target = Some(to.clone()),
             Effect::ReplaceEndpoint { from, to, .. } => {
                 require(self.service_target.as_ref() == Some(&from.address), "the address is no longer listed")?;
@@ -140,9 +142,9 @@ impl World {
         }
     }
 
-    fn run(&mut self, plan: &Plan, pod: &ObjectRef, argv: &[String]) -> Sent {
+    fn run(&mut self, plan: &Plan, pod: &ObjectRef, operation: &Operation) -> Sent {
         self.ensure_same_member(plan, pod)?;
-        self.run_script(number(&pod.name), argv)
+        self.run_script(number(&pod.name), operation)
     }
 
     /// Runs `rejoin.sh`, which overwrites the data even if a server uses it.
@@ -155,11 +157,11 @@ impl World {
             return retry("the helper pod is starting");
         }
         if self.helper == in_phase("Running") {
-            self.run(plan, &helper.input.pod, &helper.input.argv)?;
+            self.run(plan, &helper.input.pod, &helper.input.operation)?;
             if self.server(member).is_some() {
                 self.writer.violation = Some("the data of a running server was overwritten");
             }
-            self.clone_from_primary(member, number(&helper.argv[5]));
+            self.clone_from_primary(member, number(&helper.operation.arguments[1]));
             self.helper = in_phase("Succeeded");
         }
         Ok(())

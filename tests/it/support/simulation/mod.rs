@@ -213,7 +213,9 @@ impl ExecutionTarget for FakeCluster {
         for (index, effect) in effects.iter().enumerate() {
             if let Effect::Coordinate { trigger, .. } = effect {
                 // An operation of its own: the waiter can die with the process. Only the waiter's result counts.
-                let _ = self.change(|world, _| world.run_script(world::number(&trigger.pod.name), &trigger.argv)).await;
+                let _ = self
+                    .change(|world, _| world.run_script(world::number(&trigger.pod.name), &trigger.operation))
+                    .await;
             }
             self.send(effect).await.map_err(|error| (index, error))?;
         }

@@ -1,9 +1,9 @@
 //! PostgreSQL with asynchronous replication through slots, the results of the engine's scripts, and a client that writes.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use kubectl_stateful::execute::SendError;
+use kubectl_stateful::plan::Operation;
 
 use super::effects::{Sent, refuse, retry};
 use super::world::{World, number};
@@ -49,18 +49,6 @@ pub(crate) struct Writer {
 }
 
 pub(super) const TWO_PRIMARIES: &str = "two members accept writes";
-
-/// The file names of the scripts, and their texts as plans contain them.
-static SCRIPTS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
-    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/engine/postgres");
-    let paths = directory.join("promotion").read_dir().unwrap().map(|entry| entry.unwrap().path());
-    let read = |path: std::path::PathBuf| {
-        let text = std::fs::read_to_string(&path).ok()?;
-        let lines: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
-        Some((path.file_name()?.to_str()?.to_owned(), lines.join("\n")))
-    };
-    paths.chain([directory.join("run.sh")]).filter_map(read).collect()
-});
 
 impl World {
     pub(super) fn data(&self, member: u32) -> &Data {
@@ -188,13 +176,13 @@ impl World {
     }
 
     /// Applies the result of a script. `tests/scripts` runs the scripts themselves.
-    pub(super) fn run_script(&mut self, member: u32, argv: &[String]) -> Sent {
+    pub(super) fn run_script(&mut self, member: u32, operation: &Operation) -> Sent {
         let server = self.connect(member)?;
-        let (name, _) = SCRIPTS.iter().find(|(_, text)| argv[2].ends_with(text)).unwrap();
-        let arguments = &argv[4..];
-        match name.as_str() {
-            "run.sh" => self.change_slots(member, &arguments[0], arguments[0].contains("pg_create_")),
-            "configure-standby.sh" => {
+        let arguments = &operation.arguments;
+        let name = operation.name.strip_prefix("postgres.").unwrap();
+        match name {
+            "create-slots" | "drop-slots" => self.change_slots(member, &arguments.join(" "), name == "create-slots"),
+            "configure-standby" => {
                 self.connect(number(&arguments[0])).map(drop).or_else(|_| refuse("the connection test failed"))?;
                 let data = self.data_mut(member);
                 data.saved_settings.get_or_insert(data.settings);
@@ -202,7 +190,7 @@ impl World {
                     Settings { upstream: Some(number(&arguments[0])), is_read_only: arguments[4] == "fast" };
                 data.has_standby_signal = true;
             }
-            "restore-primary.sh" => {
+            "restore-primary" => {
                 let data = self.data_mut(member);
                 (data.settings, data.has_standby_signal) = (data.saved_settings.take().unwrap_or(data.settings), false);
                 self.reload(member);
@@ -211,27 +199,27 @@ impl World {
                     return retry("restarting as the primary");
                 }
             }
-            "stop.sh" | "wait-for-standby.sh" | "cancel-promotion.sh" if server.is_standby => {}
-            "stop.sh" if self.data(member).has_standby_signal => self.shut_down(member),
-            "stop.sh" => return refuse("standby.signal is missing"),
-            "cancel-promotion.sh" => return refuse("it is already the primary"),
-            "wait-for-standby.sh" => {
+            "stop" | "stop-on-request" | "wait-for-standby" | "cancel-promotion" if server.is_standby => {}
+            "stop" | "stop-on-request" if self.data(member).has_standby_signal => self.shut_down(member),
+            "stop" | "stop-on-request" => return refuse("standby.signal is missing"),
+            "cancel-promotion" => return refuse("it is already the primary"),
+            "wait-for-standby" => {
                 self.data_mut(member).has_standby_signal = true;
                 self.pod(member).server = None;
                 return refuse("the old primary restarted as a second primary");
             }
-            "promote.sh" if server.is_standby => {
+            "promote" | "promote-at-wal-end" if server.is_standby => {
                 // A standby that still has a connection to a stopped server has just received its shutdown checkpoint.
-                if !arguments[0].is_empty() && server.streams_from.is_none_or(|old| self.server(old).is_some()) {
+                if name != "promote" && server.streams_from.is_none_or(|old| self.server(old).is_some()) {
                     return refuse("the shutdown checkpoint was not replayed");
                 }
                 self.promote(member);
             }
-            "change-primary.sh" => {
+            "change-primary" => {
                 self.data_mut(member).settings.upstream = Some(number(&arguments[0]));
                 self.reload(member);
             }
-            "clean-up-standby.sh" => {
+            "clean-up-standby" => {
                 let data = self.data_mut(member);
                 (data.settings.is_read_only, data.saved_settings) = (false, None);
                 self.reload(member);
@@ -240,8 +228,8 @@ impl World {
                     return retry("a slot is still active");
                 }
             }
-            "verify-write.sh" if !self.writable().iter().any(|one| self.routes_to(*one)) => return retry("read-only"),
-            "promote.sh" | "verify-write.sh" | "conninfo.sh" => {}
+            "verify-write" if !self.writable().iter().any(|one| self.routes_to(*one)) => return retry("read-only"),
+            "promote" | "promote-at-wal-end" | "verify-write" | "conninfo" | "show-conninfo" => {}
             other => panic!("{other} is not simulated"),
         }
         Ok(())

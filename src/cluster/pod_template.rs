@@ -1,0 +1,138 @@
+//! The parts of a pod template that are copied into the pods that this program creates.
+//!
+//! These pods are created with the rights of the user, who may be exempt from admission rules that apply to the owner of the template. So
+//! only listed fields are copied, all of which the Pod Security Standard `baseline` allows.
+
+use serde_json::{Map, Value, json};
+
+/// The fields that every created pod needs to start like a member.
+pub(super) const COMMON_FIELDS: &[&str] = &["imagePullSecrets", "priorityClassName", "runtimeClassName"];
+
+/// The fields of the security context of a pod or a container.
+const SECURITY_FIELDS: &[&str] = &[
+    "allowPrivilegeEscalation",
+    "fsGroup",
+    "fsGroupChangePolicy",
+    "readOnlyRootFilesystem",
+    "runAsGroup",
+    "runAsNonRoot",
+    "runAsUser",
+    "supplementalGroups",
+    "supplementalGroupsPolicy",
+];
+
+/// The capabilities that `baseline` allows.
+const CAPABILITIES: &[&str] = &[
+    "AUDIT_WRITE",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "KILL",
+    "MKNOD",
+    "NET_BIND_SERVICE",
+    "SETFCAP",
+    "SETGID",
+    "SETPCAP",
+    "SETUID",
+    "SYS_CHROOT",
+];
+
+/// The CSI driver that provides secrets as files.
+const SECRETS_DRIVER: &str = "secrets-store.csi.k8s.io";
+
+/// Copies these fields of an object.
+pub(super) fn pick(object: &Value, fields: &[&str]) -> Map<String, Value> {
+    fields.iter().filter_map(|field| Some(((*field).to_owned(), object.get(field)?.clone()))).collect()
+}
+
+/// The elements of a list, which may be missing.
+pub(super) fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Finds a container of a pod template.
+pub(super) fn container<'t>(template: &'t Value, name: &str) -> Result<&'t Value, String> {
+    elements(&template["containers"])
+        .find(|container| container["name"] == name)
+        .ok_or_else(|| format!("the pod template has no container {name}"))
+}
+
+/// Copies the security context of a pod or a container, without privileges.
+pub(super) fn security_context(owner: &Value) -> Value {
+    let context = &owner["securityContext"];
+    let mut copy = Value::Object(pick(context, SECURITY_FIELDS));
+    // The level labels the volumes. A type such as `spc_t` would be a privilege.
+    if let Some(level) = context.pointer("/seLinuxOptions/level") {
+        copy["seLinuxOptions"] = json!({"level": level});
+    }
+    if let Some(profile) = context.get("seccompProfile").filter(|profile| profile["type"] != "Unconfined") {
+        copy["seccompProfile"] = profile.clone();
+    }
+    if let Some(capabilities) = context.get("capabilities") {
+        let added: Vec<_> =
+            elements(&capabilities["add"]).filter(|name| CAPABILITIES.iter().any(|allowed| *name == allowed)).collect();
+        copy["capabilities"] = json!({"add": added, "drop": elements(&capabilities["drop"]).collect::<Vec<_>>()});
+    }
+    copy
+}
+
+/// Copies a volume with configuration or temporary files; `None` for any other volume. Tokens of the service account are left out.
+pub(super) fn configuration_volume(volume: &Value) -> Option<Value> {
+    let mut copy = pick(volume, &["configMap", "downwardAPI", "emptyDir", "secret"]);
+    if let Some(projected) = volume.get("projected") {
+        let sources =
+            elements(&projected["sources"]).map(|source| pick(source, &["configMap", "downwardAPI", "secret"]));
+        let mut projected = pick(projected, &["defaultMode"]);
+        projected.insert("sources".to_owned(), sources.filter(|source| !source.is_empty()).collect());
+        copy.insert("projected".to_owned(), projected.into());
+    }
+    if volume["csi"]["driver"] == SECRETS_DRIVER {
+        copy.extend(pick(volume, &["csi"]));
+    }
+    (!copy.is_empty()).then(|| pick(volume, &["name"]).into_iter().chain(copy).collect())
+}
+
+/// A template with every privilege, and its only container.
+#[cfg(test)]
+pub(super) fn privileged_template() -> Value {
+    let context = json!({
+        "runAsNonRoot": true, "runAsUser": 999, "privileged": true, "procMount": "Unmasked", "sysctls": [{"name": "kernel.x"}],
+        "capabilities": {"add": ["SYS_ADMIN", "CHOWN"]}, "seLinuxOptions": {"type": "spc_t", "level": "s0:c1"},
+        "seccompProfile": {"type": "Unconfined"}, "appArmorProfile": {"type": "Unconfined"},
+    });
+    json!({
+        "hostPID": true, "hostIPC": true, "hostNetwork": true, "securityContext": context,
+        "volumes": [
+            {"name": "node", "hostPath": {"path": "/"}},
+            {"name": "other", "persistentVolumeClaim": {"claimName": "foreign"}},
+            {"name": "token", "projected": {"sources": [{"serviceAccountToken": {"path": "t"}}]}},
+        ],
+        "containers": [{
+            "name": "postgres", "image": "postgres:17", "securityContext": context, "ports": [{"hostPort": 22}],
+            "volumeMounts": [{"name": "node", "mountPath": "/host"}, {"name": "data", "mountPath": "/d", "mountPropagation": "Bidirectional"}],
+        }],
+    })
+}
+
+/// Asserts that a pod made from [`privileged_template`] has its user, and none of its privileges.
+#[cfg(test)]
+#[track_caller]
+pub(super) fn assert_unprivileged(pod: &Value) {
+    let text = pod["spec"].to_string();
+    for word in [
+        "host",
+        "privileged",
+        "Unmasked",
+        "sysctls",
+        "SYS_ADMIN",
+        "spc_t",
+        "Unconfined",
+        "foreign",
+        "serviceAccountToken",
+        "Bidirectional",
+    ] {
+        assert!(!text.contains(word), "{word}: {text}");
+    }
+    assert!(text.contains("\"runAsUser\":999") && text.contains("s0:c1") && text.contains("CHOWN"), "{text}");
+}

@@ -1,0 +1,80 @@
+//! Precautions for a run that this machine did not record: another user may have written its journal (docs/security.md).
+
+use super::Change;
+use crate::execute::{ExecutionTarget, LiveCluster};
+use crate::failure::{Failure, FailureKind};
+use crate::journal::Journals;
+use crate::phrase;
+use crate::plan::{Effect, Plan, Run};
+use crate::planner::{self, OUT_OF_SCOPE};
+use crate::view::plan;
+
+impl Change<'_> {
+    /// Refuses `--yes` for a foreign run, unless the user has named it.
+    pub(in crate::commands) fn require_named(
+        &self,
+        run: &Run,
+        is_named: bool,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        if is_named || !self.args.skips_confirmation() || journals.is_own(run) {
+            return Ok(());
+        }
+        let id = &run.plan.id;
+        let message =
+            format!("nothing was changed: run {id} was not recorded on this machine, so --yes requires --run");
+        Err(Failure::new(FailureKind::Refused, message)
+            .hint(format!("review the plan with --dry-run, then pass --run {id}")))
+    }
+
+    /// Returns why these effects of a plan that comes from the journal of `run` must not be sent.
+    pub(in crate::commands) async fn scope_refusal(
+        &self,
+        plan: &Plan,
+        effects: &[&Effect],
+        run: &Run,
+        journals: &Journals<'_>,
+    ) -> Result<Option<String>, Failure> {
+        if effects.is_empty() || journals.is_own(run) {
+            return Ok(None);
+        }
+        let reads = planner::scope_reads(effects.iter().copied());
+        let snapshot = Box::pin(LiveCluster::new(self.cluster, plan, self.context.now).observe(reads)).await?;
+        let Some(workload) = snapshot.workloads.iter().find(|set| set.meta.uid == plan.workload.uid) else {
+            return Ok(Some(format!("statefulset/{} was deleted", plan.workload.name)));
+        };
+        let found = planner::out_of_scope(workload, &snapshot, effects.iter().copied());
+        Ok((!found.is_empty()).then(|| {
+            format!(
+                "run {} was not recorded on this machine, and its journal refers to {}, which may not belong to {}",
+                run.plan.id,
+                phrase::list(&found),
+                workload.display()
+            )
+        }))
+    }
+
+    /// Formats a plan that comes from the journal of `run`.
+    pub(super) fn stored_plan(
+        &self,
+        plan: &Plan,
+        run: &Run,
+        journals: &Journals<'_>,
+        screen: &crate::view::Screen,
+    ) -> String {
+        if journals.is_own(run) {
+            return plan::plan(plan, screen);
+        }
+        self.context.ui.warn(&format!(
+            "run {} was not recorded on this machine. Its texts come from a ConfigMap that other users may be able to write; \
+             the lines `runs` show the actual commands",
+            run.plan.id
+        ));
+        plan::plan_with_operations(plan, screen)
+    }
+}
+
+/// The hint for a refusal by [`Change::scope_refusal`].
+pub(in crate::commands) fn scope_hint() -> String {
+    format!("if you know who started the run and that it is genuine, override with --allow {OUT_OF_SCOPE}")
+}

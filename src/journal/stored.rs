@@ -1,0 +1,131 @@
+//! Reads the stored runs of StatefulSets.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::storage::Storage;
+use super::{JournalError, JournalLocation, MANAGED_BY, MANAGER, STATEFULSET_UID_LABEL, disk, read_run};
+use crate::cluster::{Address, Cluster, ClusterError};
+use crate::model::Namespace;
+use crate::plan::{Goal, Run, RunStatus, Unreadable, WorkloadRef};
+
+/// A stored run.
+#[derive(Clone, Debug)]
+pub struct StoredRun {
+    /// Its ID.
+    pub id: String,
+    /// The run, or why it cannot be read.
+    pub run: Result<Run, Unreadable>,
+    /// Where it is stored.
+    pub location: JournalLocation,
+    /// The `ConfigMap`'s uid.
+    pub(super) uid: Option<String>,
+    /// When it was created, in seconds of Unix time: by the clock of the API server, since those of laptops differ.
+    created: Option<i64>,
+}
+
+/// All stored runs.
+#[derive(Clone, Debug, Default)]
+pub struct StoredRuns {
+    /// The runs, oldest first.
+    pub runs: Vec<StoredRun>,
+    /// Why runs in the cluster could not be read. With `--journal local` this is not an error.
+    pub cluster_unreadable: Option<String>,
+}
+
+impl StoredRuns {
+    /// The newest run that is unfinished or cannot be read.
+    #[must_use]
+    pub fn unfinished(&self) -> Option<&StoredRun> {
+        self.runs.iter().rev().find(|stored| stored.run.as_ref().map_or(true, Run::is_unfinished))
+    }
+
+    /// The newest promotion that was not undone.
+    #[must_use]
+    pub fn last_promotion(&self) -> Option<&Run> {
+        let counts = |run: &&Run| {
+            matches!(run.plan.goal, Goal::Promote { .. }) && !matches!(run.status(), RunStatus::Undone { .. })
+        };
+        self.readable().rfind(counts)
+    }
+
+    /// The newest promotion, if it was abandoned after it had changed something. A repair that is abandoned has not removed the
+    /// leftovers of the run before it.
+    #[must_use]
+    pub fn abandoned_promotion(&self) -> Option<&Run> {
+        let has_leftovers =
+            |run: &Run| run.changes().next().is_some() || matches!(run.plan.goal, Goal::Promote { from: None, .. });
+        self.last_promotion().filter(|run| run.status() == RunStatus::Abandoned && has_leftovers(run))
+    }
+
+    /// The runs that can be read, oldest first.
+    #[must_use]
+    pub fn readable(&self) -> impl DoubleEndedIterator<Item = &Run> {
+        self.runs.iter().flat_map(|stored| &stored.run)
+    }
+
+    fn of(configmaps: Vec<StoredRun>, files: Vec<StoredRun>, cluster_unreadable: Option<String>) -> Self {
+        let mut runs: Vec<StoredRun> = configmaps.into_iter().chain(files).collect();
+        runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
+        let is_undo = |run: &&Run| matches!(run.plan.goal, Goal::Undo { .. });
+        let undos: Vec<Run> = runs.iter().flat_map(|stored| &stored.run).filter(is_undo).cloned().collect();
+        for run in runs.iter_mut().flat_map(|stored| &mut stored.run) {
+            for undo in &undos {
+                run.apply_undo(undo);
+            }
+        }
+        Self { runs, cluster_unreadable }
+    }
+}
+
+/// Reads the runs of StatefulSets of one namespace, in the cluster and on this machine, with one request. `other` is the namespace for
+/// journals, if there is one.
+///
+/// # Errors
+/// If they cannot be listed. Runs that cannot be read are returned with the reason.
+pub async fn list_runs(
+    cluster: &Cluster,
+    workloads: &[WorkloadRef],
+    other: Option<&Namespace>,
+    location: JournalLocation,
+) -> Result<Vec<StoredRuns>, JournalError> {
+    let (first, label, value) = match workloads {
+        [] => return Ok(Vec::new()),
+        [only] => (only, STATEFULSET_UID_LABEL, only.uid.as_str()),
+        [first, ..] => (first, MANAGED_BY, MANAGER),
+    };
+    let address = Address::new("/api/v1", other.unwrap_or(&first.namespace), "configmaps", None);
+    let (configmaps, unreadable) = match cluster.list_labelled(&address, label, value).await {
+        Ok(configmaps) => (configmaps, None),
+        Err(error @ ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {
+            (Vec::new(), Some(error.to_string()))
+        }
+        Err(error) => return Err(JournalError::Cluster(error)),
+    };
+    let runs_of = |workload: &WorkloadRef| {
+        let storage = Storage::of(workload, other);
+        let own =
+            configmaps.iter().filter(|one| one["metadata"]["labels"][STATEFULSET_UID_LABEL] == workload.uid.as_str());
+        let in_cluster = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage)).collect();
+        Ok(StoredRuns::of(in_cluster, disk::runs(workload)?.into_iter().map(local_run).collect(), unreadable.clone()))
+    };
+    workloads.iter().map(runs_of).collect()
+}
+
+/// Reads the `ConfigMap` of a run; `None` if it has another name.
+pub(super) fn parse_configmap(configmap: &Value, workload: &WorkloadRef, storage: &Storage) -> Option<StoredRun> {
+    let text = |path| configmap.pointer(path).and_then(Value::as_str).unwrap_or_default();
+    let id = text("/metadata/name").strip_prefix(&storage.name)?.strip_prefix('.')?;
+    Some(StoredRun {
+        id: id.to_owned(),
+        run: read_run(workload, id, text("/data/plan"), text("/data/entries")),
+        location: JournalLocation::Cluster,
+        uid: Some(text("/metadata/uid").to_owned()),
+        created: text("/metadata/creationTimestamp").parse().ok().map(Timestamp::as_second),
+    })
+}
+
+fn local_run((id, run): (String, Result<Run, Unreadable>)) -> StoredRun {
+    let created = run.as_ref().ok().and_then(Run::opened).map(|entry| entry.at.as_second());
+    StoredRun { id, run, location: JournalLocation::Local, uid: None, created }
+}

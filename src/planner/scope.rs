@@ -1,0 +1,238 @@
+//! Checks that a plan changes only its own StatefulSet. Other users may be able to write journals (docs/security.md).
+
+use super::restart::SAFE_RESTART_ANNOTATION;
+use crate::analyze::{POD_NAME_LABEL, is_primary_label, selects_labels};
+use crate::engine;
+use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};
+use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads, WorkloadRef};
+
+/// The override for a stored plan that refers to something whose relation to its StatefulSet cannot be verified.
+pub const OUT_OF_SCOPE: &str = "out-of-scope";
+
+/// Checks what needs no cluster: the plan has only known operations with valid arguments, and names only members of its StatefulSet.
+///
+/// # Errors
+/// The first defect.
+pub fn validate(plan: &Plan) -> Result<(), String> {
+    let pause =
+        plan.write_pause.iter().flat_map(|pause| [pause.first, pause.last, pause.batch_from.unwrap_or_default()]);
+    require(
+        pause.chain(plan.can_wait_from).all(|step| step < plan.steps.len()),
+        "it refers to a step that does not exist",
+    )?;
+    require(engine::by_name(&plan.engine).is_some(), "its engine is unknown")?;
+    require(plan.container.as_deref().is_none_or(is_name), "its container has an invalid name")?;
+    let reversals: Vec<_> = plan.steps.iter().filter_map(crate::plan::Step::reversed).collect();
+    plan.steps.iter().chain(&reversals).try_for_each(|step| validate_effect(&plan.workload, &step.effect))
+}
+
+fn require(holds: bool, defect: impl Into<String>) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(defect.into()) }
+}
+
+fn validate_effect(workload: &WorkloadRef, effect: &Effect) -> Result<(), String> {
+    let is_member = |pod: &str| {
+        pod.rsplit_once('-').is_some_and(|(set, end)| set == workload.name.0 && parse_ordinal(end).is_some())
+    };
+    for pod in effect.members() {
+        require(is_member(pod), format!("{pod:?} is not a member of statefulset/{}", workload.name))?;
+    }
+    effect.operations().into_iter().try_for_each(|(_, operation)| engine::argv(operation).map(drop))?;
+    let is_planned_by_this_program = match effect {
+        Effect::SetServiceSelector { key, .. } => key == POD_NAME_LABEL,
+        Effect::ReplaceEndpoint { list, .. } => is_name(&list.name),
+        Effect::Label { key, from, to, .. } => from.iter().chain(to).any(|value| is_primary_label(key, value)),
+        Effect::Annotate { key, .. } => key == SAFE_RESTART_ANNOTATION,
+        Effect::DeletePod { grace_seconds, .. } => *grace_seconds > 0,
+        Effect::Relocate { relocation, .. } => is_valid_relocation(relocation),
+        Effect::RunHelperPod(helper) => helper.name == helper_pod_name(&helper.member),
+        Effect::DeleteHelperPod { helper, member } => *helper == helper_pod_name(member),
+        Effect::SetReplicas { .. }
+        | Effect::Command { .. }
+        | Effect::Poll { .. }
+        | Effect::Pipe { .. }
+        | Effect::PipeToNewPod { .. }
+        | Effect::Coordinate { .. }
+        | Effect::DeleteClaim { .. }
+        | Effect::DeleteVolume { .. }
+        | Effect::Cordon { .. }
+        | Effect::Fence { .. }
+        | Effect::OutOfService { .. }
+        | Effect::Evict { .. }
+        | Effect::Wait { .. } => true,
+    };
+    require(is_planned_by_this_program, format!("this program never plans the step {:?}", effect.to_string()))
+}
+
+fn is_valid_relocation(Relocation { member, source, target, claims, .. }: &Relocation) -> bool {
+    [source, target].iter().all(|node| node.architecture.is_empty() || is_name(&node.architecture))
+        && claims.iter().all(|one| one.claim.name == format!("{}-{member}", one.template) && is_name(&one.template))
+}
+
+/// What [`out_of_scope`] must read for these effects.
+pub fn scope_reads<'e>(effects: impl IntoIterator<Item = &'e Effect>) -> RequiredReads {
+    let mut reads = RequiredReads { pods: true, services: true, ..RequiredReads::default() };
+    for effect in effects {
+        let has_node = !nodes_of(effect).is_empty() || matches!(effect, Effect::OutOfService { .. });
+        reads.every_node |= has_node;
+        reads.volumes |= has_node || matches!(effect, Effect::DeleteVolume { .. });
+        reads.endpoints |= matches!(effect, Effect::ReplaceEndpoint { .. });
+    }
+    reads
+}
+
+/// Lists the objects, addresses and images in these effects that the cluster does not relate to the StatefulSet. Objects that no longer
+/// exist are left out: an effect applies only to its planned uid.
+pub fn out_of_scope<'e>(
+    workload: &Workload,
+    snapshot: &Snapshot,
+    effects: impl IntoIterator<Item = &'e Effect>,
+) -> Vec<String> {
+    let scope = Scope { workload, snapshot };
+    let mut found: Vec<String> = effects.into_iter().flat_map(|effect| scope.violations(effect)).collect();
+    found.sort();
+    found.dedup();
+    found
+}
+
+/// The nodes that an effect changes or uses, and on which the StatefulSet therefore must have a pod or a volume.
+fn nodes_of(effect: &Effect) -> Vec<&ObjectRef> {
+    if let Effect::Cordon { node, .. }
+    | Effect::Fence { node, fenced: true, .. }
+    | Effect::OutOfService { node, tainted: true, .. } = effect
+    {
+        vec![node]
+    } else if let Effect::Relocate { relocation, .. } = effect {
+        vec![&relocation.source.node]
+    } else if let Effect::RunHelperPod(helper) = effect {
+        vec![&helper.node]
+    } else {
+        Vec::new()
+    }
+}
+
+struct Scope<'a> {
+    workload: &'a Workload,
+    snapshot: &'a Snapshot,
+}
+
+impl Scope<'_> {
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other effects refer only to hosts, nodes, and pods, whose owner is checked when they are sent"
+    )]
+    fn violations(&self, effect: &Effect) -> Vec<String> {
+        let hosts = effect.operations().into_iter().flat_map(|(_, operation)| engine::hosts(operation));
+        let hosts = hosts.filter(|host| !self.is_own_host(host)).map(|host| format!("the address {host}"));
+        let nodes = nodes_of(effect).into_iter().filter(|node| !self.is_own_node(node));
+        let mut found: Vec<String> = hosts.chain(nodes.map(|node| format!("node/{}", node.name))).collect();
+        match effect {
+            Effect::DeleteClaim { claim } if !self.is_own_claim(&claim.name) => {
+                found.push(format!("pvc/{}", claim.name));
+            }
+            Effect::DeleteVolume { volume, .. } => found.extend(self.foreign_volume(volume, None)),
+            Effect::Relocate { relocation, .. } => {
+                found.extend(relocation.image.iter().map(|image| format!("the image {image}")));
+                for one in &relocation.claims {
+                    found.extend((!self.is_own_claim(&one.claim.name)).then(|| format!("pvc/{}", one.claim.name)));
+                    found.extend(self.foreign_volume(&one.volume, Some(&one.claim.name)));
+                }
+            }
+            Effect::ReplaceEndpoint { list, from, to, .. } if !self.is_own_endpoint(list, from, to) => {
+                found.push(format!("the addresses {} and {} in {list}", from.address, to.address));
+            }
+            Effect::OutOfService { node, tainted: false, member } if !self.has_tainted(node, member) => {
+                found.push(format!("the taint of node/{}", node.name));
+            }
+            _ => {}
+        }
+        found
+    }
+
+    fn pods(&self) -> impl Iterator<Item = &Pod> {
+        self.snapshot
+            .pods
+            .iter()
+            .filter(|pod| pod.meta.controller().is_some_and(|owner| owner.uid == self.workload.meta.uid))
+    }
+
+    fn is_own_claim(&self, name: &str) -> bool {
+        let member = |template: &str| name.strip_prefix(template)?.strip_prefix('-');
+        self.workload
+            .claim_templates
+            .iter()
+            .any(|template| member(&template.name).and_then(|pod| self.workload.ordinal_of(pod)).is_some())
+    }
+
+    fn is_own_volume(&self, volume: &Volume) -> bool {
+        let namespace = &self.workload.meta.namespace;
+        volume
+            .claim
+            .as_ref()
+            .is_some_and(|claim| claim.namespace == *namespace && self.is_own_claim(claim.name.as_str()))
+    }
+
+    /// Names a PV that was not bound to a PVC of the StatefulSet, or not to `claim`.
+    fn foreign_volume(&self, planned: &ObjectRef, claim: Option<&str>) -> Option<String> {
+        let volume = self.snapshot.volumes.iter().find(|volume| volume.meta.name == planned.name)?;
+        let has_claim = claim.is_none_or(|name| volume.claim.as_ref().is_some_and(|found| found.name.0 == name));
+        (!self.is_own_volume(volume) || !has_claim).then(|| format!("pv/{}", planned.name))
+    }
+
+    fn is_own_node(&self, planned: &ObjectRef) -> bool {
+        let Some(node) = self.snapshot.nodes.iter().find(|node| node.meta.name == planned.name) else { return true };
+        let mut terms = self
+            .snapshot
+            .volumes
+            .iter()
+            .filter(|volume| self.is_own_volume(volume))
+            .flat_map(|volume| &volume.node_terms);
+        self.pods().any(|pod| pod.node == Some(node.name())) || terms.any(|term| term.matches(node))
+    }
+
+    fn has_tainted(&self, planned: &ObjectRef, member: &PodName) -> bool {
+        let own = (self.workload.meta.namespace.as_str(), member.as_str());
+        let mut nodes = self.snapshot.nodes.iter().filter(|node| node.meta.name == planned.name);
+        nodes.all(|node| node.out_of_service_for() == Some(own) || !node.is_out_of_service())
+    }
+
+    fn has_address(&self, address: &str) -> bool {
+        self.pods().any(|pod| pod.ip.as_deref() == Some(address))
+    }
+
+    /// Whether a list points to a member now, and `to` is the address of one.
+    fn is_own_endpoint(&self, list: &AddressList, from: &EndpointTarget, to: &EndpointTarget) -> bool {
+        let mut listed = self.snapshot.endpoints.iter().filter(|one| one.written.as_ref() == Some(list));
+        let is_member = |pod: &PodName| self.workload.ordinal_of(pod.as_str()).is_some();
+        // The address of a recreated pod is read again.
+        let is_recreated = self.pods().all(|pod| pod.meta.uid != to.pod.uid);
+        (is_recreated || self.has_address(&to.address))
+            && listed.any(|one| {
+                let is_replaced = one.addresses.iter().any(|address| [&from.address, &to.address].contains(&address));
+                is_replaced
+                    && (one.pod.as_ref().is_some_and(is_member)
+                        || one.addresses.iter().any(|address| self.has_address(address)))
+            })
+    }
+
+    /// Whether an address is that of a member, or of a Service that selects one. Only the default cluster domain is known.
+    fn is_own_host(&self, address: &str) -> bool {
+        let host =
+            address.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(address, |(host, _)| host);
+        let (first, _) = host.split_once('.').unwrap_or((host, ""));
+        let selects_member = |name: &str| {
+            let mut services = self.snapshot.services.iter().filter(|service| service.meta.name == name);
+            services.any(|service| {
+                !service.selector.is_empty() && self.pods().any(|pod| selects_labels(service, &pod.meta.labels))
+            })
+        };
+        let service = match self.workload.ordinal_of(first) {
+            Some(_) => format!("{first}.{}", self.workload.service),
+            None if selects_member(first) => first.to_owned(),
+            None => return self.has_address(address) || self.has_address(host),
+        };
+        let full = format!("{service}.{}.svc.cluster.local.", self.workload.meta.namespace);
+        // A partial cluster domain would be looked up on the internet.
+        full.starts_with(&format!("{}.", host.trim_end_matches('.'))) && !host.ends_with(".svc.cluster")
+    }
+}

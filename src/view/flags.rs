@@ -1,0 +1,69 @@
+//! The flags of this invocation that a suggested command needs as well. Without `--context`, it would change another cluster.
+
+use crate::model::Namespace;
+
+/// Flags as they are written in a shell, each with a leading space.
+#[derive(Clone, Debug, Default)]
+pub struct CommandFlags {
+    /// For every command of kubectl.
+    connection: String,
+    /// For the commands of this plugin only.
+    plugin: String,
+}
+
+impl CommandFlags {
+    /// Takes the connection flags that were given, with their values.
+    pub fn new<'a>(
+        connection: impl Iterator<Item = (&'a str, &'a str)>,
+        journal_namespace: Option<&Namespace>,
+    ) -> Self {
+        let words = connection.flat_map(|(flag, value)| [format!(" {flag} "), quote(value)]);
+        let plugin = journal_namespace.map(|name| format!(" --journal-namespace {name}")).unwrap_or_default();
+        Self { connection: words.collect(), plugin }
+    }
+
+    /// Adds them to a command of kubectl. Other text is returned unchanged, and so is the mere name of a subcommand: `kubectl apply`.
+    #[must_use]
+    pub fn add_to_command(&self, command: &str) -> String {
+        let Some((verb, _)) = command.strip_prefix("kubectl ").and_then(|rest| rest.split_once(' ')) else {
+            return command.to_owned();
+        };
+        let plugin = if verb == "stateful" { &self.plugin } else { "" };
+        let (own, remote) =
+            command.split_at(command.find(" -- ").or_else(|| command.find(" > ")).unwrap_or(command.len()));
+        if verb == "config" { command.to_owned() } else { format!("{own}{}{plugin}{remote}", self.connection) }
+    }
+
+    /// Adds them to the commands in backticks.
+    #[must_use]
+    pub fn add_to_text(&self, text: &str) -> String {
+        let parts: Vec<String> = text
+            .split('`')
+            .enumerate()
+            .map(|(at, part)| if at == 0 { part.to_owned() } else { self.add_to_command(part) })
+            .collect();
+        parts.join("`")
+    }
+}
+
+fn quote(value: &str) -> String {
+    if !value.is_empty() && value.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/@".contains(c)) {
+        value.to_owned()
+    } else {
+        format!("'{}'", value.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_are_quoted_and_added_before_the_command_of_a_container() {
+        let flags = CommandFlags::new([("--context", "it's prod")].into_iter(), Some(&"ops".into()));
+        assert_eq!(
+            flags.add_to_text("run `kubectl exec db-0 -- ls`, not `kubectl apply`; then `kubectl stateful resume db`"),
+            r"run `kubectl exec db-0 --context 'it'\''s prod' -- ls`, not `kubectl apply`; then `kubectl stateful resume db --context 'it'\''s prod' --journal-namespace ops`"
+        );
+    }
+}
