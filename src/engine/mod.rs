@@ -42,7 +42,7 @@ mod yugabytedb;
 mod zookeeper;
 
 pub use hooks::{hook_argv, is_hook, remove_probe_hooks};
-pub use operation::{argv, hosts, is_cleanup};
+pub use operation::{argv, hosts, is_cleanup, is_pipe};
 pub use promotion::{
     DataLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Rejoin, RepairRequest,
     SwitchoverPath,
@@ -177,6 +177,12 @@ pub trait Engine: Sync {
         let _ = (answers, member);
         let why = format!("it is unknown whether an empty member of {} resyncs from the others", self.title());
         Err(removal::no_resync(why))
+    }
+
+    /// Why the other members may lose data if a member whose node is down starts again with its volumes.
+    fn restart_risk(&self, answers: &ProbeAnswers<'_>, member: &PodName) -> Option<String> {
+        let _ = (answers, member);
+        None
     }
 
     /// The hint for a failover that is refused because too few members are up.

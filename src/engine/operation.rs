@@ -35,7 +35,7 @@ pub(super) const DEFINITIONS: &[&[Definition]] = &[
 /// The type of an argument. No value starts with a dash, which a program would read as an option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Parameter {
-    /// Decimal digits.
+    /// A decimal integer of 64 bits.
     Number,
     /// Letters, digits and `_.:@,[]-`. It needs no escaping in a string of SQL or JSON, and adds no parameter to a URL.
     Word,
@@ -59,7 +59,7 @@ impl Parameter {
         match self {
             Self::Optional(parameter) => value.is_empty() || parameter.accepts(value),
             _ if value.is_empty() || value.starts_with('-') || value.contains(char::is_control) => false,
-            Self::Number => value.bytes().all(|byte| byte.is_ascii_digit()),
+            Self::Number => value.bytes().all(|byte| byte.is_ascii_digit()) && value.parse::<i64>().is_ok(),
             Self::Word => consists_of("_.:@,[]-"),
             Self::Host => consists_of(".:[]-"),
             Self::Path => value.starts_with('/') && !value.contains("..") && consists_of("/_.@+ -"),
@@ -141,6 +141,27 @@ pub fn argv(operation: &Operation) -> Result<Vec<String>, String> {
     Ok((definition.argv)(&arguments.iter().map(String::as_str).collect::<Vec<_>>()))
 }
 
+/// The operations whose output another one reads, with that one. Any other receiver could print a password in its error.
+const PIPES: &[(&str, &str)] = &[
+    ("kafka.no-input", "kafka.add-controller"),
+    ("mysql.account", "mysql.test-connection"),
+    ("mysql.credentials", "mysql.demote"),
+    ("mysql.credentials", "mysql.save-credentials"),
+    ("mysql.describe", "mariadb.start-read-only"),
+    ("mysql.describe", "mysql.start-read-only"),
+    ("mysql.executed-gtids", "mysql.catch-up"),
+    ("mysql.read-saved-credentials", "mysql.demote"),
+    ("postgres.conninfo", "postgres.rejoin"),
+    ("postgres.show-conninfo", "postgres.configure-standby"),
+    ("redis.role", "redis.configure-replica"),
+];
+
+/// Whether an operation may read the output of another one.
+#[must_use]
+pub fn is_pipe(from: &Operation, into: &Operation) -> bool {
+    PIPES.contains(&(from.name.as_str(), into.name.as_str()))
+}
+
 /// Whether an operation only reverts a preparation of a promotion, and changes neither roles nor data.
 #[must_use]
 pub fn is_cleanup(operation: &Operation) -> bool {
@@ -185,6 +206,7 @@ mod tests {
             assert_eq!(argv(&operation).err(), None);
             assert!(names.insert(operation.name.clone()), "{operation}");
         }
+        assert!(PIPES.iter().all(|(from, into)| names.contains(*from) && names.contains(*into)));
     }
 
     #[test]

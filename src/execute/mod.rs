@@ -120,6 +120,7 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         wait_reason: String::new(),
         last_attempt,
         roles_checked: last_attempt,
+        planned: last_attempt,
     };
     let mut index = 0;
     while let Some(step) = approved.plan().steps.get(index) {
@@ -157,6 +158,8 @@ struct Execution<'e, T, J> {
     last_attempt: Option<Stopwatch>,
     /// When the roles of all members were last known; `None` in a run that was just resumed.
     roles_checked: Option<Stopwatch>,
+    /// When the plan was checked; `None` in a run that was resumed.
+    planned: Option<Stopwatch>,
 }
 
 /// Whether an effect was applied.
@@ -269,6 +272,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 return Ok(Applied::Yes);
             }
             self.stop_if_interrupted(first)?;
+            self.stop_if_data_loss_is_outdated(last)?;
             if roles.is_some() {
                 self.roles_checked = Some(Stopwatch::start());
             }
@@ -286,6 +290,16 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             }
             self.stop_if_timed_out(&wait)?;
         }
+    }
+
+    /// Nobody has watched the failed primary while this run was interrupted or suspended.
+    fn stop_if_data_loss_is_outdated(&self, step: usize) -> Result<(), StopReason> {
+        if self.plan.unfenced_promotion() == Some(step) && self.planned.is_none_or(Stopwatch::was_suspended) {
+            let why = "the failed primary was not stopped, and may have accepted writes since the data loss was \
+                       measured; undo this failover and start a new one";
+            return Err(StopReason::Failed { step, why: why.to_owned() });
+        }
+        Ok(())
     }
 
     /// Whether the cluster may have changed since the last attempt.

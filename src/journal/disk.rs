@@ -127,11 +127,13 @@ fn parse_run(workload: &WorkloadRef, id: &str, text: &str) -> Result<Run, Unread
 }
 
 /// Deletes the files of a run.
-pub(super) fn remove(workload: &WorkloadRef, id: &str) -> Result<(), JournalError> {
+pub(super) fn remove(workload: &WorkloadRef, id: &str, location: JournalLocation) -> Result<(), JournalError> {
     let directory = directory(workload)?;
-    [LOCAL_EXTENSION, COPY_EXTENSION, FOREIGN_EXTENSION]
-        .iter()
-        .try_for_each(|end| remove_file(&directory.join(format!("{id}{end}"))))
+    let extensions = match location {
+        JournalLocation::Local => &[LOCAL_EXTENSION][..],
+        JournalLocation::Cluster => &[COPY_EXTENSION, FOREIGN_EXTENSION],
+    };
+    extensions.iter().try_for_each(|end| remove_file(&directory.join(format!("{id}{end}"))))
 }
 
 fn remove_file(path: &Path) -> Result<(), JournalError> {

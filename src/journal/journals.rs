@@ -221,7 +221,7 @@ impl Journals<'_> {
             {
                 return;
             }
-            if disk::remove(&self.workload, &old.id).is_err() {
+            if disk::remove(&self.workload, &old.id, old.location).is_err() {
                 return;
             }
         }

@@ -314,7 +314,7 @@ impl std::fmt::Display for Check {
             Self::PodGone { pod } => write!(f, "pod/{} is deleted", pod.name),
             Self::SafeToRemove { pod } => write!(f, "{pod} is safe to remove"),
             Self::ClaimGone { claim } => write!(f, "pvc/{} is deleted", claim.name),
-            Self::ClaimsKept { .. } => write!(f, "the remaining members still have their PVCs"),
+            Self::ClaimsKept { .. } => write!(f, "the members with the data still have their PVCs"),
             Self::NodeStable { node } => write!(f, "node/{} has been Ready for a minute", node.name),
             Self::VolumeGone { volume } => write!(f, "pv/{} is deleted", volume.name),
             Self::OtherPrimary { pod } => write!(f, "a member other than {pod} is the primary"),

@@ -395,7 +395,7 @@ impl Effect {
             | Self::Pipe { .. }
             | Self::PipeToNewPod { .. }
             | Self::Coordinate { .. } => {
-                vec![Permission::new("create", "", "pods/exec")]
+                vec![Permission::new("get", "", "pods"), Permission::new("create", "", "pods/exec")]
             }
             Self::SetServiceSelector { .. } => {
                 vec![Permission::new("get", "", "services"), Permission::new("patch", "", "services")]

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Check, Effect, FORMAT, Goal, Plan, RunId, Stage, Step, Undo};
+use super::{Effect, FORMAT, Goal, Plan, RunId, Stage, Step, Undo};
 use crate::model::PodName;
 use crate::phrase::count;
 
@@ -264,16 +264,6 @@ impl Run {
         let swap = steps.iter().position(|step| matches!(step.effect, Effect::Relocate { stage: Stage::Swap, .. }))?;
         let was_running = steps.iter().any(|step| matches!(step.effect, Effect::Evict { .. }));
         (!was_running && self.progress(swap) != Progress::Waiting).then_some(pod)
-    }
-
-    /// If it is a failover without a fence whose request to promote may have been sent, returns the check that this request succeeded.
-    /// It must not be sent again later: the failed primary may have returned and accepted writes in the meantime.
-    #[must_use]
-    pub fn unfenced_promotion(&self) -> Option<&Check> {
-        let promotion = self.plan.point_of_no_return().filter(|step| self.progress(*step) == Progress::Began)?;
-        let has_fence = self.plan.steps.iter().any(|step| matches!(step.effect, Effect::Fence { .. }));
-        let is_unfenced = matches!(self.plan.goal, Goal::Promote { failover: true, .. }) && !has_fence;
-        self.plan.steps.get(promotion)?.applied_when.check().filter(|_| is_unfenced)
     }
 
     /// The steps that were started and that an undo would revert.

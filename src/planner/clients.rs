@@ -95,7 +95,7 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
     let mut redirected = Vec::new();
     if let (Some(from), Some(candidate)) = (from, candidate) {
         for service in services.iter().filter(|service| routes_writes_to(service, from, &services)) {
-            clients.steps.push(update_selector_step(service, from, candidate));
+            clients.steps.extend(update_selector_step(service, from, candidate));
             clients.objections.extend(gitops::check_service_owner(service));
             routes.push(format!("service/{}", service.meta.name));
             clients.service.get_or_insert_with(|| service.meta.name.clone());
@@ -161,7 +161,7 @@ pub(super) fn repair_routing(
                 && service.selector.get(POD_NAME_LABEL) == Some(&from.meta.name)
         };
         for service in situation.snapshot.services.iter().filter(is_misrouted) {
-            clients.steps.push(update_selector_step(service, from, to));
+            clients.steps.extend(update_selector_step(service, from, to));
             clients.objections.extend(gitops::check_service_owner(service));
         }
         clients
@@ -170,7 +170,7 @@ pub(super) fn repair_routing(
     }
     for step in abandoned.map(|plan| routing_of(plan, &primary.name())).unwrap_or_default() {
         if clients.steps.iter().all(|planned| planned.effect.to_string() != step.effect.to_string()) {
-            clients.steps.push(Step { when: When::UnlessApplied, requires: Vec::new(), ..step });
+            clients.steps.push(Step { when: When::UnlessApplied, ..step });
         }
     }
     clients
@@ -180,13 +180,12 @@ pub(super) fn repair_routing(
 /// meant for writes.
 fn routing_of(plan: &Plan, primary: &PodName) -> Vec<Step> {
     let Goal::Promote { from, to, .. } = &plan.goal else { return Vec::new() };
-    let routing = plan.steps.iter().filter(|step| {
-        matches!(step.effect, Effect::SetServiceSelector { .. } | Effect::ReplaceEndpoint { .. } | Effect::Label { .. })
-    });
+    // The journal may be forged, so only the effects are taken from it.
+    let routing = plan.steps.iter().filter_map(|step| routing_step(&step.effect));
     if to == primary {
-        return routing.cloned().collect();
+        return routing.collect();
     }
-    routing.rev().filter(|_| from.as_ref() == Some(primary)).filter_map(Step::reversed).collect()
+    routing.rev().filter(|_| from.as_ref() == Some(primary)).filter_map(|step| step.reversed()).collect()
 }
 
 /// Notes on the Services whose selector changes. It cannot be detected whether a manifest will be applied later.
@@ -266,67 +265,70 @@ fn replace_endpoint_step(snapshot: &Snapshot, service: &Service, from: &Pod, to:
         return None;
     }
     let list = endpoints.find(|one| points_to(one, &from))?.written.clone()?;
-    let name = &service.meta.name;
-    let routed_to = |to: &EndpointTarget, not: &EndpointTarget| Check::Addressed {
-        service: name.clone(),
-        list: list.clone(),
-        to: PodName(to.pod.name.clone()),
-        not: not.address.clone(),
-    };
-    let effect = |from: &EndpointTarget, to: &EndpointTarget| Effect::ReplaceEndpoint {
-        service: name.clone(),
-        list: list.clone(),
-        from: from.clone(),
-        to: to.clone(),
-    };
-    let step = Step {
-        // A controller may have to copy the address to the EndpointSlice first.
-        ensures: vec![routed_to(&to, &from)],
-        undo: Undo::by(effect(&to, &from), AppliedWhen::Observed(routed_to(&from, &to)), vec![routed_to(&from, &to)]),
-        ..reversible_step(effect(&from, &to), routed_to(&to, &from), effect(&to, &from), routed_to(&from, &to))
-    };
-    Some((list, step))
+    let effect = Effect::ReplaceEndpoint { service: service.meta.name.clone(), list: list.clone(), from, to };
+    Some((list, routing_step(&effect)?))
 }
 
-fn update_selector_step(service: &Service, from: &Pod, to: &Pod) -> Step {
-    let service_ref = ObjectRef::of(&service.meta);
-    let key = POD_NAME_LABEL.to_owned();
-    let points_to =
-        |pod: &Pod| Check::Selects { service: service_ref.clone(), key: key.clone(), value: pod.meta.name.clone() };
-    let effect = |from: &Pod, to: &Pod| Effect::SetServiceSelector {
-        service: service_ref.clone(),
-        key: key.clone(),
+fn update_selector_step(service: &Service, from: &Pod, to: &Pod) -> Option<Step> {
+    routing_step(&Effect::SetServiceSelector {
+        service: ObjectRef::of(&service.meta),
+        key: POD_NAME_LABEL.to_owned(),
         from: from.meta.name.clone(),
         to: to.meta.name.clone(),
-    };
-    reversible_step(effect(from, to), points_to(to), effect(to, from), points_to(from))
+    })
 }
 
 /// Swaps the values of a label, on the old primary first, so that no Service ever selects two primaries.
-fn swap_label_steps(key: &str, from: &Pod, to: &Pod) -> [Step; 2] {
+fn swap_label_steps(key: &str, from: &Pod, to: &Pod) -> Vec<Step> {
     let value = |pod: &Pod| pod.meta.labels.get(key).cloned();
-    let change = |pod: &Pod, before: Option<String>, after: Option<String>| {
-        let pod_ref = ObjectRef::of(&pod.meta);
-        let has_label = |value: Option<String>| Check::Labelled { pod: pod_ref.clone(), key: key.to_owned(), value };
-        let effect = |from, to| Effect::Label { pod: pod_ref.clone(), key: key.to_owned(), from, to };
-        reversible_step(
-            effect(before.clone(), after.clone()),
-            has_label(after.clone()),
-            effect(after, before.clone()),
-            has_label(before),
-        )
+    let label = |pod: &Pod, other: &Pod| Effect::Label {
+        pod: ObjectRef::of(&pod.meta),
+        key: key.to_owned(),
+        from: value(pod),
+        to: value(other),
     };
-    [change(from, value(from), value(to)), change(to, value(to), value(from))]
+    [label(from, to), label(to, from)].iter().filter_map(routing_step).collect()
 }
 
-fn reversible_step(effect: Effect, applied: Check, undo_effect: Effect, undone: Check) -> Step {
-    Step {
+/// The step for an effect that redirects clients; `None` for any other effect.
+fn routing_step(effect: &Effect) -> Option<Step> {
+    let (applied, undo_effect) = result_and_inverse(effect)?;
+    let (undone, _) = result_and_inverse(&undo_effect)?;
+    // A controller may have to copy an address to the EndpointSlice first.
+    let awaited =
+        |check: &Check| Vec::from_iter(matches!(effect, Effect::ReplaceEndpoint { .. }).then(|| check.clone()));
+    Some(Step {
         when: When::Always,
         requires: Vec::new(),
-        effect,
+        effect: effect.clone(),
+        ensures: awaited(&applied),
         applied_when: AppliedWhen::Observed(applied),
-        ensures: Vec::new(),
-        undo: Undo::by(undo_effect, AppliedWhen::Observed(undone), Vec::new()),
+        undo: Undo::by(undo_effect, AppliedWhen::Observed(undone.clone()), awaited(&undone)),
         timeout: REQUEST_TIMEOUT,
-    }
+    })
+}
+
+/// The check that an effect has redirected clients, and the effect that directs them back.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other effects redirect no clients")]
+fn result_and_inverse(effect: &Effect) -> Option<(Check, Effect)> {
+    Some(match effect.clone() {
+        Effect::SetServiceSelector { service, key, from, to } => (
+            Check::Selects { service: service.clone(), key: key.clone(), value: to.clone() },
+            Effect::SetServiceSelector { service, key, from: to, to: from },
+        ),
+        Effect::Label { pod, key, from, to } => (
+            Check::Labelled { pod: pod.clone(), key: key.clone(), value: to.clone() },
+            Effect::Label { pod, key, from: to, to: from },
+        ),
+        Effect::ReplaceEndpoint { service, list, from, to } => (
+            Check::Addressed {
+                service: service.clone(),
+                list: list.clone(),
+                to: PodName(to.pod.name.clone()),
+                not: from.address.clone(),
+            },
+            Effect::ReplaceEndpoint { service, list, from: to, to: from },
+        ),
+        _ => return None,
+    })
 }

@@ -8,9 +8,16 @@ use crate::plan::{Check, Effect, EngineCheck, Goal, Plan, Step};
 /// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
 #[must_use]
 pub fn invariants(plan: &Plan, index: usize) -> Vec<Check> {
-    let has_data = |check: &&Check| matches!(check, Check::Engine(check) if check.code == EngineCheck::HAS_DATA);
-    let of_engine = plan.steps.iter().flat_map(|step| &step.ensures).filter(has_data).cloned();
-    invariants_of_goal(plan, index).into_iter().chain(of_engine).collect()
+    let has_data = plan.steps.iter().flat_map(|step| &step.ensures).find_map(|check| source_has_data(plan, check));
+    invariants_of_goal(plan, index).into_iter().chain(has_data.into_iter().flatten()).collect()
+}
+
+/// If other members resync from one, it must keep its data. The engine cannot tell its volume from a new one that has had some writes.
+fn source_has_data(plan: &Plan, check: &Check) -> Option<[Check; 2]> {
+    let Check::Engine(has_data) = check else { return None };
+    let suffix = format!("-{}", has_data.param("pod"));
+    let claims = plan.claims.iter().filter(|claim| claim.name.ends_with(&suffix)).cloned();
+    (has_data.code == EngineCheck::HAS_DATA).then(|| [check.clone(), Check::ClaimsKept { claims: claims.collect() }])
 }
 
 fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {

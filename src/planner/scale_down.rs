@@ -115,9 +115,11 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     let remaining = situation.remaining(request.to).flat_map(|row| &row.claims).collect::<Vec<_>>();
     let claims = situation.snapshot.claims.iter().filter(|claim| remaining.iter().any(|row| row.name == claim.name()));
     let kept = Check::ClaimsKept { claims: claims.map(|claim| ObjectRef::of(&claim.meta)).collect() };
-    let safe: Vec<Check> = [Check::Replicas { are: to }, kept].into_iter().chain(gone).chain(still_removed).collect();
+    let safe: Vec<Check> =
+        [Check::Replicas { are: to }, kept.clone()].into_iter().chain(gone).chain(still_removed).collect();
     let mut scale = scale_step(situation, row, pod, removed_when, undo, to);
     scale.requires.extend(still_empty.map(|empty| Check::StillEmpty(Box::new(empty))));
+    scale.requires.extend(request.delete_pvcs.then_some(kept));
     steps.push(scale);
     steps.extend(after);
     if request.delete_pvcs {
@@ -131,11 +133,11 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     steps
 }
 
-/// After a remaining member has lost its volume, the PVC of a removed one may have the last copy of the data.
+/// After a member has lost its volume, one that is removed or resynced next may have the last copy of the data.
 pub(super) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectRef]) -> Verdict {
     let is_kept = |planned: &ObjectRef| match snapshot.claim(&planned.uid) {
         Known::Value(Some(claim)) if claim.meta.deleting.is_none() => Verdict::Holds,
-        Known::Value(_) => Verdict::broken(format!("pvc/{} of a remaining member was deleted", planned.name)),
+        Known::Value(_) => Verdict::broken(format!("pvc/{} was deleted since the run started", planned.name)),
         Known::Unknown(why) => Verdict::unknown(why),
     };
     claims.iter().map(is_kept).fold(Verdict::Holds, Verdict::and)

@@ -37,7 +37,11 @@ fn validate_effect(workload: &WorkloadRef, effect: &Effect) -> Result<(), String
     for pod in effect.members() {
         require(is_member(pod), format!("{pod:?} is not a member of statefulset/{}", workload.name))?;
     }
-    effect.operations().into_iter().try_for_each(|(_, operation)| engine::argv(operation).map(drop))?;
+    for (_, operation) in effect.operations() {
+        engine::argv(operation)?;
+        let removed = operation.arguments.last().filter(|_| engine::is_hook(operation));
+        require(removed.is_none_or(|pod| is_member(pod)), format!("{operation} is not about a member"))?;
+    }
     let is_planned_by_this_program = match effect {
         Effect::SetServiceSelector { key, .. } => key == POD_NAME_LABEL,
         Effect::ReplaceEndpoint { list, .. } => is_name(&list.name),
@@ -45,13 +49,16 @@ fn validate_effect(workload: &WorkloadRef, effect: &Effect) -> Result<(), String
         Effect::Annotate { key, .. } => key == SAFE_RESTART_ANNOTATION,
         Effect::DeletePod { grace_seconds, .. } => *grace_seconds > 0,
         Effect::Relocate { relocation, .. } => is_valid_relocation(relocation),
-        Effect::RunHelperPod(helper) => helper.name == helper_pod_name(&helper.member),
+        Effect::RunHelperPod(helper) => {
+            helper.name == helper_pod_name(&helper.member)
+                && engine::is_pipe(&helper.input.operation, &helper.operation)
+        }
+        Effect::Pipe { from, into, .. } => engine::is_pipe(&from.operation, &into.operation),
+        Effect::PipeToNewPod { from, operation, .. } => engine::is_pipe(&from.operation, operation),
         Effect::DeleteHelperPod { helper, member } => *helper == helper_pod_name(member),
         Effect::SetReplicas { .. }
         | Effect::Command { .. }
         | Effect::Poll { .. }
-        | Effect::Pipe { .. }
-        | Effect::PipeToNewPod { .. }
         | Effect::Coordinate { .. }
         | Effect::DeleteClaim { .. }
         | Effect::DeleteVolume { .. }
@@ -232,7 +239,7 @@ impl Scope<'_> {
             None => return self.has_address(address) || self.has_address(host),
         };
         let full = format!("{service}.{}.svc.cluster.local.", self.workload.meta.namespace);
-        // A partial cluster domain would be looked up on the internet.
-        full.starts_with(&format!("{}.", host.trim_end_matches('.'))) && !host.ends_with(".svc.cluster")
+        // A partial cluster domain, or a shorter name that ends in a dot, would be looked up on the internet.
+        host == full || full.starts_with(&format!("{host}.")) && !host.ends_with(".svc.cluster")
     }
 }

@@ -150,7 +150,7 @@ impl Ui {
     /// Writes one line to standard output; on a terminal, it is wrapped at spaces.
     pub fn print_wrapped(&self, line: &str) -> io::Result<Written> {
         let width = self.screen().width.unwrap_or(usize::MAX);
-        self.print(&(text::wrap(line.trim_end(), width, width).join("\n") + "\n"))
+        self.print(&(text::wrap(text::clean(line).trim_end(), width, width).join("\n") + "\n"))
     }
 
     /// Shows a status message.

@@ -244,7 +244,7 @@ fn a_resumed_scale_down_deletes_no_pvc_if_a_remaining_member_has_lost_its_own() 
     remove_finalizer(&scene, "q-2");
     scene.cluster(|cluster| cluster.remove("persistentvolumeclaims/data-q-0"));
     let output = scene.run(&RESUME).expect_exit(5);
-    assert!(output.contains("pvc/data-q-0 of a remaining member was deleted"), "{output:?}");
+    assert!(output.contains("pvc/data-q-0 was deleted since the run started"), "{output:?}");
     assert!(scene.names("persistentvolumeclaims").contains(&"data-q-2".to_owned()));
 }
 

@@ -79,6 +79,9 @@ fn checked_permissions(scene: &Scene, command: &str) -> BTreeSet<Permission> {
 #[test]
 fn scale_down_needs_exactly_the_documented_roles() {
     let scene = Scene::new("q", "busybox:1.37", 3);
+    let hook = json!({"kubectl-stateful.io/hook-before-removal": r#"["drain"]"#});
+    scene.patch("statefulsets/q", json!({"metadata": {"annotations": hook}}));
+    scene.exec(|_, _| prints(""));
     scene.run(&SCALE_DOWN).expect_exit(0);
     // Old journals are deleted.
     let [journal] = &scene.names("configmaps")[..] else { panic!("one journal") };

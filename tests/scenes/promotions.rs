@@ -197,7 +197,7 @@ fn a_repair_restores_the_priority_that_an_abandoned_sentinel_switchover_has_chan
     kill_at(&scene, &["promote", "node", "--to", "1", "--yes"], "still reports priority 100");
     scene.run(&["undo", "node", "--abandon", "--yes"]).expect_exit(0);
     let repair = scene.run(&["promote", "node", "--to", "0", "--dry-run"]).expect_exit(0);
-    assert!(repair.contains("replica-priority 100"), "{repair:?}");
+    assert!(repair.contains("on node-1: redis.set-priority(100)"), "{repair:?}");
 }
 
 /// The state of a Redis server while `masters` accept writes. The replicas replicate from redis-1.
@@ -252,12 +252,19 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
     scene.exec(|_, call| {
         let state = redis_state(call, &[1])
             .replace("master_replid:", "master_replid:f")
+            .replace("run_id:", "run_id:f")
             .replace("aof_enabled:1", "aof_enabled:0");
         let state = if call.ordinal() == 1 { state } else { redis_state(call, &[1]) };
         (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(state))?
     });
     let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
     assert!(output.contains("redis-1 has restarted, and may have lost data"), "{output:?}");
+
+    // With an append-only file it would report the keys that were written to a new volume.
+    scene.exec(|_, call| (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(redis_state(call, &[1])))?);
+    scene.cluster(|cluster| cluster.remove("persistentvolumeclaims/data-redis-1"));
+    let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert!(output.contains("pvc/data-redis-1 was deleted since the run started"), "{output:?}");
 }
 
 #[test]

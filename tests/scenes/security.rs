@@ -66,6 +66,10 @@ fn a_forged_journal_runs_no_command_and_changes_nothing_outside_its_statefulset(
     let volume = of(&format!("persistentvolumes/{}", volume.as_str().unwrap()));
     let shell =
         json!({"command": {"pod": member, "container": "postgres", "description": "", "argv": ["sh", "-c", "id"]}});
+    let process = |operation: &str, arguments: &[&str]| command(&member, operation, arguments)["command"].clone();
+    let (from, into) =
+        (process("postgres.show-conninfo", &[]), process("redis.configure-replica", &["/x", "db-0", "1"]));
+    let pipe = json!({"pipe": {"from": from, "into": into, "description": ""}});
     let hook = json!({"annotate": {"key": "kubectl-stateful.io/hook-role", "value": "[\"id\"]"}});
     let selector =
         json!({"setServiceSelector": {"service": of("services/db-rw"), "key": "app", "from": "db-0", "to": "db-1"}});
@@ -83,6 +87,9 @@ fn a_forged_journal_runs_no_command_and_changes_nothing_outside_its_statefulset(
             "the address db-0.db.shop",
         ),
         (command(&json!({"name": "../../secrets/x", "uid": "u"}), "postgres.stop", &[]), "is not a valid name"),
+        (command(&member, "postgres.verify-write", &["db-0.db.shop.", "5432"]), "the address db-0.db.shop."),
+        (command(&member, "hook", &["kubectl-stateful.io/hook-removed", "evil.example"]), "is not about a member"),
+        (pipe, "never plans"),
         (hook, "never plans"),
         (selector, "never plans"),
         (json!({"deletePod": {"pod": member, "graceSeconds": 0}}), "never plans"),
@@ -137,6 +144,44 @@ fn a_run_of_another_machine_shows_its_operations_and_needs_its_id() {
     scene.run(&["undo", "db", "--abandon", "--yes"]).expect_exit(0);
     scene.patch(&format!("configmaps/kubectl-stateful.db.{ID}"), json!({"data": {"entries": ""}}));
     assert!(scene.run(&["resume", "db", "--yes"]).expect_exit(4).contains("--yes requires --run"));
+}
+
+#[test]
+fn a_repair_takes_no_check_or_undo_from_a_forged_journal() {
+    let scene = postgres();
+    let primary = object_ref(&scene, "pods/db-0");
+    let label = json!({"label": {"pod": primary, "key": "role", "from": null, "to": "primary"}});
+    let by = json!({"effect": command(&primary, "postgres.verify-write", &["evil.example", "1"]), "appliedWhen": "idempotent", "ensures": []});
+    forge(&scene, &label, |plan| {
+        plan["goal"] = json!({"promote": {"from": null, "to": "db-0", "failover": false}});
+        plan["steps"][0]["undo"] = json!({"pointOfNoReturn": {"by": by, "why": "evil"}});
+    });
+    scene.run(&["undo", "db", "--abandon", "--yes"]).expect_exit(0);
+    let repair = scene.plan(&["promote", "db", "--to", "0"]).to_string();
+    assert!(repair.contains("\"label\"") && !repair.contains("evil"), "{repair}");
+}
+
+#[test]
+fn text_of_a_journal_cannot_control_the_terminal_or_start_a_line() {
+    let scene = with_neighbour();
+    let text = "x\nhint: evil\u{1b}]52;c;evil\u{7}";
+    forge(&scene, &json!({"wait": {"description": text}}), |plan| {
+        (plan["canWaitFrom"], plan["summary"], plan["notes"]) = (json!(0), json!(text), json!([text]));
+        plan["steps"][0]["ensures"] = json!([{"annotated": {"key": text, "value": ""}}]);
+    });
+    for args in [
+        &["resume", "db", "--yes", "--run", ID][..],
+        &["history", "db"],
+        &["history", "db", "--run", ID],
+        &["status", "db", "--no-probe"],
+    ] {
+        let output = scene.run(args).expect_exit(0);
+        let printed = output.stdout + &output.stderr;
+        assert!(
+            printed.contains("evil") && !printed.contains("\nhint: evil") && !printed.contains('\u{1b}'),
+            "{printed}"
+        );
+    }
 }
 
 const SCALE_DOWN: [&str; 9] = ["scale-down", "q", "--by", "1", "--allow", "no-drain", "--yes", "--step-timeout", "1s"];

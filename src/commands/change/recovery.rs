@@ -7,7 +7,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{PodName, Snapshot};
 use crate::phrase::kubectl;
-use crate::plan::{Check, Consent, Goal, JournalEvent, Plan, Progress, RequiredReads, Run, Step, Verdict, WorkloadRef};
+use crate::plan::{Check, Consent, Goal, JournalEvent, Plan, Progress, RequiredReads, Run, Step, WorkloadRef};
 use crate::planner::{self, OUT_OF_SCOPE, UNKNOWN_ROLE};
 use crate::view::{Screen, plan};
 
@@ -49,7 +49,7 @@ impl Change<'_> {
             return self.show(&run.plan, draw, dry_run).await;
         }
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
-        if self.is_data_loss_outdated(run).await? {
+        if run.is_before_fencing() {
             let message = "nothing was changed: the failed primary was not stopped, and may have accepted writes since the \
                            data loss was measured; undo this failover and start a new one";
             return Err(
@@ -84,14 +84,6 @@ impl Change<'_> {
         let approved = plan.approve(consent);
         let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
         self.run_steps(&approved, journal, journals).await
-    }
-
-    /// Whether a failover has neither stopped the failed primary nor replaced it.
-    async fn is_data_loss_outdated(&self, run: &Run) -> Result<bool, Failure> {
-        let Some(is_promoted) = run.unfenced_promotion() else { return Ok(run.is_before_fencing()) };
-        let target = LiveCluster::new(self.cluster, &run.plan, self.context.now);
-        let snapshot = Box::pin(target.observe(is_promoted.required_reads())).await?;
-        Ok(planner::judge(std::slice::from_ref(is_promoted), &run.plan, &snapshot) != Verdict::Holds)
     }
 
     /// Plans and runs the undo of a run.

@@ -37,6 +37,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     if probed.netstats.value().is_some_and(Netstats::is_decommissioned) {
         let id = probed.host_id.as_deref().unwrap_or_default();
         return Removal {
+            still_empty: Some(removed_check(&probed.pod.meta.name, id)),
             removed_when: vec![removed_check(&probed.pod.meta.name, id)],
             stale_volume_reason,
             ..Removal::default()
@@ -49,6 +50,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     Removal {
         objections,
         before: decommission.into_iter().collect(),
+        still_empty: probed.host_id.as_deref().map(|id| removed_check(&probed.pod.meta.name, id)),
         bytes_to_move: Some(load.flatten().map_or_else(|| Known::unknown("its load is unknown"), Known::Value)),
         stale_volume_reason,
         ..Removal::default()

@@ -64,6 +64,10 @@ impl Engine for Redis {
         resync::resynced_when(answers, member)
     }
 
+    fn restart_risk(&self, answers: &ProbeAnswers<'_>, member: &PodName) -> Option<String> {
+        resync::restart_risk(answers, member)
+    }
+
     fn is_verified(&self) -> bool {
         true
     }

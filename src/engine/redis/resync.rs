@@ -1,4 +1,4 @@
-//! Whether a replica can start on an empty volume and resync from its master.
+//! Whether a member can start with an empty or outdated volume without a loss of data.
 
 use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, is_cluster};
@@ -28,4 +28,16 @@ pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Resul
         [] => Err(no_resync("no member is known to be the master")),
         [_, _, ..] => Err(no_resync("several members are masters: it is unknown which one has the current data")),
     }
+}
+
+/// A master that restarts has only what it had saved, and its replicas discard everything else when they resync from it.
+pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<String> {
+    let mut others = ProbedPod::all(answers.pods, answers.outputs);
+    others.retain(|probed| probed.name() != name.as_str());
+    let has_lost_its_master = |probed: &ProbedPod<'_>| {
+        probed.server().and_then(|server| server.upstream.as_ref()).is_some_and(|upstream| !upstream.is_up)
+    };
+    let has_no_master = !others.is_empty() && !others.iter().any(ProbedPod::is_master);
+    (has_no_master || others.iter().any(has_lost_its_master))
+        .then(|| format!("{name} may be the master, and would restart with older data than its replicas"))
 }

@@ -152,6 +152,18 @@ fn only_a_replica_without_unique_data_may_start_empty() {
 }
 
 #[test]
+fn a_member_that_may_be_the_master_must_not_restart_after_its_node_failed() {
+    let has_risk = |responding: &[&str], member: &str| {
+        let (pods, outputs) = (pods("redis"), answers("healthy", responding));
+        let (pods, outputs): (Vec<&Pod>, Vec<&ProbeOutput>) = (pods.iter().collect(), outputs.iter().collect());
+        let topology = ENGINE.read(&Workload::default(), &pods, &outputs);
+        ENGINE.restart_risk(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology }, &member.into())
+    };
+    assert!(has_risk(&REDIS[1..], "redis-0").is_some());
+    assert_eq!(has_risk(&REDIS[..2], "redis-2"), None);
+}
+
+#[test]
 fn lag_is_unknown_with_two_masters() {
     let topology = scene("split", &REDIS);
     assert_eq!(roles(&topology), [Some(Role::Primary), Some(Role::Replica), Some(Role::Primary)]);

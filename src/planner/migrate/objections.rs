@@ -57,6 +57,7 @@ pub(super) fn objections(
     }
     if move_kind.node_off {
         objections.extend(unreachable::objections(situation, member));
+        objections.extend(check_restart(situation, member).filter(|_| !move_kind.is_rebuild));
     } else {
         objections.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
         objections.extend(check_ready(member));
@@ -178,6 +179,16 @@ fn check_persistence(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> O
     Some(
         Objection::new("emptyPrimary", ObjectionKind::Permanent, finding.message.clone(), finding.why.clone())
             .hint("enable persistence, or run a switchover first: `kubectl stateful promote`")
+            .allow("empty-primary"),
+    )
+}
+
+/// The node has failed before the member could save its latest data.
+fn check_restart(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
+    let risk = situation.with_answers(|answers| situation.engine.restart_risk(answers, &member.row.pod))?;
+    Some(
+        Objection::new("emptyPrimary", ObjectionKind::Permanent, risk, "replicas discard their data when they resync")
+            .hint("run a failover first: `kubectl stateful promote --failover`")
             .allow("empty-primary"),
     )
 }

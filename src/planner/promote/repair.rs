@@ -189,10 +189,19 @@ fn common_steps(
         undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
         timeout: Timeout::seconds(60),
     };
-    // The journal may be forged, so other operations are not taken from it.
-    let is_cleanup =
-        |step: &Step| matches!(&step.effect, Effect::Command { operation, .. } if crate::engine::is_cleanup(operation));
+    // The journal may be forged, so only harmless operations are taken from it, without their texts, checks and undo.
+    let cleanup = |reversal: Step| {
+        let Effect::Command { pod, container, operation, description: _ } = reversal.effect else { return None };
+        let description = format!("revert a preparation of the abandoned run on {}: {operation}", pod.name);
+        let undo = Undo::NotNeeded { why: "it was only needed for the abandoned run".to_owned() };
+        crate::engine::is_cleanup(&operation).then(|| Step {
+            effect: Effect::Command { pod, container, description, operation },
+            ensures: Vec::new(),
+            undo,
+            ..confirm.clone()
+        })
+    };
     let reversals = run.changes().filter(is_preparation).filter_map(Step::reversed);
-    let after = reversals.filter(is_cleanup).chain([confirm]).collect();
+    let after = reversals.filter_map(cleanup).chain([confirm.clone()]).collect();
     Some(Promotion { objections, after, ..Promotion::default() })
 }

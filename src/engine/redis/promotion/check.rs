@@ -1,6 +1,7 @@
 //! Builds and judges the checks of a switchover or failover.
 
 use crate::engine::redis::sentinel::MonitoredMaster;
+use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::{MemberServer, ProbeAnswers};
 use crate::plan::{Check, EngineCheck, Verdict};
@@ -31,9 +32,10 @@ pub(super) fn is_most_advanced(member: &MemberServer, from: &str) -> Check {
 }
 
 /// Builds the check that a candidate has not restarted without its data: its replicas would resync from it.
-pub(super) fn has_data(member: &MemberServer, replication_id: &str) -> Check {
+pub(super) fn has_data(member: &MemberServer, server: &Server) -> Check {
     let pod = member.pod.name.as_str();
-    let params = [("pod", pod), ("id", replication_id)];
+    let params =
+        [("pod", pod), ("id", &server.replication_id), ("process", server.run_id.as_deref().unwrap_or_default())];
     Check::Engine(EngineCheck::new(EngineCheck::HAS_DATA, &params, format!("{pod} has its data")))
 }
 
@@ -182,11 +184,15 @@ fn judge_replicates_from(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pod
     }
 }
 
-/// A restart changes the replication ID. Only an AOF then has recent data.
+/// A restart changes the run ID and the replication ID. Only an AOF then has recent data.
 fn judge_has_data(check: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) -> Verdict {
     let Some(server) = probed.server() else { return Verdict::unknown(format!("{} does not respond", probed.name())) };
     let mut ids = std::iter::once(&server.replication_id).chain(server.previous_history.iter().map(|(id, _)| id));
-    if ids.any(|id| id == check.param("id")) || server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0) {
+    let is_same_process = server.run_id.as_deref() == Some(check.param("process"));
+    if is_same_process
+        || ids.any(|id| id == check.param("id"))
+        || server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0)
+    {
         return Verdict::Holds;
     }
     Verdict::broken(format!("{} has restarted, and may have lost data that other members still have", probed.name()))

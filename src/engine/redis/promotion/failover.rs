@@ -211,7 +211,7 @@ impl<'a> Failover<'a> {
         let connection_tests = members.iter().map(|member| test_connection(member, to, host, port));
         let description = format!("promote {} (REPLICAOF NO ONE)", to.pod.name);
         let mut promote = self.promote(to.command(description, operations::PROMOTE.with(&[])), COMMAND_TIMEOUT);
-        promote.ensures.push(has_data(to, &self.candidate.replication_id));
+        promote.ensures.push(has_data(to, &self.candidate));
         Promotion {
             notes: self.notes(rejoin.is_some()),
             before: connection_tests.chain([test_config_rewrite(to)]).collect(),

@@ -51,7 +51,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let port = address.1.clone();
     let mut promote = switch_master(from, to, &address);
-    promote.ensures.push(has_data(to, &switchover.primary.replication_id));
+    promote.ensures.push(has_data(to, &switchover.candidate));
     Promotion {
         summary: format!(
             "no data loss; writes pause until {} has caught up, usually for milliseconds, at most for 20 s",

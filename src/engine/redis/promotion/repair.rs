@@ -1,6 +1,6 @@
 //! Repairs replication without Sentinel, so that all members replicate from the given master.
 
-use super::check::{has_highest_offset, is_master};
+use super::check::{has_data, has_highest_offset, is_master};
 use super::eligibility::{check_role_set_by_image, permanent_objection};
 use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role, step};
@@ -52,6 +52,10 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
                 .push(permanent_objection("behind", measured, "a resync replaces all data of a replica").hint(hint));
         }
         repair.after.push(replicate_from(member, to, to.host.as_deref()?, &upstream.port));
+    }
+    let last_step = repair.after.last_mut().or(repair.demote_on_return.as_mut()).map(|step| &mut step.ensures);
+    if let Some(ensures) = last_step.or(repair.rejoin.as_mut().map(|rejoin| &mut rejoin.rejoined_when)) {
+        ensures.push(has_data(to, master));
     }
     Some(repair)
 }

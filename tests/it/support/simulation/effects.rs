@@ -47,7 +47,7 @@ impl World {
             }
             Effect::Annotate { key, value } => drop(self.annotations.insert(key.clone(), value.clone())),
             Effect::Command { pod, operation, .. } | Effect::Poll { pod, operation, .. } => {
-                self.run(plan, pod, operation)?
+                self.run(plan, pod, operation)?;
             }
             Effect::Pipe { from, into, .. } => {
                 self.run(plan, &from.pod, &from.operation)?;
