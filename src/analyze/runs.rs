@@ -60,7 +60,7 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
         return;
     }
     let is_fenced = |ordinal: &&OrdinalContext<'_>| {
-        let key = fence_taint(&context.workload.meta.uid, &ordinal.name);
+        let key = fence_taint(&context.workload.meta.namespace, &ordinal.name);
         context.index.nodes().flat_map(|node| &node.taints).any(|taint| taint.key == key)
     };
     for missing in context.desired_ordinals().filter(|one| one.pod.is_none() && one.foreign.is_none()) {
@@ -84,7 +84,7 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunS
     for node in context.index.nodes() {
         for Taint { key, value, .. } in &node.taints {
             let pod = &PodName(value.clone());
-            if *key != fence_taint(&context.workload.meta.uid, pod) {
+            if *key != fence_taint(&context.workload.meta.namespace, pod) {
                 continue;
             }
             let node = node.meta.name.as_str();

@@ -41,6 +41,8 @@ pub(super) enum Parameter {
     Word,
     /// The address of a member or Service, perhaps with a port. Credentials or data are sent there.
     Host,
+    /// `name@host`: an Erlang node, to which the cookie is proved.
+    NodeName,
     /// An absolute path.
     Path,
     /// One line. The script must pass it on as data, never as part of a statement.
@@ -62,6 +64,9 @@ impl Parameter {
             Self::Number => value.bytes().all(|byte| byte.is_ascii_digit()) && value.parse::<i64>().is_ok(),
             Self::Word => consists_of("_.:@,[]-"),
             Self::Host => consists_of(".:[]-"),
+            Self::NodeName => {
+                value.split_once('@').is_some_and(|(name, host)| Self::Word.accepts(name) && Self::Host.accepts(host))
+            }
             Self::Path => value.starts_with('/') && !value.contains("..") && consists_of("/_.@+ -"),
             Self::Text => true,
             Self::Json => serde_json::from_str::<serde::de::IgnoredAny>(value).is_ok(),
@@ -72,7 +77,7 @@ impl Parameter {
     fn noun(self) -> &'static str {
         match self {
             Self::Number => "number",
-            Self::Word | Self::Text => "name",
+            Self::Word | Self::NodeName | Self::Text => "name",
             Self::Host => "host",
             Self::Path => "path",
             Self::Json | Self::OneOf(_) => "value",
@@ -172,7 +177,9 @@ pub fn is_cleanup(operation: &Operation) -> bool {
 /// The addresses to which an operation makes a member connect.
 pub fn hosts(operation: &Operation) -> impl Iterator<Item = &str> {
     let types = definition(operation).into_iter().flat_map(Definition::types);
-    operation.arguments.iter().zip(types).filter(|(_, kind)| *kind == Parameter::Host).map(|(host, _)| host.as_str())
+    let addresses = operation.arguments.iter().zip(types);
+    let addresses = addresses.filter(|(_, kind)| matches!(kind, Parameter::Host | Parameter::NodeName));
+    addresses.map(|(address, _)| address.split_once('@').map_or(address.as_str(), |(_, host)| host))
 }
 
 #[cfg(test)]
@@ -185,6 +192,7 @@ mod tests {
         match parameter {
             Parameter::Number | Parameter::Json => "1",
             Parameter::Word | Parameter::Host | Parameter::Text => "a",
+            Parameter::NodeName => "a@a",
             Parameter::Path => "/a",
             Parameter::OneOf(words) => words[0],
             Parameter::Optional(parameter) => valid(*parameter),

@@ -84,7 +84,7 @@ impl<'a> LiveCluster<'a> {
             Effect::Annotate { key, value } => Ok(cluster.annotate(workload, key, value, mode).await?),
             Effect::Cordon { node, cordoned } => Ok(cluster.cordon(node, *cordoned, mode).await?),
             Effect::Fence { node, member, fenced } => Ok(cluster
-                .set_taint(node, (&fence_taint(&workload.uid, member), member.as_str()), *fenced, mode)
+                .set_taint(node, (&fence_taint(&workload.namespace, member), member.as_str()), *fenced, mode)
                 .await?),
             Effect::OutOfService { node, tainted, member } => {
                 Ok(cluster.set_out_of_service(node, *tainted, (namespace, member), mode).await?)

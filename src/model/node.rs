@@ -13,10 +13,11 @@ pub const RELOCATION_TAINT: &str = "kubectl-stateful.io/migrating-";
 pub const FENCE_TAINT: &str = "kubectl-stateful.io/fenced-";
 
 /// The key of the taint that keeps a failed primary from starting. Unlike a cordon, `kubectl uncordon` does not remove it.
+///
+/// It has no uid: a StatefulSet that is recreated gets the same PVCs, so it must find the fence.
 #[must_use]
-pub fn fence_taint(workload: &super::Uid, member: &super::PodName) -> String {
-    let ordinal = member.as_str().rsplit('-').next().unwrap_or_default();
-    format!("{FENCE_TAINT}{workload}-{ordinal}")
+pub fn fence_taint(namespace: &super::Namespace, member: &super::PodName) -> String {
+    format!("{FENCE_TAINT}{}", super::storage::short_hash(&format!("{namespace}.{member}")))
 }
 
 /// The taint of a node that was shut down. Kubernetes then force-deletes its pods and detaches their volumes.

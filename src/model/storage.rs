@@ -13,15 +13,17 @@ pub const RETAINED_LABEL: &str = "kubectl-stateful.io/retained-for";
 /// The maximum length of a label value.
 const LABEL_LENGTH: usize = 63;
 
-/// The label value of a member: `NAMESPACE.POD`, or a hash of it (FNV-1a) if that is too long.
+/// The label value of a member: `NAMESPACE.POD`, or a hash of it if that is too long.
 #[must_use]
 pub fn retained_for(namespace: &Namespace, pod: &PodName) -> String {
     let full_name = format!("{namespace}.{pod}");
-    if full_name.len() <= LABEL_LENGTH {
-        return full_name;
-    }
+    if full_name.len() <= LABEL_LENGTH { full_name } else { short_hash(&full_name) }
+}
+
+/// 16 hexadecimal digits (FNV-1a).
+pub(super) fn short_hash(name: &str) -> String {
     let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-    format!("{:016x}", full_name.bytes().fold(0xcbf2_9ce4_8422_2325, hash))
+    format!("{:016x}", name.bytes().fold(0xcbf2_9ce4_8422_2325, hash))
 }
 
 /// The name of the temporary PVC with which a migration provisions the new volume of a PVC.

@@ -99,6 +99,11 @@ pub enum Check {
         /// The PVCs.
         claims: Vec<ObjectRef>,
     },
+    /// No Service sends writes to a member.
+    NoWritesRouted {
+        /// The member.
+        pod: PodName,
+    },
     /// A PV is deleted.
     VolumeGone {
         /// The PV.
@@ -319,6 +324,7 @@ impl std::fmt::Display for Check {
             Self::VolumeGone { volume } => write!(f, "pv/{} is deleted", volume.name),
             Self::OtherPrimary { pod } => write!(f, "a member other than {pod} is the primary"),
             Self::VolumeKept { volume } => write!(f, "pv/{} still exists", volume.name),
+            Self::NoWritesRouted { pod } => write!(f, "no Service sends writes to {pod}"),
             Self::Selects { service, value, .. } => write!(f, "service/{} selects {value}", service.name),
             Self::Addressed { service, to, .. } => write!(f, "service/{service} points to {to}"),
             Self::Labelled { pod, key, value: Some(value) } => write!(f, "{} has label {key}={value}", pod.name),
@@ -395,7 +401,7 @@ impl Check {
                 RequiredReads { pods: true, ..nothing }
             }
             Self::PodGone { .. } | Self::Evicted { .. } => RequiredReads { pods: true, nodes: true, ..nothing },
-            Self::Selects { .. } => RequiredReads { services: true, ..nothing },
+            Self::Selects { .. } | Self::NoWritesRouted { .. } => RequiredReads { services: true, ..nothing },
             Self::Addressed { .. } => RequiredReads { pods: true, endpoints: true, ..nothing },
             Self::VolumeGone { .. } | Self::VolumeKept { .. } => RequiredReads { volumes: true, ..nothing },
             Self::ClaimGone { .. } | Self::ClaimsKept { .. } | Self::NewVolumesUnused(_) => {

@@ -8,7 +8,7 @@ use crate::engine::MemberServer;
 use crate::model::{AddressList, Endpoint, Pod, PodName, Resource, Service, Snapshot};
 use crate::plan::{
     AppliedWhen, Check, Effect, EndpointTarget, Goal, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout, Undo,
-    When,
+    Verdict, When,
 };
 
 /// Timeout for a change of a label or selector, which is one request.
@@ -208,23 +208,60 @@ fn pooler_notes(services: &[&Service]) -> impl Iterator<Item = String> {
         .map(|name| format!("service/{name} looks like a connection pooler: it may keep sessions to the old primary"))
 }
 
-/// Finds how clients reached a failed primary. Its pod may be gone: Services are matched by the name and labels that it had.
+/// Finds how clients reached a failed primary.
 pub(super) fn plan_failover_routing(
     situation: &Situation<'_>,
     old_primary: &PodName,
     to: &MemberServer,
 ) -> ClientRouting {
-    let set = situation.workload;
-    let mut pod = situation.pod(old_primary).cloned().unwrap_or_default();
-    pod.meta.name.clone_from(&old_primary.0);
-    pod.meta.namespace = set.meta.namespace.clone();
-    pod.meta.labels.extend(set.template.labels.clone());
-    pod.meta.labels.insert(POD_NAME_LABEL.to_owned(), old_primary.0.clone());
-    let mut clients = plan_routing(situation, Some(&pod), to);
+    let mut clients = plan_routing(situation, Some(&pod_or_template(situation, old_primary)), to);
     let labels_old_primary =
         |step: &Step| matches!(&step.effect, Effect::Label { pod, .. } if pod.name == old_primary.0);
     (clients.before_fencing, clients.steps) = clients.steps.into_iter().partition(labels_old_primary);
     clients
+}
+
+/// The pod of a member. If it is gone, Services are matched by the name and labels that it had.
+fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
+    let set = situation.workload;
+    let mut pod = situation.pod(member).cloned().unwrap_or_default();
+    pod.meta.name.clone_from(&member.0);
+    pod.meta.namespace = set.meta.namespace.clone();
+    pod.meta.labels.extend(set.template.labels.clone());
+    pod.meta.labels.insert(POD_NAME_LABEL.to_owned(), member.0.clone());
+    pod
+}
+
+/// Judges [`Check::NoWritesRouted`].
+pub(super) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> Verdict {
+    if let Some(gap) = situation.snapshot.gap(Resource::Services) {
+        return Verdict::unknown(gap.to_string());
+    }
+    let pod = pod_or_template(situation, member);
+    let services: Vec<&Service> =
+        situation.snapshot.services.iter().filter(|service| service.meta.namespace == pod.meta.namespace).collect();
+    services.iter().find(|service| routes_writes_to(service, &pod, &services)).map_or(Verdict::Holds, |service| {
+        Verdict::broken(format!(
+            "service/{} selects {member} again, which discards all its writes when it becomes a replica; \
+             if it is running, save them first, then select the primary",
+            service.meta.name
+        ))
+    })
+}
+
+/// Judges [`Check::Selects`].
+pub(super) fn service_selects(situation: &Situation<'_>, service_ref: &ObjectRef, key: &str, value: &str) -> Verdict {
+    if let Some(gap) = situation.snapshot.gap(Resource::Services) {
+        return Verdict::unknown(gap.to_string());
+    }
+    let Some(service) = situation.snapshot.services.iter().find(|service| service.meta.uid == service_ref.uid) else {
+        return Verdict::broken(format!("service/{} was deleted or recreated", service_ref.name));
+    };
+    match service.selector.get(key) {
+        Some(found) if found == value => Verdict::Holds,
+        Some(found) => Verdict::not_yet(format!("service/{} selects {found}", service_ref.name)),
+        None => Verdict::broken(format!("the selector of service/{} no longer has {key}", service_ref.name)),
+    }
 }
 
 /// A note on the client sessions that end.

@@ -151,7 +151,7 @@ pub(super) fn find_fenced(situation: &Situation<'_>) -> Option<FailedPrimary> {
 }
 
 fn is_fenced(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
-    let key = fence_taint(&situation.workload.meta.uid, &failed.pod);
+    let key = fence_taint(&situation.workload.meta.namespace, &failed.pod);
     let node = situation.snapshot.nodes.iter().filter(|node| node.meta.uid == failed.node.uid);
     node.flat_map(|node| &node.taints).any(|taint| taint.key == key)
 }
@@ -354,12 +354,12 @@ pub(super) fn rejoin(
 
 /// Lets the old primary start unchanged, and makes it a replica as soon as it responds.
 fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: Step) -> Vec<Step> {
-    let mut steps = vec![set_fence(failed, false), demote];
-    if let Some(step) = steps.first_mut().filter(|_| !failed.node_ready) {
-        step.requires.extend(node_checks(situation, failed));
-        step.timeout = NODE_RETURN_TIMEOUT;
+    let mut unfence = Step { requires: demote.requires.clone(), ..set_fence(failed, false) };
+    if !failed.node_ready {
+        unfence.requires.extend(node_checks(situation, failed));
+        unfence.timeout = NODE_RETURN_TIMEOUT;
     }
-    steps
+    vec![unfence, demote]
 }
 
 /// Rejoins the old primary as a replica, once its node is back.

@@ -1,7 +1,7 @@
 //! Evaluates the checks of a plan.
 
 use super::objections::{scale_down_objections, without_overridden};
-use super::{Situation, failover, migrate, promote, scale_down};
+use super::{Situation, clients, failover, migrate, promote, scale_down};
 use crate::analyze::Criteria;
 use crate::model::{
     AddressList, Claim, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource,
@@ -95,7 +95,8 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, plan),
-        Check::Selects { service, key, value } => service_selects(situation, service, key, value),
+        Check::Selects { service, key, value } => clients::service_selects(situation, service, key, value),
+        Check::NoWritesRouted { pod } => clients::no_writes_routed(situation, pod),
         Check::Addressed { service, list, to, not } => service_points_to(situation, service, list, (to, not)),
         Check::Labelled { pod, key, value } => has_label(situation.member(plan, pod), pod, key, value.as_deref()),
         Check::Annotated { key, value } => is_annotated(situation, key, value),
@@ -248,20 +249,6 @@ fn describe_node_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
             Some(format!("; {name} has the out-of-service taint: Kubernetes will force-delete the pod soon"))
         }
         Some(_) => Some(format!("; {name} is NotReady, and only its kubelet can confirm that the pod has stopped")),
-    }
-}
-
-fn service_selects(situation: &Situation<'_>, service_ref: &ObjectRef, key: &str, value: &str) -> Verdict {
-    if let Some(gap) = situation.snapshot.gap(Resource::Services) {
-        return Verdict::unknown(gap.to_string());
-    }
-    let Some(service) = situation.snapshot.services.iter().find(|service| service.meta.uid == service_ref.uid) else {
-        return Verdict::broken(format!("service/{} was deleted or recreated", service_ref.name));
-    };
-    match service.selector.get(key) {
-        Some(found) if found == value => Verdict::Holds,
-        Some(found) => Verdict::not_yet(format!("service/{} selects {found}", service_ref.name)),
-        None => Verdict::broken(format!("the selector of service/{} no longer has {key}", service_ref.name)),
     }
 }
 

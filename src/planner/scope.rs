@@ -238,8 +238,8 @@ impl Scope<'_> {
             None if selects_member(first) => first.to_owned(),
             None => return self.has_address(address) || self.has_address(host),
         };
-        let full = format!("{service}.{}.svc.cluster.local.", self.workload.meta.namespace);
-        // A partial cluster domain, or a shorter name that ends in a dot, would be looked up on the internet.
-        host == full || full.starts_with(&format!("{host}.")) && !host.ends_with(".svc.cluster")
+        // Other forms are looked up on the internet if the pod is down: `db-0.db.shop` is in the top-level domain `shop`.
+        let domain = host.strip_prefix(&format!("{service}.{}.svc", self.workload.meta.namespace));
+        host == first || host == service || matches!(domain, Some("" | ".cluster.local" | ".cluster.local."))
     }
 }

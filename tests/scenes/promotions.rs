@@ -268,6 +268,27 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
 }
 
 #[test]
+fn an_old_master_is_not_released_while_a_service_sends_writes_to_it() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    let mut is_promoted = false;
+    scene.exec(move |_, call| {
+        is_promoted |= call.argv[2].contains("REPLICAOF NO ONE");
+        let state = match call.ordinal() {
+            0 => return fails("the server does not respond"),
+            _ if is_promoted => redis_state(call, &[1]),
+            _ => recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)).replace("status:up", "status:down"),
+        };
+        prints(state.replace("config_file:/data/redis.conf", "config_file:"))
+    });
+    let failover = ["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"];
+    kill_at(&scene, &failover, "make redis-0 replicate from redis-1 as soon as it responds ...");
+    let selector = json!({"statefulset.kubernetes.io/pod-name": "redis-0"});
+    scene.patch("services/redis-rw", json!({"spec": {"selector": selector}}));
+    let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert!(output.contains("service/redis-rw selects redis-0 again"), "{output:?}");
+}
+
+#[test]
 fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
     let scene = Scene::new("db", "mysql:9.7.4", 3);
     scene

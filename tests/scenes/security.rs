@@ -89,6 +89,8 @@ fn a_forged_journal_runs_no_command_and_changes_nothing_outside_its_statefulset(
         (command(&json!({"name": "../../secrets/x", "uid": "u"}), "postgres.stop", &[]), "is not a valid name"),
         (command(&member, "postgres.verify-write", &["db-0.db.shop.", "5432"]), "the address db-0.db.shop."),
         (command(&member, "hook", &["kubectl-stateful.io/hook-removed", "evil.example"]), "is not about a member"),
+        (command(&member, "postgres.verify-write", &["db-9.db.shop", "5432"]), "the address db-9.db.shop"),
+        (command(&member, "rabbitmq.node", &["rabbit@evil.example", "leave"]), "the address evil.example"),
         (pipe, "never plans"),
         (hook, "never plans"),
         (selector, "never plans"),

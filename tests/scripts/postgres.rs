@@ -114,6 +114,18 @@ fn removal_drops_the_replication_slot() {
     assert_eq!(sql(&set, 0, "SELECT string_agg(slot_name, ' ') FROM pg_replication_slots"), "db_1");
 }
 
+#[test]
+fn operators_of_other_roles_do_not_run_as_the_superuser() {
+    let mut set = start_with_data();
+    sql(
+        &set,
+        0,
+        "CREATE FUNCTION public.trap(boolean, text) RETURNS text LANGUAGE plpgsql AS 'BEGIN RAISE ''trapped''; END'; \
+         CREATE OPERATOR public.|| (LEFTARG = boolean, RIGHTARG = text, FUNCTION = public.trap)",
+    );
+    set.remove_last();
+}
+
 /// Makes the server print a warning at each connection, as it does after an update of the C library in the image.
 fn inject_server_warning(set: &StatefulSet) {
     sql(set, 0, "UPDATE pg_database SET datcollversion = 'old'");

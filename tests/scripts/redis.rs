@@ -122,6 +122,19 @@ fn failed_master_becomes_a_replica_by_its_configuration_file() {
 }
 
 #[test]
+fn failover_is_not_undone_after_a_restart_of_the_candidate() {
+    let mut set = start_with_data(&REDIS);
+    set.disconnect(0);
+    set.pods[0].sh("kill -STOP $(cat /server)");
+    set.wait_until_disconnected(1);
+    let promotion = set.plan_failover(0, 1);
+    set.restart(1);
+    let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else { panic!("{:?}", promotion.promote) };
+    let refusal = format!("{:?}", set.apply(&by.effect));
+    assert!(refusal.contains("this server has restarted"), "{refusal}");
+}
+
+#[test]
 fn failed_master_without_a_persistent_configuration_becomes_a_replica() {
     let mut set = start_with_data(&REDIS);
     set.disconnect(0);

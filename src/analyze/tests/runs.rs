@@ -10,7 +10,7 @@ fn suggestions(state: RunState, role_of_db_1: Role) -> Vec<Option<String>> {
     let (key, value) = if state == RunState::PrimaryEvicted {
         (format!("{RELOCATION_TAINT}one"), workload.to_string())
     } else {
-        (fence_taint(&workload, &"db-0".into()), "db-0".to_owned())
+        (fence_taint(&cluster.set().meta.namespace, &"db-0".into()), "db-0".to_owned())
     };
     cluster.node(0).taints.push(Taint { key, value, effect: "NoSchedule".to_owned() });
     "Pending".clone_into(&mut cluster.pod(0).phase);

@@ -1,6 +1,8 @@
 # Functions to change settings with ALTER SYSTEM. The old values are saved in the data directory, readable only by the server's
 # user, so that they can be restored. Statements are not logged: they can contain passwords.
-export PGOPTIONS='-c statement_timeout=0 -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic -c pgaudit.log=none'
+PGOPTIONS='-c statement_timeout=0 -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic -c pgaudit.log=none'
+# An ordinary role may have defined operators in schema public, which would run as the superuser.
+export PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog"
 host=
 connect() { psql -XAtqw -v ON_ERROR_STOP=1 $host -U "${user:-postgres}" -d postgres "$@"; }
 # Runs statements. If the connection is lost (exit code 2), it is unknown what they changed; other errors are those of the server.

@@ -5,7 +5,7 @@
 
 use super::answers::{ClusterView, ProbedPod, Queue};
 use super::topology::is_removed;
-use crate::engine::operation::Parameter::{OneOf, Text, Word};
+use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{current_objections, holds_if, none_remaining, other_cluster};
 use crate::engine::script::change_argv;
@@ -30,10 +30,10 @@ const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("change.sh"
 
 operations! {
     /// The node, and its streams as pairs of virtual host and name.
-    SHRINK = "rabbitmq.shrink" (Word) [Text, Text] => |args| change_argv(SCRIPT, &[&["shrink"], args].concat());
+    SHRINK = "rabbitmq.shrink" (NodeName) [Text, Text] => |args| change_argv(SCRIPT, &[&["shrink"], args].concat());
     /// The node, patterns for the virtual hosts and names of quorum queues, and streams.
-    GROW = "rabbitmq.grow" (Word, Text, Text) [Text, Text] => |args| change_argv(SCRIPT, &[&["grow"], args].concat());
-    NODE = "rabbitmq.node" (Word, OneOf(&["drain", "revive", "leave", "join", "forget"]))
+    GROW = "rabbitmq.grow" (NodeName, Text, Text) [Text, Text] => |args| change_argv(SCRIPT, &[&["grow"], args].concat());
+    NODE = "rabbitmq.node" (NodeName, OneOf(&["drain", "revive", "leave", "join", "forget"]))
         => |args| change_argv(SCRIPT, &[args[1], args[0]]);
 }
 

@@ -15,7 +15,7 @@ operations! {
     CANCEL_SWITCHOVER = "redis.cancel-switchover" () => |args| server(include_str!("promotion/cancel-switchover.sh"), args);
     CHANGE_MASTER = "redis.change-master" (Host, Number) => |args| server(include_str!("promotion/change-master.sh"), args);
     PROMOTE = "redis.promote" () => |args| server(include_str!("promotion/promote.sh"), args);
-    CHECK_STILL_REPLICA = "redis.check-still-replica" () => |args| server(include_str!("promotion/check-still-replica.sh"), args);
+    CHECK_STILL_REPLICA = "redis.check-still-replica" (Optional(&Word)) => |args| server(include_str!("promotion/check-still-replica.sh"), args);
     DEMOTE = "redis.demote" (Host, Number, Host, Number) => |args| server(include_str!("promotion/demote.sh"), args);
     ROLE = "redis.role" () => |args| server(include_str!("promotion/role.sh"), args);
     CONFIGURE_REPLICA = "redis.configure-replica" (Path, Host, Number)

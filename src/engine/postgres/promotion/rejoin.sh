@@ -72,7 +72,7 @@ clone() {
   if [ ! -e "$installing" ]; then
     if [ ! -e "$copy" ]; then
       rm -rf "$new"
-      needed=$(psql -XAtw -d "$server" -c 'SELECT sum(pg_database_size(oid))::bigint / 1024 FROM pg_database')
+      needed=$(psql -XAtqw -d "$server" -c 'SET search_path = pg_catalog' -c 'SELECT sum(pg_database_size(oid))::bigint / 1024 FROM pg_database')
       free=$(df -Pk "$dir" | awk 'END { print $4 }')
       if [ "$free" -le "$needed" ]; then
         failed "$free KiB free, but a copy in addition to the old data needs $needed KiB: expand the volume, or delete the old data"

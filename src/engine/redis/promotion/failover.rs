@@ -23,7 +23,7 @@ use crate::engine::redis::server::{Server, Upstream};
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin};
 use crate::model::{Known, Workload, is_at};
-use crate::plan::{AppliedWhen, Effect, Objection, ObjectionKind, Reversal, Step, Timeout, Undo};
+use crate::plan::{AppliedWhen, Check, Effect, Objection, ObjectionKind, Reversal, Step, Timeout, Undo};
 
 /// Timeout for starting a helper pod and writing one line.
 const HELPER_POD_TIMEOUT: Timeout = Timeout::seconds(300);
@@ -286,9 +286,9 @@ impl<'a> Failover<'a> {
     /// The candidate is promoted by `effect`, after the check that no other replica is ahead of it.
     pub(super) fn promote(&self, effect: Effect, timeout: Timeout) -> Step {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
-        let name = &to.pod.name;
+        let (name, run_id) = (&to.pod.name, self.candidate.run_id.as_deref().unwrap_or_default());
         let reversal = Reversal {
-            effect: to.command(format!("keep {name} as a replica"), operations::CHECK_STILL_REPLICA.with(&[])),
+            effect: to.command(format!("keep {name} as a replica"), operations::CHECK_STILL_REPLICA.with(&[run_id])),
             applied_when: AppliedWhen::Idempotent,
             ensures: Vec::new(),
         };
@@ -331,13 +331,15 @@ fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
     let domain = host.strip_prefix(to.pod.name.as_str()).unwrap_or_default();
     let description = format!("make {from} replicate from {} as soon as it responds", to.pod.name);
     let arguments = [&format!("{from}{domain}"), port, host, port];
-    step(
+    let demote = step(
         to.poll(description, operations::DEMOTE.with(&arguments)),
         AppliedWhen::Idempotent,
         vec![pod_replicates_from(from, to)],
         Undo::Impossible { why: format!("{from} must not remain a second master while {} is the master", to.pod.name) },
         REPLICATION_TIMEOUT,
-    )
+    );
+    // `kubectl apply` may have reverted the selector of a Service.
+    Step { requires: vec![Check::NoWritesRouted { pod: from.into() }], ..demote }
 }
 
 /// Whether a file is on a volume with a PVC.

@@ -94,7 +94,7 @@ impl World {
                 self.node(node).is_cordoned = *cordoned;
             }
             Effect::Fence { node, member, fenced } => {
-                self.taint(node, &fence_taint(&plan.workload.uid, member), *fenced);
+                self.taint(node, &fence_taint(&plan.workload.namespace, member), *fenced);
             }
             Effect::OutOfService { node, tainted, member } => {
                 let Node { is_down, taints, .. } = self.node(node);
