@@ -6,7 +6,7 @@ use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, ObjectFinding};
 use crate::model::{
     Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
-    Taint, Topology, Volume, copy_claim_name, fence_taint, retained_for,
+    Taint, Topology, Volume, copy_claim_name, fence_taint, relocation_taint_value, retained_for,
 };
 use crate::phrase::kubectl;
 
@@ -134,10 +134,9 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             .next(context.command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, &run])),
         );
     }
+    let value = relocation_taint_value(&context.workload.meta.namespace, &context.workload.meta.name);
+    let is_own = |taint: &&Taint| taint.key.starts_with(RELOCATION_TAINT) && taint.value == value;
     for node in context.index.nodes() {
-        let is_own = |taint: &&Taint| {
-            taint.key.starts_with(RELOCATION_TAINT) && taint.value == context.workload.meta.uid.as_str()
-        };
         for taint in node.taints.iter().filter(is_own) {
             let node = node.meta.name.as_str();
             let predicate = "accepts no pods: an abandoned migration has tainted it";

@@ -137,6 +137,7 @@ pub(super) fn journal_failure(error: &JournalError) -> Failure {
             .hint("wait until it ends, or pass --take-over if its process has died"),
         JournalError::Cluster(error @ ClusterError::Forbidden { .. }) => Failure::from(error.clone()).hint(LOCAL_HINT),
         JournalError::Cluster(error) => Failure::from(error.clone()),
+        JournalError::Suspended => Failure::new(FailureKind::Refused, error.to_string()),
         JournalError::TooLarge(_) => Failure::new(FailureKind::Refused, error.to_string())
             .hint("keep the journal only on this machine: --journal local"),
         JournalError::Disk { .. } => {

@@ -8,7 +8,7 @@ use super::run_journal::Remote;
 use super::storage::Storage;
 use super::stored::{StoredRun, StoredRuns, list_runs, parse_configmap};
 use super::{Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL, disk, to_json_line};
-use crate::cluster::{Address, Cluster};
+use crate::cluster::{Address, Cluster, Stopwatch};
 use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun};
 use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, WorkloadRef};
 use crate::planner;
@@ -172,6 +172,7 @@ impl Journals<'_> {
         expected: Option<&Run>,
         configmap: impl Future<Output = Result<Value, JournalError>>,
     ) -> Result<RunJournal<'_>, JournalError> {
+        let waiting = Stopwatch::start();
         let lease = match self.location {
             JournalLocation::Local => None,
             JournalLocation::Cluster => {
@@ -187,6 +188,9 @@ impl Journals<'_> {
                 locked => Some(locked?),
             };
             self.check_unchanged(expected).await?;
+            if waiting.was_suspended() {
+                return Err(JournalError::Suspended);
+            }
             let is_new = expected != Some(run);
             let file = disk::open(run, self.location, is_new || disk::is_own(run))?;
             Ok((file_lock, file, if lease.is_some() { configmap.await? } else { Value::Null }))

@@ -63,6 +63,9 @@ pub enum JournalError {
     /// Another process has continued or undone this run.
     #[error("another process has taken over this run")]
     TakenOver,
+    /// The checks before the lock are outdated.
+    #[error("this process was suspended while it waited for the lock: run the command again")]
+    Suspended,
     /// The API server refused the request, or did not respond.
     #[error("cannot write the journal: {0}")]
     Cluster(ClusterError),

@@ -25,6 +25,7 @@ pub use names::{
 };
 pub use node::{
     FENCE_TAINT, Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL, fence_taint,
+    relocation_taint_value,
 };
 pub use pod::{ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
 pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service};

@@ -20,6 +20,12 @@ pub fn fence_taint(namespace: &super::Namespace, member: &super::PodName) -> Str
     format!("{FENCE_TAINT}{}", super::storage::short_hash(&format!("{namespace}.{member}")))
 }
 
+/// The value of the taints of migrations, which identifies their StatefulSet even after it was recreated.
+#[must_use]
+pub fn relocation_taint_value(namespace: &super::Namespace, workload: &str) -> String {
+    super::storage::short_hash(&format!("{namespace}.{workload}"))
+}
+
 /// The taint of a node that was shut down. Kubernetes then force-deletes its pods and detaches their volumes.
 pub const OUT_OF_SERVICE_TAINT: &str = "node.kubernetes.io/out-of-service";
 

@@ -182,10 +182,26 @@ fn routing_of(plan: &Plan, primary: &PodName) -> Vec<Step> {
     let Goal::Promote { from, to, .. } = &plan.goal else { return Vec::new() };
     // The journal may be forged, so only the effects are taken from it.
     let routing = plan.steps.iter().filter_map(|step| routing_step(&step.effect));
-    if to == primary {
-        return routing.collect();
+    let mut steps: Vec<Step> = if to == primary {
+        routing.collect()
+    } else {
+        routing.rev().filter(|_| from.as_ref() == Some(primary)).filter_map(|step| step.reversed()).collect()
+    };
+    steps.retain(|step| routes_to(&step.effect, primary));
+    steps
+}
+
+/// Whether an effect sends writes to `primary`, or no longer to another member.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other effects redirect no clients")]
+fn routes_to(effect: &Effect, primary: &PodName) -> bool {
+    match effect {
+        Effect::SetServiceSelector { to, .. } => *to == primary.0,
+        Effect::ReplaceEndpoint { to, .. } => to.pod.name == primary.0,
+        Effect::Label { pod, key, to, .. } => {
+            to.as_ref().is_some_and(|value| is_primary_label(key, value)) == (pod.name == primary.0)
+        }
+        _ => false,
     }
-    routing.rev().filter(|_| from.as_ref() == Some(primary)).filter_map(|step| step.reversed()).collect()
 }
 
 /// Notes on the Services whose selector changes. It cannot be detected whether a manifest will be applied later.

@@ -39,7 +39,12 @@ fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {
         }
         Goal::Promote { to, from: Some(from), .. } => {
             let fencing = earlier.iter().skip(plan.write_pause.map_or(index, |pause| pause.first));
-            let roles = Check::NoPrimaryExcept { pods: vec![from.clone(), to.clone()], unless_managed: false };
+            // Until the old primary is fenced, only somebody else can have promoted the candidate.
+            let is_unfenced = plan.write_pause.is_some_and(|pause| {
+                index <= pause.first && pause.batch_from.or(plan.point_of_no_return()).is_some_and(|step| index < step)
+            });
+            let pods = [from].into_iter().chain((!is_unfenced).then_some(to)).cloned().collect();
+            let roles = Check::NoPrimaryExcept { pods, unless_managed: false };
             fencing.flat_map(|step| &step.ensures).cloned().chain([roles]).collect()
         }
         Goal::Migrate { .. } => {

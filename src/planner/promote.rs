@@ -16,7 +16,7 @@ use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
 use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState};
 use crate::phrase::{kubectl, list};
-use crate::plan::{Check, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Timeout, WritePause};
+use crate::plan::{Check, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, WritePause};
 
 /// A request for a promotion.
 #[derive(Clone, Debug, Default)]
@@ -193,7 +193,10 @@ fn assemble_plan(
         notes.extend(failover::ordered_ready_note(situation, failed_primary, to));
     }
     if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
-        steps.extend(failover::delete_after_failover(situation, failed_primary, rejoined_when));
+        // The failover manager may have made it the primary again before a `resume`.
+        let is_promoted = steps.get(promote_index).and_then(|step| step.applied_when.check()).cloned();
+        let deletion = failover::delete_after_failover(situation, failed_primary, rejoined_when);
+        steps.extend(deletion.into_iter().map(|step| Step { requires: Vec::from_iter(is_promoted.clone()), ..step }));
     }
     let last = steps.len().saturating_sub(1);
     steps.extend(promotion.after);

@@ -144,8 +144,11 @@ impl<'a> Situation<'a> {
 
     /// The volumes that migrations of a member have retained.
     pub(super) fn retained_volumes(&self, member: &PodName) -> Vec<&'a Volume> {
-        let label = retained_for(&self.workload.meta.namespace, member);
-        self.snapshot.volumes.iter().filter(|volume| volume.meta.labels.get(RETAINED_LABEL) == Some(&label)).collect()
+        let namespace = &self.workload.meta.namespace;
+        let label = retained_for(namespace, member);
+        let labelled = self.snapshot.volumes.iter().filter(|one| one.meta.labels.get(RETAINED_LABEL) == Some(&label));
+        // The label may be a hash.
+        labelled.filter(|volume| volume.claim.as_ref().is_none_or(|claim| claim.namespace == *namespace)).collect()
     }
 
     /// Whether a pod belongs to the StatefulSet.

@@ -66,7 +66,10 @@ fn roles_unchanged(run: &Run) -> Option<Check> {
         let mut started = plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Waiting);
         return started.find_map(|(_, step)| evicted_primary_not_replaced(step));
     };
-    plan.point_of_no_return().map(|_| Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: true })
+    // A failover manager keeps a single primary, but it does not change a selector.
+    let moves_clients = run.changes().any(|step| matches!(step.effect, Effect::SetServiceSelector { .. }));
+    let check = Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: !moves_clients };
+    plan.point_of_no_return().map(|_| check)
 }
 
 /// The primary that a run has stopped or demoted, and that its undo makes writable again.

@@ -1,14 +1,16 @@
 //! The command that is suggested for a leftover never starts a second primary.
 
 use super::build::TestCluster;
-use crate::model::{Code, Known, RELOCATION_TAINT, Role, RunState, Taint, UnfinishedRun, fence_taint};
+use crate::model::{
+    Code, Known, RELOCATION_TAINT, Role, RunState, Taint, UnfinishedRun, fence_taint, relocation_taint_value,
+};
 
 /// The suggestions for a taint that keeps db-0 from starting, after an abandoned run.
 fn suggestions(state: RunState, role_of_db_1: Role) -> Vec<Option<String>> {
     let mut cluster = TestCluster::healthy();
     let workload = cluster.set().meta.uid.clone();
     let (key, value) = if state == RunState::PrimaryEvicted {
-        (format!("{RELOCATION_TAINT}one"), workload.to_string())
+        (format!("{RELOCATION_TAINT}one"), relocation_taint_value(&cluster.set().meta.namespace, "db"))
     } else {
         (fence_taint(&cluster.set().meta.namespace, &"db-0".into()), "db-0".to_owned())
     };

@@ -12,7 +12,7 @@ pub(crate) use copy::{CopyError, VolumeCopy};
 use pods::{Side, manifest};
 
 use super::{Address, Cluster, ClusterError, RequestMode};
-use crate::model::{HELPER_LABEL, RELOCATION_TAINT};
+use crate::model::{HELPER_LABEL, RELOCATION_TAINT, relocation_taint_value};
 use crate::plan::{ObjectRef, Relocation, RunId, Stage, WorkloadRef};
 
 /// A migration and the run that it belongs to.
@@ -188,8 +188,8 @@ impl Cluster {
     /// Adds or removes the taint that keeps the member off its old node.
     async fn set_relocation_taint(&self, context: &RelocationContext<'_>, add: bool) -> Result<(), ClusterError> {
         let key = format!("{RELOCATION_TAINT}{}", context.run);
-        self.set_taint(&context.relocation.source.node, (&key, context.workload.uid.as_str()), add, RequestMode::Apply)
-            .await
+        let value = relocation_taint_value(&context.workload.namespace, context.workload.name.as_str());
+        self.set_taint(&context.relocation.source.node, (&key, &value), add, RequestMode::Apply).await
     }
 
     /// Lets the member run on its old node again. If another user has cordoned the node, it is uncordoned until the member is scheduled.

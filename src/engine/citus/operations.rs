@@ -12,16 +12,17 @@ const SCRIPT: &str = concat!(
     "run \"$1\" || case $? in 2) unknown ;; *) failed ;; esac\nok\n"
 );
 
-const STOP_REBALANCE: &str = "DO $$ BEGIN PERFORM citus_rebalance_stop(); EXCEPTION WHEN OTHERS THEN NULL; END $$";
+const STOP_REBALANCE: &str =
+    "DO $$ BEGIN PERFORM pg_catalog.citus_rebalance_stop(); EXCEPTION WHEN OTHERS THEN NULL; END $$";
 
 operations! {
     DRAIN = "citus.drain" (Host, Number)
-        => |node| on_coordinator(&[&rebalance(node, false, "citus_rebalance_start(drain_only := true)")]);
+        => |node| on_coordinator(&[&rebalance(node, false, "pg_catalog.citus_rebalance_start(drain_only := true)")]);
     ALLOW_SHARDS = "citus.allow-shards" (Host, Number)
-        => |node| on_coordinator(&[STOP_REBALANCE, &rebalance(node, true, "citus_rebalance_start()")]);
-    ADD_NODE = "citus.add-node" (Host, Number) => |node| on_coordinator(&[&format!("SELECT citus_add_node({})", address(node))]);
+        => |node| on_coordinator(&[STOP_REBALANCE, &rebalance(node, true, "pg_catalog.citus_rebalance_start()")]);
+    ADD_NODE = "citus.add-node" (Host, Number) => |node| on_coordinator(&[&format!("SELECT pg_catalog.citus_add_node({})", address(node))]);
     REMOVE_NODE = "citus.remove-node" (Host, Number)
-        => |node| on_coordinator(&[&format!("SELECT citus_remove_node({})", address(node))]);
+        => |node| on_coordinator(&[&format!("SELECT pg_catalog.citus_remove_node({})", address(node))]);
     UPDATE_WORKER = "citus.update-worker" (Number, Host, Number) => |args| on_coordinator(&[&update_node(args)]);
     /// The coordinator itself cannot be reached through `pg_dist_node`, which still has its old name.
     UPDATE_COORDINATOR = "citus.update-coordinator" (Number, Host, Number)
@@ -34,16 +35,17 @@ fn address(node: &[&str]) -> String {
 
 /// Gives the node with the ID in the first argument another address.
 fn update_node(args: &[&str]) -> String {
-    format!("SELECT citus_update_node({}, {})", args[0], address(&args[1..]))
+    format!("SELECT pg_catalog.citus_update_node({}, {})", args[0], address(&args[1..]))
 }
 
 /// Sets `shouldhaveshards` and starts the rebalancer, in one transaction.
 fn rebalance(node: &[&str], allowed: bool, start: &str) -> String {
     // One column: `run_command_on_coordinator` returns only one.
-    format!("SELECT (citus_set_node_property({}, 'shouldhaveshards', {allowed}), {start})", address(node))
+    format!("SELECT (pg_catalog.citus_set_node_property({}, 'shouldhaveshards', {allowed}), {start})", address(node))
 }
 
-/// Runs statements on the coordinator, from any server, and fails with the first error.
+/// Runs statements on the coordinator, from any server, and fails with the first error. They must qualify their functions: their session
+/// has the `search_path` that the owner of the database has set.
 fn on_coordinator(statements: &[&str]) -> Vec<String> {
     let literals: Vec<String> = statements.iter().map(|one| format!("'{}'", one.replace('\'', "''"))).collect();
     let block = format!(

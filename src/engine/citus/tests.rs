@@ -116,7 +116,8 @@ fn a_removed_worker_is_not_a_second_coordinator() {
 fn errors_on_the_coordinator_are_raised_here() {
     let statement = crate::engine::argv(&super::operations::ADD_NODE.with(&["w-1", "5432"])).unwrap().remove(4);
     assert!(
-        statement.contains("ARRAY['SELECT citus_add_node(''w-1'', 5432)']") && statement.contains("RAISE EXCEPTION"),
+        statement.contains("ARRAY['SELECT pg_catalog.citus_add_node(''w-1'', 5432)']")
+            && statement.contains("RAISE EXCEPTION"),
         "{statement}"
     );
 }

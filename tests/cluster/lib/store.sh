@@ -54,7 +54,8 @@ store_attach() { # TARGET
     rm -rf "$1"
     mkdir "$1"
     # Only the databases of containerd are copied, because it writes to them. An unpacked image is one link, not thousands.
-    tar -C "$STORE" -c --exclude='snapshots/*/fs' --exclude='blobs/sha256/*' . | tar -C "$1" -x
+    # Not the directory itself: other clusters touch it, and tar would fail.
+    (cd "$STORE" && tar -c --exclude='snapshots/*/fs' --exclude='blobs/sha256/*' ./*) | tar -C "$1" -x
     for path in "$STORE"/*/snapshots/*/fs "$STORE"/*/blobs/sha256/*; do ln -s "$path" "$1/${path#"$STORE"/}"; done
     ln -s "$STORE" "$1/source"
   fi
