@@ -280,8 +280,9 @@ fn an_old_master_is_not_released_while_a_service_sends_writes_to_it() {
         };
         prints(state.replace("config_file:/data/redis.conf", "config_file:"))
     });
+    scene.cluster(|cluster| cluster.max_pods = 2);
     let failover = ["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"];
-    kill_at(&scene, &failover, "make redis-0 replicate from redis-1 as soon as it responds ...");
+    kill_at(&scene, &failover, "9/10 make redis-0 replicate");
     let selector = json!({"statefulset.kubernetes.io/pod-name": "redis-0"});
     scene.patch("services/redis-rw", json!({"spec": {"selector": selector}}));
     let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);

@@ -180,7 +180,8 @@ impl StatefulSet {
     /// Waits until the engine's checks hold.
     #[track_caller]
     pub(crate) fn wait_for_checks(&self, checks: &[Check]) {
-        for check in checks {
+        // There are no Services.
+        for check in checks.iter().filter(|check| !matches!(check, Check::NoWritesRouted { .. })) {
             let Check::Engine(engine_check) = check else { panic!("{check:?} is not a check of the engine") };
             eventually(&engine_check.description, || {
                 let verdict = self.with_answers(|answers| self.engine.judge(engine_check, answers));
