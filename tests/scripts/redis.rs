@@ -91,6 +91,8 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(&promotion.before);
     set.pods[1].sh("kill -STOP $(cat /server)");
+    // A replica that has acknowledged everything would be asked to take over at once, without a timeout.
+    assert_eq!(redis_cli(&set, 0, "SET d 3"), "OK");
     let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
     // The last argument but one is the timeout in milliseconds.
     let mut argv = argv(operation);
