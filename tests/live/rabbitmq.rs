@@ -157,6 +157,8 @@ fn nodes_are_down(namespace: &Namespace) {
         let report = namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "one node less", |report| {
             report["head"]["cluster"] == format!("{running} of 3 nodes running")
                 && row(report, down)["role"]["unknown"].is_string()
+                // A queue accepts no writes until it has elected a new leader.
+                && codes(report).contains(&"data-unserved") == (running == 1)
         });
         assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
         assert!(
@@ -164,7 +166,6 @@ fn nodes_are_down(namespace: &Namespace) {
             "{}",
             short(&report)
         );
-        assert_eq!(codes(&report).contains(&"data-unserved"), running == 1, "{}", short(&report));
         namespace.screen("mq");
         if running == 2 {
             put(namespace, "mq-0", "orders", 200..300);
