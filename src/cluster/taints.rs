@@ -25,10 +25,15 @@ impl Cluster {
             found => found?,
         };
         let mut taints = found.pointer("/spec/taints").and_then(Value::as_array).cloned().unwrap_or_default();
-        if taints.iter().any(|taint| taint["key"] == key) == add {
+        // With another value, the taint belongs to another StatefulSet.
+        let is_own = |taint: &Value| taint["key"] == key && taint["value"] == value;
+        if taints.iter().any(is_own) == add {
             return Ok(());
         }
-        taints.retain(|taint| taint["key"] != key);
+        if add && taints.iter().any(|taint| taint["key"] == key) {
+            return Err(ClusterError::Conflict(format!("node/{} has the taint {key} of another run", node.name)));
+        }
+        taints.retain(|taint| !is_own(taint));
         taints.extend(add.then(|| json!({"key": key, "value": value, "effect": "NoSchedule"})));
         let patch = json!({
             "metadata": {"resourceVersion": found.pointer("/metadata/resourceVersion")},

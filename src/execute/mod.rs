@@ -36,7 +36,8 @@ pub use target::{ExecutionTarget, SendError};
 use crate::cluster::Stopwatch;
 use crate::journal::{Journal, JournalError};
 use crate::plan::{
-    Approved, Check, Effect, Event, JournalEvent, Plan, Progress, ROLES_KNOWN_FOR, RequiredReads, Run, Step, When,
+    Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, ROLES_KNOWN_FOR, RequiredReads,
+    Run, Step, When,
 };
 use crate::planner;
 use wait::{Wait, with_ticks};
@@ -295,9 +296,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Nobody has watched the failed primary while this run was interrupted or suspended.
     fn stop_if_data_loss_is_outdated(&self, step: usize) -> Result<(), StopReason> {
         if self.plan.unfenced_promotion() == Some(step) && self.planned.is_none_or(Stopwatch::was_suspended) {
-            let why = "the failed primary was not stopped, and may have accepted writes since the data loss was \
-                       measured; undo this failover and start a new one";
-            return Err(StopReason::Failed { step, why: why.to_owned() });
+            return Err(StopReason::Failed { step, why: OUTDATED_DATA_LOSS.to_owned() });
         }
         Ok(())
     }

@@ -92,6 +92,10 @@ fn read_run(workload: &WorkloadRef, id: &str, plan: &str, entries: &str) -> Resu
             run.plan.id
         )));
     }
+    // The extension of a local file tells which kind of journal it is.
+    if id.contains('.') {
+        return Err(Unreadable::Invalid("its run ID has a dot".to_owned()));
+    }
     planner::validate(&run.plan).map_err(Unreadable::Invalid)?;
     Ok(run)
 }

@@ -1,7 +1,6 @@
 //! Runs that are interrupted: they stop with a reason, and can be resumed or undone.
 
 use std::sync::mpsc;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -188,6 +187,23 @@ fn suspended_process_sends_nothing_after_its_run_was_undone_or_abandoned() {
 }
 
 #[test]
+fn checks_do_not_survive_a_suspension_during_the_wait_for_the_lock() {
+    let scene = scene_with_finalizer(3);
+    // The Lease of a machine whose clock is late: it counts as expired only once it was seen not to change.
+    let spec =
+        json!({"holderIdentity": "other", "leaseDurationSeconds": 2, "renewTime": "2020-01-01T00:00:00.000000Z"});
+    scene.add("leases", json!({"metadata": {"name": "kubectl-stateful.q"}, "spec": spec}));
+    let running = scene.start(&SCALE_DOWN);
+    while !scene.requests().iter().any(|request| request.is_change() && request.path.contains("/leases")) {
+        std::thread::yield_now();
+    }
+    running.suspend();
+    let output = running.wait().expect_exit(4);
+    assert!(output.contains("suspended while it waited for the lock"), "{output:?}");
+    assert_eq!(replicas(&scene), 3);
+}
+
+#[test]
 fn replicas_that_another_user_has_set_are_kept() {
     let scene = scene_with_finalizer(3);
     let running = scene.start(&SCALE_DOWN);
@@ -266,9 +282,7 @@ fn checks_from_before_a_short_suspension_do_not_count() {
     });
     let running = scene.start(&SCALE_DOWN);
     is_checking.recv().unwrap();
-    running.signal("STOP");
-    std::thread::sleep(Duration::from_secs(3));
-    running.signal("CONT");
+    running.suspend();
     continued.send(()).unwrap();
     let output = running.wait().expect_exit(5);
     assert!(output.contains("q-2 does not have the highest ordinal"), "{output:?}");

@@ -65,6 +65,7 @@ mod related_objects;
 mod rollout;
 mod runs;
 mod security;
+mod sentinel;
 mod status;
 mod storage;
 mod sweep;

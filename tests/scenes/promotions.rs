@@ -57,6 +57,32 @@ fn no_undo_restores_a_primary_while_another_role_is_unknown() {
 }
 
 #[test]
+fn a_resumed_switchover_does_not_stop_the_primary_if_another_user_has_promoted_the_candidate() {
+    let scene = Scene::new("db", "mysql:9.7.4", 3);
+    scene
+        .add("services", json!({"metadata": {"name": "db"}, "spec": {"clusterIP": "None", "selector": {"app": "db"}}}));
+    let answer = |promoted: usize| {
+        move |_: &mut crate::cluster::Cluster, call: &Call| {
+            let ordinal = if call.ordinal() == promoted { 0 } else { call.ordinal() };
+            let is_probe = call.argv[2].contains("'variables' AS kubectl_stateful");
+            // Fencing is unexpected.
+            (is_probe || !call.argv[2].contains("lock_wait_timeout = 10")).then(|| {
+                prints(if is_probe {
+                    recorded(&format!("mysql/9.7.4/healthy-db-{ordinal}.txt"))
+                } else {
+                    "done".to_owned()
+                })
+            })?
+        }
+    };
+    scene.exec(answer(0));
+    scene.run_with_fault(&["promote", "db", "--to", "1", "--yes"], 5, Fault::Killed(When::BeforeChange));
+    scene.exec(answer(1));
+    let output = scene.run(&["resume", "db", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert!(output.contains("db-1 is the primary now"), "{output:?}");
+}
+
+#[test]
 fn a_failover_is_undone_if_the_failed_pod_is_deleted_before_the_second_measurement() {
     let scene = postgres();
     scene.exec(|cluster, call| {
@@ -190,7 +216,10 @@ fn a_service_without_selector_gets_the_address_of_a_recreated_candidate() {
 fn a_repair_restores_the_priority_that_an_abandoned_sentinel_switchover_has_changed() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis-sentinel.yaml"));
     scene.exec(|_, call| match call.args()[..] {
-        ["server"] => prints(recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod))),
+        ["server"] => {
+            let announced = format!("== announced\nreplica-announce-ip\n{}.node\n== end", call.pod);
+            prints(recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)).replace("== end", &announced))
+        }
         ["sentinel"] => prints(recorded(&format!("redis/7.0.15/healthy-{}.sentinel.txt", call.pod))),
         _ => prints(""),
     });
@@ -227,8 +256,8 @@ fn a_fenced_member_does_not_resync_from_a_primary_that_may_have_started_empty() 
     scene.run(&[&REPAIR[..], &["--allow", "empty-primary"]].concat()).expect_exit(0);
 }
 
-#[test]
-fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile() {
+/// A failover of Redis that was killed when it reported `text`, after the promotion. The servers report `from` as `to`.
+fn killed_after_promotion((from, to): (&'static str, &'static str), text: &str) -> Scene {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     let mut is_promoted = false;
     scene.exec(move |_, call| {
@@ -236,13 +265,18 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
         let state = match call.ordinal() {
             0 => return fails("the server does not respond"),
             _ if is_promoted => redis_state(call, &[1]),
-            _ => recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)),
+            _ => recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)).replace("status:up", "status:down"),
         };
-        prints(state.replace("link_status:up", "link_status:down"))
+        prints(state.replace(from, to))
     });
     scene.cluster(|cluster| cluster.max_pods = 2);
-    let failover = ["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"];
-    kill_at(&scene, &failover, "redis-2 does not replicate from redis-1 yet");
+    kill_at(&scene, &["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"], text);
+    scene
+}
+
+#[test]
+fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile() {
+    let scene = killed_after_promotion(("status:up", "status:down"), "redis-2 does not replicate from redis-1 yet");
     scene
         .exec(|_, call| (!call.argv[2].contains("expect_ok REPLICAOF")).then(|| prints(redis_state(call, &[1, 2])))?);
     let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);
@@ -269,20 +303,7 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
 
 #[test]
 fn an_old_master_is_not_released_while_a_service_sends_writes_to_it() {
-    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
-    let mut is_promoted = false;
-    scene.exec(move |_, call| {
-        is_promoted |= call.argv[2].contains("REPLICAOF NO ONE");
-        let state = match call.ordinal() {
-            0 => return fails("the server does not respond"),
-            _ if is_promoted => redis_state(call, &[1]),
-            _ => recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)).replace("status:up", "status:down"),
-        };
-        prints(state.replace("config_file:/data/redis.conf", "config_file:"))
-    });
-    scene.cluster(|cluster| cluster.max_pods = 2);
-    let failover = ["promote", "redis", "--failover", "--to", "1", "--accept-loss", "any", "--yes"];
-    kill_at(&scene, &failover, "9/10 make redis-0 replicate");
+    let scene = killed_after_promotion(("config_file:/data/redis.conf", "config_file:"), "9/10 make redis-0 replicate");
     let selector = json!({"statefulset.kubernetes.io/pod-name": "redis-0"});
     scene.patch("services/redis-rw", json!({"spec": {"selector": selector}}));
     let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);

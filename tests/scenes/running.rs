@@ -43,6 +43,13 @@ impl Running {
         }
     }
 
+    /// Suspends the program for long enough that it notices.
+    pub(crate) fn suspend(&self) {
+        self.signal("STOP");
+        std::thread::sleep(Duration::from_secs(3));
+        self.signal("CONT");
+    }
+
     /// Waits for a text in the output. Line breaks count as spaces.
     #[track_caller]
     pub(crate) fn wait_for_text(&self, text: &str) {

@@ -7,7 +7,9 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{PodName, Snapshot};
 use crate::phrase::kubectl;
-use crate::plan::{Check, Consent, Goal, JournalEvent, Plan, Progress, RequiredReads, Run, Step, WorkloadRef};
+use crate::plan::{
+    Check, Consent, Goal, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, RequiredReads, Run, Step, WorkloadRef,
+};
 use crate::planner::{self, OUT_OF_SCOPE, UNKNOWN_ROLE};
 use crate::view::{Screen, plan};
 
@@ -50,11 +52,8 @@ impl Change<'_> {
         }
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         if run.is_before_fencing() {
-            let message = "nothing was changed: the failed primary was not stopped, and may have accepted writes since the \
-                           data loss was measured; undo this failover and start a new one";
-            return Err(
-                Failure::new(FailureKind::Refused, message).hint(undo_hint(&journals.workload, journals.location))
-            );
+            let hint = Some(undo_hint(&journals.workload, journals.location));
+            return Err(Refusal { why: OUTDATED_DATA_LOSS.to_owned(), hint }.into());
         }
         let allows_unknown_role = allowed.iter().any(|word| word == UNKNOWN_ROLE);
         let check_roles = async || {

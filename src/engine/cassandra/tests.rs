@@ -1,11 +1,11 @@
 use super::{ENGINE, nodetool};
 use crate::engine::tests::{
-    blockers_of, findings_of, objection_texts, pod, probe_stdout, read, recorded_outputs, removal, roles, shown_states,
-    without_pod,
+    blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, recorded_outputs, removal, roles,
+    shown_states, without_pod,
 };
 use crate::engine::{Engine, ProbeAnswers, recognise};
 use crate::model::{Answer, Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{EngineCheck, Measure, Verdict};
+use crate::plan::{Check, EngineCheck, Measure, Verdict};
 
 /// The pods of the recorded ring, with addresses 127.0.0.21 to 127.0.0.23.
 fn pods() -> [Pod; 3] {
@@ -289,6 +289,15 @@ fn removal_objections(seeds: &str, remaining: &[&str]) -> Vec<String> {
     let answers = |pod: &&str| replace_in_recording("healthy", pod, "authenticator default\n", &line);
     let outputs: Vec<_> = ["ca-1", "ca-2", "ca-3"].iter().flat_map(answers).collect();
     objection_texts(&removal(&ENGINE, &pods(), &outputs, "ca-3", remaining))
+}
+
+#[test]
+fn a_node_that_has_joined_again_is_not_empty() {
+    let outputs = |scene| ["ca-1", "ca-2", "ca-3"].iter().flat_map(|pod| answers(scene, pod)).collect::<Vec<_>>();
+    let planned = removal(&ENGINE, &pods(), &outputs("left"), "ca-3", &["ca-1", "ca-2"]);
+    let Some(Check::Engine(still_empty)) = planned.still_empty else { panic!("no check") };
+    assert_eq!(judge(&ENGINE, &pods(), &outputs("left"), &still_empty), Verdict::Holds);
+    assert_ne!(judge(&ENGINE, &pods(), &outputs("healthy"), &still_empty), Verdict::Holds);
 }
 
 #[test]

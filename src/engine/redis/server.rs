@@ -17,6 +17,8 @@ pub(super) struct Server {
     pub(super) in_cluster: bool,
     /// The port that it listens on.
     pub(super) port: Option<String>,
+    /// `replica-announce-ip`: the address under which its master lists it. Empty if it is not set.
+    pub(super) announced_host: Known<String>,
     /// The ID of its process, which changes with every restart.
     pub(super) run_id: Option<String>,
     /// Its master; `None` for a master.
@@ -137,6 +139,7 @@ impl Server {
             version: Version::of(&server).ok_or("no version")?,
             in_cluster,
             port: server.text("tcp_port").map(str::to_owned),
+            announced_host: setting(parts, "announced", |value| Some(value.to_owned())),
             run_id: server.text("run_id").map(str::to_owned),
             replication_id: replication.text("master_replid").ok_or("no master_replid")?.to_owned(),
             previous_history: replication

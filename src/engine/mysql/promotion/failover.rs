@@ -152,9 +152,12 @@ impl<'a> Failover<'a> {
         ))
     }
 
-    /// The failed primary must be the only source of every replica. Replicas must apply transactions and be read-only.
+    /// Every replica must replicate from the failed primary, or from one that does: an interrupted switchover leaves such a chain.
+    /// Replicas must apply transactions and be read-only.
     fn check_replication(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
         let probed_pods = read_pods(answers.pods, answers.outputs);
+        let is_direct = |channel| eligibility::source_of(&probed_pods, channel) == self.failed_primary.pod.as_str();
+        let direct = self.members().filter(|(_, server)| server.channels.iter().any(is_direct));
         let mut objections = Vec::new();
         for (member, server) in self.members() {
             let name = &member.pod.name;
@@ -175,7 +178,7 @@ impl<'a> Failover<'a> {
                 continue;
             };
             let source = eligibility::source_of(&probed_pods, channel);
-            if source != self.failed_primary.pod.as_str() {
+            if !is_direct(channel) && !direct.clone().any(|(member, _)| member.pod.name == source) {
                 let measured = format!("{name} replicates from {source}, not from {}", self.failed_primary.pod);
                 objections.push(permanent_objection(
                     "source",
@@ -199,7 +202,7 @@ impl<'a> Failover<'a> {
                     "received transactions must be applied before the promotion",
                 ));
             }
-            if !self.failed_primary.node_ready && channel.is_receiving() {
+            if !self.failed_primary.node_ready && is_direct(channel) && channel.is_receiving() {
                 let node = &self.failed_primary.node.name;
                 objections.push(
                     Objection::new(

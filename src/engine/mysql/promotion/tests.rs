@@ -374,6 +374,9 @@ fn unfit_failover_candidates_are_refused_with_the_reason() {
     assert_eq!(codes(without_primary(MY, "healthy", UNCHANGED), false), ["alive", "alive"]);
     assert_eq!(codes(without_primary(MY, "healthy", ("db-1", "log_bin\tON", "log_bin\tOFF")), true), ["log"]);
     assert_eq!(codes(without_primary(MY, "healthy", ("db-2", "gtid_mode\tON", "gtid_mode\tOFF")), true)[0], "gtid");
+    let chained = |source| without_primary(MY, "healthy", ("db-2", "db-0.db", source));
+    assert_eq!(codes(chained("db-1.db"), true), [] as [&str; 0], "as after an interrupted switchover");
+    assert_eq!(codes(chained("other.example.com"), true), ["source"]);
     assert_eq!(codes(without_primary(MY, "delayed", UNCHANGED), true), ["replayDelayed"]);
     assert_eq!(codes(without_primary(MY, "group-healthy", UNCHANGED), true), ["noPromotion"]);
     assert_eq!(

@@ -122,10 +122,14 @@ pub(super) fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections
 }
 
-/// Returns the candidate as its master lists it.
+/// Returns the candidate as its master lists it. The password is sent to that address, and any replica can announce any address: so it
+/// must be known from Kubernetes or from the candidate, and occur only once.
 pub(super) fn listed_candidate<'c>(switchover: &'c Switchover<'_>) -> Option<&'c ConnectedReplica> {
-    let candidate = switchover.probed_pod(&switchover.request.candidate)?;
-    switchover.primary.followers.iter().find(|follower| candidate.is_host(&follower.host))
+    let member = &switchover.request.candidate;
+    let probed = switchover.probed_pod(member)?;
+    let own = [probed.pod.ip.as_ref(), member.host.as_ref(), switchover.candidate.announced_host.value()];
+    let mut listed = switchover.primary.followers.iter().filter(|follower| probed.is_host(&follower.host));
+    listed.next().filter(|follower| own.contains(&Some(&follower.host)) && listed.next().is_none())
 }
 
 fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
@@ -137,7 +141,7 @@ fn check_candidate_listed(switchover: &Switchover<'_>) -> Vec<Objection> {
             return vec![unknown("offset", format!("{from} does not report the replication offset of {to}"))];
         }
         Some(row) => format!("{from} lists {to} as {}", row.state),
-        None => format!("{from} does not list {to}"),
+        None => format!("{from} does not list {to} exactly once, under its own address"),
     };
     vec![transient_objection("notListed", measured, rule)]
 }

@@ -174,8 +174,9 @@ fn raise_priority(to: &MemberServer, priority: u32) -> Step {
 /// Makes the sentinels promote the candidate while writes are paused.
 fn switch_master(switchover: &Switchover<'_>, candidate: &[String; 2], sentinel: &Sentinel<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let others = switchover.primary.followers.iter().filter(|one| one.host != candidate[0]);
-    let pairs = others.flat_map(|one| [one.host.as_str(), one.port.as_str()]);
+    // Not the addresses that the replicas announce: the password is sent there.
+    let others = switchover.siblings.iter().filter_map(|(member, _)| member.host.as_deref());
+    let pairs = others.flat_map(|host| [host, candidate[1].as_str()]);
     let args: Vec<&str> = candidate.iter().map(String::as_str).chain(pairs).collect();
     let effect = Effect::Coordinate {
         waiter: from.process(operations::PAUSE_AND_DEMOTE.with(&args)),

@@ -20,7 +20,8 @@ fn with_answers<T>(set: &str, outputs: &[ProbeOutput], f: impl FnOnce(&ProbeAnsw
 
 fn member_server(name: &str) -> MemberServer {
     let pod = ObjectRef { name: name.to_owned(), uid: format!("uid-{name}").as_str().into() };
-    MemberServer { pod, container: "redis".into(), host: Some(format!("{name}.redis")) }
+    let set = name.split('-').next().expect("a set");
+    MemberServer { pod, container: "redis".into(), host: Some(format!("{name}.{set}")) }
 }
 
 fn promotion_for_workload(workload: &Workload, outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
@@ -106,6 +107,26 @@ fn unfit_candidates_are_refused_with_the_reason() {
     let expected = "redis-1 requires 3 replicas for writes (min-replicas-to-write), and would have 2 replicas";
     let few = one("redis-1", "min-replicas-to-write\n0", "min-replicas-to-write\n3");
     assert_eq!(few, [("minReplicas", expected.to_owned())]);
+}
+
+#[test]
+fn an_address_that_another_replica_announces_gets_no_password() {
+    let planned = |listed: &str, announced: &str| {
+        let text = |name: &str| super::super::tests::text("healthy", name);
+        let section = format!("== announced\nreplica-announce-ip\n{announced}\n== end");
+        let mut outputs = answers("healthy", &NODE);
+        outputs.retain(|output| output.id != "redis" || output.pod.as_str() == "node-2");
+        let (genuine, forged) = listed.split_once(" as ").expect("two addresses");
+        outputs.push(probe_stdout("node-0", "redis", &text("node-0").replace(genuine, forged)));
+        outputs.push(probe_stdout("node-1", "redis", &text("node-1").replace("== end", &section)));
+        promotion(&outputs, "node-0", "node-1")
+    };
+    let steps = format!("{:?}", planned("node-2.node as example.com", "node-1.node").promote);
+    assert!(steps.contains("node-2.node") && !steps.contains("example.com"), "{steps}");
+    for forged in ["node-1.node as node-1.com", "node-2.node as node-1.node", "node-2.node as node-1.com"] {
+        assert_eq!(objections(&planned(forged, "node-1.node"))[0].0, "notListed", "{forged}");
+    }
+    assert_eq!(objections(&planned("node-1.node as node-1.other", "node-1.other")), []);
 }
 
 #[test]
@@ -436,6 +457,13 @@ fn repair(outputs: &[ProbeOutput], replicas: &[&str], fenced: Option<&FailedPrim
     let (primary, replicas) = (member_server("redis-0"), replicas.iter().copied().map(member_server).collect());
     let request = RepairRequest { workload: &on_volumes(), primary, replicas, fenced, has_leftovers: true };
     with_answers("redis", outputs, |answers| ENGINE.repair(answers, &request)).expect("a repair")
+}
+
+#[test]
+fn replicas_resync_in_a_repair_only_from_a_master_that_has_its_data() {
+    let planned = repair(&answers("healthy", &REDIS[..2]), &["redis-1"], None);
+    let ensures = &planned.after.last().expect("a step").ensures;
+    assert_eq!(ensures.last().expect("a check").to_string(), "redis-0 has its data");
 }
 
 #[test]

@@ -1,0 +1,102 @@
+//! Failovers of Redis with Sentinel, where the sentinels may change the roles while a run is interrupted.
+
+use std::sync::{Arc, Mutex};
+
+use serde_json::json;
+
+use crate::exec::{Call, fails, prints};
+use crate::fault::{Fault, When};
+use crate::postgres::on_three_nodes;
+use crate::recorded;
+use crate::scene::Scene;
+
+const FAILOVER: [&str; 8] = ["promote", "node", "--failover", "--to", "1", "--accept-loss", "any", "--yes"];
+
+#[derive(Default)]
+struct Servers {
+    /// The master; `None` while node-0 has failed and is not replaced.
+    master: Option<usize>,
+    /// Whether the sentinels report the raised priority of node-1.
+    prefer_candidate: bool,
+    /// Whether `SENTINEL FAILOVER` was sent.
+    was_triggered: bool,
+}
+
+impl Servers {
+    fn state(&self, call: &Call) -> String {
+        let master = format!("node-{}.node", self.master.unwrap_or_default());
+        if call.args() == ["sentinel"] {
+            let state = recorded(&format!("redis/7.0.15/healthy-{}.sentinel.txt", call.pod));
+            let priority = if self.prefer_candidate { "priority\n1\n" } else { "priority\n100\n" };
+            return state.replacen("node-0.node", &master, 1).replace("priority\n100\n", priority);
+        }
+        let recording = if self.master == Some(call.ordinal()) { 0 } else { 2 };
+        let link = if self.master.is_some() { "link_status:up" } else { "link_status:down" };
+        let state = recorded(&format!("redis/7.0.15/healthy-node-{recording}.txt"));
+        state.replace("master_host:node-0.node", &format!("master_host:{master}")).replace("link_status:up", link)
+    }
+}
+
+/// node-0 has failed, and a Service selects it.
+fn failed_master(prefer_candidate: bool) -> (Scene, Arc<Mutex<Servers>>) {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis-sentinel.yaml"));
+    let selector = json!({"app": "node", "statefulset.kubernetes.io/pod-name": "node-0"});
+    scene
+        .add("services", json!({"metadata": {"name": "rw"}, "spec": {"clusterIP": "10.96.0.9", "selector": selector}}));
+    let shared = Arc::new(Mutex::new(Servers { prefer_candidate, ..Servers::default() }));
+    let servers = Arc::clone(&shared);
+    scene.exec(move |_, call| {
+        let mut servers = servers.lock().unwrap();
+        if call.ordinal() == 0 && servers.master != Some(0) {
+            return fails("the server does not respond");
+        }
+        if call.args() == ["sentinel", "mymaster"] {
+            (servers.master, servers.was_triggered) = (Some(1), true);
+        }
+        prints(servers.state(call))
+    });
+    (scene, shared)
+}
+
+/// Kills the failover before the first change at which `has_progressed` holds.
+fn killed_when(has_progressed: impl Fn(&Scene, &Servers) -> bool) -> (Scene, Arc<Mutex<Servers>>) {
+    let killed = |change| {
+        let (scene, servers) = failed_master(true);
+        scene.run_with_fault(&FAILOVER, change, Fault::Killed(When::BeforeChange));
+        (scene, servers)
+    };
+    (6..30).map(killed).find(|(scene, servers)| has_progressed(scene, &servers.lock().unwrap())).unwrap()
+}
+
+#[test]
+fn a_pod_is_not_deleted_once_the_sentinels_have_made_it_the_master_again() {
+    let steps_done = |scene: &Scene| {
+        scene.cluster(|cluster| json!(cluster.all("configmaps")).to_string()).matches(r#"{\"done\""#).count()
+    };
+    let (scene, servers) = killed_when(|scene, servers| servers.was_triggered && steps_done(scene) == 3);
+    servers.lock().unwrap().master = Some(0);
+    let changes = scene.changes();
+    scene.run(&["resume", "node", "--yes", "--timeout", "1s"]).expect_exit(5);
+    assert_eq!(scene.changes(), changes);
+}
+
+#[test]
+fn an_undo_does_not_send_clients_to_the_old_master_once_the_sentinels_have_replaced_it() {
+    let (scene, servers) = killed_when(|scene, _| !scene.changes().is_empty());
+    scene.run(&["undo", "node", "--dry-run", "--allow", "unknown-role"]).expect_exit(0);
+    servers.lock().unwrap().master = Some(2);
+    let refused = scene.run(&["undo", "node", "--yes", "--allow", "unknown-role"]).expect_exit(4);
+    assert!(refused.contains("node-2 is the primary now"), "{refused:?}");
+}
+
+#[test]
+fn a_failover_without_a_fence_does_not_continue_after_a_suspension() {
+    let (scene, servers) = failed_master(false);
+    let running = scene.start(&FAILOVER);
+    running.wait_for_text("still reports priority 100");
+    running.suspend();
+    servers.lock().unwrap().prefer_candidate = true;
+    let output = running.wait().expect_exit(5);
+    assert!(output.contains("may have accepted writes since the data loss was measured"), "{output:?}");
+    assert!(!servers.lock().unwrap().was_triggered);
+}
