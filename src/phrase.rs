@@ -5,19 +5,23 @@ use std::fmt::Display;
 /// Longer lists are truncated by [`few`]: a message must fit into one line.
 const NAMES_SHOWN: usize = 3;
 
-/// Builds a command for the user to copy: `kubectl`, then `template` with each `{}` replaced by a name.
+/// Builds a command for the user to copy: `template` with each `{}` replaced by a name.
 ///
-/// Names come from clusters and files. One that Kubernetes would refuse as a name or label key is replaced by `INVALID_NAME`, so no name
-/// needs quoting or adds an option. `view::CommandFlags` adds `--context` when the command is printed.
-pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> String {
+/// Names come from clusters, databases and files. One that Kubernetes would refuse as a name or label key is replaced by `INVALID_NAME`, so no name
+/// needs quoting or adds an option.
+pub(crate) fn command(template: &str, names: &[&dyn Display]) -> String {
     let is_valid = |name: &String| {
         name.starts_with(|first: char| first.is_ascii_alphanumeric())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._/".contains(c))
     };
     let mut names =
         names.iter().map(|name| Some(name.to_string()).filter(is_valid).unwrap_or_else(|| "INVALID_NAME".to_owned()));
-    let parts = template.split("{}").flat_map(|text| [text.to_owned(), names.next().unwrap_or_default()]);
-    std::iter::once("kubectl ".to_owned()).chain(parts).collect()
+    template.split("{}").flat_map(|text| [text.to_owned(), names.next().unwrap_or_default()]).collect()
+}
+
+/// Builds a [`command`] of kubectl. `view::CommandFlags` adds `--context` when it is printed.
+pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> String {
+    command(&format!("kubectl {template}"), names)
 }
 
 /// The command that deletes PVCs.

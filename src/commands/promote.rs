@@ -79,8 +79,22 @@ enum WaitForRestart {
 }
 
 /// The values of `--allow` that apply to a promotion.
-const OVERRIDES: &[&str] =
-    &["archive", "clients", "empty-primary", "gitops", "logical-slots", "node-off", "out-of-scope", "unknown-role"];
+const OVERRIDES: &[&str] = &[
+    "archive",
+    "clients",
+    "empty-primary",
+    "errant",
+    "events",
+    "filters",
+    "gitops",
+    "logical-slots",
+    "node-off",
+    "out-of-scope",
+    "primary-running",
+    "role-reset",
+    "unknown-role",
+    "unlogged",
+];
 
 /// Parses the accepted data loss.
 fn parse_accepted_loss(text: &str) -> Result<AcceptedLoss, String> {

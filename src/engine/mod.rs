@@ -191,8 +191,8 @@ pub trait Engine: Sync {
         None
     }
 
-    /// Returns the probe that measures the data loss of a failover: a read-only command in the container of the failed primary. `None` if
-    /// no command can run there.
+    /// Returns the probe for data that exists only on the old primary: a read-only command in its container. `None` if no command can run
+    /// there, or if there cannot be such data.
     fn measure_data_loss(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Option<Probe> {
         let _ = (answers, request);
         None

@@ -2,8 +2,10 @@
 
 use super::ProbeAnswers;
 use crate::model::{ContainerName, Known, Pod, PodName, Workload, is_at};
-use crate::phrase::kubectl;
-use crate::plan::{Check, Effect, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout};
+use crate::phrase::{command, kubectl};
+use crate::plan::{
+    AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout, Undo, When,
+};
 
 /// A member's server and its address.
 #[derive(Clone, Debug)]
@@ -19,7 +21,21 @@ pub struct MemberServer {
 impl MemberServer {
     /// The hint for replicas that do not replicate from this primary.
     pub(super) fn repair_hint(&self) -> String {
-        format!("`promote --to {}` makes all members replicate from it", self.pod.name)
+        format!("`{}` makes all members replicate from it", command("promote --to {}", &[&self.pod.name]))
+    }
+
+    /// Ends the sessions of an old primary: a Service that changes does not close connections, and pools keep them.
+    pub(super) fn disconnect_clients(&self, operation: Operation) -> Step {
+        Step {
+            when: When::Always,
+            requires: Vec::new(),
+            effect: self
+                .command(format!("disconnect the clients that have reconnected to {}", self.pod.name), operation),
+            applied_when: AppliedWhen::Idempotent,
+            ensures: Vec::new(),
+            undo: Undo::NotNeeded { why: "clients reconnect".to_owned() },
+            timeout: Timeout::seconds(60),
+        }
     }
 
     /// The name of the pod.
@@ -95,6 +111,28 @@ pub struct FailedPrimary {
     pub node_ready: bool,
 }
 
+impl FailedPrimary {
+    /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the setting after which a dead connection ends.
+    pub(super) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
+        let (pod, node) = (&self.pod, &self.node.name);
+        let objection = |rule: String| {
+            Objection::new(
+                "alive",
+                ObjectionKind::Transient,
+                format!("{replica} still reports a connection to {pod}"),
+                rule,
+            )
+            .hint(format!("wait for {timeout} (60 s by default); if the connection persists, {pod} is still running"))
+        };
+        if self.node_ready {
+            objection("a primary that still runs accepts writes after the data loss was measured".to_owned())
+                .allow("primary-running")
+        } else {
+            objection(format!("node/{node} cannot confirm that {pod} has stopped, so no replica may be connected"))
+        }
+    }
+}
+
 /// The data loss of a failover, as far as it can be measured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataLoss {
@@ -147,6 +185,8 @@ pub struct PromotionRequest<'a> {
     pub verify_host: Option<String>,
     /// The current restart back-off of the old primary's container, in seconds.
     pub restart_backoff: Known<u64>,
+    /// The step that deletes the pod of the old primary once its server has stopped, if a new pod starts before the back-off ends.
+    pub replace_pod: Option<Step>,
 }
 
 /// A repair of replication. All members that run respond, and no other member than `primary` accepts writes.
@@ -275,6 +315,8 @@ pub struct Promotion {
     pub promote: Vec<Step>,
     /// Steps that make the other members replicate from it.
     pub after: Vec<Step>,
+    /// How many steps of `after` must be done before commits find enough synchronous replicas.
+    pub steps_until_commits: usize,
     /// Whether clients can be redirected and the candidate promoted without checks in between: no step of `promote` has to be verified before
     /// the next one.
     pub in_one_batch: bool,
@@ -298,6 +340,12 @@ pub struct Promotion {
 }
 
 impl Promotion {
+    /// Builds the steps, unless an objection cannot be overridden: they may need a value that is missing then.
+    pub(super) fn unless_refused(objections: Vec<Objection>, plan: impl FnOnce() -> Self) -> Self {
+        let can_override = objections.iter().all(|objection| objection.allow.is_some());
+        Self { objections, ..if can_override { plan() } else { Self::default() } }
+    }
+
     /// Builds the result of an engine that cannot promote; `why` and `hint` are sentences.
     #[must_use]
     pub fn none(why: impl Into<String>, rule: impl Into<String>, hint: Option<&str>) -> Self {

@@ -402,3 +402,9 @@ fn servers_are_distinguished_from_tools_by_their_images() {
         assert_eq!(recognise(&workload, None).1.engine, engine, "{image}");
     }
 }
+
+/// Applies `--allow primary-running`: in most recordings, the replicas are connected.
+pub(super) fn allow_running(mut promotion: Promotion) -> Promotion {
+    promotion.objections.retain(|objection| objection.allow != Some("primary-running"));
+    promotion
+}

@@ -142,7 +142,10 @@ fn read_all(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Vec<Result<Answer, Strin
         let peers = if external_storage {
             Err(format!("data is stored in {}", one_line(&status.storage_type)))
         } else if sections.text("peers").is_err() {
-            Err(format!("listing peers needs a token: run `{program} login` in a pod"))
+            Err(format!(
+                "listing peers needs a token: run `{}` in a pod",
+                crate::phrase::command("{} login", &[&program])
+            ))
         } else {
             sections.json("peers")
         };

@@ -126,6 +126,8 @@ pub struct PodTemplate {
     pub annotations: BTreeMap<String, String>,
     /// The containers, without init containers.
     pub containers: Vec<ContainerSpec>,
+    /// The volumes that init containers mount for writing: name of the container and of the volume. Sidecars are left out.
+    pub init_mounts: Vec<(ContainerName, String)>,
     /// Volumes in the template that are not backed by a PVC.
     pub ephemeral_volumes: Vec<EphemeralVolume>,
     /// Its scheduling constraints.

@@ -200,6 +200,7 @@ mod tests {
             summary: String::new(),
             confirmations: Vec::new(),
             write_pause: None,
+            failed_at: None,
             can_wait_from: None,
             claims: Vec::new(),
             notes: notes.iter().map(|note| (*note).to_owned()).collect(),

@@ -168,7 +168,7 @@ pub struct Confirmation {
 }
 
 /// A range of steps, both ends included.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WritePause {
     /// The step that stops writes.
     pub first: usize,
@@ -178,6 +178,17 @@ pub struct WritePause {
     /// each step waits for the one before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch_from: Option<usize>,
+    /// How many further steps commits wait for synchronous replicas.
+    #[serde(default)]
+    pub blocked_steps: usize,
+}
+
+impl WritePause {
+    /// The step after which commits succeed.
+    #[must_use]
+    pub fn end(self) -> usize {
+        self.last.saturating_add(self.blocked_steps)
+    }
 }
 
 /// All steps of a change, in order.
@@ -216,6 +227,9 @@ pub struct Plan {
     /// The steps during which nothing accepts writes, or during which a migrated member is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_pause: Option<WritePause>,
+    /// In a failover: since when the failed primary or its node is not ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_at: Option<Timestamp>,
     /// The first step that may wait for a node that is down: the earlier steps achieve the goal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub can_wait_from: Option<usize>,

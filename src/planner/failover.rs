@@ -188,6 +188,14 @@ fn fenced_check(situation: &Situation<'_>, failed: &FailedPrimary) -> Check {
     }
 }
 
+/// Since when the node of the failed primary, or else its pod, is not ready. A server that only hangs may still be ready.
+pub(super) fn failed_at(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<jiff::Timestamp> {
+    let node = situation.snapshot.nodes.iter().filter(|node| node.meta.uid == failed.node.uid);
+    let pod = situation.pod(&failed.pod).into_iter().flat_map(|pod| &pod.conditions);
+    let mut conditions = node.flat_map(|node| &node.conditions).chain(pod);
+    conditions.find(|condition| condition.kind == "Ready" && condition.status != "True")?.since
+}
+
 /// The words to type at the prompt if no flag replaces them.
 pub(super) fn confirmations(failed: &FailedPrimary) -> Vec<Confirmation> {
     let off = (!failed.node_ready).then(|| node_off_confirmation(&failed.node.name));
@@ -441,7 +449,7 @@ mod tests {
     use super::*;
     use crate::analyze::Criteria;
     use crate::analyze::tests::build::TestCluster;
-    use crate::plan::{FORMAT, Goal, RunId, WorkloadRef};
+    use crate::plan::{Goal, RunId};
     use crate::planner::judge;
 
     #[test]
@@ -474,25 +482,8 @@ mod tests {
         };
         let situation = Situation::new(&cluster.snapshot, &set.meta.uid, None, &criteria).expect("the set");
         let checks = promotion_preconditions(&situation, &failed, &"db-1".into());
-        let plan = Plan {
-            format: FORMAT,
-            id: RunId("one".to_owned()),
-            made_at: cluster.snapshot.taken_at,
-            goal: Goal::ScaleDown { from: 3, to: 3 },
-            workload: WorkloadRef::of(&set),
-            engine: "postgres".to_owned(),
-            container: None,
-            probe_timeout: None,
-            max_lag_bytes: 0,
-            overrides: Vec::new(),
-            summary: String::new(),
-            notes: Vec::new(),
-            confirmations: Vec::new(),
-            write_pause: None,
-            can_wait_from: None,
-            claims: Vec::new(),
-            steps: Vec::new(),
-        };
+        let goal = Goal::ScaleDown { from: 3, to: 3 };
+        let plan = situation.plan(RunId("one".to_owned()), cluster.snapshot.taken_at, goal, &[]);
         assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::Holds);
         cluster.snapshot.pods.retain(|pod| pod.meta.name != "db-2");
         assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::not_yet("pod db-2 not found"));

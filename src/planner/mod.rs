@@ -47,7 +47,10 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("autoscaler", "an autoscaler may scale the StatefulSet up again"),
     ("clients", "it is unknown how clients reach the primary"),
     ("downtime", "clients wait while the primary or the only member is down"),
+    ("errant", "transactions that exist only on a replica spread to the other members, or stop their replication"),
+    ("events", "scheduled events do not run on the new primary, and may still run on the old one"),
     ("few-masters", "the Redis Cluster has too few masters left for automatic failover"),
+    ("filters", "the new primary or its replicas do not have the data that replication filters exclude"),
     ("free-space", "the remaining members may have too little disk space for the data of the removed member"),
     ("empty-primary", "the primary may start or have started empty, and the other members resync from it"),
     ("gitops", "GitOps or Helm may revert the change: Git or the chart still has the old value"),
@@ -64,11 +67,14 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("other-node", "the scheduler may choose a node other than the one given with --to"),
     (OUT_OF_SCOPE, "the journal may be forged, and change other objects or send credentials to another host"),
     ("pdb", "a PDB can no longer be satisfied"),
+    ("primary-running", "the failed primary may still accept writes, and the last ones are lost when it is stopped"),
     ("quorum", "the remaining members may lose their quorum if one more fails"),
+    ("role-reset", "a new pod may start with the old role of its member, and newer data may be lost"),
     ("sentinels", "the remaining sentinels may be unable to elect a new master"),
     ("stale-data", "the old primary restarts with older data than its replicas, which resync from it"),
     (UNKNOWN_ROLE, "the role of the member is unknown"),
     ("unknown-seeds", "it is unknown which seeds the remaining members contact when they start"),
+    ("unlogged", "unlogged tables are emptied"),
 ];
 
 /// The reasons why an operation is refused.

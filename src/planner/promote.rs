@@ -1,22 +1,26 @@
 //! Plans a promotion, and lists the members that can be promoted.
 
+mod assemble;
 mod candidate;
 mod repair;
+mod role_reset;
 
 use jiff::Timestamp;
 
+use self::assemble::assemble_plan;
 use self::candidate::candidate_objections;
 pub use self::repair::repair;
-use super::clients::{ClientRouting, plan_failover_routing, plan_routing, sessions_note};
+pub(super) use self::role_reset::check_init_containers;
+use super::clients::{ClientRouting, plan_failover_routing, plan_routing};
 use super::failover;
 use super::objections::without_overridden;
-use super::restart::{is_safe_restart_recorded, next_restart_backoff, record_safe_restart};
+use super::restart::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
 use super::{Refusal, Situation};
 use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
 use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState};
 use crate::phrase::{kubectl, list};
-use crate::plan::{Check, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, WritePause};
+use crate::plan::{Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Timeout};
 
 /// A request for a promotion.
 #[derive(Clone, Debug, Default)]
@@ -137,11 +141,13 @@ pub fn promote(
     Ok(assemble_plan(situation, to, request, parts, id, now))
 }
 
-/// Returns the probe that measures the unreplicated data of a failed primary, and the pod to run it in.
+/// Returns the probe that measures the unreplicated data of the old primary, and the pod to run it in.
 #[must_use]
 pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Option<(ObjectRef, Probe)> {
     let engine_request = promotion_request(situation, to, request).ok()?;
-    let OldPrimary::Failed(FailedPrimary { server: Some(server), .. }) = &engine_request.old_primary else {
+    let (OldPrimary::Healthy(server) | OldPrimary::Failed(FailedPrimary { server: Some(server), .. })) =
+        &engine_request.old_primary
+    else {
         return None;
     };
     let probe = situation.with_answers(|answers| situation.engine.measure_data_loss(answers, &engine_request))?;
@@ -153,82 +159,6 @@ pub(super) struct PlanParts {
     pub(super) old_primary: OldPrimary,
     pub(super) promotion: Promotion,
     pub(super) clients: ClientRouting,
-}
-
-fn assemble_plan(
-    situation: &Situation<'_>,
-    to: &PodName,
-    request: &Promote,
-    parts: PlanParts,
-    id: RunId,
-    now: Timestamp,
-) -> Plan {
-    let max_loss = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
-    let PlanParts { old_primary, promotion, mut clients } = parts;
-    let (from, failed_primary) = match &old_primary {
-        OldPrimary::Healthy(server) => (server.name(), None),
-        OldPrimary::Failed(failed_primary) => (failed_primary.pod.clone(), Some(failed_primary)),
-    };
-    let mut notes = promotion.notes;
-    if !situation.is_sharded() {
-        notes.extend(sessions_note(situation, &from));
-    }
-    let mut steps = promotion.before;
-    let first = steps.len();
-    if let Some(failed_primary) = failed_primary.filter(|_| promotion.rejoins_when.is_none()) {
-        steps.extend(clients.before_fencing.drain(..).filter(|_| !promotion.moves_clients));
-        steps.extend(failover::fence(situation, failed_primary, max_loss, promotion.restart_risk));
-    }
-    steps.extend(promotion.fence);
-    let batch_from = promotion.in_one_batch.then_some(steps.len());
-    let awaited = if promotion.moves_clients { clients.delegate_to_failover_manager() } else { Vec::new() };
-    let mut rerouting = clients.repeated_steps();
-    steps.extend(clients.steps);
-    notes.extend(clients.notes);
-    let promote_index = steps.len();
-    steps.extend(promotion.promote);
-    if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
-        step.requires.extend(failover::promotion_preconditions(situation, failed_primary, to));
-        notes.extend(failover::node_note(situation, failed_primary));
-        notes.extend(failover::ordered_ready_note(situation, failed_primary, to));
-    }
-    if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
-        // The failover manager may have made it the primary again before a `resume`.
-        let is_promoted = steps.get(promote_index).and_then(|step| step.applied_when.check()).cloned();
-        let deletion = failover::delete_after_failover(situation, failed_primary, rejoined_when);
-        steps.extend(deletion.into_iter().map(|step| Step { requires: Vec::from_iter(is_promoted.clone()), ..step }));
-    }
-    let last = steps.len().saturating_sub(1);
-    steps.extend(promotion.after);
-    if let Some(step) = steps.last_mut() {
-        step.ensures.extend(awaited);
-    }
-    if failed_primary.is_none_or(|failed| !failed.node_ready) {
-        steps.append(&mut rerouting);
-    }
-    steps.extend(promotion.verify_write);
-    let goal_reached_index = steps.len();
-    if let Some(failed_primary) = failed_primary {
-        steps.extend(failover::rejoin(situation, failed_primary, promotion.rejoin, promotion.demote_on_return));
-    }
-    steps.append(&mut rerouting);
-    steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, now)));
-    if let Some(step) = steps.first_mut() {
-        step.requires.push(Check::SafeToPromote { pod: to.clone() });
-    }
-    for step in &mut steps {
-        step.timeout = request.step_timeout.unwrap_or(step.timeout);
-    }
-    let goal = Goal::Promote { from: Some(from), to: to.clone(), failover: failed_primary.is_some() };
-    Plan {
-        summary: promotion.summary,
-        notes,
-        confirmations: failed_primary.map(failover::confirmations).unwrap_or_default(),
-        write_pause: failed_primary.is_none().then_some(WritePause { first, last, batch_from }),
-        can_wait_from: failed_primary.filter(|failed_primary| !failed_primary.node_ready).map(|_| goal_reached_index),
-        steps,
-        ..situation.plan(id, now, goal, &request.allowed)
-    }
 }
 
 /// The candidate and the request of a planned promotion.
@@ -295,6 +225,7 @@ fn promotion_request<'a>(
         max_lag_bytes: situation.max_lag_bytes,
         path: request.path,
         restart_is_safe: is_safe_restart_recorded(situation),
+        replace_pod: restart_backoff.value().and_then(|seconds| replace_pod(situation, &from, *seconds)),
         restart_backoff,
         verify_host: None,
     })

@@ -3,8 +3,10 @@
 use jiff::Timestamp;
 
 use super::Situation;
-use crate::model::{ContainerName, Known, Phase, Pod};
-use crate::plan::{AppliedWhen, Check, Effect, Step, Timeout, Undo, When};
+use super::promote::check_init_containers;
+use crate::analyze::is_primary_label;
+use crate::model::{ContainerName, Known, Phase, Pod, PodName, REVISION_LABEL};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
 
 /// The back-off before each restart, in seconds. The first restart is immediate.
 const BACKOFF_SECONDS: [u64; 6] = [10, 20, 40, 80, 160, 300];
@@ -36,11 +38,46 @@ pub(super) fn next_restart_backoff(pod: &Pod, container: &ContainerName, now: Ti
     Known::Value(next.unwrap_or(BACKOFF_SECONDS[BACKOFF_SECONDS.len() - 1]))
 }
 
+/// The shortest back-off, in seconds, that is certainly longer than the start of a new pod.
+const REPLACE_FROM_SECONDS: u64 = 20;
+
+/// The step that deletes the pod of a stopped primary, so that its member starts without the back-off. `None` if that is short, or if
+/// a new pod might differ from this one, or not be scheduled.
+pub(super) fn replace_pod(situation: &Situation<'_>, member: &PodName, backoff_seconds: u64) -> Option<Step> {
+    let (set, pod) = (situation.workload, situation.pod(member)?);
+    let node = situation.snapshot.nodes.iter().find(|node| Some(node.name()) == pod.node)?;
+    let rules = &set.template.scheduling;
+    let is_schedulable =
+        !node.unschedulable && rules.selects(node) && node.taints.iter().all(|taint| rules.tolerates(taint));
+    let is_same = pod.meta.labels.get(REVISION_LABEL) == Some(&situation.report.head.update_revision)
+        && !pod.meta.labels.iter().any(|(key, value)| is_primary_label(key, value))
+        && !set.claim_templates.is_empty()
+        && set.template.ephemeral_volumes.is_empty()
+        && check_init_containers(situation, member).is_none();
+    // With OrderedReady, the controller creates no pod while another one is not ready.
+    let are_ready = situation.report.head.ready == set.replicas;
+    let grace_seconds =
+        set.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok()).filter(|seconds| *seconds > 0)?;
+    (backoff_seconds >= REPLACE_FROM_SECONDS && is_schedulable && is_same && are_ready).then(|| Step {
+        when: When::Always,
+        requires: Vec::new(),
+        effect: Effect::DeletePod { pod: ObjectRef::of(&pod.meta), grace_seconds },
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+        undo: Undo::NotNeeded {
+            why: format!(
+                "the StatefulSet recreates the pod; the kubelet would wait {backoff_seconds} s to restart its container"
+            ),
+        },
+        timeout: REQUEST_TIMEOUT,
+    })
+}
+
 /// The annotation with the revision whose pods have restarted as replicas.
 pub(super) const SAFE_RESTART_ANNOTATION: &str = "kubectl-stateful.io/restarts-as-replica";
 
-/// Timeout for setting the annotation, which is one request.
-const ANNOTATE_TIMEOUT: Timeout = Timeout::seconds(30);
+/// Timeout of one request.
+const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 
 /// Whether pods of this revision have restarted as replicas before.
 pub(super) fn is_safe_restart_recorded(situation: &Situation<'_>) -> bool {
@@ -65,7 +102,7 @@ pub(super) fn record_safe_restart(situation: &Situation<'_>, now: Timestamp) -> 
         applied_when: AppliedWhen::Observed(annotated),
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: "the annotation remains valid".to_owned() },
-        timeout: ANNOTATE_TIMEOUT,
+        timeout: REQUEST_TIMEOUT,
     }
 }
 

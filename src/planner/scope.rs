@@ -15,7 +15,7 @@ pub const OUT_OF_SCOPE: &str = "out-of-scope";
 /// The first defect.
 pub fn validate(plan: &Plan) -> Result<(), String> {
     let pause =
-        plan.write_pause.iter().flat_map(|pause| [pause.first, pause.last, pause.batch_from.unwrap_or_default()]);
+        plan.write_pause.iter().flat_map(|pause| [pause.first, pause.end(), pause.batch_from.unwrap_or_default()]);
     require(
         pause.chain(plan.can_wait_from).all(|step| step < plan.steps.len()),
         "it refers to a step that does not exist",
@@ -224,6 +224,9 @@ impl Scope<'_> {
 
     /// Whether an address is that of a member, or of a Service that selects one. Only the default cluster domain is known.
     fn is_own_host(&self, address: &str) -> bool {
+        if address.parse::<std::net::IpAddr>().is_ok() {
+            return self.has_address(address);
+        }
         let host =
             address.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(address, |(host, _)| host);
         let (first, _) = host.split_once('.').unwrap_or((host, ""));
@@ -236,7 +239,7 @@ impl Scope<'_> {
         let service = match self.workload.ordinal_of(first) {
             Some(_) => format!("{first}.{}", self.workload.service),
             None if selects_member(first) => first.to_owned(),
-            None => return self.has_address(address) || self.has_address(host),
+            None => return self.has_address(host.trim_matches(['[', ']'])),
         };
         // Other forms are looked up on the internet if the pod is down: `db-0.db.shop` is in the top-level domain `shop`.
         let domain = host.strip_prefix(&format!("{service}.{}.svc", self.workload.meta.namespace));

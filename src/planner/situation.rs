@@ -56,6 +56,7 @@ impl<'a> Situation<'a> {
             notes: Vec::new(),
             confirmations: Vec::new(),
             write_pause: None,
+            failed_at: None,
             can_wait_from: None,
             claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| ObjectRef::of(&claim.meta)).collect(),
             steps: Vec::new(),

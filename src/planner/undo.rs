@@ -54,6 +54,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         notes,
         confirmations: Vec::new(),
         write_pause: None,
+        failed_at: None,
         can_wait_from: None,
         ..run.plan.clone()
     }

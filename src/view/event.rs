@@ -1,7 +1,7 @@
 //! Progress of an execution, as one line.
 
 use crate::phrase;
-use crate::plan::{Event, Plan};
+use crate::plan::{Event, Goal, Plan};
 
 /// Describes an event: `1/2 scale from 3 to 2 replicas, 12s of 6m: pod/db-2 is terminating`.
 #[must_use]
@@ -22,4 +22,13 @@ pub fn line(event: &Event, plan: &Plan) -> String {
         }
         Event::Retrying { step: at, why } => format!("{}: retrying: {why}", step(*at)),
     }
+}
+
+/// The message after the step of a failover with which writes resume. The remaining steps can take much longer.
+#[must_use]
+pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Option<String> {
+    let Goal::Promote { from: Some(from), to, failover: true } = &plan.goal else { return None };
+    let outage = plan.failed_at.map(|at| phrase::duration(now.duration_since(at).as_secs()));
+    let outage = outage.map(|outage| format!(", {outage} after {from} became NotReady")).unwrap_or_default();
+    (plan.point_of_no_return() == Some(step)).then(|| format!("{to} is the primary and accepts writes{outage}"))
 }

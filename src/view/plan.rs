@@ -39,7 +39,7 @@ fn draw_plan(plan: &Plan, with_operations: bool, screen: &Screen) -> String {
             draw_operations(&mut out, "runs       ", &step.effect, screen);
             step.reversed().into_iter().for_each(|undo| draw_operations(&mut out, "undo runs  ", &undo.effect, screen));
         }
-        if plan.write_pause.is_some_and(|pause| pause.last == index) {
+        if plan.write_pause.is_some_and(|pause| pause.end() == index) {
             line(&mut out, &format!("--- {} ---", downtime_markers(plan).1), screen);
         }
     }

@@ -36,6 +36,8 @@ pub(super) struct PodSpec {
     node_name: String,
     #[prost(message, optional, tag = "18")]
     affinity: Option<Affinity>,
+    #[prost(message, repeated, tag = "20")]
+    init_containers: Vec<InitContainer>,
     #[prost(message, repeated, tag = "22")]
     tolerations: Vec<Toleration>,
 }
@@ -89,6 +91,17 @@ struct Container {
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
+struct InitContainer {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(message, repeated, tag = "9")]
+    volume_mounts: Vec<Mount>,
+    #[prost(string, tag = "24")]
+    restart_policy: String,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
 struct Port {
     #[prost(int32, tag = "3")]
     container_port: i32,
@@ -107,8 +120,11 @@ struct EnvName {
 struct Mount {
     #[prost(string, tag = "1")]
     name: String,
+    #[prost(bool, tag = "2")]
+    read_only: bool,
     #[prost(string, tag = "3")]
-    mount_path: String,
+    #[serde(rename = "mountPath")]
+    path: String,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -268,7 +284,7 @@ impl From<EnvName> for String {
 
 impl From<Mount> for (String, String) {
     fn from(raw: Mount) -> Self {
-        (raw.name, raw.mount_path)
+        (raw.name, raw.path)
     }
 }
 
@@ -280,10 +296,16 @@ pub(super) fn template(metadata: Option<ObjectMeta>, spec: Option<PodSpec>) -> m
         labels: meta.labels,
         annotations: meta.annotations,
         containers: convert_all(spec.containers),
+        init_mounts: spec.init_containers.iter().flat_map(writable_mounts).collect(),
         scheduling: scheduling_rules(spec.tolerations, spec.node_selector, spec.affinity),
         ephemeral_volumes: spec.volumes.into_iter().filter_map(ephemeral_volume).collect(),
         grace_seconds: spec.termination_grace_period_seconds,
     }
+}
+
+fn writable_mounts(init: &InitContainer) -> impl Iterator<Item = (model::ContainerName, String)> {
+    let writable = init.volume_mounts.iter().filter(|mount| !mount.read_only && init.restart_policy != "Always");
+    writable.map(|mount| (init.name.as_str().into(), mount.name.clone()))
 }
 
 fn ephemeral_volume(volume: Volume) -> Option<EphemeralVolume> {

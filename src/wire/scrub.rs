@@ -9,6 +9,7 @@ const ANNOTATIONS: &[&str] = &[
     "argocd.argoproj.io/tracking-id",
     "kubectl-stateful.io/container",
     "kubectl-stateful.io/engine",
+    "kubectl-stateful.io/keeps-role",
     "kubectl-stateful.io/restarts-as-replica",
     "meta.helm.sh/release-name",
     "storageclass.kubernetes.io/is-default-class",

@@ -224,3 +224,18 @@ fn every_override_in_an_objection_is_accepted_by_a_command() {
     }
     report(&offenders, "the override of an objection must be in OVERRIDES of a command");
 }
+
+/// Text between backticks is either one placeholder, or has none.
+#[test]
+fn engines_put_values_into_suggested_commands_only_with_the_function_that_checks_them() {
+    let mut offenders = Vec::new();
+    for file in files("src/engine").iter().filter(|file| !file.path.contains("tests")) {
+        let code = file.code.iter().map(|(_, code)| code.as_str()).filter(|code| !code.trim_start().starts_with("//"));
+        let code: String = code.collect();
+        let commands = code.split('`').skip(1).step_by(2).filter(|text| text.contains(' '));
+        offenders.extend(
+            commands.filter(|text| text.replace("{{", "").contains('{')).map(|text| format!("{}: {text}", file.path)),
+        );
+    }
+    report(&offenders, "build the command with `phrase::command`");
+}

@@ -32,6 +32,7 @@ fn plan() -> Plan {
         notes: Vec::new(),
         confirmations: Vec::new(),
         write_pause: None,
+        failed_at: None,
         can_wait_from: None,
         claims: Vec::new(),
         steps: Vec::new(),

@@ -45,8 +45,11 @@ fn primary_of_two_is_unresponsive(fixture: &Fixture) {
     namespace.until(set, "the replica up to date", has_roles(&first, &second));
     freeze(namespace, &first, |name, _| name == family.server);
     let done = format!("failover {first} -> {second} done");
-    let output =
-        fixture.output(&["--to", "1", "--yes"], 0, &["without data loss", "are saved in its data directory", &done]);
+    let output = fixture.output(
+        &["--to", "1", "--yes", "--allow", "primary-running"],
+        0,
+        &["without data loss", "are saved in its data directory", &done],
+    );
     print_screen(&output);
     assert!(!output.contains("not-a-secret"), "{output}");
     fixture.insert(&second, 0..=0);

@@ -3,7 +3,7 @@
 use crate::failover::{freeze, thaw};
 use crate::support::{Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, run, short};
 
-const FAILOVER: &str = "promote SET --failover --accept-loss any";
+const FAILOVER: &str = "promote SET --failover --accept-loss any --allow primary-running";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";
 
 #[test]

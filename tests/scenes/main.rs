@@ -43,6 +43,7 @@ mod server;
 mod volumes;
 
 mod absent_nodes;
+mod candidates;
 mod cassandra;
 mod changed;
 mod clickhouse;

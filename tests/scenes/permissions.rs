@@ -159,7 +159,10 @@ fn failover_needs_exactly_the_documented_roles() {
         (pod, [_]) => prints(recorded(&format!("postgres/17/promote-{pod}.json"))),
         _ => None,
     });
-    let failover = checked_permissions(&scene, "kubectl stateful promote db --to db-1 --failover --accept-loss any");
+    let failover = checked_permissions(
+        &scene,
+        "kubectl stateful promote db --to db-1 --failover --accept-loss any --allow primary-running",
+    );
     assert_exact(&["failover", "failover-cluster"], &[&CHANGE[..], &["promote"]].concat(), &failover);
 }
 

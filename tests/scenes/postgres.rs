@@ -40,6 +40,7 @@ pub(crate) fn postgres() -> Scene {
 fn answer_probes(scene: &Scene) {
     scene.exec(|_, call| match call.args()[..] {
         [_] => prints(recorded(&format!("postgres/17/promote-{}.json", call.pod))),
+        [] if call.argv[2].contains("relpersistence") => prints("end"),
         _ => None,
     });
 }

@@ -10,9 +10,12 @@ use crate::recorded;
 use crate::scene::Scene;
 
 /// The result of a command in PostgreSQL. Changes succeed without an effect, and the slots that a switchover needs exist.
-fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Answer> {
+pub(crate) fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Answer> {
     if call.argv[2].contains("pg_waldump") {
         return prints(json!({"from": "0/50521B0", "end": "0/50521B0", "commits": 0, "said": ""}).to_string());
+    }
+    if call.argv[2].contains("relpersistence") {
+        return prints("end");
     }
     if !call.args().iter().any(|arg| arg.contains("'in_recovery'")) {
         return prints("done");
@@ -24,6 +27,9 @@ fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Answer> {
     if call.ordinal() == 1 {
         state["slots"] =
             json!(["db_0", "db_2"].map(|name| json!({"slot_name": name, "slot_type": "physical", "active": false})));
+    }
+    if unresponsive.contains(&0) {
+        state["wal_receiver"] = Value::Null;
     }
     prints(state.to_string())
 }
@@ -208,7 +214,7 @@ fn a_service_without_selector_gets_the_address_of_a_recreated_candidate() {
     scene.patch("pods/db-1", json!({"status": {"podIP": "10.0.0.77"}}));
     scene.cluster(|cluster| cluster.max_pods = 2);
     remove_finalizer(&scene, "db-0");
-    kill_at(&scene, &["resume", "db", "--yes"], "still reports a connection to db-0");
+    kill_at(&scene, &["resume", "db", "--yes"], "db-1 is the primary and accepts writes");
     assert_eq!(scene.object("endpointslices/direct")["endpoints"][0]["addresses"], json!(["10.0.0.77"]));
 }
 
@@ -330,7 +336,7 @@ fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
             return fails("the transactions were not applied");
         }
         is_fenced |= script.contains("lock_wait_timeout = 10");
-        (!script.contains("$stop_replica; $set_writable;")).then(|| prints("done"))?
+        (!script.contains("\nmake_writable\n")).then(|| prints("done"))?
     });
     let output = scene.run(&["promote", "db", "--to", "1", "--yes", "--step-timeout", "5s"]).expect_exit(5);
     assert!(output.contains("not undone automatically") && output.contains("db-1 is a writable replica"), "{output:?}");

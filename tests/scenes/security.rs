@@ -270,8 +270,10 @@ fn a_slot_name_of_a_compromised_standby_reaches_no_other_member() {
     scene.exec(|_, call| {
         let state = recorded(&format!("postgres/17/promote-{}.json", call.pod));
         let hostile = "x')) AS required (name); COPY (SELECT 1) TO PROGRAM 'id'; --";
-        (call.args().len() == 1)
-            .then(|| prints(if call.pod == "db-2" { state.replace("db_2", hostile) } else { state }))?
+        match call.args()[..] {
+            [_] => prints(if call.pod == "db-2" { state.replace("db_2", hostile) } else { state }),
+            _ => call.argv[2].contains("relpersistence").then(|| prints("end"))?,
+        }
     });
     let output = scene.run(&["promote", "db", "--to", "1", "--yes"]).expect_exit(4);
     assert!(

@@ -7,6 +7,7 @@ mod image;
 mod mysql;
 mod node;
 mod postgres;
+mod postgres_candidates;
 mod program;
 mod redis;
 mod set;

@@ -172,23 +172,76 @@ fn failed_fence_leaves_the_primary_writable() {
     assert_eq!(sql(&set, 0, "SELECT @@read_only, @@super_read_only"), "0\t0");
 }
 
-#[test]
-fn fence_of_mysql_blocks_root() {
-    let set = start_with_data(&MYSQL);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-    set.run_steps(promotion.before.iter().chain(&promotion.fence));
-    assert!(try_sql(&set, 0, "INSERT INTO shop.written VALUES (4)").unwrap_err().contains("read-only"));
+/// Starts a client of root that keeps its session, as in a connection pool.
+fn open_session(set: &StatefulSet, ordinal: usize) -> impl Sized {
+    let client =
+        "MYSQL_PWD=${MYSQL_ROOT_PASSWORD-$MARIADB_ROOT_PASSWORD} exec mysql -u root -h 127.0.0.1 -e 'SELECT SLEEP(50)'";
+    let session = set.pods[ordinal].spawn(&["sh", "-c", client].map(str::to_owned), COMMAND_TIMEOUT_SECONDS);
+    eventually("a session", || if has_session(set, ordinal) { Ok(()) } else { Err("none".to_owned()) });
+    session
+}
+
+fn has_session(set: &StatefulSet, ordinal: usize) -> bool {
+    sql(set, ordinal, "SELECT count(*) FROM information_schema.processlist WHERE INFO = 'SELECT SLEEP(50)'") != "0"
 }
 
 /// `read_only` of MariaDB does not apply to root.
 #[test]
-#[should_panic(expected = "MariaDB accepts writes of root after the fence")]
-fn fence_of_mariadb_blocks_root() {
+fn clients_that_reconnect_to_the_old_primary_cannot_write_and_are_disconnected() {
+    for fixture in [&MYSQL, &MARIADB] {
+        let set = start_with_data(fixture);
+        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+        let write = |ordinal| try_sql(&set, ordinal, "INSERT INTO shop.written VALUES (4)");
+        set.run_steps(promotion.before.iter().chain(&promotion.fence));
+        write(0).unwrap_err();
+        let _pool = open_session(&set, 0);
+        set.run_steps(&promotion.promote);
+        write(0).unwrap_err();
+        write(1).unwrap();
+        set.run_steps(&promotion.after);
+        assert!(!has_session(&set, 0));
+        eventually("the row on the old primary", || if rows(&set, 0) == "4" { Ok(()) } else { Err(rows(&set, 0)) });
+        assert_eq!(sql(&set, 0, "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 't%_read_only' AND Value = 'ON'"), "");
+    }
+}
+
+#[test]
+fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
     let set = start_with_data(&MARIADB);
+    let _pool = open_session(&set, 0);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-    set.run_steps(promotion.before.iter().chain(&promotion.fence));
-    let written = try_sql(&set, 0, "INSERT INTO shop.written VALUES (4)");
-    assert!(written.is_err(), "MariaDB accepts writes of root after the fence");
+    assert!(promotion.notes[0].contains("connected now: root"), "{:?}", promotion.notes);
+    set.run_steps(promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote));
+    sql(&set, 0, "SET SESSION TRANSACTION READ WRITE; INSERT INTO shop.written VALUES (4)");
+    assert!(set.broken(&promotion.promote[0].requires).contains("maria-0 has transactions that maria-1 does not have"));
+    assert!(set.broken(&promotion.after.last().unwrap().ensures).contains("maria-0 has ACCEPTED WRITES"));
+}
+
+#[test]
+fn filters_and_scheduled_events_are_refused() {
+    let mysql = "STOP REPLICA; CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (bills); START REPLICA";
+    let mariadb = "STOP SLAVE; SET GLOBAL replicate_ignore_db = 'bills'; START SLAVE";
+    for (fixture, filter) in [(&MYSQL, mysql), (&MARIADB, mariadb)] {
+        let set = start_with_data(fixture);
+        sql(&set, 1, filter);
+        assert!(set.refusal("filters").ends_with("filters replication: Replicate_Ignore_DB=bills"));
+        sql(&set, 0, "SET GLOBAL event_scheduler = ON; CREATE EVENT shop.nightly ON SCHEDULE EVERY 1 DAY DO DO 1");
+        assert!(set.refusal("events").ends_with("has scheduled events: shop.nightly"));
+    }
+}
+
+/// The position of MariaDB has only the last transaction.
+#[test]
+fn errant_transactions_are_found_after_the_primary_has_written_more() {
+    let set = start_with_data(&MARIADB);
+    eventually("the rows", || {
+        try_sql(&set, 1, "SELECT count(*) FROM shop.written")
+            .and_then(|rows| if rows == "3" { Ok(()) } else { Err(rows) })
+    });
+    sql(&set, 1, "SET GLOBAL gtid_strict_mode = OFF; DELETE FROM shop.written WHERE number = 1");
+    sql(&set, 0, "INSERT INTO shop.written VALUES (4); INSERT INTO shop.written VALUES (5)");
+    eventually("the new rows", || if rows(&set, 1) == "4" { Ok(()) } else { Err(rows(&set, 1)) });
+    assert!(set.refusal("errant").starts_with("maria-1 has errant transactions"));
 }
 
 /// `SET PERSIST` fails, as it does on a full volume.

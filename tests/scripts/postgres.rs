@@ -44,20 +44,20 @@ const POSTGRES: Fixture = Fixture {
 
 /// Runs a statement as the superuser.
 #[track_caller]
-fn sql(set: &StatefulSet, ordinal: usize, statement: &str) -> String {
+pub(crate) fn sql(set: &StatefulSet, ordinal: usize, statement: &str) -> String {
     let argv = ["psql", "-XAtqU", "postgres", "-v", "ON_ERROR_STOP=1"].map(str::to_owned);
     let output = stdout_of(set.pods[ordinal].run(&argv, statement));
     output.unwrap_or_else(|why| panic!("{statement}: {why}")).trim_end().to_owned()
 }
 
 /// Starts a StatefulSet with a table of 100 rows.
-fn start_with_data() -> StatefulSet {
+pub(crate) fn start_with_data() -> StatefulSet {
     let set = StatefulSet::start(&POSTGRES);
     sql(&set, 0, "CREATE TABLE written AS SELECT generate_series(1, 100) AS number");
     set
 }
 
-fn rows(set: &StatefulSet, ordinal: usize) -> String {
+pub(crate) fn rows(set: &StatefulSet, ordinal: usize) -> String {
     sql(set, ordinal, "SELECT count(*) FROM written")
 }
 
@@ -157,7 +157,7 @@ fn dropped_connection_leaves_the_primary_running() {
 }
 
 /// Sends a signal to a background process of the server.
-fn signal(set: &StatefulSet, ordinal: usize, signal: &str, process: &str) {
+pub(crate) fn signal(set: &StatefulSet, ordinal: usize, signal: &str, process: &str) {
     let process = sql(set, ordinal, &format!("SELECT pid FROM pg_stat_activity WHERE backend_type = '{process}'"));
     set.pods[ordinal].sh(&format!("kill -{signal} {process}"));
 }
@@ -227,14 +227,17 @@ fn old_recovery_target_does_not_promote_the_old_primary() {
 }
 
 #[test]
-#[should_panic(expected = "the server logs the replication password")]
 fn replication_password_is_not_logged() {
     let set = start_with_data();
+    for ordinal in 0..3 {
+        sql(&set, ordinal, "ALTER SYSTEM SET log_min_duration_sample = 0; SELECT pg_reload_conf()");
+    }
     set.run_switchover(0, 1, SwitchoverPath::Fast);
     for pod in &set.pods {
-        let logged = pod.sh("grep 'parameter.*password' /log || true");
+        let logged = pod.sh("grep 'password=' /log || true");
         assert_eq!(logged, "", "the server logs the replication password");
     }
+    assert_eq!(sql(&set, 2, "SHOW log_min_messages"), "warning");
 }
 
 #[test]

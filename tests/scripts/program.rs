@@ -92,12 +92,17 @@ impl StatefulSet {
     /// Plans a switchover.
     #[track_caller]
     pub(crate) fn plan_switchover(&self, from: usize, to: usize, path: SwitchoverPath) -> Promotion {
-        self.plan_promotion(from, to, OldPrimary::Healthy(self.server(from)), path)
+        self.plan_promotion(from, to, &OldPrimary::Healthy(self.server(from)), path)
     }
 
-    /// Plans a failover from a primary that does not respond, on a ready node.
+    /// Plans a failover.
     #[track_caller]
     pub(crate) fn plan_failover(&self, from: usize, to: usize) -> Promotion {
+        self.plan_promotion(from, to, &self.failed_primary(from), SwitchoverPath::Auto)
+    }
+
+    /// A primary that does not respond, on a ready node.
+    pub(crate) fn failed_primary(&self, from: usize) -> OldPrimary {
         let server = self.server(from);
         let failed = FailedPrimary {
             pod: server.name(),
@@ -107,12 +112,30 @@ impl StatefulSet {
             node: ObjectRef { name: "node".to_owned(), uid: "node".into() },
             node_ready: true,
         };
-        self.plan_promotion(from, to, OldPrimary::Failed(failed), SwitchoverPath::Auto)
+        OldPrimary::Failed(failed)
+    }
+
+    /// Waits until the switchover from the first member to the second is refused with an objection that `allow` overrides. Returns its reason.
+    #[track_caller]
+    pub(crate) fn refusal(&self, allow: &str) -> String {
+        eventually("a refusal", || {
+            let objections = self.promotion(0, 1, OldPrimary::Healthy(self.server(0)), SwitchoverPath::Auto).objections;
+            let found = objections.iter().find(|objection| objection.allow == Some(allow));
+            found.map(|objection| objection.measured.clone()).ok_or_else(|| format!("{objections:?}"))
+        })
     }
 
     /// Plans a promotion. Waits until the engine has no objections.
     #[track_caller]
-    fn plan_promotion(&self, from: usize, to: usize, old_primary: OldPrimary, path: SwitchoverPath) -> Promotion {
+    fn plan_promotion(&self, from: usize, to: usize, old_primary: &OldPrimary, path: SwitchoverPath) -> Promotion {
+        eventually("a promotion without objections", || {
+            let promotion = self.promotion(from, to, old_primary.clone(), path);
+            if promotion.objections.is_empty() { Ok(promotion) } else { Err(format!("{:?}", promotion.objections)) }
+        })
+    }
+
+    /// Plans a promotion once.
+    pub(crate) fn promotion(&self, from: usize, to: usize, old_primary: OldPrimary, path: SwitchoverPath) -> Promotion {
         let request = PromotionRequest {
             workload: &self.workload,
             candidate: self.server(to),
@@ -126,15 +149,13 @@ impl StatefulSet {
             restart_is_safe: true,
             verify_host: Some(self.fixture.host(to)),
             restart_backoff: Known::Value(0),
+            replace_pod: None,
         };
-        eventually("a promotion without objections", || {
-            let mut outputs = self.run_probes();
-            if let Some(probe) = self.read(&outputs, |answers| self.engine.measure_data_loss(answers, &request)) {
-                outputs.push(self.start_probe(from, &probe)());
-            }
-            let promotion = self.read(&outputs, |answers| self.engine.promotion(answers, &request));
-            if promotion.objections.is_empty() { Ok(promotion) } else { Err(format!("{:?}", promotion.objections)) }
-        })
+        let mut outputs = self.run_probes();
+        if let Some(probe) = self.read(&outputs, |answers| self.engine.measure_data_loss(answers, &request)) {
+            outputs.push(self.start_probe(from, &probe)());
+        }
+        self.read(&outputs, |answers| self.engine.promotion(answers, &request))
     }
 
     /// Plans a switchover and runs all its steps.
@@ -188,6 +209,21 @@ impl StatefulSet {
                 if verdict == Verdict::Holds { Ok(()) } else { Err(format!("{verdict:?}")) }
             });
         }
+    }
+
+    /// Returns why the first of these checks that can never hold fails.
+    #[track_caller]
+    pub(crate) fn broken(&self, checks: &[Check]) -> String {
+        let verdicts = self.with_answers(|answers| {
+            let judge = |check: &Check| {
+                if let Check::Engine(check) = check { Some(self.engine.judge(check, answers)) } else { None }
+            };
+            checks.iter().filter_map(judge).collect::<Vec<_>>()
+        });
+        let broken = verdicts
+            .iter()
+            .find_map(|verdict| if let Verdict::Broken { why } = verdict { Some(why.clone()) } else { None });
+        broken.unwrap_or_else(|| panic!("{verdicts:?}"))
     }
 
     /// Runs the commands of an effect.

@@ -109,12 +109,37 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
     set.wait_until_all_replicate_from(0);
 }
 
-#[test]
-fn failed_master_becomes_a_replica_by_its_configuration_file() {
-    let mut set = start_with_data(&REDIS);
+fn fail_master(set: &StatefulSet) {
     set.disconnect(0);
     set.pods[0].sh("kill -STOP $(cat /server)");
     set.wait_until_disconnected(1);
+}
+
+#[test]
+fn a_role_that_a_new_pod_would_lose_is_refused() {
+    let mut set = start_with_data(&REDIS);
+    set.remove_pvc_templates();
+    assert_eq!(set.refusal("role-reset"), "redis-0, redis-1 and redis-2 have no configuration file on a PVC");
+}
+
+/// The candidate ignores the sentinel until the master accepts writes again.
+#[test]
+fn a_sentinel_does_not_promote_a_replica_after_the_write_pause() {
+    let set = start_with_data(&WITH_SENTINEL);
+    assert_eq!(redis_cli(&set, 0, "-p 26379 SENTINEL SET mymaster failover-timeout 180000"), "OK");
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    set.run_steps(&promotion.before);
+    assert_eq!(redis_cli(&set, 1, "ACL SETUSER default -slaveof -replicaof"), "OK");
+    set.apply(&promotion.promote[0].effect).unwrap_err();
+    let state = redis_cli(&set, 0, "-p 26379 SENTINEL MASTER mymaster");
+    assert!(!state.contains("failover_in_progress"), "{state}");
+    assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
+}
+
+#[test]
+fn failed_master_becomes_a_replica_by_its_configuration_file() {
+    let mut set = start_with_data(&REDIS);
+    fail_master(&set);
     let promotion = set.plan_failover(0, 1);
     set.undo(promotion.promote.iter());
     let rejoin = set.run_failover(0, &promotion).unwrap();
@@ -126,9 +151,7 @@ fn failed_master_becomes_a_replica_by_its_configuration_file() {
 #[test]
 fn failover_is_not_undone_after_a_restart_of_the_candidate() {
     let mut set = start_with_data(&REDIS);
-    set.disconnect(0);
-    set.pods[0].sh("kill -STOP $(cat /server)");
-    set.wait_until_disconnected(1);
+    fail_master(&set);
     let promotion = set.plan_failover(0, 1);
     set.restart(1);
     let Undo::PointOfNoReturn { by, .. } = &promotion.promote[0].undo else { panic!("{:?}", promotion.promote) };
@@ -139,9 +162,7 @@ fn failover_is_not_undone_after_a_restart_of_the_candidate() {
 #[test]
 fn failed_master_without_a_persistent_configuration_becomes_a_replica() {
     let mut set = start_with_data(&REDIS);
-    set.disconnect(0);
-    set.pods[0].sh("kill -STOP $(cat /server)");
-    set.wait_until_disconnected(1);
+    fail_master(&set);
     set.remove_pvc_templates();
     let promotion = set.plan_failover(0, 1);
     assert!(set.run_failover(0, &promotion).is_none());
@@ -166,9 +187,7 @@ fn sentinel_without_quorum_fails_over_on_request() {
     for ordinal in 0..3 {
         assert_eq!(redis_cli(&set, ordinal, "-p 26379 SENTINEL SET mymaster quorum 4"), "OK");
     }
-    set.disconnect(0);
-    set.pods[0].sh("kill -STOP $(cat /server)");
-    set.wait_until_disconnected(1);
+    fail_master(&set);
     let promotion = set.plan_failover(0, 1);
     assert!(set.run_failover(0, &promotion).is_none());
     set.restart(0);

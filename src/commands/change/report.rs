@@ -45,7 +45,11 @@ impl Change<'_> {
         }
         let line = event::line(event, plan);
         match event {
-            Event::Done { .. } | Event::Retrying { .. } => progress.suspend(|| self.context.ui.status(&line)),
+            Event::Done { step, .. } => progress.suspend(|| {
+                self.context.ui.status(&line);
+                event::service_restored(*step, plan, (self.context.now)()).inspect(|line| self.context.ui.status(line));
+            }),
+            Event::Retrying { .. } => progress.suspend(|| self.context.ui.status(&line)),
             Event::Started { .. } if self.context.ui.shows_progress() => progress.set(&line),
             Event::Waiting { progress: measured, .. } if self.context.ui.shows_progress() => {
                 progress.set_with(&line, *measured);
@@ -160,6 +164,6 @@ fn write_pause_duration(run: &Run) -> Option<Duration> {
     let pause = run.plan.write_pause?;
     let at = |event: &JournalEvent| run.entries.iter().find(|entry| entry.event == *event).map(|entry| entry.at);
     let (first, last) =
-        (at(&JournalEvent::Began { step: pause.first })?, at(&JournalEvent::Done { step: pause.last })?);
+        (at(&JournalEvent::Began { step: pause.first })?, at(&JournalEvent::Done { step: pause.end() })?);
     Duration::try_from(last.duration_since(first)).ok()
 }

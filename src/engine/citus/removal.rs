@@ -5,7 +5,7 @@ use super::{CitusNode, NodeList};
 use crate::engine::operation::Definition;
 use crate::engine::removal::none_remaining;
 use crate::engine::{Engine, ProbeAnswers, Removal, RemovalRequest, postgres};
-use crate::model::{ContainerName, Known, Pod, Role, is_name};
+use crate::model::{ContainerName, Known, Pod, Role};
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict,
 };
@@ -52,11 +52,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let is_this_pod = |node: &&CitusNode| pod.is_host(&node.nodename) || group == Some(node.groupid);
     let Some(node) = cluster.nodes.iter().find(is_this_pod) else { return postgres::ENGINE.removal(answers, request) };
     if is_replica {
-        let host = if is_name(&node.nodename) { &node.nodename } else { "HOST" };
-        let address = format!("'{host}', {}", node.nodeport);
+        let remove = crate::phrase::command("SELECT citus_remove_node('{}', {})", &[&node.nodename, &node.nodeport]);
         let objection =
             Objection::new("listed", ObjectionKind::Permanent, format!("{name} is in pg_dist_node, for reads"), rule);
-        return refused(objection.hint(format!("run `SELECT citus_remove_node({address})` on the coordinator")));
+        return refused(objection.hint(format!("run `{remove}` on the coordinator")));
     }
     let is_removed =
         |node: &CitusNode| answers.pods.iter().any(|pod| !request.remains(pod) && pod.is_host(&node.nodename));

@@ -120,10 +120,10 @@ fn listed_members<'a>(status: &Status, configuration: &'a Configuration) -> Resu
 fn belongs_to(host: &str, pod: &Pod, answers: &ProbeAnswers<'_>) -> bool {
     let status = Answer::read(answers.outputs, pod).and_then(|answer| answer.status);
     let own = status.ok().and_then(|status| status.members.into_iter().find(|one| one.is_self));
-    match own {
-        Some(own) => own.name == host,
-        None => pod.is_host(host.rsplit_once(':').map_or(host, |(host, _)| host)),
-    }
+    let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
+    // A compromised member could report the host of another one.
+    let is_other_pod = answers.pods.iter().any(|other| other.meta.name != pod.meta.name && other.is_host(name));
+    own.map_or_else(|| pod.is_host(name), |own| own.name == host && !is_other_pod)
 }
 
 /// Checks that the remaining members can elect a primary.

@@ -1,6 +1,6 @@
 //! A replication channel, as `SHOW REPLICA STATUS` (`SHOW SLAVE STATUS`) reports it.
 
-use super::result_tables::{Row, cell};
+use super::result_tables::{Row, cell, filters};
 use crate::engine::answer::one_line;
 
 /// Prefix of the channels that Group Replication uses internally.
@@ -35,6 +35,8 @@ pub(super) struct Channel {
     pub(super) received: Option<String>,
     /// Whether the replica requests transactions by GTID; otherwise changing its source needs binary log positions.
     pub(super) by_gtid: bool,
+    /// The replication filters that are set, such as `Replicate_Ignore_DB=bills`.
+    pub(super) filters: Vec<String>,
 }
 
 impl Channel {
@@ -72,6 +74,7 @@ impl Channel {
                 received: cell(row, &["Retrieved_Gtid_Set", "Gtid_IO_Pos"]).map(str::to_owned),
                 by_gtid: cell(row, &["Auto_Position"]) == Some("1")
                     || matches!(cell(row, &["Using_Gtid"]), Some("Slave_Pos" | "Current_Pos")),
+                filters: filters(row, "Replicate_"),
             })
         };
         Some(read())

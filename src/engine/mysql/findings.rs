@@ -49,7 +49,8 @@ pub(super) fn server_findings(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
 /// may be ahead.
 pub(super) fn errant_transactions(primary: &Server, replica: &Server) -> Option<Gtids> {
     let extra = replica.executed_gtids()?.difference(&primary.executed_gtids()?)?;
-    Some(extra.without_origin(primary.uuid(), primary.id)).filter(|gtids| !gtids.is_empty())
+    let both = [Some(extra.without_origin(primary.uuid(), primary.id)), replica.own_missing_from(primary)];
+    both.into_iter().flatten().find(|gtids| !gtids.is_empty())
 }
 
 fn errant_replica(pod: &str, primary: &Server, replica: &Server) -> Option<Finding> {

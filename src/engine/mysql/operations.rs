@@ -28,6 +28,8 @@ operations! {
     SET_VARIABLES = "mysql.set-variables" () [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/set-variables.sh"), args);
     DEMOTE = "mysql.demote" (Host, Number) [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/demote.sh"), args);
     RESET_REPLICA = "mysql.reset-replica" () [VARIABLE, ON_OFF] => |args| script(include_str!("promotion/reset-replica.sh"), args);
+    DISCONNECT_CLIENTS = "mysql.disconnect-clients" ()
+        => |args| script(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
     PROMOTE = "mysql.promote" () => |args| script(include_str!("promotion/promote.sh"), args);
     CANCEL_PROMOTION = "mysql.cancel-promotion" () => |args| script(include_str!("promotion/cancel-promotion.sh"), args);
     CHANGE_SOURCE = "mysql.change-source" (Host, Number) => |args| script(include_str!("promotion/change-source.sh"), args);

@@ -28,14 +28,18 @@ session_settings='SET SESSION max_execution_time = 4000, lock_wait_timeout = 1;'
 case $server_info in
 *MariaDB*)
   replication='SHOW ALL SLAVES STATUS' replicas='SHOW SLAVE HOSTS' group=
-  options="SELECT 'home' AS Variable_name, '$(server_home)' AS Value;"
+  options="UNION ALL SELECT 'home', '$(server_home)' UNION ALL SELECT 'privileged_users', GROUP_CONCAT(DISTINCT p.USER SEPARATOR ', ')
+    FROM information_schema.processlist AS p JOIN information_schema.user_privileges AS u ON INSTR(u.GRANTEE, CONCAT('''', p.USER, '''@')) = 1
+    WHERE u.PRIVILEGE_TYPE IN ('SUPER', 'READ_ONLY ADMIN') AND p.HOST <> 'localhost' AND p.COMMAND IN ('Sleep', 'Query', 'Execute')
+    AND p.ID <> CONNECTION_ID()"
   session_settings='SET SESSION max_statement_time = 4, lock_wait_timeout = 1;' ;;
 5.* | 8.0.[0-9][!0-9]* | 8.0.1[0-9]* | 8.0.2[01]*) replication='SHOW SLAVE STATUS' replicas='SHOW SLAVE HOSTS' ;;
 *) replication='SHOW REPLICA STATUS' replicas='SHOW REPLICAS' ;;
 esac
+case $server_info in *MariaDB* | 5.* | 8.[01].*) binlog='SHOW MASTER STATUS' ;; *) binlog='SHOW BINARY LOG STATUS' ;; esac
 # Without these settings, a Galera member without quorum refuses the queries.
 case $server_info in *"wsrep_on${tab}ON"*) session_settings="$session_settings SET SESSION wsrep_sync_wait = 0, wsrep_dirty_reads = ON;" ;; esac
-case $server_info in *"log_bin${tab}ON"*) logs='SHOW BINARY LOGS;' ;; *) logs= ;; esac
+case $server_info in *"log_bin${tab}ON"*) logs="SHOW BINARY LOGS; SELECT 'binlog' AS kubectl_stateful; $binlog;" ;; *) logs= ;; esac
 # Internal threads of the server are not counted as sessions.
 run_client <<SQL
 $session_settings
@@ -64,7 +68,8 @@ SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync_%_enabled' OR Vari
   'gtid_current_pos', 'gtid_binlog_pos', 'gtid_binlog_state', 'gtid_strict_mode', 'datadir', 'group_replication_group_name',
   'group_replication_single_primary_mode', 'wsrep_on', 'wsrep_node_name', 'wsrep_cluster_name');
 SELECT 'options' AS kubectl_stateful;
-$options
+SELECT 'events' AS Variable_name, GROUP_CONCAT(EVENT_SCHEMA, '.', EVENT_NAME SEPARATOR ', ') AS Value FROM information_schema.events
+  WHERE STATUS <> 'DISABLED' AND @@GLOBAL.event_scheduler = 'ON' $options;
 SELECT 'logs' AS kubectl_stateful;
 $logs
 SELECT 'end' AS kubectl_stateful;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::answer::unique_by_name;
+use crate::engine::answer::{one_line, unique_by_name};
 use crate::engine::redact::REMOVED;
 
 /// Column header of the line that has the name of the next table.
@@ -99,6 +99,12 @@ fn unescape(cell: &str) -> String {
 pub(super) fn cell<'r>(row: &'r Row, names: &[&str]) -> Option<&'r str> {
     let found = names.iter().find_map(|name| row.get(*name))?;
     (!found.is_empty() && found != "NULL").then_some(found.as_str())
+}
+
+/// Lists the columns with a prefix that have a value, as `NAME=VALUE`.
+pub(super) fn filters(row: &Row, prefix: &str) -> Vec<String> {
+    let names = row.keys().filter(|name| name.starts_with(prefix));
+    names.filter_map(|name| Some(format!("{name}={}", one_line(cell(row, &[name])?)))).collect()
 }
 
 #[cfg(test)]

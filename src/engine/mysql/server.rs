@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::channel::Channel;
 use super::history::Gtids;
 use super::probe;
-use super::result_tables::{ResultTables, Row, cell};
+use super::result_tables::{ResultTables, Row, cell, filters};
 use crate::engine::answer;
 use crate::model::{Known, Pod, ProbeOutput, Sessions};
 
@@ -26,6 +26,12 @@ pub(super) struct Server {
     pub(super) group: Vec<GroupRow>,
     /// Its binary log files with their sizes in bytes, in order.
     pub(super) logs: Vec<(String, u64)>,
+    /// The filters of its binary log, such as `Binlog_Ignore_DB=bills`.
+    pub(super) binlog_filters: Vec<String>,
+    /// The scheduled events that run if it is the primary.
+    pub(super) events: Option<String>,
+    /// The connected users to whom `read_only` does not apply; MariaDB only.
+    pub(super) privileged_users: Option<String>,
     /// Client sessions by state, without our own.
     sessions: BTreeMap<String, u32>,
     /// Home directory of the server process, if it reads option files there and no argument overrides `read_only`; MariaDB
@@ -71,6 +77,9 @@ impl Server {
         // MariaDB has no `super_read_only`; from version 12 on, its `read_only` has more values than ON and OFF.
         let is_writable = off("read_only")? && (!variables.contains_key("super_read_only") || off("super_read_only")?);
         let channels = tables.rows("replication")?.iter().filter_map(Channel::read).collect::<Result<_, _>>()?;
+        // Older snapshots do not have this table.
+        let options = tables.pairs("options").unwrap_or_default();
+        let option = |name: &str| cell(&options, &[name]).map(str::to_owned);
         Ok(Self {
             id: required("server_id")?.parse().map_err(|_| "unexpected output: invalid server_id")?,
             is_writable,
@@ -85,8 +94,15 @@ impl Server {
                 .collect::<Option<_>>()
                 .ok_or("unexpected output: invalid sessions")?,
             status: tables.pairs("status")?,
-            // Only current answers of MariaDB have this table.
-            home: tables.pairs("options").ok().and_then(|options| options.get("home").cloned()),
+            binlog_filters: tables
+                .rows("binlog")
+                .into_iter()
+                .flatten()
+                .flat_map(|row| filters(row, "Binlog_"))
+                .collect(),
+            events: option("events").map(|events| answer::one_line(&events)),
+            privileged_users: option("privileged_users").map(|users| answer::one_line(&users)),
+            home: option("home"),
             variables,
         })
     }
@@ -147,6 +163,20 @@ impl Server {
             return own.missing_from_binlog(other.variables.get("gtid_binlog_state")?);
         }
         own.difference(&other.executed_gtids()?)
+    }
+
+    /// Returns the last transactions of a MariaDB server itself that the binary log of another one does not have. Its position does
+    /// not show them once a later transaction was replicated.
+    pub(super) fn own_missing_from(&self, other: &Self) -> Option<Gtids> {
+        let server = format!("-{}-", self.id);
+        let own: Vec<&str> =
+            self.variable("gtid_binlog_state")?.split(',').filter(|gtid| gtid.contains(&server)).collect();
+        Gtids::parse_positions(&own.join(","))?.missing_from_binlog(other.variables.get("gtid_binlog_state")?)
+    }
+
+    /// Returns the numbers of its version.
+    pub(super) fn release(&self) -> Option<Vec<u32>> {
+        self.short_version().split('.').map(|number| number.parse().ok()).collect()
     }
 
     /// Parses GTIDs in the notation of this product.

@@ -25,10 +25,36 @@ esac
 # Runs the statements $1. If the connection is lost (errors 2000 to 2999), it is unknown what they changed; other errors are those of
 # the server. `echo` would replace backslashes in passwords. In binary mode, the client runs no commands of its own, such as `\!`.
 sql() {
-  { client_error=$(printf '%s\n' "$1" |
+  { client_error=$(printf '%s\n' "SET SESSION TRANSACTION READ WRITE; $1" |
     run_client --binary-mode --default-character-set=utf8mb4 --skip-column-names --raw 2>&1 >&4 4>&-) && return; } 4>&1
   printf '%s\n' "$client_error" >&2
   case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *) failed ;; esac
+}
+# Ends the sessions of clients, and prints their number. Their uncommitted transactions are rolled back.
+disconnect() {
+  clients=$(sql "SELECT CONCAT('KILL ', ID, ';') FROM information_schema.processlist WHERE ID <> CONNECTION_ID()
+    AND COMMAND NOT IN ('Connect', 'Daemon') AND COMMAND NOT LIKE 'Binlog Dump%'
+    AND USER NOT IN ('system user', 'event_scheduler', 'unauthenticated user', 'mysql.session');")
+  printf '%s\n' "$clients" | run_client --force 2>/dev/null || true # some may have disconnected already
+  printf '%s\n' "$clients" | grep -c KILL || true
+}
+# Prints a line if new transactions of MariaDB are read-only by default, as after `fence.sh`.
+has_read_only_default() {
+  if [ "$family" = mysql ]; then return; fi
+  sql "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('tx_read_only', 'transaction_read_only') AND Value = 'ON';"
+}
+# Makes new transactions writable by default again. Sessions keep their default, so they are ended.
+reset_read_only_default() {
+  is_fenced=$(has_read_only_default)
+  if [ -z "$is_fenced" ]; then return; fi
+  sql 'SET GLOBAL TRANSACTION READ WRITE;'
+  disconnect
+}
+# Makes the server writable.
+make_writable() {
+  remove_read_only_option
+  sql "$stop_replica; $set_writable;"
+  reset_read_only_default
 }
 # Sets variables that exist on this server; names and values alternate.
 set_variables() {

@@ -111,8 +111,10 @@ fn too_few_servers(probed_pods: &[ProbedPod<'_>], remaining: usize) -> Option<Ob
     (remaining > 0 && !over_replicated.is_empty()).then(|| {
         let measured = format!("{} would remain", count(remaining, "server"));
         let rule = format!("each replica needs its own server; streams with more replicas: {}", few(&over_replicated));
-        Objection::new("copies", ObjectionKind::Permanent, measured, rule)
-            .hint(format!("lower the number of replicas first: `nats stream edit STREAM --replicas {remaining}`"))
+        Objection::new("copies", ObjectionKind::Permanent, measured, rule).hint(format!(
+            "lower the number of replicas first: `{}`",
+            crate::phrase::command("nats stream edit STREAM --replicas {}", &[&remaining])
+        ))
     })
 }
 

@@ -24,7 +24,7 @@ use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Wo
 use crate::plan::{Check, EngineCheck, Objection, Verdict};
 
 pub(super) use probe::probe;
-pub(super) use promotion::{Failover, describe_data_loss, measure_data_loss};
+pub(super) use promotion::{Failover, check_unlogged_tables, describe_data_loss, measure_data_loss};
 pub(super) use recognise::{container, describe_image, split_name};
 pub(super) use removal::{check_no_cascade, judge, streaming_check};
 pub(super) use server::Server;

@@ -39,6 +39,9 @@ operations! {
     RESTORE_PRIMARY = "postgres.restore-primary" () => |args| script(include_str!("promotion/restore-primary.sh"), args);
     STOP = "postgres.stop" () => |args| script(include_str!("promotion/stop.sh"), args);
     STOP_ON_REQUEST = "postgres.stop-on-request" () => |_| script(include_str!("promotion/stop.sh"), &["on-request"]);
+    TEST_RESTORE_COMMAND = "postgres.test-restore-command" () => |args| script(include_str!("promotion/test-restore-command.sh"), args);
+    DISCONNECT_CLIENTS = "postgres.disconnect-clients" ()
+        => |args| script(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
     PROMOTE = "postgres.promote" () => |_| promote_after("");
     PROMOTE_AT_WAL_END = "postgres.promote-at-wal-end" () => |_| promote_after(
         &include_str!("promotion/wait-for-wal-end.sql")
@@ -73,5 +76,7 @@ fn required(names: &[&str]) -> String {
 /// Promotes a standby after the statements `wait`.
 fn promote_after(wait: &str) -> Vec<String> {
     let promote = include_str!("promotion/promote.sql").replace("{seconds}", &PROMOTE_TIMEOUT_SECONDS.to_string());
-    script(include_str!("promotion/promote.sh"), &[wait, &promote])
+    let [wait, promote] =
+        [wait, &promote].map(|text| text.replace("{end conflicts}", include_str!("promotion/end-conflicts.sql")));
+    script(include_str!("promotion/promote.sh"), &[&wait, &promote])
 }

@@ -20,6 +20,7 @@ SELECT jsonb_build_object(
         FROM pg_stat_activity WHERE backend_type = 'startup'),
     'primary_host', (SELECT substring(' ' || setting FROM '.* host *= *''?([[:alnum:]._:-]+)')
         FROM pg_settings WHERE name = 'primary_conninfo'),
+    'has_restore_command', (SELECT setting <> '' FROM pg_settings WHERE name = 'restore_command'),
     'replay_age_ms', CASE WHEN me.in_recovery THEN
         (extract(epoch FROM clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000)::bigint END,
     'wal_receiver', (SELECT to_jsonb(receiver) - 'conninfo' FROM pg_stat_wal_receiver AS receiver),

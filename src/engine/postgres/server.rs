@@ -44,6 +44,8 @@ pub(in crate::engine) struct Server {
     pub(super) replay_idle: Option<bool>,
     /// The host in `primary_conninfo`.
     pub(super) primary_host: Option<String>,
+    /// Whether `restore_command` is set. The command itself may contain a password.
+    pub(super) has_restore_command: Option<bool>,
     /// Age of the last replayed transaction, in milliseconds by the standby's clock.
     pub(super) replay_age_ms: Option<i64>,
     /// The WAL receiver; `None` if there is none.

@@ -2,7 +2,7 @@
 # user, so that they can be restored. Statements are not logged: they can contain passwords.
 PGOPTIONS='-c statement_timeout=0 -c log_statement=none -c log_min_duration_statement=-1 -c log_min_error_statement=panic -c pgaudit.log=none'
 # An ordinary role may have defined operators in schema public, which would run as the superuser.
-export PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog"
+export PGOPTIONS="$PGOPTIONS -c search_path=pg_catalog -c pg_stat_statements.track=none -c auto_explain.log_min_duration=-1"
 host=
 connect() { psql -XAtqw -v ON_ERROR_STOP=1 $host -U "${user:-postgres}" -d postgres "$@"; }
 # Runs statements. If the connection is lost (exit code 2), it is unknown what they changed; other errors are those of the server.
@@ -10,6 +10,10 @@ sql() {
   code=0
   connect "$@" || code=$?
   case $code in 0) ;; 2) unknown ;; *) failed ;; esac
+}
+# Like `sql`, for statements on the standard input that may contain a password. PostgreSQL 12 does not have all of these settings.
+secret_sql() {
+  sql -o /dev/null -c "SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('log_statement_sample_rate', 'log_transaction_sample_rate')" -c '\o' -f -
 }
 read_state() { connect -c "SELECT pg_is_in_recovery() || ' ' || current_setting('data_directory')"; }
 if ! state=$(read_state 2>/dev/null); then
@@ -34,7 +38,7 @@ save_setting() {
 }
 # Sets $1 to the value $2.
 set_setting() {
-  NAME=$1 VALUE=$2 sql <<'END'
+  NAME=$1 VALUE=$2 secret_sql <<'END'
 \set name `printf %s "$NAME"`
 \set value `printf %s "$VALUE"`
 ALTER SYSTEM SET :name = :'value';
@@ -43,7 +47,7 @@ END
 # Prints the connection string $1 with the parameters of $2 instead of those of the same name. Appending them would exceed the
 # WAL receiver's limit of 1023 bytes after a dozen switchovers.
 rewrite_conninfo() {
-  CONNINFO=$1 OVERRIDES=$2 sql <<'END'
+  CONNINFO=$1 OVERRIDES=$2 secret_sql <<'END'
 \set conninfo `printf %s "$CONNINFO"`
 \set overrides `printf %s "$OVERRIDES"`
 WITH combined AS (

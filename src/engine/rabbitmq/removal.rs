@@ -60,7 +60,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         .iter()
         .find(|probed| probed.pod.meta.name == pod.meta.name)
         .and_then(|probed| probed.cluster.as_ref().ok());
-    let Some(node) = own.map(|(own, _)| own).or_else(|| cluster.node_of(pod)) else {
+    // A compromised member could report the name of another node, which would then be reset.
+    let is_own = |node: &&String| {
+        !answers.pods.iter().any(|other| other.meta.name != pod.meta.name && cluster.node_of(other) == Some(node))
+    };
+    let Some(node) = own.map(|(own, _)| own).filter(is_own).or_else(|| cluster.node_of(pod)) else {
         return refused("no node in the cluster has the name of the pod");
     };
     let remaining_nodes: Vec<&String> =

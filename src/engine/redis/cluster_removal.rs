@@ -81,14 +81,11 @@ fn check_no_slots(probed: &ProbedPod<'_>, myself: &ListedNode, view: &ClusterVie
     let measured = format!("{} is the master of {} with {keys}", probed.name(), slots(myself.slots));
     let target = view.serving_masters().find(|entry| entry.node.id != myself.id);
     let to = target.map_or("ID", |entry| entry.node.id.as_str());
-    let hint = format!(
-        "move them first: `redis-cli --cluster reshard 127.0.0.1:{} --cluster-from {} --cluster-to {to} \
-         --cluster-slots {}` inside {}",
-        myself.port,
-        myself.id,
-        myself.slots,
-        probed.name()
+    let reshard = crate::phrase::command(
+        "redis-cli --cluster reshard 127.0.0.1:{} --cluster-from {} --cluster-to {} --cluster-slots {}",
+        &[&myself.port, &myself.id, &to, &myself.slots],
     );
+    let hint = format!("move them first: `{reshard}` inside {}", probed.name());
     Some(
         Objection::new("slots", ObjectionKind::Permanent, measured, "only a master without slots can be removed")
             .hint(hint),

@@ -14,6 +14,8 @@ operations! {
     SWITCHOVER = "redis.switchover" (Host, Number, Number, Host) => |args| server(include_str!("promotion/switchover.sh"), args);
     CANCEL_SWITCHOVER = "redis.cancel-switchover" () => |args| server(include_str!("promotion/cancel-switchover.sh"), args);
     CHANGE_MASTER = "redis.change-master" (Host, Number) => |args| server(include_str!("promotion/change-master.sh"), args);
+    DISCONNECT_CLIENTS = "redis.disconnect-clients" ()
+        => |args| server(concat!(include_str!("../disconnect.sh"), include_str!("promotion/disconnect-clients.sh")), args);
     PROMOTE = "redis.promote" () => |args| server(include_str!("promotion/promote.sh"), args);
     CHECK_STILL_REPLICA = "redis.check-still-replica" (Optional(&Word)) => |args| server(include_str!("promotion/check-still-replica.sh"), args);
     DEMOTE = "redis.demote" (Host, Number, Host, Number) => |args| server(include_str!("promotion/demote.sh"), args);

@@ -120,7 +120,10 @@ fn check_sentinel_quorum(
     if removed_count > 0 && (left < monitored.quorum as usize || !is_majority(left, known)) {
         let measured = format!("{} of {known} would remain", count(left, "sentinel"));
         let rule = format!("a failover needs a majority of the sentinels, and the quorum of {}", monitored.quorum);
-        let hint = format!("lower the quorum (`SENTINEL SET {} quorum N`), or keep more sentinels", monitored.name);
+        let hint = format!(
+            "lower the quorum (`{}`), or keep more sentinels",
+            crate::phrase::command("SENTINEL SET {} quorum N", &[&monitored.name])
+        );
         found.push(Objection::new("sentinels", ObjectionKind::Permanent, measured, rule).hint(hint).allow("sentinels"));
     }
     found

@@ -169,7 +169,7 @@ fn steps(
     let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
     let after = maintenance.into_steps_after(&mut wait_ready);
     steps.extend(std::iter::once(wait_ready).chain(after));
-    (steps, WritePause { first, last, batch_from: None })
+    (steps, WritePause { first, last, ..WritePause::default() })
 }
 
 pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {

@@ -196,7 +196,10 @@ fn evict(
 /// A note that the node stays cordoned.
 fn stays_cordoned_note(member: &MemberVolumes<'_>) -> String {
     let source = &member.node.meta.name;
-    format!("{source} stays cordoned: run `kubectl uncordon {source}` to make it schedulable again")
+    format!(
+        "{source} stays cordoned: run `{}` to make it schedulable again",
+        crate::phrase::kubectl("uncordon {}", &[&source])
+    )
 }
 
 /// Notes on lost emptyDir data, the PVC retention policy and closed sessions.

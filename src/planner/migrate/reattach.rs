@@ -34,7 +34,7 @@ pub(super) fn plan_reattach(
     let mut wait = wait_reattached_step(situation, member, sole_candidate, maintenance.healthy_when.clone());
     let after = maintenance.into_steps_after(&mut wait);
     steps.extend(std::iter::once(wait).chain(after));
-    let pause = WritePause { first, last: first + 1, batch_from: None };
+    let pause = WritePause { first, last: first + 1, ..WritePause::default() };
     let mut notes = reattach_notes(situation, member);
     notes.push(fit::scheduler_note(&candidates, pod_name));
     notes.extend(ignored_flags_note(request));

@@ -54,7 +54,7 @@ pub(super) fn plan_rebuild(
     }
     steps.extend([reserve_step(situation, member, &relocation), swap_step(situation, member, &relocation)]);
     // If the node is off, the member is already down: the rebuild adds no downtime.
-    let write_pause = (!node_off).then(|| WritePause { first, last: steps.len() - 1, batch_from: None });
+    let write_pause = (!node_off).then(|| WritePause { first, last: steps.len() - 1, ..WritePause::default() });
     if !node_off {
         steps.push(stage_step(Stage::UnblockNode, &relocation, no_undo("the taint is temporary"), API_STAGE_TIMEOUT));
     }

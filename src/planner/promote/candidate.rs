@@ -34,6 +34,7 @@ pub(super) fn candidate_objections(
     if request.failover.is_none() {
         found.extend(check_lag(situation, row));
     }
+    found.extend(super::check_init_containers(situation, &row.pod));
     found.extend(parts.clients.objections);
     found.extend(parts.promotion.objections);
     found

@@ -61,7 +61,8 @@ data:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: db, labels: {app: db}}
+# The init container changes only an empty volume.
+metadata: {name: db, labels: {app: db}, annotations: {kubectl-stateful.io/keeps-role: "true"}}
 spec:
   serviceName: db
   replicas: 3

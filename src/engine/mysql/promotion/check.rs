@@ -1,6 +1,7 @@
 //! Evaluates the checks of a switchover or failover.
 
 use crate::engine::ProbeAnswers;
+use crate::engine::mysql::findings::errant_transactions;
 use crate::engine::mysql::history::Gtids;
 use crate::engine::mysql::probed_pod::{ProbedPod, source};
 use crate::engine::mysql::server::Server;
@@ -25,6 +26,7 @@ pub(in crate::engine::mysql) fn judge(check: &EngineCheck, answers: &ProbeAnswer
         "rejoined" => has_rejoined,
         "semi-sync-source" => is_semi_sync_source,
         "semi-sync-replica" => is_semi_sync_replica,
+        "no-errant" => has_no_errant_transactions,
         "enough-acks" => has_enough_acks,
         _ => return None,
     };
@@ -80,12 +82,28 @@ fn unreplicated_transactions(
     probed_pods: &[ProbedPod<'_>],
 ) -> Result<Gtids, String> {
     let primary = check.param("primary");
-    let probed = probed_pods.iter().find(|one| one.name() == primary);
-    let new_primary = probed.ok_or_else(|| format!("pod {primary} not found"))?;
-    let new_primary = new_primary.server.as_ref().map_err(|why| format!("{primary} does not respond ({why})"))?;
     let unknown =
         || format!("it is unknown whether {} has transactions that {primary} does not have", check.param("pod"));
-    server.difference(new_primary).ok_or_else(unknown)
+    server.difference(new_primary(check, probed_pods)?).ok_or_else(unknown)
+}
+
+fn new_primary<'p>(check: &EngineCheck, probed_pods: &'p [ProbedPod<'_>]) -> Result<&'p Server, String> {
+    let primary = check.param("primary");
+    let probed =
+        probed_pods.iter().find(|one| one.name() == primary).ok_or_else(|| format!("pod {primary} not found"))?;
+    probed.server.as_ref().map_err(|why| format!("{primary} does not respond ({why})"))
+}
+
+/// A privileged session can write to the old primary in spite of the fence.
+fn has_no_errant_transactions(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let (pod, primary) = (check.param("pod"), check.param("primary"));
+    match new_primary(check, probed_pods).map(|new_primary| errant_transactions(new_primary, server)) {
+        Err(why) => Verdict::unknown(why),
+        Ok(None) => Verdict::Holds,
+        Ok(Some(gtids)) => Verdict::broken(format!(
+            "{pod} has ACCEPTED WRITES that {primary} does not have, up to {gtids}: stop the client, and copy them from the binary log of {pod}"
+        )),
+    }
 }
 
 /// A failed primary may rejoin only if the new primary has all of its transactions.

@@ -26,7 +26,15 @@ sql "$stop_replica;"
 if [ "$family" = mariadb ]; then sql "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_current_pos;"; fi
 set_variables "$@"
 # QUOTE escapes with backslashes, which a mode can disable.
-sql "SET SESSION sql_mode = ''; $change_source = '$host', $port = $source_port$options, $gtid; $start_replica;"
+sql "SET SESSION sql_mode = ''; $change_source = '$host', $port = $source_port$options, $gtid;"
+# The applier must not inherit the read-only default of `fence.sh`.
+is_fenced=$(has_read_only_default)
+if [ -n "$is_fenced" ]; then
+  sql "SET GLOBAL TRANSACTION READ WRITE; $start_replica; SET GLOBAL TRANSACTION READ ONLY;"
+  disconnect
+else
+  sql "$start_replica;"
+fi
 # May exist after an interrupted failover.
 file=$(credentials_file)
 rm -f "$file"

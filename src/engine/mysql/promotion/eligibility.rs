@@ -7,6 +7,7 @@ use crate::engine::mysql::history::Gtids;
 use crate::engine::mysql::probed_pod::{ProbedPod, source};
 use crate::engine::mysql::server::Server;
 use crate::engine::{MemberServer, PromotionRequest};
+use crate::phrase::few;
 use crate::plan::{Objection, ObjectionKind};
 
 /// Returns all objections against the candidate.
@@ -16,6 +17,8 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections.extend(check_no_errant_transactions(switchover));
     objections.extend(check_promotable(switchover.request, &switchover.candidate, &switchover.siblings));
     objections.extend(check_versions(&switchover.candidate, members(switchover)));
+    objections.extend(check_filters(switchover.from, &switchover.primary));
+    objections.extend(check_events(switchover));
     objections.extend(semi_sync_settings::objections(switchover));
     objections
 }
@@ -115,8 +118,32 @@ fn check_no_errant_transactions(switchover: &Switchover<'_>) -> Vec<Objection> {
                 format!("{} has errant transactions that the primary does not have: {gtids}", member.pod.name);
             permanent_objection("errant", measured, "all members must have the same transactions")
                 .hint("re-clone this replica")
+                .allow("errant")
         })
         .collect()
+}
+
+/// Equal GTIDs do not show that a filter has skipped transactions.
+pub(super) fn check_filters(member: &MemberServer, server: &Server) -> Option<Objection> {
+    let filters: Vec<&String> =
+        server.channels.iter().flat_map(|channel| &channel.filters).chain(&server.binlog_filters).collect();
+    (!filters.is_empty()).then(|| {
+        let measured = format!("{} filters replication: {}", member.pod.name, few(&filters));
+        permanent_objection("filters", measured, "the new primary and its replicas must have all data").allow("filters")
+    })
+}
+
+/// Events are disabled on replicas, and stay so after a promotion.
+fn check_events(switchover: &Switchover<'_>) -> Option<Objection> {
+    let (from, to) = (&switchover.from.pod.name, &switchover.request.candidate.pod.name);
+    let measured = format!("{from} has scheduled events: {}", switchover.primary.events.as_ref()?);
+    let objection =
+        permanent_objection("events", measured, format!("they would not run on {to}, and could still write to {from}"));
+    Some(
+        objection
+            .hint(format!("run `ALTER EVENT ... DISABLE` now, and `ALTER EVENT ... ENABLE` on {to} afterwards"))
+            .allow("events"),
+    )
 }
 
 /// The candidate needs a stable host name, and a binary log with everything that the other replicas are missing.
@@ -126,7 +153,7 @@ pub(super) fn check_promotable(
     siblings: &[(&MemberServer, Server)],
 ) -> Vec<Objection> {
     let name = &request.candidate.pod.name;
-    let mut objections = Vec::new();
+    let mut objections = Vec::from_iter(check_filters(&request.candidate, candidate));
     if request.candidate.host.is_none() {
         let measured = format!("{name} has no DNS name in the governing Service");
         objections.push(permanent_objection(
@@ -159,13 +186,9 @@ pub(super) fn check_promotable(
 /// A replica may be newer than its source, but not older.
 pub(super) fn check_versions<'c>(
     candidate: &Server,
-    members: impl Iterator<Item = (&'c MemberServer, &'c Server)>,
+    members: impl Iterator<Item = (&'c MemberServer, &'c Server)> + Clone,
 ) -> Vec<Objection> {
-    let number = |server: &Server| {
-        let fields = server.short_version().split('.').map(str::parse::<u32>);
-        fields.collect::<Result<Vec<_>, _>>().ok()
-    };
-    let Some(candidate_version) = number(candidate) else {
+    let Some(candidate_version) = candidate.release() else {
         return vec![Objection::new(
             "version",
             ObjectionKind::Unknown,
@@ -173,7 +196,14 @@ pub(super) fn check_versions<'c>(
             "unknown counts as unsafe",
         )];
     };
-    let older = members.filter(|(_, server)| number(server).is_none_or(|version| version < candidate_version));
+    // Older versions do not know `CHANGE REPLICATION SOURCE TO`.
+    let is_unsupported =
+        |server: &Server| !server.is_mariadb() && server.release().is_some_and(|release| release[..] < [8, 0, 23][..]);
+    if let Some((member, server)) = members.clone().find(|(_, server)| is_unsupported(server)) {
+        let measured = format!("{} runs MySQL {}", member.pod.name, server.short_version());
+        return vec![permanent_objection("version", measured, "a promotion needs MySQL 8.0.23 or later")];
+    }
+    let older = members.filter(|(_, server)| server.release().is_none_or(|version| version < candidate_version));
     older
         .map(|(member, server)| {
             let measured = format!(
@@ -189,11 +219,15 @@ pub(super) fn check_versions<'c>(
 
 /// Returns the notes of the plan.
 pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
-    let mut notes = vec![format!(
-        "users who can bypass read_only can still write to {}: the run stops if it detects such a write",
-        switchover.from.pod.name
-    )];
+    let from = &switchover.from.pod.name;
+    let mut notes = Vec::new();
     if switchover.primary.is_mariadb() {
+        let connected = switchover.primary.privileged_users.as_ref().map(|users| format!(" (connected now: {users})"));
+        notes.push(format!(
+            "read_only does not apply to privileged users{}, so new transactions on {from} are read-only during the switchover; \
+             afterwards these users must connect through a Service, or they write to a replica",
+            connected.unwrap_or_default()
+        ));
         notes.push(
             "MariaDB does not persist read_only: after a restart, the value in the configuration of the pod applies"
                 .to_owned(),

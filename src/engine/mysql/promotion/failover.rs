@@ -49,11 +49,7 @@ pub(super) fn promotion(
     if let Some(promotion) = failover.refuse_group_replication() {
         return promotion;
     }
-    let objections = failover.objections(answers);
-    if !objections.is_empty() {
-        return Promotion { objections, ..Promotion::default() };
-    }
-    failover.promotion(answers)
+    Promotion::unless_refused(failover.objections(answers), || failover.promotion(answers))
 }
 
 /// Builds the probe for unreplicated transactions. It runs in the failed primary's container.
@@ -121,7 +117,7 @@ impl<'a> Failover<'a> {
         let mut objections = eligibility::check_gtids(self.members());
         objections.extend(self.rejoin_objection());
         objections.extend(self.check_replication(answers));
-        if objections.is_empty() {
+        if objections.iter().all(|objection| objection.allow.is_some()) {
             objections.extend(self.check_most_advanced());
         }
         objections.extend(eligibility::check_promotable(self.request, &self.candidate, &self.siblings));
@@ -202,23 +198,8 @@ impl<'a> Failover<'a> {
                     "received transactions must be applied before the promotion",
                 ));
             }
-            if !self.failed_primary.node_ready && is_direct(channel) && channel.is_receiving() {
-                let node = &self.failed_primary.node.name;
-                objections.push(
-                    Objection::new(
-                        "alive",
-                        ObjectionKind::Transient,
-                        format!("{name} still reports a connection to {}", self.failed_primary.pod),
-                        format!(
-                            "node/{node} cannot confirm that {} has stopped, so no replica may be connected",
-                            self.failed_primary.pod
-                        ),
-                    )
-                    .hint(format!(
-                        "wait for replica_net_timeout (60 s by default); if the connection persists, {} is still running",
-                        self.failed_primary.pod
-                    )),
-                );
+            if is_direct(channel) && channel.is_receiving() {
+                objections.push(self.failed_primary.still_connected(name, "replica_net_timeout"));
             }
         }
         objections
@@ -281,6 +262,9 @@ impl<'a> Failover<'a> {
                 .into_iter()
                 .chain(saves_credentials.then(credentials_note))
                 .chain(semi_sync_note)
+                .chain(self.candidate.events.iter().map(|events| {
+                    format!("enable the scheduled events on {name} afterwards, and disable them on {from}: {events}")
+                }))
                 .collect(),
             before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
             promote: vec![steps::promote_without_primary(to, &self.candidate, from)],

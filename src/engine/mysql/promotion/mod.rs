@@ -6,7 +6,7 @@
 //! fence    make the old primary read-only and disconnect its clients; wait for the candidate to apply everything; make the
 //!          old primary replicate from the candidate, which is still read-only; keep semi-synchronous replication enabled
 //! promote  stop replication on the candidate and make it writable
-//! after    make the other replicas replicate from it
+//! after    make the other replicas replicate from it; disconnect the clients of the old primary again, and compare its transactions
 //! ```
 //!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a failover (`failover`).
@@ -76,11 +76,7 @@ impl<'a> Switchover<'a> {
         if self.primary.is_group_member() {
             return steps::group_switchover(self);
         }
-        let objections = eligibility::objections(self);
-        if !objections.is_empty() {
-            return Promotion { objections, ..Promotion::default() };
-        }
-        Promotion {
+        Promotion::unless_refused(eligibility::objections(self), || Promotion {
             summary: "no data loss; writes pause for a few seconds while the candidate applies the last transactions"
                 .to_owned(),
             notes: eligibility::notes(self),
@@ -93,6 +89,6 @@ impl<'a> Switchover<'a> {
             promote: vec![steps::promote(self)],
             after: steps::after(self),
             ..Promotion::default()
-        }
+        })
     }
 }

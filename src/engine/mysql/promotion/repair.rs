@@ -1,7 +1,7 @@
 //! Repairs asynchronous replication, so that all members replicate from the given primary.
 
 use super::check::{check, has_all_transactions};
-use super::eligibility::{check_gtids, permanent_objection, source_of};
+use super::eligibility::{check_filters, check_gtids, permanent_objection, source_of};
 use super::{failover, read_pods, server_state, steps};
 use crate::engine::{ProbeAnswers, Promotion, RepairRequest};
 use crate::plan::{Step, Verdict};
@@ -30,6 +30,7 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
                 "the member with all transactions must be promoted",
             ));
         }
+        repair.objections.extend(check_filters(to, &primary));
         let complete =
             check("all-transactions", &[("pod", name)], format!("{name} has the transactions of all members"));
         let requires =
@@ -52,7 +53,10 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             ([channel], _)
                 if source_of(&probed_pods, channel) == name && channel.is_applying() && !request.has_leftovers => {}
             ([_], _) => repair.after.push(steps::replicate_from(member, to, &primary)),
-            ([], Some((other, _))) => repair.after.push(steps::attach(member, other, to, &primary)),
+            // An abandoned switchover may have left clients and the read-only default there.
+            ([], Some((other, _))) => {
+                repair.after.extend([steps::attach(member, other, to, &primary), steps::disconnect_clients(member)]);
+            }
             (channels, _) => repair.objections.push(refuse(format!("{replica} has {} sources", channels.len()))),
         }
     }

@@ -40,6 +40,14 @@ fn replicates_from(member: &MemberServer, source: &MemberServer) -> Check {
     check("replicates-from", &params, format!("{} replicates from {}", name(member), name(source)))
 }
 
+fn fully_replicated(pod: &str, to: &MemberServer) -> Check {
+    check(
+        "fully-replicated",
+        &[("pod", pod), ("primary", name(to))],
+        format!("{} has all transactions of {pod}", name(to)),
+    )
+}
+
 fn has_enough_acks(member: &MemberServer, count: u32) -> Check {
     let description = format!("{count} or more replicas acknowledge commits of {}", name(member));
     check("enough-acks", &[("pod", name(member))], description)
@@ -157,19 +165,27 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     let why = format!("promote {} to switch back", name(from));
     let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
     let step = step(effect, AppliedWhen::Observed(is_primary(to)), vec![is_primary(to)], undo, COMMAND_TIMEOUT);
-    Step { requires: vec![fenced(name(from))], ..step }
+    Step { requires: vec![fenced(name(from)), fully_replicated(name(from), to)], ..step }
 }
 
-/// Makes the other replicas replicate from the new primary.
+/// Makes the other replicas replicate from the new primary, and sends the last clients there.
 pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
     let to = &switchover.request.candidate;
     let mut steps: Vec<Step> =
         switchover.siblings.iter().map(|(member, _)| replicate_from(member, to, &switchover.candidate)).collect();
-    if let Some(last) = steps.last_mut() {
-        last.ensures.push(replicates_from(switchover.from, to));
-        last.ensures.extend(semi_sync_settings::required_acks(switchover).map(|count| has_enough_acks(to, count)));
-    }
+    let from = switchover.from;
+    let params = [("pod", name(from)), ("primary", name(to))];
+    let mut ensures = vec![
+        check("no-errant", &params, format!("{} has accepted no further writes", name(from))),
+        replicates_from(from, to),
+    ];
+    ensures.extend(semi_sync_settings::required_acks(switchover).map(|count| has_enough_acks(to, count)));
+    steps.push(Step { ensures, ..disconnect_clients(from) });
     steps
+}
+
+pub(super) fn disconnect_clients(member: &MemberServer) -> Step {
+    member.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]))
 }
 
 /// Changes the source of a replica, which keeps its replication credentials.
@@ -227,10 +243,7 @@ pub(super) fn attach(member: &MemberServer, replica: &MemberServer, to: &MemberS
             semi_sync_settings::describe(&flags)
         ),
     };
-    let params = [("pod", name(member)), ("primary", name(to))];
-    let fully_replicated =
-        check("fully-replicated", &params, format!("{} has all transactions of {}", name(to), name(member)));
-    Step { requires: vec![fully_replicated], effect, ..replicate_from(member, to, server) }
+    Step { requires: vec![fully_replicated(name(member), to)], effect, ..replicate_from(member, to, server) }
 }
 
 /// Builds the command of the helper pod that configures a failed primary to start read-only.
@@ -274,8 +287,6 @@ fn delete_saved_effect(to: &MemberServer) -> Effect {
 pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &MemberServer, server: &Server) -> Step {
     let from = failed.pod.as_str();
     let params = [("pod", from), ("primary", name(to))];
-    let fully_replicated =
-        check("fully-replicated", &params, format!("{from} has no transactions that {} does not have", name(to)));
     let description =
         format!("{from} replicates from {}, or stays read-only because of unreplicated transactions", name(to));
     let rejoined = check("rejoined", &params, description);
@@ -290,7 +301,7 @@ pub(super) fn rejoin(failed: &FailedPrimary, read_credentials: Process, to: &Mem
     };
     Step {
         when: When::UnlessApplied,
-        requires: vec![fenced(from), fully_replicated],
+        requires: vec![fenced(from), fully_replicated(from, to)],
         effect,
         applied_when: AppliedWhen::Observed(rejoined.clone()),
         ensures: vec![rejoined],
@@ -329,6 +340,7 @@ pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
         objections,
         summary: "no data loss; the group changes its primary itself after running transactions have ended".to_owned(),
         promote: vec![promote],
+        after: vec![disconnect_clients(from)],
         ..Promotion::default()
     }
 }

@@ -1,7 +1,7 @@
 use super::super::MYSQL;
 use super::super::probe;
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
-use crate::engine::tests::{probe_stdout, recorded};
+use crate::engine::tests::{allow_running, probe_stdout, recorded};
 use crate::engine::{
     Engine, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest,
     SwitchoverPath,
@@ -39,6 +39,7 @@ fn promotion_with_siblings(siblings: &[&str], outputs: &[ProbeOutput], old_prima
         restart_is_safe: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
+        replace_pod: None,
     };
     MYSQL.promotion(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology }, &request)
 }
@@ -67,10 +68,16 @@ fn a_replica_is_promoted_after_the_old_primary_is_fenced_and_replicates_from_it(
         assert_eq!(descriptions[1], fence);
         assert_eq!(
             (descriptions[2].clone(), descriptions[3].clone()),
-            (vec!["promote db-1".to_owned()], vec!["make db-2 replicate from db-1".to_owned()])
+            (
+                vec!["promote db-1".to_owned()],
+                vec![
+                    "make db-2 replicate from db-1".to_owned(),
+                    "disconnect the clients that have reconnected to db-0".to_owned()
+                ]
+            )
         );
         assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
-        assert_eq!(promotion.promote[0].requires.len(), 1, "the old primary must be read-only");
+        assert_eq!(promotion.promote[0].requires.len(), 2, "the old primary must be read-only and fully replicated");
         assert!(promotion.fence.iter().all(|step| !step.undo.is_final()));
     }
 }
@@ -95,6 +102,15 @@ fn unfit_candidates_are_refused_with_the_reason() {
     assert_eq!(with("db-1", "log_bin\tON", "log_bin\tOFF"), ["log"]);
     assert_eq!(with("db-0", "version\t9.7.4", "version\t9.6.0"), ["version"]);
     assert_eq!(with("db-1", "gtid_purged\t", "gtid_purged\tb5265278-e5b3-11f1-a2bf-689dd8656f00:1-3"), ["purged"]);
+    assert_eq!(with("db-1", "version\t9.7.4", "version\t8.0.22"), ["version"]);
+    assert_eq!(
+        with(
+            "db-0",
+            "kubectl_stateful\nend",
+            "kubectl_stateful\nbinlog\nFile\tBinlog_Do_DB\na\tshop\nkubectl_stateful\nend"
+        ),
+        ["filters"]
+    );
     assert_eq!(with("db-2", "db-2", "db-2"), [] as [&str; 0]);
 }
 
@@ -124,7 +140,7 @@ fn semi_synchronous_replication_stays_enabled_and_has_enough_replicas() {
     assert_eq!(fence[2..], ["enable semi-synchronous replication on db-1, as on db-0", demote]);
     let ensured = |steps: &[Step], at: usize| steps[at].ensures.iter().map(ToString::to_string).collect::<Vec<_>>();
     assert_eq!(ensured(&semi_sync.fence, 3), ["db-0 replicates from db-1", "db-0 acknowledges received transactions"]);
-    assert_eq!(ensured(&semi_sync.after, 0)[2], "1 or more replicas acknowledge commits of db-1");
+    assert_eq!(ensured(&semi_sync.after, 1)[2], "1 or more replicas acknowledge commits of db-1");
     let reversal = |step: &Step| {
         let Undo::Reverse(reversal) = &step.undo else { panic!("{:?}", step.undo) };
         reversal.effect.to_string()
@@ -201,7 +217,7 @@ fn without_primary(folder: &str, scene: &str, (name, from, to): (&str, &str, &st
 /// The failover to db-1; `remains` is the answer about unreplicated transactions of db-0.
 fn failover(mut outputs: Vec<ProbeOutput>, loss_output: Option<&str>, node_ready: bool) -> Promotion {
     outputs.extend(loss_output.map(|loss_output| probe_stdout("db-0", "mysql-remains", loss_output)));
-    plan_promotion(&outputs, failed_primary(loss_output.is_some(), node_ready))
+    allow_running(plan_promotion(&outputs, failed_primary(loss_output.is_some(), node_ready)))
 }
 
 fn failed_primary(runs: bool, node_ready: bool) -> OldPrimary {
@@ -236,7 +252,7 @@ fn a_failed_primary_is_configured_to_start_read_only() {
     let [step] = rejoin.after.as_slice() else { panic!("{:?}", rejoin.after) };
     assert_eq!((step.effect.to_string().as_str(), step.when), ("make db-0 replicate from db-1", When::UnlessApplied));
     let needs: Vec<String> = step.requires.iter().map(ToString::to_string).collect();
-    assert_eq!(needs, ["db-0 is read-only", "db-0 has no transactions that db-1 does not have"]);
+    assert_eq!(needs, ["db-0 is read-only", "db-1 has all transactions of db-0"]);
 }
 
 #[test]
@@ -258,7 +274,8 @@ fn a_failed_primary_with_unreplicated_transactions_does_not_rejoin() {
 #[test]
 fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     let descriptions = |steps: &[Step]| steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>();
-    let alone = promotion_with_siblings(&[], &[answer(MY, "healthy", "db-1")], failed_primary(false, true));
+    let alone =
+        allow_running(promotion_with_siblings(&[], &[answer(MY, "healthy", "db-1")], failed_primary(false, true)));
     assert_eq!(objections(&alone), []);
     assert_eq!(descriptions(&alone.before), ["save the replication credentials of db-1 for db-0"]);
     let Undo::Reverse(reversal) = &alone.before[0].undo else { panic!("{:?}", alone.before[0].undo) };

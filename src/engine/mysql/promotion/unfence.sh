@@ -1,4 +1,3 @@
 # Makes the old primary writable again.
-remove_read_only_option
-sql "$stop_replica; $set_writable;"
+make_writable
 ok

@@ -45,10 +45,9 @@ pub(super) fn promotion(
     objections.extend(eligibility::check_replay_active(answers.topology, &request.candidate.name()));
     objections.extend(failover.check_most_advanced());
     objections.extend(failover.check_disconnected());
-    if !objections.is_empty() {
-        return refused(objections);
-    }
-    patroni.promotion(DataLoss { estimate: patroni.loss_estimate(), ..failover.data_loss(answers) })
+    Promotion::unless_refused(objections, || {
+        patroni.promotion(DataLoss { estimate: patroni.loss_estimate(), ..failover.data_loss(answers) })
+    })
 }
 
 impl<'a> PatroniFailover<'a> {

@@ -20,7 +20,7 @@ mod steps;
 mod tests;
 
 use super::rest::{ApiState, ClusterMember, ClusterView};
-use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
+use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
 use crate::model::Topology;
 use crate::plan::{Objection, ObjectionKind};
 
@@ -44,7 +44,11 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
         return failover::promotion(answers, request, failed);
     }
     match Switchover::new(answers, request) {
-        Ok(switchover) => switchover.promotion(),
+        Ok(switchover) => {
+            let mut objections = eligibility::objections(&switchover);
+            objections.extend(postgres::check_unlogged_tables(answers));
+            Promotion::unless_refused(objections, || switchover.promotion())
+        }
         Err(objection) => Promotion { objections: vec![objection], ..Promotion::default() },
     }
 }
@@ -83,10 +87,6 @@ impl<'a> Switchover<'a> {
     }
 
     fn promotion(&self) -> Promotion {
-        let objections = eligibility::objections(self);
-        if !objections.is_empty() {
-            return Promotion { objections, ..Promotion::default() };
-        }
         let (from, to) = (&self.from.pod.name, &self.request.candidate.pod.name);
         Promotion {
             summary: format!(

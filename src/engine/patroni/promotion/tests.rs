@@ -60,6 +60,7 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], to: &str, old_pr
         restart_is_safe: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
+        replace_pod: None,
     };
     with_answers(outputs, |answers| ENGINE.promotion(answers, &request))
 }
@@ -186,7 +187,12 @@ fn failover_by(mut outputs: Vec<ProbeOutput>, loss_output: Option<&str>, node_re
         node: ObjectRef { name: "node-1".to_owned(), uid: "n1".into() },
         node_ready,
     };
-    plan_promotion(&Workload::default(), &outputs, "pg-1", OldPrimary::Failed(failed))
+    crate::engine::tests::allow_running(plan_promotion(
+        &Workload::default(),
+        &outputs,
+        "pg-1",
+        OldPrimary::Failed(failed),
+    ))
 }
 
 const PAUSED: (&str, &str) = (r#""scope": "demo"}"#, r#""scope": "demo", "pause": true}"#);

@@ -1,5 +1,6 @@
 # Removes the temporary settings of a switchover from a standby, and drops the slots in the arguments.
 restore_setting default_transaction_read_only
+restore_setting log_min_messages
 restore_setting synchronous_standby_names
 discard_saved_setting primary_conninfo
 discard_saved_setting primary_slot_name

@@ -3,6 +3,7 @@
 use super::{Switchover, names};
 use crate::engine::postgres::server::Server;
 use crate::model::{Known, Workload};
+use crate::phrase::bytes;
 use crate::plan::{Objection, ObjectionKind};
 
 /// Maximum number of unarchived WAL files: a clean shutdown archives all of them first.
@@ -25,8 +26,9 @@ pub(super) const STANDBY_MINIMUM_SETTINGS: &[(&str, Setting)] = &[
 
 /// Lists all objections to the candidate.
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 9] = [
+    let checks: [fn(&Switchover<'_>) -> Vec<Objection>; 10] = [
         check_version,
+        check_sibling_lag,
         check_system_id_and_timeline,
         check_streaming,
         check_settings,
@@ -48,16 +50,30 @@ pub(super) fn permanent_objection(
 }
 
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let old = switchover.primary.major().filter(|major| *major < 12);
-    old.map(|major| {
-        permanent_objection(
-            "version",
-            format!("PostgreSQL {major}"),
-            "12 or later, for standby.signal and pg_promote()",
-        )
-    })
-    .into_iter()
-    .collect()
+    check_major_version(&switchover.primary, switchover.siblings.len()).into_iter().collect()
+}
+
+/// Refuses versions without `pg_promote()`, and those on which the other standbys cannot change their primary without a restart.
+pub(super) fn check_major_version(server: &Server, other_standbys: usize) -> Option<Objection> {
+    let minimum = if other_standbys == 0 { 12 } else { 13 };
+    let major = server.major().filter(|major| *major < minimum)?;
+    Some(permanent_objection(
+        "version",
+        format!("PostgreSQL {major}"),
+        "12 or later; 13 or later with several standbys",
+    ))
+}
+
+/// The new primary does not keep old WAL for the other standbys.
+fn check_sibling_lag(switchover: &Switchover<'_>) -> Vec<Objection> {
+    let limit = switchover.request.max_lag_bytes;
+    let too_far = switchover.siblings.iter().filter_map(|(member, server)| {
+        let lag = switchover.primary.wal_end()?.0.checked_sub(server.wal_end()?.0).filter(|lag| *lag > limit)?;
+        let measured = format!("{} has not received {} of WAL", member.pod.name, bytes(lag));
+        let rule = format!("at most {} (--max-lag): the new primary may not have older WAL", bytes(limit));
+        Some(Objection::new("standbyLag", ObjectionKind::Transient, measured, rule).hint("wait, or raise --max-lag"))
+    });
+    too_far.collect()
 }
 
 /// The candidate has the primary's data and timeline.
@@ -269,20 +285,8 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
 
 /// Enough future standbys are named in `synchronous_standby_names`: otherwise all commits hang.
 fn check_sync_standbys(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let setting = switchover
-        .new_synchronous_standby_names()
-        .or_else(|| switchover.candidate.settings.synchronous_standby_names.clone())
-        .unwrap_or_default();
-    let names = names::parse_standby_names(&setting);
-    if names.is_empty() || names.iter().any(|name| name == "*") {
-        return Vec::new();
-    }
-    let required = crate::engine::postgres::sync::required_standbys(&setting) as usize;
-    let old = switchover.old_primary_application_name();
-    let siblings = switchover.primary.standbys.iter().filter_map(|row| row.application_name.as_deref());
-    let future_standby_names =
-        siblings.filter(|name| switchover.application_name.as_deref() != Some(*name)).chain([old.as_str()]);
-    let matching = future_standby_names.filter(|name| names.iter().any(|one| one.eq_ignore_ascii_case(name))).count();
+    let names::SyncStandbys { setting, required, siblings, old_primary } = switchover.future_sync_standbys();
+    let matching = siblings + old_primary;
     if matching >= required {
         return Vec::new();
     }
@@ -378,9 +382,15 @@ pub(super) fn notes(switchover: &Switchover<'_>, fast: bool) -> Vec<String> {
         let to = &switchover.request.candidate.pod.name;
         notes.push(format!("commits on {to} will use synchronous_standby_names = '{setting}'"));
     }
+    if switchover.candidate.count_sessions().value().is_some_and(|sessions| sessions.total() > 0) {
+        notes.push(format!(
+            "transactions on {} are ended if they block the replay of WAL",
+            switchover.request.candidate.pod.name
+        ));
+    }
     // On the fast path, writes resume with one standby fewer until the old primary rejoins.
     match &switchover.request.restart_backoff {
-        Known::Value(seconds @ 1..) if fast => notes.push(format!(
+        Known::Value(seconds @ 1..) if fast && switchover.request.replace_pod.is_none() => notes.push(format!(
             "{from} will rejoin as a standby in about {seconds} s: it restarted recently, so its kubelet delays the restart"
         )),
         Known::Unknown(why) if fast => notes.push(format!("cannot estimate when {from} will rejoin as a standby: {why}")),

@@ -15,9 +15,7 @@ use super::eligibility::{self, permanent_objection};
 use super::{names, server_state, steps};
 use crate::engine::postgres::server::{Lsn, Server};
 use crate::engine::script::probe_argv;
-use crate::engine::{
-    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer,
-};
+use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer};
 use crate::model::{Known, Pod, Probe};
 use crate::plan::{EngineCheck, Objection, ObjectionKind, Timeout, Verdict};
 
@@ -45,20 +43,16 @@ pub(super) fn promotion(
         Ok(failover) => failover,
         Err(objection) => return Promotion { objections: vec![objection], ..Promotion::default() },
     };
-    let objections = failover.objections();
-    if !objections.is_empty() {
-        return Promotion { objections, ..Promotion::default() };
-    }
-    failover.promotion(answers)
+    Promotion::unless_refused(failover.objections(), || failover.promotion(answers))
 }
 
 /// Builds the probe that measures unreplicated WAL in the failed primary's container.
-pub(in crate::engine) fn measure_data_loss(
+pub(super) fn measure_data_loss(
     answers: &ProbeAnswers<'_>,
-    request: &PromotionRequest<'_>,
+    candidate: &MemberServer,
+    member: &MemberServer,
 ) -> Option<Probe> {
-    let OldPrimary::Failed(FailedPrimary { server: Some(member), .. }) = &request.old_primary else { return None };
-    let candidate = server_state(answers, &request.candidate.pod.name).ok()?;
+    let candidate = server_state(answers, &candidate.pod.name).ok()?;
     let wal_end = candidate.wal_end()?;
     let argv = probe_argv(include_str!("measure-data-loss.sh"), &[&wal_end.to_string()]);
     Some(Probe { id: DATA_LOSS_PROBE, container: member.container.clone(), argv })
@@ -106,6 +100,7 @@ impl<'a> Failover<'a> {
     fn objections(&self) -> Vec<Objection> {
         let mut objections = eligibility::check_role_set_by_image(self.request.workload);
         objections.extend(eligibility::check_replay_active(self.candidate_name(), &self.candidate));
+        objections.extend(eligibility::check_major_version(&self.candidate, self.siblings.len()));
         objections.extend(self.check_most_advanced());
         objections.extend(self.check_disconnected());
         for (member, server) in &self.siblings {
@@ -148,31 +143,12 @@ impl<'a> Failover<'a> {
         others.collect()
     }
 
-    /// If its node is down, the old primary counts as stopped only once no standby streams from it.
+    /// The old primary counts as stopped only once no standby streams from it.
     pub(in crate::engine) fn check_disconnected(&self) -> Vec<Objection> {
-        if self.failed_primary.node_ready {
-            return Vec::new();
-        }
         let all = std::iter::once((self.candidate_name(), &self.candidate))
             .chain(self.siblings.iter().map(|(member, server)| (member.pod.name.as_str(), server)));
         let receiving = all.filter(|(_, server)| streams_from_non_candidate(server, self.candidate_name()));
-        receiving
-            .map(|(name, _)| {
-                Objection::new(
-                    "alive",
-                    ObjectionKind::Transient,
-                    format!("{name} still reports a connection to {}", self.failed_primary.pod),
-                    format!(
-                        "node/{} cannot confirm that {} has stopped, so all standbys must be disconnected from it first",
-                        self.failed_primary.node.name, self.failed_primary.pod
-                    ),
-                )
-                .hint(format!(
-                    "wait for wal_receiver_timeout (60 s by default); if the connection persists, {} is still running",
-                    self.failed_primary.pod
-                ))
-            })
-            .collect()
+        receiving.map(|(name, _)| self.failed_primary.still_connected(name, "wal_receiver_timeout")).collect()
     }
 
     /// A standby does not start if `max_connections` or a similar setting is lower than on its primary.

@@ -13,19 +13,22 @@ mod failover;
 mod names;
 mod repair;
 mod steps;
+mod unlogged;
 
+use self::names::SyncStandbys;
 use super::Server;
 use crate::engine::promotion::MemberAnswers;
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath};
-use crate::model::{Known, Pod, ProbeOutput};
+use crate::model::{Known, Pod, Probe, ProbeOutput};
 use crate::plan::Objection;
 
 #[cfg(test)]
 mod tests;
 
 pub(super) use check::judge;
-pub(in crate::engine) use failover::{Failover, describe_data_loss, measure_data_loss};
+pub(in crate::engine) use failover::{Failover, describe_data_loss};
 pub(super) use repair::repair;
+pub(in crate::engine) use unlogged::check_unlogged_tables;
 
 /// Major versions on which the fast path's detection of the end of WAL was tested.
 const FAST_PATH_MAJORS: std::ops::RangeInclusive<u32> = 15..=17;
@@ -47,8 +50,23 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
         return failover::promotion(answers, request, failed);
     }
     match Switchover::new(answers, request) {
-        Ok(switchover) => switchover.promotion(),
+        Ok(switchover) => {
+            let mut promotion = switchover.promotion();
+            promotion.objections.extend(check_unlogged_tables(answers));
+            promotion
+        }
         Err(objection) => Promotion { objections: vec![objection], ..Promotion::default() },
+    }
+}
+
+/// Builds the probe for data that exists only on the old primary.
+pub(in crate::engine) fn measure_data_loss(
+    answers: &ProbeAnswers<'_>,
+    request: &PromotionRequest<'_>,
+) -> Option<Probe> {
+    match &request.old_primary {
+        OldPrimary::Healthy(primary) => Some(unlogged::probe(primary)),
+        OldPrimary::Failed(failed) => failover::measure_data_loss(answers, &request.candidate, failed.server.as_ref()?),
     }
 }
 
@@ -96,6 +114,7 @@ impl<'a> Switchover<'a> {
         let until = format!("until {} has restarted", self.from.pod.name);
         match &self.request.restart_backoff {
             Known::Value(0) => format!("{until}, about 2 s"),
+            Known::Value(_) if self.request.replace_pod.is_some() => format!("{until} in a new pod, about 10 s"),
             Known::Value(seconds) => {
                 format!("{until}, about {} s: it restarted recently, so its kubelet delays the restart", seconds + 2)
             }
@@ -112,16 +131,29 @@ impl<'a> Switchover<'a> {
 
     fn promotion(&self) -> Promotion {
         let (fast, why) = self.choose_path();
-        let pause = if fast { "for about half a second".to_owned() } else { self.describe_write_pause() };
+        let SyncStandbys { required, siblings, old_primary, .. } = self.future_sync_standbys();
+        let (pause, steps_until_commits) = if !fast {
+            (self.describe_write_pause(), if required > old_primary { self.siblings.len() } else { 0 })
+        } else if required == 0 {
+            ("for about half a second".to_owned(), 0)
+        } else {
+            let reconnected = usize::from(self.request.replace_pod.is_some()) + self.siblings.len();
+            if required <= siblings {
+                ("until the synchronous standbys have reconnected, about 2 s".to_owned(), reconnected)
+            } else {
+                (format!("for a synchronous standby {}", self.describe_write_pause()), reconnected + 1)
+            }
+        };
         Promotion {
             // Build the steps even if a safety check fails: the user can override it.
             objections: eligibility::objections(self),
             summary: format!("no data loss; writes pause {pause} ({why})"),
             notes: eligibility::notes(self, fast),
             before: steps::before(self, fast),
-            fence: if fast { Vec::new() } else { vec![steps::stop(self)] },
+            fence: if fast { Vec::new() } else { steps::stop(self) },
             promote: vec![if fast { steps::stop_and_promote(self) } else { steps::promote_after_fencing(self) }],
-            after: steps::after(self),
+            after: steps::after(self, fast),
+            steps_until_commits,
             verify_write: steps::verify_write(self.request, &steps::candidate_address(self).1),
             in_one_batch: true,
             records_safe_restart: !self.request.restart_is_safe,

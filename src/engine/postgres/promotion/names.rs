@@ -3,6 +3,7 @@
 use super::Switchover;
 use crate::engine::ProbeAnswers;
 use crate::engine::postgres::server::Server;
+use crate::engine::postgres::sync::required_standbys;
 use crate::engine::postgres::topology::ProbedPod;
 
 /// Returns a standby's `application_name` on its primary; `None` if it is empty or the default `walreceiver`.
@@ -16,7 +17,35 @@ pub(super) fn application_name(answers: &ProbeAnswers<'_>, primary: &Server, pod
     row.application_name.clone().filter(|name| !name.is_empty() && name != "walreceiver")
 }
 
+/// The synchronous standbys of the new primary.
+pub(super) struct SyncStandbys {
+    /// Its `synchronous_standby_names`.
+    pub(super) setting: String,
+    /// How many must confirm a commit.
+    pub(super) required: usize,
+    /// How many of the other standbys it names.
+    pub(super) siblings: usize,
+    /// 1 if it names the old primary.
+    pub(super) old_primary: usize,
+}
+
 impl Switchover<'_> {
+    pub(super) fn future_sync_standbys(&self) -> SyncStandbys {
+        let current = || self.candidate.settings.synchronous_standby_names.clone();
+        let setting = self.new_synchronous_standby_names().or_else(current).unwrap_or_default();
+        let names = parse_standby_names(&setting);
+        let is_named = |name: &str| names.iter().any(|one| one == "*" || one.eq_ignore_ascii_case(name));
+        let connected = self.primary.standbys.iter().filter_map(|row| row.application_name.as_deref());
+        let siblings =
+            connected.filter(|name| self.application_name.as_deref() != Some(*name) && is_named(name)).count();
+        SyncStandbys {
+            required: if names.is_empty() { 0 } else { required_standbys(&setting) as usize },
+            siblings: siblings.min(self.siblings.len()),
+            old_primary: usize::from(is_named(&self.old_primary_application_name())),
+            setting,
+        }
+    }
+
     /// Returns the old primary's `application_name` as a standby, in the style of the candidate's.
     pub(super) fn old_primary_application_name(&self) -> String {
         let (old, new) = (&self.from.pod.name, &self.request.candidate.pod.name);

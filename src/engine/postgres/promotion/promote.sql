@@ -23,6 +23,7 @@ BEGIN
       END;
       last_request_at := clock_timestamp();
     END IF;
+    {end conflicts}
     PERFORM pg_sleep(0.005);
   END LOOP;
 END

@@ -24,11 +24,22 @@ fn step(effect: Effect, applied_when: AppliedWhen, ensures: Vec<Check>, undo: Un
 
 /// The steps while the old primary still accepts writes.
 pub(super) fn before(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
-    create_missing_slots(switchover)
+    test_restore_command(switchover)
         .into_iter()
+        .chain(create_missing_slots(switchover))
         .chain(configure_sync_standbys(switchover))
         .chain([configure_as_standby(switchover, fast)])
         .collect()
+}
+
+/// The promotion runs the candidate's `restore_command` while writes pause.
+fn test_restore_command(switchover: &Switchover<'_>) -> Option<Step> {
+    let to = &switchover.request.candidate;
+    let description = format!("check that restore_command of {} ends within 2 s", to.pod.name);
+    let effect = to.command(description, operations::TEST_RESTORE_COMMAND.with(&[]));
+    let undo = Undo::NotNeeded { why: "it only asks for a file that does not exist".to_owned() };
+    (switchover.candidate.has_restore_command == Some(true))
+        .then(|| step(effect, AppliedWhen::Idempotent, Vec::new(), undo, SETTING_TIMEOUT))
 }
 
 /// Creates the slots that the future standbys need on the candidate.
@@ -107,13 +118,13 @@ pub(super) fn candidate_address(switchover: &Switchover<'_>) -> (String, String)
 }
 
 /// Shuts the primary down, and waits until it has restarted as a standby.
-pub(super) fn stop(switchover: &Switchover<'_>) -> Step {
+pub(super) fn stop(switchover: &Switchover<'_>) -> Vec<Step> {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let started = switchover.primary.started.unwrap_or_default().to_string();
     let params = [("pod", from.pod.name.as_str()), ("candidate", to.pod.name.as_str()), ("started", started.as_str())];
     let description = format!("{} is a standby and {} has all of its WAL", from.pod.name, to.pod.name);
     let why = format!("the undo of the previous step restarts {} as the primary", from.pod.name);
-    step(
+    let stop = step(
         from.command(
             format!("shut down PostgreSQL on {}: its standbys receive all WAL first", from.pod.name),
             operations::STOP.with(&[]),
@@ -122,7 +133,14 @@ pub(super) fn stop(switchover: &Switchover<'_>) -> Step {
         vec![check("restarted-as-standby", &params, description)],
         Undo::NotNeeded { why },
         REJOIN_TIMEOUT,
-    )
+    );
+    match switchover.request.replace_pod.clone() {
+        Some(replace) => vec![
+            Step { ensures: Vec::new(), ..stop.clone() },
+            Step { ensures: stop.ensures, timeout: stop.timeout, ..replace },
+        ],
+        None => vec![stop],
+    }
 }
 
 /// Promotes the candidate, which has all WAL already.
@@ -185,14 +203,17 @@ pub(super) fn promote_step(to: &MemberServer, from: &str, effect: Effect, requir
 }
 
 /// The steps after the promotion: all others stream from the new primary, and obsolete slots are dropped.
-pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
+pub(super) fn after(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
     let address = candidate_address(switchover);
     let to = &switchover.request.candidate.pod.name;
     let siblings = switchover.siblings.iter();
-    let mut steps: Vec<Step> = siblings
-        .map(|(member, server)| replicate_from(member, to, &address, server.slot().unwrap_or_default()))
-        .collect();
+    let mut steps = Vec::from_iter(switchover.request.replace_pod.clone().filter(|_| fast));
+    steps.extend(
+        siblings.map(|(member, server)| replicate_from(member, to, &address, server.slot().unwrap_or_default())),
+    );
     steps.push(wait_for_rejoin(switchover));
+    // On the fast path, clients were redirected before the shutdown.
+    steps.extend((!fast).then(|| switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]))));
     steps.push(clean_up_standby(switchover.from, &switchover.obsolete_slots(), all_stream_from(to)));
     steps
 }

@@ -9,6 +9,11 @@ postmaster_pid=$(head -n 1 "$dir/postmaster.pid")
 if [ "${1-}" = on-request ]; then
   ready
   read -r _ || failed "no shutdown request received: the primary keeps running"
+else
+  # The shutdown waits for every standby, also for one that hangs. They can all catch up after the restart.
+  walsenders=$(sql -c 'SELECT pid FROM pg_stat_replication')
+  # shellcheck disable=SC2086 # several words
+  { sleep 3 && kill -0 "$postmaster_pid" && kill -TERM $walsenders; } </dev/null >/dev/null 2>&1 3>&- &
 fi
 kill -INT "$postmaster_pid"
 ok

@@ -96,6 +96,7 @@ impl Scene {
             restart_is_safe: false,
             verify_host: Some("db-rw".to_owned()),
             restart_backoff,
+            replace_pod: None,
         };
         self.with_answers(|answers| promotion(answers, &request))
     }
@@ -343,7 +344,10 @@ fn a_failover_needs_the_standby_with_the_most_wal_and_a_stopped_primary() {
         without_primary().with(2, "/wal_receiver", receiver).with(1, "/recovery_timeline", timeline)
     };
     assert_eq!(codes(receiving(), false), ["alive"], "a node that is down cannot confirm that it has stopped");
-    assert_eq!(codes(receiving(), true), [""; 0], "the kubelet reports when it has stopped");
+    assert_eq!(codes(receiving(), true), ["alive"]);
+    let can_override = |node_ready| receiving().failover("", node_ready).objections[0].allow.is_some();
+    assert!(can_override(true) && !can_override(false), "only a kubelet that runs can stop it");
+    assert_eq!(codes(without_primary().with(1, "/settings/server_version_num", json!("120022")), true), ["version"]);
 }
 
 #[test]

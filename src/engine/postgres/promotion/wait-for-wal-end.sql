@@ -38,6 +38,7 @@ BEGIN
     IF clock_timestamp() > deadline THEN
       RAISE EXCEPTION 'not promoted: %', why;
     END IF;
+    {end conflicts}
     PERFORM pg_sleep(0.01);
   END LOOP;
 END

@@ -187,22 +187,42 @@ pub(super) fn check_role_set_by_image(workload: &Workload, container: &Container
         .collect()
 }
 
+/// After a restart with the old roles, all members would resync from the old master.
+pub(super) fn check_role_saved(switchover: &Switchover<'_>) -> Option<Objection> {
+    let is_saved = |member: &MemberServer, server: &Server| {
+        server.file.as_ref().is_some_and(|file| is_on_pvc(switchover.request.workload, &member.container, file))
+    };
+    let without = members(switchover).filter(|(member, server)| !is_saved(member, server));
+    let without: Vec<&str> = without.map(|(member, _)| member.pod.name.as_str()).collect();
+    (!without.is_empty()).then(|| {
+        let measured = format!("{} {}", few(&without), agree(without.len(), "has no configuration file on a PVC"));
+        permanent_objection(
+            "roleReset",
+            measured,
+            "a new pod must keep the role of its member: with the old roles, writes are lost",
+        )
+        .hint("start the server with a configuration file on its volume")
+        .allow("role-reset")
+    })
+}
+
+/// Whether a file of a container is on a volume with a PVC.
+pub(super) fn is_on_pvc(workload: &Workload, container: &ContainerName, file: &str) -> bool {
+    let container = workload.template.containers.iter().find(|one| one.name == *container);
+    let mounts = container.map(|one| one.mounts.as_slice()).unwrap_or_default();
+    let contains_file = |path: &str| {
+        let rest = file.strip_prefix(path.trim_end_matches('/'));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    let containing = mounts.iter().filter(|(_, path)| contains_file(path));
+    let closest = containing.max_by_key(|(_, path)| path.len());
+    closest.is_some_and(|(volume, _)| workload.claim_templates.iter().any(|template| template.name == *volume))
+}
+
 /// Returns the notes of the plan.
 pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
-    let without: Vec<String> = members(switchover)
-        .filter(|(_, server)| server.file.is_none())
-        .map(|(member, _)| member.pod.name.clone())
-        .collect();
-    let mut notes = if without.is_empty() {
-        vec![
-            "each member saves its role in its configuration file; a `--replicaof` argument of the \
-             pods would override it after a restart"
-                .to_owned(),
-        ]
-    } else {
-        let have = agree(without.len(), "has no configuration file");
-        vec![format!("{} {have}: the new role is lost after a restart", few(&without))]
-    };
+    let mut notes =
+        vec!["a `--replicaof` argument of the pods would override the new roles after a restart".to_owned()];
     if let Known::Value(required @ 1..) = switchover.candidate.min_replicas {
         notes.push(format!(
             "the new master refuses writes until enough replicas are connected (min-replicas-to-write {required})"

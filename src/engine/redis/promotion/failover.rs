@@ -268,7 +268,7 @@ impl<'a> Failover<'a> {
             format!(
                 "{from} has no configuration file on its volume: it restarts as a master, and becomes a replica of \
                  {to} as soon as it responds; writes that clients send directly to {from} before that are lost; this \
-                 repeats after every restart of {from}"
+                 repeats after every restart of {from}, and {to} restarts as its replica: change the roles in the pod template"
             )
         };
         let mut notes = vec![rejoin_note];
@@ -310,8 +310,10 @@ pub(super) fn rejoin<'s>(
 ) -> Promotion {
     let from = failed.pod.as_str();
     let file = servers.next().and_then(|server| server.file.as_deref());
-    let file = file
-        .filter(|file| servers.all(|server| server.file.as_deref() == Some(file)) && is_on_pvc(workload, failed, file));
+    let file = file.filter(|file| {
+        servers.all(|server| server.file.as_deref() == Some(file))
+            && eligibility::is_on_pvc(workload, &failed.container, file)
+    });
     let rejoin = file.map(|file| Rejoin {
         description: format!("configure {from} to start as a replica of {}, in a helper pod", to.pod.name),
         operation: operations::CONFIGURE_REPLICA.with(&[file, host, port]),
@@ -340,17 +342,4 @@ fn demote(from: &str, to: &MemberServer, host: &str, port: &str) -> Step {
     );
     // `kubectl apply` may have reverted the selector of a Service.
     Step { requires: vec![Check::NoWritesRouted { pod: from.into() }], ..demote }
-}
-
-/// Whether a file is on a volume with a PVC.
-fn is_on_pvc(workload: &Workload, failed: &FailedPrimary, file: &str) -> bool {
-    let container = workload.template.containers.iter().find(|one| one.name == failed.container);
-    let mounts = container.map(|one| one.mounts.as_slice()).unwrap_or_default();
-    let contains_file = |path: &str| {
-        let rest = file.strip_prefix(path.trim_end_matches('/'));
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
-    let containing = mounts.iter().filter(|(_, path)| contains_file(path));
-    let closest = containing.max_by_key(|(_, path)| path.len());
-    closest.is_some_and(|(volume, _)| workload.claim_templates.iter().any(|template| template.name == *volume))
 }

@@ -53,6 +53,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let mut promote = switch_master(from, to, &address);
     promote.ensures.push(has_data(to, &switchover.candidate));
     Promotion {
+        objections: eligibility::check_role_saved(switchover).into_iter().collect(),
         summary: format!(
             "no data loss; writes pause until {} has caught up, usually for milliseconds, at most for 20 s",
             name(to)
@@ -112,7 +113,11 @@ fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String,
 fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let to = &switchover.request.candidate;
     let others = std::iter::once(switchover.from).chain(switchover.siblings.iter().map(|(member, _)| *member));
-    std::iter::once(save_role(to)).chain(others.map(|member| replicate_from(member, to, host, port))).collect()
+    let disconnect = switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]));
+    std::iter::once(save_role(to))
+        .chain(others.map(|member| replicate_from(member, to, host, port)))
+        .chain([disconnect])
+        .collect()
 }
 
 /// Saves the role of the master. The promoting script does that too, unless it is killed.

@@ -45,8 +45,8 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             let (replica, host) = (&member.pod.name, to.host.as_deref()?);
             let measured =
                 format!("{replica} may have data that {name} does not have (replication IDs or offsets differ)");
-            let hint =
-                format!("promote {replica}, or discard its data: run `REPLICAOF {host} {}` on it", upstream.port);
+            let resync = crate::phrase::command("REPLICAOF {} {}", &[&host, &upstream.port]);
+            let hint = format!("promote {replica}, or discard its data: run `{resync}` on it");
             repair
                 .objections
                 .push(permanent_objection("behind", measured, "a resync replaces all data of a replica").hint(hint));

@@ -43,12 +43,13 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], from: (&str, Old
         restart_is_safe: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
+        replace_pod: None,
     };
     with_answers(set, outputs, |answers| ENGINE.promotion(answers, &request))
 }
 
 fn promotion(outputs: &[ProbeOutput], from: &str, to: &str) -> Promotion {
-    promotion_for_workload(&Workload::default(), outputs, from, to)
+    promotion_for_workload(&on_volumes(), outputs, from, to)
 }
 
 /// The answers of the three servers. In the one of `pod`, `from` is replaced with `to`.
@@ -81,6 +82,7 @@ fn failover_command_switches_the_master_and_all_others_replicate_by_dns_name() {
         "save the new role of redis-1 (CONFIG REWRITE)",
         "make redis-0 replicate from redis-1",
         "make redis-2 replicate from redis-1",
+        "disconnect the clients that have reconnected to redis-0",
     ];
     assert_eq!(descriptions(&promotion.after), after);
     assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
@@ -139,13 +141,6 @@ fn roles_set_by_environment_variables_are_refused() {
     assert_eq!(objections(&refused), [("roleSetByImage", expected)]);
     let unresponsive = promotion(&answers("healthy", &REDIS[..2]), "redis-0", "redis-1");
     assert_eq!(objections(&unresponsive), [("unresponsive", "redis-2 does not respond: not queried")]);
-}
-
-#[test]
-fn a_missing_configuration_file_is_noted() {
-    let outputs = changed("redis-1", "config_file:/data/redis.conf", "config_file:");
-    let notes = promotion(&outputs, "redis-0", "redis-1").notes;
-    assert_eq!(notes, ["redis-1 has no configuration file: the new role is lost after a restart"]);
 }
 
 #[test]

@@ -229,7 +229,8 @@ impl World {
                 }
             }
             "verify-write" if !self.writable().iter().any(|one| self.routes_to(*one)) => return retry("read-only"),
-            "promote" | "promote-at-wal-end" | "verify-write" | "conninfo" | "show-conninfo" => {}
+            "promote" | "promote-at-wal-end" | "verify-write" | "conninfo" | "show-conninfo" | "disconnect-clients" => {
+            }
             other => panic!("{other} is not simulated"),
         }
         Ok(())

@@ -1,0 +1,7 @@
+# Disconnects the clients of an old primary.
+disconnect() {
+  sql -c "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
+    WHERE backend_type = 'client backend' AND application_name NOT LIKE 'kubectl-stateful%'"
+}
+disconnect_repeatedly
+ok

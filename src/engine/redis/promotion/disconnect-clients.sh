@@ -1,0 +1,4 @@
+# Disconnects the clients of an old master.
+disconnect() { cli CLIENT KILL TYPE normal SKIPME yes; }
+disconnect_repeatedly
+ok

@@ -1,0 +1,91 @@
+//! Combines the steps of the engine with those that fence the old primary and redirect clients.
+
+use jiff::Timestamp;
+
+use super::{AcceptedLoss, PlanParts, Promote};
+use crate::engine::OldPrimary;
+use crate::model::PodName;
+use crate::plan::{Check, Goal, Plan, RunId, Step, WritePause};
+use crate::planner::clients::sessions_note;
+use crate::planner::restart::record_safe_restart;
+use crate::planner::{Situation, failover};
+
+pub(super) fn assemble_plan(
+    situation: &Situation<'_>,
+    to: &PodName,
+    request: &Promote,
+    parts: PlanParts,
+    id: RunId,
+    now: Timestamp,
+) -> Plan {
+    let max_loss = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
+    let PlanParts { old_primary, promotion, mut clients } = parts;
+    let (from, failed_primary) = match &old_primary {
+        OldPrimary::Healthy(server) => (server.name(), None),
+        OldPrimary::Failed(failed_primary) => (failed_primary.pod.clone(), Some(failed_primary)),
+    };
+    let mut notes = promotion.notes;
+    notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));
+    let mut steps = promotion.before;
+    let first = steps.len();
+    if let Some(failed_primary) = failed_primary.filter(|_| promotion.rejoins_when.is_none()) {
+        steps.extend(clients.before_fencing.drain(..).filter(|_| !promotion.moves_clients));
+        steps.extend(failover::fence(situation, failed_primary, max_loss, promotion.restart_risk));
+    }
+    steps.extend(promotion.fence);
+    let batch_from = promotion.in_one_batch.then_some(steps.len());
+    let awaited = if promotion.moves_clients { clients.delegate_to_failover_manager() } else { Vec::new() };
+    let rerouting = clients.repeated_steps();
+    steps.extend(clients.steps);
+    notes.extend(clients.notes);
+    let promote_index = steps.len();
+    steps.extend(promotion.promote);
+    if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
+        step.requires.extend(failover::promotion_preconditions(situation, failed_primary, to));
+        notes.extend(failover::node_note(situation, failed_primary));
+        notes.extend(failover::ordered_ready_note(situation, failed_primary, to));
+    }
+    if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
+        // The failover manager may have made it the primary again before a `resume`.
+        let is_promoted = steps.get(promote_index).and_then(|step| step.applied_when.check()).cloned();
+        let deletion = failover::delete_after_failover(situation, failed_primary, rejoined_when);
+        steps.extend(deletion.into_iter().map(|step| Step { requires: Vec::from_iter(is_promoted.clone()), ..step }));
+    }
+    let last = steps.len().saturating_sub(1);
+    steps.extend(promotion.after);
+    if let Some(step) = steps.last_mut() {
+        step.ensures.extend(awaited);
+    }
+    if failed_primary.is_none_or(|failed| !failed.node_ready) {
+        steps.extend(rerouting.clone());
+    }
+    steps.extend(promotion.verify_write);
+    let goal_reached_index = steps.len();
+    if let Some(failed) = failed_primary {
+        steps.extend(failover::rejoin(situation, failed, promotion.rejoin, promotion.demote_on_return));
+        steps.extend(if failed.node_ready || steps.len() > goal_reached_index { rerouting } else { Vec::new() });
+    }
+    steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, now)));
+    if let Some(step) = steps.first_mut() {
+        step.requires.push(Check::SafeToPromote { pod: to.clone() });
+    }
+    for step in &mut steps {
+        step.timeout = request.step_timeout.unwrap_or(step.timeout);
+    }
+    let goal = Goal::Promote { from: Some(from), to: to.clone(), failover: failed_primary.is_some() };
+    Plan {
+        summary: promotion.summary,
+        notes,
+        confirmations: failed_primary.map(failover::confirmations).unwrap_or_default(),
+        write_pause: failed_primary.is_none().then_some(WritePause {
+            first,
+            last,
+            batch_from,
+            blocked_steps: promotion.steps_until_commits,
+        }),
+        failed_at: failed_primary.and_then(|failed| failover::failed_at(situation, failed)),
+        can_wait_from: failed_primary.filter(|failed_primary| !failed_primary.node_ready).map(|_| goal_reached_index),
+        steps,
+        ..situation.plan(id, now, goal, &request.allowed)
+    }
+}

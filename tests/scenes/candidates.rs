@@ -1,0 +1,81 @@
+//! What a promotion finds in the pod template, in the state of the pods and on the old primary.
+
+use serde_json::{Value, json};
+
+use crate::exec::{fails, prints};
+use crate::postgres::postgres;
+use crate::promotions::postgres_answer;
+use crate::scene::Scene;
+
+const PROMOTE: [&str; 4] = ["promote", "db", "--to", "1"];
+
+fn dry_run(scene: &Scene, args: &[&str]) -> crate::running::Output {
+    scene.run(&[&PROMOTE, args, &["--dry-run"]].concat())
+}
+
+#[test]
+fn an_init_container_that_could_reset_the_role_must_be_declared_harmless() {
+    let scene = postgres();
+    scene.patch("statefulsets/db", json!({"metadata": {"annotations": null}}));
+    let refused = dry_run(&scene, &[]).expect_exit(4);
+    assert!(refused.contains("init container clone writes to volume data"), "{refused:?}");
+    dry_run(&scene, &["--allow", "role-reset"]).expect_exit(0);
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    dry_run(&scene, &["--failover"]).expect_exit(4);
+    let annotate = "kubectl annotate statefulset db -n shop kubectl-stateful.io/keeps-role=true";
+    assert!(refused.contains(annotate), "{refused:?}");
+    scene.shell(annotate).expect_exit(0);
+    dry_run(&scene, &["--failover"]).expect_exit(0);
+}
+
+#[test]
+fn unlogged_tables_are_emptied_only_with_an_override() {
+    for (answer, reason) in [
+        (prints("shop.public.carts\nend"), "db-0 has unlogged tables: shop.public.carts"),
+        (fails("too many connections"), "the unlogged tables of db-0 are unknown"),
+    ] {
+        let scene = postgres();
+        scene.exec(
+            move |_, call| {
+                if call.argv[2].contains("relpersistence") { answer.clone() } else { postgres_answer(call, &[]) }
+            },
+        );
+        let refused = dry_run(&scene, &[]).expect_exit(4);
+        assert!(refused.contains(reason), "{refused:?}");
+        dry_run(&scene, &["--allow", "unlogged"]).expect_exit(0);
+    }
+}
+
+#[test]
+fn the_pod_of_the_old_primary_is_replaced_if_the_kubelet_would_delay_its_restart() {
+    let scene = postgres();
+    let deletes_pod = |path: &str| {
+        let plan = scene.plan(&[&PROMOTE[..], &["--wait-for-restart", path]].concat());
+        plan["steps"].as_array().unwrap().iter().any(|step: &Value| step["effect"].to_string().contains("deletePod"))
+    };
+    assert!(!deletes_pod("never"));
+    let status = json!({
+        "name": "postgres", "ready": true, "restartCount": 3, "state": {"running": {"startedAt": "2100-01-01T00:00:40Z"}},
+        "lastState": {"terminated": {"exitCode": 0, "finishedAt": "2100-01-01T00:00:00Z"}},
+    });
+    scene.patch("pods/db-0", json!({"status": {"containerStatuses": [status]}}));
+    assert!(deletes_pod("never") && deletes_pod("always"));
+    scene.patch("nodes/node-1", json!({"spec": {"unschedulable": true}}));
+    assert!(!deletes_pod("never"), "a new pod would not be scheduled");
+}
+
+#[test]
+fn a_failover_reports_when_writes_resume_and_redirects_clients_again_after_its_pending_steps() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let not_ready = json!({"type": "Ready", "status": "Unknown", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    scene.patch("nodes/node-1", json!({"status": {"conditions": [not_ready]}}));
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    let failover = [&PROMOTE[..], &["--failover", "--accept-loss", "any", "--allow", "node-off"]].concat();
+    let plan = scene.plan(&failover);
+    let last = plan["steps"].as_array().unwrap().last().unwrap();
+    assert!(last["effect"].to_string().contains("setServiceSelector"), "{last}");
+    let running = scene.start(&[&failover[..], &["--yes"]].concat());
+    running.wait_for_text("after db-0 became NotReady");
+    assert!(running.interrupt().contains("db-1 is the primary and accepts writes, "));
+}
