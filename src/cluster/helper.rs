@@ -18,6 +18,9 @@ const CONTAINER_FIELDS: &[&str] = &["env", "envFrom", "image", "imagePullPolicy"
 
 const MOUNT_FIELDS: &[&str] = &["mountPath", "name", "readOnly", "subPath", "subPathExpr"];
 
+/// The annotation of a helper pod with its operation. Its command cannot be compared: admission webhooks may wrap it.
+const OPERATION_ANNOTATION: &str = "kubectl-stateful.io/operation";
+
 /// The state of a helper pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HelperState {
@@ -30,7 +33,7 @@ pub(crate) enum HelperState {
 }
 
 impl Cluster {
-    /// Creates a helper pod, unless this run has done so already. One that failed, or that belongs to an earlier run, is deleted first.
+    /// Creates a helper pod, unless this run has done so already. One that failed, or that belongs to another step, is deleted first.
     ///
     /// # Errors
     /// If it cannot be created, or a PVC is not the planned one.
@@ -42,8 +45,9 @@ impl Cluster {
         argv: &[String],
     ) -> Result<HelperState, ClusterError> {
         if let Some(pod) = self.read_helper_pod(workload, &helper.name).await? {
-            let state = state(&pod).filter(|_| owning_run(&pod) == Some(run.0.as_str()));
-            if let Some(state) = state {
+            // The input may be a secret, and a forged journal may have started a pod with a script that prints it.
+            let has_operation = pod["metadata"]["annotations"][OPERATION_ANNOTATION] == helper.operation.to_string();
+            if let Some(state) = state(&pod).filter(|_| has_operation && owning_run(&pod) == Some(run.0.as_str())) {
                 return Ok(state);
             }
             self.delete_helper_pod(workload, &helper.name).await?;
@@ -139,6 +143,7 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Re
         "metadata": {
             "name": helper.name,
             "labels": labels(run),
+            "annotations": {OPERATION_ANNOTATION: helper.operation.to_string()},
             "ownerReferences": [{
                 "apiVersion": "apps/v1", "kind": "StatefulSet",
                 "name": set.pointer("/metadata/name"), "uid": set.pointer("/metadata/uid"),

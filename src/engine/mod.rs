@@ -4,7 +4,7 @@
 //! A new engine needs one module here and one entry in the list below.
 
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Recognised, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Objection, Verdict};
+use crate::plan::{Check, EngineCheck, Objection, Operation, Verdict};
 
 mod answer;
 mod cassandra;
@@ -44,7 +44,7 @@ mod zookeeper;
 pub use hooks::{hook_argv, is_hook, remove_probe_hooks};
 pub use operation::{argv, hosts, is_cleanup, is_pipe};
 pub use promotion::{
-    DataLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Rejoin, RepairRequest,
+    DataLoss, FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, Redirect, Rejoin, RepairRequest,
     SwitchoverPath,
 };
 pub use redact::redact;
@@ -143,6 +143,11 @@ pub trait Engine: Sync {
     /// Returns the steps (`promote`, `after`) that are missing until a member is the primary and all others replicate from it. `None`
     /// if the engine cannot do that.
     fn repair(&self, _answers: &ProbeAnswers<'_>, _request: &RepairRequest<'_>) -> Option<Promotion> {
+        None
+    }
+
+    /// The operation that ends all client sessions of a member, if clients are redirected to a candidate before it is promoted.
+    fn disconnect_clients(&self) -> Option<Operation> {
         None
     }
 

@@ -24,13 +24,13 @@ impl MemberServer {
         format!("`{}` makes all members replicate from it", command("promote --to {}", &[&self.pod.name]))
     }
 
-    /// Ends the sessions of an old primary: a Service that changes does not close connections, and pools keep them.
-    pub(super) fn disconnect_clients(&self, operation: Operation) -> Step {
+    /// Ends the sessions of a member that is not the primary: a Service that changes does not close connections, and pools keep them.
+    #[must_use]
+    pub fn disconnect_clients(&self, operation: Operation) -> Step {
         Step {
             when: When::Always,
             requires: Vec::new(),
-            effect: self
-                .command(format!("disconnect the clients that have reconnected to {}", self.pod.name), operation),
+            effect: self.command(format!("disconnect the remaining clients of {}", self.pod.name), operation),
             applied_when: AppliedWhen::Idempotent,
             ensures: Vec::new(),
             undo: Undo::NotNeeded { why: "clients reconnect".to_owned() },
@@ -83,6 +83,18 @@ pub enum SwitchoverPath {
     Safe,
     /// The new primary accepts writes as soon as it has all changes.
     Fast,
+}
+
+/// When clients are redirected to the candidate.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Redirect {
+    /// Right before the promotion, so that kube-proxy applies the change meanwhile.
+    #[default]
+    BeforePromotion,
+    /// Right after it. An undo then finds no clients on the candidate, where privileged users could write.
+    AfterPromotion,
+    /// The failover manager redirects them, with its own labels.
+    ByFailoverManager,
 }
 
 /// The state of the old primary.
@@ -297,7 +309,7 @@ impl PromotionRequest<'_> {
     }
 }
 
-/// An engine's plan for a switchover or failover. The steps are in the order of execution; clients are redirected between `fence` and
+/// An engine's plan for a switchover or failover. The steps are in the order of execution; clients are redirected right before or after
 /// `promote`.
 #[derive(Clone, Debug, Default)]
 pub struct Promotion {
@@ -317,7 +329,7 @@ pub struct Promotion {
     pub after: Vec<Step>,
     /// How many steps of `after` must be done before commits find enough synchronous replicas.
     pub steps_until_commits: usize,
-    /// Whether clients can be redirected and the candidate promoted without checks in between: no step of `promote` has to be verified before
+    /// Whether clients can be redirected and the candidate promoted without checks in between: none of these steps has to be verified before
     /// the next one.
     pub in_one_batch: bool,
     /// The step that tests a write, if requested.
@@ -333,8 +345,8 @@ pub struct Promotion {
     /// In a failover where a manager makes the failed primary a replica: the check for its rejoin. The failed primary's pod is deleted only
     /// once there is a new primary, because it would still be the primary if it restarted before.
     pub rejoins_when: Option<Check>,
-    /// Whether the failover manager redirects clients as well, with its own labels.
-    pub moves_clients: bool,
+    /// When clients are redirected.
+    pub redirect: Redirect,
     /// Whether this run proves that pods of this revision restart as replicas.
     pub records_safe_restart: bool,
 }

@@ -356,6 +356,12 @@ impl Effect {
         }
     }
 
+    /// Whether it changes the pods to which a Service sends clients.
+    #[must_use]
+    pub fn redirects_clients(&self) -> bool {
+        matches!(self, Self::SetServiceSelector { .. } | Self::Label { .. } | Self::ReplaceEndpoint { .. })
+    }
+
     /// The pods that it changes or refers to.
     #[must_use]
     pub fn members(&self) -> Vec<&str> {

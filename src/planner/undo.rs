@@ -42,6 +42,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             ..reversed
         }));
     }
+    steps.extend(disconnect_from_candidate(run));
     Plan {
         format: FORMAT,
         id,
@@ -58,6 +59,16 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         can_wait_from: None,
         ..run.plan.clone()
     }
+}
+
+/// Ends the sessions that have reached the candidate through a Service. Only once the undo needs the candidate anyway: it may be down.
+fn disconnect_from_candidate(run: &Run) -> Option<Step> {
+    let was_redirected =
+        run.has_started_point_of_no_return() && run.changes().any(|step| step.effect.redirects_clients());
+    let operation = crate::engine::by_name(&run.plan.engine)?.disconnect_clients().filter(|_| was_redirected)?;
+    let cancellation = run.plan.steps.get(run.plan.point_of_no_return()?)?.reversed()?;
+    let Effect::Poll { pod, container, .. } = cancellation.effect else { return None };
+    Some(crate::engine::MemberServer { pod, container, host: None }.disconnect_clients(operation))
 }
 
 /// The undo of a promotion, or of the eviction of a primary, makes the old primary writable: no other member may have become the primary.

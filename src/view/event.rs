@@ -1,7 +1,7 @@
 //! Progress of an execution, as one line.
 
 use crate::phrase;
-use crate::plan::{Event, Goal, Plan};
+use crate::plan::{Event, Goal, Plan, When};
 
 /// Describes an event: `1/2 scale from 3 to 2 replicas, 12s of 6m: pod/db-2 is terminating`.
 #[must_use]
@@ -30,5 +30,11 @@ pub fn service_restored(step: usize, plan: &Plan, now: jiff::Timestamp) -> Optio
     let Goal::Promote { from: Some(from), to, failover: true } = &plan.goal else { return None };
     let outage = plan.failed_at.map(|at| phrase::duration(now.duration_since(at).as_secs()));
     let outage = outage.map(|outage| format!(", {outage} after {from} became NotReady")).unwrap_or_default();
-    (plan.point_of_no_return() == Some(step)).then(|| format!("{to} is the primary and accepts writes{outage}"))
+    let promotion = plan.point_of_no_return()?;
+    let routing = plan
+        .steps
+        .iter()
+        .skip(promotion + 1)
+        .take_while(|step| step.when == When::Always && step.effect.redirects_clients());
+    (step == promotion + routing.count()).then(|| format!("{to} is the primary and accepts writes{outage}"))
 }

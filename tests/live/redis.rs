@@ -176,11 +176,11 @@ fn switches_over(namespace: &Namespace) {
         loops.until_written(20);
         namespace.until("redis", &format!("{master} leads"), |report| has_master(report, master));
     };
-    killed_at("1/8 check that redis-0");
+    killed_at("1/9 check that redis-0");
     namespace.changes(&["undo", "redis", "--take-over", "--yes"]);
     wait_for_primary("redis-0");
     proves("killed before the switchover: undo keeps the master");
-    killed_at("4/8 switch the master from redis-0");
+    killed_at("3/9 switch the master from redis-0");
     namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
     wait_for_primary("redis-1");
     proves("killed during the switchover: resume ends with redis-1 as the only master");

@@ -116,12 +116,12 @@ fn interrupted_runs_of_redis_have_a_way_out() {
 #[test]
 fn interrupted_switchovers_of_mariadb_have_a_way_out() {
     let db = Database::start(MARIADB, "switch");
-    db.kill_at("promote maria --to 1", "point service");
+    db.kill_at("promote maria --to 1", "make maria-0 replicate from maria-1: done");
     db.kubectl("delete pod maria-0");
     db.run("undo maria");
     assert_eq!(db.assert_healthy("killed, the primary's pod is deleted, undo"), "maria-0");
 
-    db.kill_at("promote maria --to 1", "point service");
+    db.kill_at("promote maria --to 1", "make maria-0 replicate from maria-1: done");
     db.run("undo maria --abandon");
     db.run("promote maria --to 0");
     assert_eq!(db.assert_healthy("abandoned without a writable member, promote"), "maria-0");

@@ -3,8 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::exec::{fails, prints};
-use crate::postgres::postgres;
+use crate::postgres::{on_three_nodes, postgres};
 use crate::promotions::postgres_answer;
+use crate::recorded;
 use crate::scene::Scene;
 
 const PROMOTE: [&str; 4] = ["promote", "db", "--to", "1"];
@@ -78,4 +79,34 @@ fn a_failover_reports_when_writes_resume_and_redirects_clients_again_after_its_p
     let running = scene.start(&[&failover[..], &["--yes"]].concat());
     running.wait_for_text("after db-0 became NotReady");
     assert!(running.interrupt().contains("db-1 is the primary and accepts writes, "));
+}
+
+/// Root can write to a replica of MariaDB.
+#[test]
+fn no_client_is_sent_to_a_mariadb_candidate_before_it_is_the_primary() {
+    let scene = on_three_nodes(
+        &include_str!("../cluster/workloads/mariadb.yaml")
+            .replace("maria-", "db-")
+            .replace(": maria}", ": db}")
+            .replace(": maria,", ": db,")
+            .replace("Name: maria", "Name: db"),
+    );
+    scene.exec(|_, call| prints(recorded(&format!("mariadb/10.11.18/healthy-{}.txt", call.pod))));
+    let plan = scene.plan(&PROMOTE);
+    let position = |text: &str| {
+        plan["steps"].as_array().unwrap().iter().position(|step| step["effect"].to_string().contains(text))
+    };
+    assert!(position("mysql.promote").unwrap() < position("setServiceSelector").unwrap(), "{plan}");
+}
+
+#[test]
+fn an_undo_disconnects_the_clients_that_were_sent_to_a_standby() {
+    let scene = postgres();
+    scene.exec(
+        |_, call| if call.argv[2].contains("MARKER=") { fails("not promoted") } else { postgres_answer(call, &[0]) },
+    );
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    scene.run(&[&PROMOTE[..], &["--failover", "--yes"]].concat()).expect_exit(5);
+    let output = scene.run(&["undo", "db", "--yes"]).expect_exit(0);
+    assert!(output.contains("disconnect the remaining clients of db-1: done"), "{output:?}");
 }

@@ -111,6 +111,22 @@ fn a_forged_journal_runs_no_command_and_changes_nothing_outside_its_statefulset(
 }
 
 #[test]
+fn a_secret_is_not_sent_to_a_helper_pod_that_another_step_has_started() {
+    const HELPER: &str = "kubectl-stateful-db-1";
+    let scene = with_neighbour();
+    let metadata = json!({"name": HELPER, "labels": {"kubectl-stateful.io/run": ID}});
+    scene.add("pods", json!({"metadata": metadata, "spec": {"containers": []}, "status": {"phase": "Running"}}));
+    let helper = json!({"runHelperPod": {
+        "name": HELPER, "member": "db-1", "claims": [], "node": object_ref(&scene, "nodes/node-2"), "container": "postgres",
+        "description": "", "operation": {"name": "postgres.rejoin", "arguments": ["/data", "db-0", "5432", ""]},
+        "input": command(&object_ref(&scene, "pods/db-0"), "postgres.conninfo", &["db-0", "5432", "db-1"])["command"],
+    }});
+    forge(&scene, &helper, |_| ());
+    scene.run(&["resume", "db", "--yes", "--run", ID]).expect_exit(5);
+    assert!(scene.changes()[0].starts_with("DELETE") && scene.changes()[0].contains(HELPER), "{:?}", scene.changes());
+}
+
+#[test]
 fn a_journal_of_another_statefulset_cluster_or_version_is_refused_and_writes_no_file() {
     let original = with_neighbour();
     for (path, value, why) in [

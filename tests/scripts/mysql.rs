@@ -214,7 +214,7 @@ fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
     set.run_steps(promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote));
     sql(&set, 0, "SET SESSION TRANSACTION READ WRITE; INSERT INTO shop.written VALUES (4)");
     assert!(set.broken(&promotion.promote[0].requires).contains("maria-0 has transactions that maria-1 does not have"));
-    assert!(set.broken(&promotion.after.last().unwrap().ensures).contains("maria-0 has ACCEPTED WRITES"));
+    assert!(set.broken(&promotion.after[0].ensures).contains("maria-0 has ACCEPTED WRITES"));
 }
 
 #[test]

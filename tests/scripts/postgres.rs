@@ -186,9 +186,9 @@ fn slow_checkpoint_only_delays_the_switchover() {
 #[test]
 fn undo_cancels_a_requested_promotion() {
     let set = start_with_data();
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     sql(&set, 1, "ALTER SYSTEM SET restore_command = 'sleep 3; false'");
     sql(&set, 1, "SELECT pg_reload_conf()");
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     let preparation = || promotion.before.iter().chain(&promotion.fence);
     set.run_steps(preparation());
     let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };

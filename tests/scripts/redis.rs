@@ -130,9 +130,11 @@ fn a_sentinel_does_not_promote_a_replica_after_the_write_pause() {
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     set.run_steps(&promotion.before);
     assert_eq!(redis_cli(&set, 1, "ACL SETUSER default -slaveof -replicaof"), "OK");
-    set.apply(&promotion.promote[0].effect).unwrap_err();
-    let state = redis_cli(&set, 0, "-p 26379 SENTINEL MASTER mymaster");
-    assert!(!state.contains("failover_in_progress"), "{state}");
+    assert!(!set.apply(&promotion.promote[0].effect).unwrap_err().contains("was not reset"));
+    for ordinal in 0..3 {
+        let state = redis_cli(&set, ordinal, "-p 26379 SENTINEL MASTER mymaster");
+        assert!(!state.contains("failover_in_progress"), "{state}");
+    }
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
 }
 

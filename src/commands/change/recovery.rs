@@ -300,7 +300,10 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
         }
         StopReason::Failed { .. } | StopReason::Interrupted { .. } if run.is_before_fencing() => true,
         StopReason::Failed { step, .. } if run.plan.steps.get(*step).is_some_and(measures_data_loss) => true,
-        StopReason::Failed { step, .. } => run.switchover_step().is_some_and(|promotion| *step <= promotion),
+        // The preconditions of a batch fail at its last step.
+        StopReason::Failed { step, .. } => {
+            run.is_before_switchover() || run.switchover_step().is_some_and(|promotion| *step <= promotion)
+        }
         StopReason::Interrupted { .. } => run.is_before_switchover(),
         StopReason::Pending { .. } | StopReason::Journal { .. } => false,
     }

@@ -23,6 +23,8 @@ code=$?
 case $code$server_info in 1*'ERROR 2002 '*) server_host=127.0.0.1; server_info=$(read_server_info); code=$? ;; esac
 if [ "$code" -ne 0 ]; then printf '%s\n' "$server_info" >&2; exit "$code"; fi
 tab=$(printf '\t')
+# Warnings of the client come first.
+server_info=$(printf '%s\n' "$server_info" | sed -n '/^[0-9][0-9]*\.[0-9]/,$p')
 group='SELECT * FROM performance_schema.replication_group_members;' options=
 session_settings='SET SESSION max_execution_time = 4000, lock_wait_timeout = 1;'
 case $server_info in

@@ -21,7 +21,7 @@ pub(super) use operations::OPERATIONS;
 use super::removal::no_resync;
 use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, RepairRequest};
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Objection, Verdict};
+use crate::plan::{Check, EngineCheck, Objection, Operation, Verdict};
 
 pub(super) use probe::probe;
 pub(super) use promotion::{Failover, check_unlogged_tables, describe_data_loss, measure_data_loss};
@@ -85,6 +85,10 @@ impl Engine for Postgres {
 
     fn repair(&self, answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
         promotion::repair(answers, request)
+    }
+
+    fn disconnect_clients(&self) -> Option<Operation> {
+        Some(operations::DISCONNECT_CLIENTS.with(&[]))
     }
 
     fn supports_failover(&self) -> bool {

@@ -37,7 +37,7 @@ operations! {
     CONFIGURE_STANDBY = "postgres.configure-standby" (Host, Number, Word, Optional(&Word), OneOf(&["fast", "safe"]))
         => |args| script(include_str!("promotion/configure-standby.sh"), args);
     RESTORE_PRIMARY = "postgres.restore-primary" () => |args| script(include_str!("promotion/restore-primary.sh"), args);
-    STOP = "postgres.stop" () => |args| script(include_str!("promotion/stop.sh"), args);
+    STOP = "postgres.stop" () [Text] => |args| script(include_str!("promotion/stop.sh"), &[&["now"], args].concat());
     STOP_ON_REQUEST = "postgres.stop-on-request" () => |_| script(include_str!("promotion/stop.sh"), &["on-request"]);
     TEST_RESTORE_COMMAND = "postgres.test-restore-command" () => |args| script(include_str!("promotion/test-restore-command.sh"), args);
     DISCONNECT_CLIENTS = "postgres.disconnect-clients" ()

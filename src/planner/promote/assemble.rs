@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::{AcceptedLoss, PlanParts, Promote};
-use crate::engine::OldPrimary;
+use crate::engine::{OldPrimary, Redirect};
 use crate::model::PodName;
 use crate::plan::{Check, Goal, Plan, RunId, Step, WritePause};
 use crate::planner::clients::sessions_note;
@@ -28,18 +28,21 @@ pub(super) fn assemble_plan(
     notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));
     let mut steps = promotion.before;
     let first = steps.len();
+    let is_delegated = promotion.redirect == Redirect::ByFailoverManager;
     if let Some(failed_primary) = failed_primary.filter(|_| promotion.rejoins_when.is_none()) {
-        steps.extend(clients.before_fencing.drain(..).filter(|_| !promotion.moves_clients));
+        steps.extend(clients.before_fencing.drain(..).filter(|_| !is_delegated));
         steps.extend(failover::fence(situation, failed_primary, max_loss, promotion.restart_risk));
     }
     steps.extend(promotion.fence);
     let batch_from = promotion.in_one_batch.then_some(steps.len());
-    let awaited = if promotion.moves_clients { clients.delegate_to_failover_manager() } else { Vec::new() };
+    let awaited = if is_delegated { clients.delegate_to_failover_manager() } else { Vec::new() };
     let rerouting = clients.repeated_steps();
-    steps.extend(clients.steps);
+    if promotion.redirect != Redirect::AfterPromotion {
+        steps.append(&mut clients.steps);
+    }
     notes.extend(clients.notes);
     let promote_index = steps.len();
-    steps.extend(promotion.promote);
+    steps.extend(promotion.promote.into_iter().chain(clients.steps));
     if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
         step.requires.extend(failover::promotion_preconditions(situation, failed_primary, to));
         notes.extend(failover::node_note(situation, failed_primary));
@@ -66,12 +69,7 @@ pub(super) fn assemble_plan(
         steps.extend(if failed.node_ready || steps.len() > goal_reached_index { rerouting } else { Vec::new() });
     }
     steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, now)));
-    if let Some(step) = steps.first_mut() {
-        step.requires.push(Check::SafeToPromote { pod: to.clone() });
-    }
-    for step in &mut steps {
-        step.timeout = request.step_timeout.unwrap_or(step.timeout);
-    }
+    finish(&mut steps, to, request);
     let goal = Goal::Promote { from: Some(from), to: to.clone(), failover: failed_primary.is_some() };
     Plan {
         summary: promotion.summary,
@@ -87,5 +85,15 @@ pub(super) fn assemble_plan(
         can_wait_from: failed_primary.filter(|failed_primary| !failed_primary.node_ready).map(|_| goal_reached_index),
         steps,
         ..situation.plan(id, now, goal, &request.allowed)
+    }
+}
+
+/// Makes the first step repeat all checks, and applies `--step-timeout`.
+fn finish(steps: &mut [Step], to: &PodName, request: &Promote) {
+    if let Some(step) = steps.first_mut() {
+        step.requires.push(Check::SafeToPromote { pod: to.clone() });
+    }
+    for step in steps {
+        step.timeout = request.step_timeout.unwrap_or(step.timeout);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{PlanParts, Promote};
 use crate::analyze::report::{PodState, Row};
+use crate::engine::Redirect;
 use crate::model::Known;
 use crate::phrase::bytes;
 use crate::plan::{Objection, ObjectionKind};
@@ -16,7 +17,7 @@ pub(super) fn candidate_objections(
 ) -> Vec<Objection> {
     let mut found = Vec::new();
     // A replica may be NotReady only because it has no primary to replicate from. Promoting it resolves that.
-    let orphaned = request.failover.is_some() && parts.promotion.moves_clients;
+    let orphaned = request.failover.is_some() && parts.promotion.redirect == Redirect::ByFailoverManager;
     if row.state != PodState::Ready && !(orphaned && matches!(row.state, PodState::NotReady(_))) {
         let why = match &row.state {
             PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) | PodState::Unknown(why) => why,

@@ -4,7 +4,7 @@
 
 use jiff::Timestamp;
 
-use super::{Promote, check_roles_known, common_objections, member_server, unexpected_primary};
+use super::{Promote, check_init_containers, check_roles_known, common_objections, member_server, unexpected_primary};
 use crate::engine::{FailedPrimary, MemberServer, Promotion, RepairRequest};
 use crate::model::PodName;
 use crate::plan::{
@@ -44,6 +44,7 @@ pub fn repair(
         return Ok(None);
     }
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
+    objections.extend(check_init_containers(situation, to).filter(|_| promotions > 0));
     if let Some((run, fenced)) = abandoned.zip(fenced.as_ref()) {
         objections.extend(check_promoted(situation, run, fenced));
         objections.extend(check_same_volumes(situation, run, to, fenced));

@@ -14,7 +14,10 @@ use crate::plan::{Objection, ObjectionKind};
 pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     let mut objections = check_gtids(members(switchover));
     objections.extend(check_replication(switchover));
-    objections.extend(check_no_errant_transactions(switchover));
+    objections.extend(
+        members(switchover)
+            .filter_map(|(member, server)| check_no_errant_transactions(member, server, &switchover.primary)),
+    );
     objections.extend(check_promotable(switchover.request, &switchover.candidate, &switchover.siblings));
     objections.extend(check_versions(&switchover.candidate, members(switchover)));
     objections.extend(check_filters(switchover.from, &switchover.primary));
@@ -108,19 +111,21 @@ fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
 }
 
 /// Errant transactions would replicate to all other members, or stop their replication.
-fn check_no_errant_transactions(switchover: &Switchover<'_>) -> Vec<Objection> {
-    let replicas = members(switchover).filter(|(member, _)| member.pod.name != switchover.from.pod.name);
-    let errant =
-        replicas.filter_map(|(member, server)| Some((member, errant_transactions(&switchover.primary, server)?)));
-    errant
-        .map(|(member, gtids)| {
-            let measured =
-                format!("{} has errant transactions that the primary does not have: {gtids}", member.pod.name);
-            permanent_objection("errant", measured, "all members must have the same transactions")
-                .hint("re-clone this replica")
-                .allow("errant")
-        })
-        .collect()
+pub(super) fn check_no_errant_transactions(
+    member: &MemberServer,
+    server: &Server,
+    primary: &Server,
+) -> Option<Objection> {
+    let gtids = errant_transactions(primary, server)?;
+    let measured = format!("{} has errant transactions that the primary does not have: {gtids}", member.pod.name);
+    let objection = permanent_objection("errant", measured, "all members must have the same transactions");
+    Some(
+        objection
+            .hint(
+                "re-clone this replica, unless they are older than the binary log of a primary that was cloned itself",
+            )
+            .allow("errant"),
+    )
 }
 
 /// Equal GTIDs do not show that a filter has skipped transactions.

@@ -16,7 +16,8 @@ use super::{read_pods, semi_sync_settings, server_state, steps};
 use crate::engine::mysql::server::Server;
 use crate::engine::script::probe_argv;
 use crate::engine::{
-    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer,
+    DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, Rejoin,
+    answer,
 };
 use crate::model::{Known, Probe};
 use crate::phrase::count;
@@ -270,6 +271,7 @@ impl<'a> Failover<'a> {
             promote: vec![steps::promote_without_primary(to, &self.candidate, from)],
             after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, &self.candidate)).collect(),
             loss: Some(loss),
+            redirect: Redirect::AfterPromotion,
             rejoin: Some(rejoin(
                 from,
                 to,

@@ -5,8 +5,8 @@
 //! before   check that the old primary can connect to the candidate with the candidate's replication credentials
 //! fence    make the old primary read-only and disconnect its clients; wait for the candidate to apply everything; make the
 //!          old primary replicate from the candidate, which is still read-only; keep semi-synchronous replication enabled
-//! promote  stop replication on the candidate and make it writable
-//! after    make the other replicas replicate from it; disconnect the clients of the old primary again, and compare its transactions
+//! promote  stop replication on the candidate and make it writable; redirect clients
+//! after    disconnect the clients of the old primary again, and compare its transactions; make the other replicas replicate from it
 //! ```
 //!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a failover (`failover`).
@@ -25,7 +25,7 @@ use super::probed_pod::ProbedPod;
 use super::read_pods;
 use super::server::Server;
 use crate::engine::promotion::MemberAnswers;
-use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
+use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect};
 use crate::plan::Objection;
 
 pub(super) use check::judge;
@@ -88,6 +88,8 @@ impl<'a> Switchover<'a> {
                 .collect(),
             promote: vec![steps::promote(self)],
             after: steps::after(self),
+            in_one_batch: true,
+            redirect: Redirect::AfterPromotion,
             ..Promotion::default()
         })
     }

@@ -1,7 +1,7 @@
 //! Repairs asynchronous replication, so that all members replicate from the given primary.
 
 use super::check::{check, has_all_transactions};
-use super::eligibility::{check_filters, check_gtids, permanent_objection, source_of};
+use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, permanent_objection, source_of};
 use super::{failover, read_pods, server_state, steps};
 use crate::engine::{ProbeAnswers, Promotion, RepairRequest};
 use crate::plan::{Step, Verdict};
@@ -39,6 +39,8 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             requires,
             ..steps::make_writable(to, "switch over with `kubectl stateful promote`".to_owned())
         });
+    } else if request.has_leftovers && primary.is_mariadb() {
+        repair.after.push(steps::unfence(to));
     }
     let with_credentials = replicas.iter().find(|(_, server)| server.channels.len() == 1);
     for (member, server) in &replicas {
@@ -52,7 +54,12 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             }
             ([channel], _)
                 if source_of(&probed_pods, channel) == name && channel.is_applying() && !request.has_leftovers => {}
-            ([_], _) => repair.after.push(steps::replicate_from(member, to, &primary)),
+            ([_], _) => {
+                repair
+                    .objections
+                    .extend(check_no_errant_transactions(member, server, &primary).filter(|_| primary.is_writable));
+                repair.after.push(steps::replicate_from(member, to, &primary));
+            }
             // An abandoned switchover may have left clients and the read-only default there.
             ([], Some((other, _))) => {
                 repair.after.extend([steps::attach(member, other, to, &primary), steps::disconnect_clients(member)]);

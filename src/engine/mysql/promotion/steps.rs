@@ -168,20 +168,25 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     Step { requires: vec![fenced(name(from)), fully_replicated(name(from), to)], ..step }
 }
 
-/// Makes the other replicas replicate from the new primary, and sends the last clients there.
+/// Sends the last clients to the new primary, and makes the other replicas replicate from it.
 pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
-    let to = &switchover.request.candidate;
-    let mut steps: Vec<Step> =
-        switchover.siblings.iter().map(|(member, _)| replicate_from(member, to, &switchover.candidate)).collect();
-    let from = switchover.from;
+    let (from, to) = (switchover.from, &switchover.request.candidate);
     let params = [("pod", name(from)), ("primary", name(to))];
-    let mut ensures = vec![
-        check("no-errant", &params, format!("{} has accepted no further writes", name(from))),
-        replicates_from(from, to),
-    ];
-    ensures.extend(semi_sync_settings::required_acks(switchover).map(|count| has_enough_acks(to, count)));
-    steps.push(Step { ensures, ..disconnect_clients(from) });
+    let no_errant = check("no-errant", &params, format!("{} has accepted no further writes", name(from)));
+    let mut steps = vec![Step { ensures: vec![no_errant], ..disconnect_clients(from) }];
+    steps.extend(switchover.siblings.iter().map(|(member, _)| replicate_from(member, to, &switchover.candidate)));
+    if let Some(last) = steps.last_mut() {
+        last.ensures.push(replicates_from(from, to));
+        last.ensures.extend(semi_sync_settings::required_acks(switchover).map(|count| has_enough_acks(to, count)));
+    }
     steps
+}
+
+/// Ends the fence of an abandoned switchover on the primary.
+pub(super) fn unfence(primary: &MemberServer) -> Step {
+    let effect =
+        primary.command(format!("make new transactions on {} writable", name(primary)), operations::UNFENCE.with(&[]));
+    Step { effect, undo: Undo::NotNeeded { why: "it is the primary".to_owned() }, ..disconnect_clients(primary) }
 }
 
 pub(super) fn disconnect_clients(member: &MemberServer) -> Step {

@@ -70,10 +70,7 @@ fn a_replica_is_promoted_after_the_old_primary_is_fenced_and_replicates_from_it(
             (descriptions[2].clone(), descriptions[3].clone()),
             (
                 vec!["promote db-1".to_owned()],
-                vec![
-                    "make db-2 replicate from db-1".to_owned(),
-                    "disconnect the clients that have reconnected to db-0".to_owned()
-                ]
+                vec!["disconnect the remaining clients of db-0".to_owned(), "make db-2 replicate from db-1".to_owned()]
             )
         );
         assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));

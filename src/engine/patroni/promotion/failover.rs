@@ -14,7 +14,7 @@ use super::{eligibility, read_api_state, steps};
 use crate::engine::answer::one_line;
 use crate::engine::patroni::rest::{ApiState, ClusterMember, ClusterView};
 use crate::engine::postgres::{Failover, describe_data_loss};
-use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest};
+use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Redirect};
 use crate::phrase::bytes;
 use crate::plan::{Objection, ObjectionKind};
 
@@ -130,7 +130,7 @@ impl<'a> PatroniFailover<'a> {
             before: vec![steps::test_api_access(&self.request.candidate)],
             promote: vec![steps::request_failover(self)],
             after: vec![steps::wait_for_remaining_replicas(self)],
-            moves_clients: true,
+            redirect: Redirect::ByFailoverManager,
             loss: Some(loss),
             ..Promotion::default()
         }

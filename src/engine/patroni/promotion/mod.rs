@@ -20,7 +20,7 @@ mod steps;
 mod tests;
 
 use super::rest::{ApiState, ClusterMember, ClusterView};
-use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
+use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, postgres};
 use crate::model::Topology;
 use crate::plan::{Objection, ObjectionKind};
 
@@ -97,7 +97,7 @@ impl<'a> Switchover<'a> {
             before: vec![steps::test_api_access(self.from)],
             promote: vec![steps::request_switchover(self)],
             after: vec![steps::wait_for_replicas(self)],
-            moves_clients: true,
+            redirect: Redirect::ByFailoverManager,
             ..Promotion::default()
         }
     }

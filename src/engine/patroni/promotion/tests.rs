@@ -4,7 +4,8 @@
 use super::super::ENGINE;
 use crate::engine::tests::{pod, probe_stdout, recorded};
 use crate::engine::{
-    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
+    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect,
+    SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
 use crate::plan::{Effect, EngineCheck, ObjectRef, Undo, Verdict};
@@ -87,7 +88,7 @@ fn a_switchover_is_tested_and_requested_once_and_patroni_redirects_clients() {
     );
     assert_eq!(descriptions(&promotion.promote), ["run a Patroni switchover from pg-0 to pg-1"]);
     assert_eq!(descriptions(&promotion.after), ["wait for all other members to stream from pg-1"]);
-    assert!(promotion.fence.is_empty() && promotion.moves_clients);
+    assert!(promotion.fence.is_empty() && promotion.redirect == Redirect::ByFailoverManager);
     let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("no command") };
     let argv = crate::engine::argv(operation).unwrap();
     assert_eq!(argv[4..], ["pg-0", "pg-1", r#"{"candidate":"pg-1","leader":"pg-0"}"#]);
@@ -223,7 +224,10 @@ fn a_failover_is_refused_while_a_member_holds_the_leader_lock() {
 fn a_failover_is_requested_once_and_the_plan_mentions_a_pause() {
     let promotion = failover(&[PAUSED], None, true);
     assert_eq!(objections(&promotion), []);
-    assert!(promotion.moves_clients && promotion.notes.iter().any(|note| note.contains("patronictl resume")));
+    assert!(
+        promotion.redirect == Redirect::ByFailoverManager
+            && promotion.notes.iter().any(|note| note.contains("patronictl resume"))
+    );
     let Effect::Command { operation, pod, .. } = &promotion.promote[0].effect else { panic!("no command") };
     let argv = crate::engine::argv(operation).unwrap();
     assert_eq!((pod.name.as_str(), &argv[4..]), ("pg-1", &["pg-1", r#"{"candidate":"pg-1"}"#].map(str::to_owned)[..]));

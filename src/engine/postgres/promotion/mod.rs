@@ -133,7 +133,7 @@ impl<'a> Switchover<'a> {
         let (fast, why) = self.choose_path();
         let SyncStandbys { required, siblings, old_primary, .. } = self.future_sync_standbys();
         let (pause, steps_until_commits) = if !fast {
-            (self.describe_write_pause(), if required > old_primary { self.siblings.len() } else { 0 })
+            (self.describe_write_pause(), if required > old_primary { self.siblings.len() + 1 } else { 0 })
         } else if required == 0 {
             ("for about half a second".to_owned(), 0)
         } else {

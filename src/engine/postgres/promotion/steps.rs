@@ -127,7 +127,7 @@ pub(super) fn stop(switchover: &Switchover<'_>) -> Vec<Step> {
     let stop = step(
         from.command(
             format!("shut down PostgreSQL on {}: its standbys receive all WAL first", from.pod.name),
-            operations::STOP.with(&[]),
+            operations::STOP.with(switchover.application_name.as_deref().as_slice()),
         ),
         AppliedWhen::Idempotent,
         vec![check("restarted-as-standby", &params, description)],
@@ -207,13 +207,13 @@ pub(super) fn after(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
     let address = candidate_address(switchover);
     let to = &switchover.request.candidate.pod.name;
     let siblings = switchover.siblings.iter();
-    let mut steps = Vec::from_iter(switchover.request.replace_pod.clone().filter(|_| fast));
+    // On the fast path, clients were redirected before the shutdown.
+    let disconnect = || Some(switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[])));
+    let mut steps = Vec::from_iter(if fast { switchover.request.replace_pod.clone() } else { disconnect() });
     steps.extend(
         siblings.map(|(member, server)| replicate_from(member, to, &address, server.slot().unwrap_or_default())),
     );
     steps.push(wait_for_rejoin(switchover));
-    // On the fast path, clients were redirected before the shutdown.
-    steps.extend((!fast).then(|| switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]))));
     steps.push(clean_up_standby(switchover.from, &switchover.obsolete_slots(), all_stream_from(to)));
     steps
 }

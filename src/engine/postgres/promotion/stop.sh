@@ -1,5 +1,5 @@
 # Shuts down a primary that is configured to restart as a standby. A fast shutdown closes client sessions and sends all WAL to the standbys.
-# With "on-request", reports ready and waits for a line on stdin before the shutdown.
+# With "on-request", reports ready and waits for a line on stdin before the shutdown. Otherwise $2 is the candidate's application_name.
 if [ "$is_standby" = true ]; then
   ready
   ok
@@ -9,9 +9,9 @@ postmaster_pid=$(head -n 1 "$dir/postmaster.pid")
 if [ "${1-}" = on-request ]; then
   ready
   read -r _ || failed "no shutdown request received: the primary keeps running"
-else
-  # The shutdown waits for every standby, also for one that hangs. They can all catch up after the restart.
-  walsenders=$(sql -c 'SELECT pid FROM pg_stat_replication')
+elif [ -n "${2-}" ]; then
+  # The shutdown waits for every standby, also for one that hangs. Only the candidate must receive all WAL now.
+  walsenders=$(echo "SELECT pid FROM pg_stat_replication WHERE application_name <> :'candidate'" | sql -v "candidate=$2")
   # shellcheck disable=SC2086 # several words
   { sleep 3 && kill -0 "$postmaster_pid" && kill -TERM $walsenders; } </dev/null >/dev/null 2>&1 3>&- &
 fi

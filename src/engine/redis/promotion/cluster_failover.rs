@@ -5,7 +5,7 @@ use super::check::{is_master, replicates_from};
 use super::eligibility::{permanent_objection, transient_objection};
 use crate::engine::redis::cluster::{ClusterView, slots};
 use crate::engine::redis::operations;
-use crate::engine::{MemberServer, Promotion};
+use crate::engine::{MemberServer, Promotion, Redirect};
 use crate::phrase::few;
 use crate::plan::{AppliedWhen, Objection, Step, Timeout, Undo, When};
 
@@ -46,7 +46,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         summary: format!("no data loss; writes to {served} pause until {} has caught up", to.pod.name),
         notes: vec!["the nodes redirect cluster clients to the new master".to_owned()],
         promote: vec![promote],
-        moves_clients: true,
+        redirect: Redirect::ByFailoverManager,
         ..Promotion::default()
     }
 }

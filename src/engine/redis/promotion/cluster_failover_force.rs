@@ -11,7 +11,7 @@ use crate::engine::redis::operations;
 use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::ProbedPod;
 use crate::engine::voting_group::is_majority;
-use crate::engine::{MemberServer, Promotion};
+use crate::engine::{MemberServer, Promotion, Redirect};
 use crate::phrase::few;
 use crate::plan::{Objection, Step, Timeout};
 
@@ -45,7 +45,7 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
             ),
         ],
         promote: vec![Step { ensures, ..promote }],
-        moves_clients: true,
+        redirect: Redirect::ByFailoverManager,
         rejoins_when: Some(pod_replicates_from(from, to)),
         ..failover.base_promotion()
     }

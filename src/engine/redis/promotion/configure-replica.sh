@@ -2,7 +2,7 @@
 # $2 the configuration file, $3 and $4 host and port of the new master.
 wait_for_input "$1"
 role=$(cat "$1")
-if [ "$role" != master ]; then failed "$3 is not a master: $role"; fi
+if [ "$role" != master ]; then failed "$3 is not a master"; fi
 if [ ! -s "$2" ]; then failed "no configuration found in $2"; fi
 cp -p "$2" "$2.new" # keeps owner and mode
 grep -viE '^[[:space:]]*(replicaof|slaveof)[[:space:]]' "$2" >"$2.new" || [ $? = 1 ]

@@ -48,7 +48,7 @@ pub(super) fn transient_objection(
     Objection::new(code, ObjectionKind::Transient, measured, rule)
 }
 
-fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> {
+pub(super) fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item = (&'c MemberServer, &'c Server)> {
     let two = [(switchover.from, &switchover.primary), (&switchover.request.candidate, &switchover.candidate)];
     two.into_iter().chain(switchover.siblings.iter().map(|(member, server)| (*member, server)))
 }
@@ -188,11 +188,14 @@ pub(super) fn check_role_set_by_image(workload: &Workload, container: &Container
 }
 
 /// After a restart with the old roles, all members would resync from the old master.
-pub(super) fn check_role_saved(switchover: &Switchover<'_>) -> Option<Objection> {
+pub(super) fn check_role_saved<'m>(
+    workload: &Workload,
+    members: impl Iterator<Item = (&'m MemberServer, &'m Server)>,
+) -> Option<Objection> {
     let is_saved = |member: &MemberServer, server: &Server| {
-        server.file.as_ref().is_some_and(|file| is_on_pvc(switchover.request.workload, &member.container, file))
+        server.file.as_ref().is_some_and(|file| is_on_pvc(workload, &member.container, file))
     };
-    let without = members(switchover).filter(|(member, server)| !is_saved(member, server));
+    let without = members.filter(|(member, server)| !is_saved(member, server));
     let without: Vec<&str> = without.map(|(member, _)| member.pod.name.as_str()).collect();
     (!without.is_empty()).then(|| {
         let measured = format!("{} {}", few(&without), agree(without.len(), "has no configuration file on a PVC"));

@@ -3,7 +3,7 @@
 use super::check::{has_data, is_master, replicates_from};
 use super::{Switchover, eligibility};
 use crate::engine::redis::operations;
-use crate::engine::{MemberServer, Promotion};
+use crate::engine::{MemberServer, Promotion, Redirect};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of a command.
@@ -53,7 +53,9 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let mut promote = switch_master(from, to, &address);
     promote.ensures.push(has_data(to, &switchover.candidate));
     Promotion {
-        objections: eligibility::check_role_saved(switchover).into_iter().collect(),
+        objections: eligibility::check_role_saved(switchover.request.workload, eligibility::members(switchover))
+            .into_iter()
+            .collect(),
         summary: format!(
             "no data loss; writes pause until {} has caught up, usually for milliseconds, at most for 20 s",
             name(to)
@@ -62,6 +64,8 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         before: vec![test_connection(from, to, &host, &port), test_config_rewrite(to)],
         promote: vec![promote],
         after: after(switchover, &host, &port),
+        in_one_batch: true,
+        redirect: Redirect::AfterPromotion,
         ..Promotion::default()
     }
 }
@@ -114,10 +118,7 @@ fn after(switchover: &Switchover<'_>, host: &str, port: &str) -> Vec<Step> {
     let to = &switchover.request.candidate;
     let others = std::iter::once(switchover.from).chain(switchover.siblings.iter().map(|(member, _)| *member));
     let disconnect = switchover.from.disconnect_clients(operations::DISCONNECT_CLIENTS.with(&[]));
-    std::iter::once(save_role(to))
-        .chain(others.map(|member| replicate_from(member, to, host, port)))
-        .chain([disconnect])
-        .collect()
+    [save_role(to), disconnect].into_iter().chain(others.map(|member| replicate_from(member, to, host, port))).collect()
 }
 
 /// Saves the role of the master. The promoting script does that too, unless it is killed.

@@ -8,9 +8,37 @@ case $(replication_info) in
 esac
 candidate=$2
 shift
-unpause_and_fail() {
+# A replica that hangs must not hide the promotion of another one.
+with_timeout=${with_timeout:+timeout 2}
+# Ends the script if one of the replicas in the arguments is a master.
+follow_new_master() {
+  while [ "$#" -gt 0 ]; do
+    if [ "$(cli -h "$1" -p "$2" ROLE | head -n 1)" = master ]; then
+      # Writes stay paused if this is refused: two masters must not accept them.
+      expect_ok REPLICAOF "$1" "$2"
+      cli CLIENT UNPAUSE
+      cli CLIENT KILL TYPE normal SKIPME yes
+      if [ "$1" != "$candidate" ]; then failed "the sentinels promoted $1, not $candidate"; fi
+      ok
+    fi
+    shift 2
+  done
+}
+# Ends the pause, and fails with the reason $1; the replicas follow. During a long pause, sentinels consider this master down and start a
+# failover themselves. It would discard later writes, and only a reset ends it.
+cancel() {
+  reason=$1
+  shift
+  expect_ok CLIENT PAUSE 45000 WRITE
+  sentinel_port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" 26379)
+  for host in 127.0.0.1 $(printf '%s %s\n' "$@" | cut -d ' ' -f 1); do
+    if [ "$(cli -h "$host" -p "$sentinel_port" SENTINEL RESET '*')" != 1 ]; then
+      reason="$reason; the sentinel at $host was not reset, and may STILL PROMOTE a replica"
+    fi
+  done
+  follow_new_master "$@"
   cli CLIENT UNPAUSE
-  failed "$1"
+  failed "$reason"
 }
 expect_ok CLIENT PAUSE 45000 WRITE
 deadline=$(($(date +%s) + 20))
@@ -19,23 +47,13 @@ while :; do
   master_offset=$(printf '%s\n' "$info" | sed -n 's/^master_repl_offset://p')
   replica_offset=$(printf '%s\n' "$info" | sed -n "s/^slave[0-9]*:ip=$1,port=$2,.*offset=\([0-9]*\).*/\1/p")
   if [ -n "$master_offset" ] && [ "$master_offset" = "$replica_offset" ]; then break; fi
-  if [ "$(date +%s)" -ge "$deadline" ]; then unpause_and_fail "$candidate did not catch up: offset ${replica_offset:-unknown} of ${master_offset:-unknown}"; fi
+  if [ "$(date +%s)" -ge "$deadline" ]; then cancel "$candidate did not catch up: offset ${replica_offset:-unknown} of ${master_offset:-unknown}" "$@"; fi
   sleep 0.05
 done
 ready
 deadline=$(($(date +%s) + 20))
 while [ "$(date +%s)" -lt "$deadline" ]; do
-  if [ "$(cli -h "$1" -p "$2" ROLE | head -n 1)" = master ]; then
-    # Writes stay paused if this is refused: two masters must not accept them.
-    expect_ok REPLICAOF "$1" "$2"
-    cli CLIENT UNPAUSE
-    cli CLIENT KILL TYPE normal SKIPME yes
-    if [ "$1" != "$candidate" ]; then failed "the sentinels promoted $1, not $candidate"; fi
-    ok
-  fi
-  # The next replica.
-  set -- "$@" "$1" "$2"
-  shift 2
+  follow_new_master "$@"
   sleep 0.02
 done
-unpause_and_fail "the sentinels promoted no replica within 20 s"
+cancel "the sentinels promoted no replica within 20 s" "$@"

@@ -1,7 +1,7 @@
 //! Repairs replication without Sentinel, so that all members replicate from the given master.
 
 use super::check::{has_data, has_highest_offset, is_master};
-use super::eligibility::{check_role_set_by_image, permanent_objection};
+use super::eligibility::{check_role_saved, check_role_set_by_image, permanent_objection};
 use super::failover::rejoin;
 use super::failover_command::{COMMAND_TIMEOUT, replicate_from, save_role, step};
 use crate::engine::redis::operations;
@@ -30,6 +30,7 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             repair.objections.extend(request.check_upstream(answers, member, host));
         }
         repair.objections.extend(check_role_set_by_image(request.workload, &to.container));
+        repair.objections.extend(check_role_saved(request.workload, replicas.iter().copied().chain([(to, master)])));
         let effect = to.command(format!("promote {name} (REPLICAOF NO ONE)"), operations::PROMOTE.with(&[]));
         let undo = Undo::Impossible { why: "switch over with `kubectl stateful promote`".to_owned() };
         let promote = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, COMMAND_TIMEOUT);

@@ -4,8 +4,8 @@ use super::super::ENGINE;
 use super::super::tests::{NODE, REDIS, SHARD, answers, pods};
 use crate::engine::tests::probe_stdout;
 use crate::engine::{
-    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest,
-    SwitchoverPath,
+    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect,
+    RepairRequest, SwitchoverPath,
 };
 use crate::model::{Answer, ClaimTemplate, ContainerSpec, Known, Pod, PodName, ProbeOutput, Workload};
 use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo, Verdict};
@@ -80,15 +80,15 @@ fn failover_command_switches_the_master_and_all_others_replicate_by_dns_name() {
     assert_eq!(descriptions(&promotion.promote), ["switch the master from redis-0 to redis-1 (FAILOVER)"]);
     let after = [
         "save the new role of redis-1 (CONFIG REWRITE)",
+        "disconnect the remaining clients of redis-0",
         "make redis-0 replicate from redis-1",
         "make redis-2 replicate from redis-1",
-        "disconnect the clients that have reconnected to redis-0",
     ];
     assert_eq!(descriptions(&promotion.after), after);
     assert!(matches!(promotion.promote[0].undo, Undo::PointOfNoReturn { .. }));
     let description = format!("{:?}", promotion.promote[0].effect);
     assert!(description.contains("10.102.131.9"), "as the master lists it: {description}");
-    assert!(format!("{:?}", promotion.after[1].effect).contains("redis-1.redis"));
+    assert!(format!("{:?}", promotion.after[2].effect).contains("redis-1.redis"));
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn a_cluster_replica_replaces_its_own_master() {
     assert_eq!(objections(&planned), []);
     assert_eq!(descriptions(&planned.promote), [format!("promote {to} (CLUSTER FAILOVER)")]);
     assert_eq!(planned.promote[0].ensures.len(), 2, "the new master, and the old one as its replica");
-    assert!(planned.moves_clients && planned.before.is_empty() && planned.after.is_empty());
+    assert!(planned.redirect == Redirect::ByFailoverManager && planned.before.is_empty() && planned.after.is_empty());
     // shard-5, the replica of another master, has died.
     let failing = promotion(&answers("failing", &SHARD[..5]), from, to);
     assert_eq!(objections(&failing), [("unresponsive", "shard-5 does not respond: not queried")]);
@@ -430,7 +430,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     assert_eq!(argv[4..], ["server", "FORCE"]);
     let returns = planned.rejoins_when.map(|check| check.to_string());
     assert_eq!(returns, Some(format!("{from} replicates from {to}")));
-    assert!(planned.moves_clients && planned.before.is_empty() && planned.after.is_empty());
+    assert!(planned.redirect == Redirect::ByFailoverManager && planned.before.is_empty() && planned.after.is_empty());
     assert_eq!(codes(&failing(UP, &[]), to), ["alive"]);
     assert_eq!(codes(&failing(DOWN, &[]), other), ["otherMaster"]);
     assert_eq!(codes(&failing(DOWN, &["shard-5"]), to), ["unresponsive"]);
