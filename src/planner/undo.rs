@@ -15,7 +15,10 @@ const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
 pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     let mut steps = Vec::new();
     let mut notes = Vec::new();
-    for (index, step) in run.plan.steps.iter().enumerate().rev() {
+    let mut reverse_order: Vec<_> = run.plan.steps.iter().enumerate().rev().collect();
+    // The first step decides whether it is too late, and a batch starts steps after the promotion together with it.
+    reverse_order.sort_by_key(|(index, _)| run.switchover_step() != Some(*index));
+    for (index, step) in reverse_order {
         let when = match run.progress(index) {
             Progress::Waiting => continue,
             // It may or may not have been applied.

@@ -311,7 +311,7 @@ fn a_killed_switchover_can_be_resumed_or_undone() {
     promote_request::undo_discards_a_promotion_that_was_requested_but_has_not_happened(&namespace);
     writer.until_more();
 
-    begun("4/9 shut down PostgreSQL on db-0");
+    begun("5/10 shut down PostgreSQL on db-0");
     namespace.changes(&["resume", "db", "--take-over", "--yes"]);
     wait_for_primary(&namespace, "db-1");
     writer.until_more();

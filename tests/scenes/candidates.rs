@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::exec::{fails, prints};
 use crate::postgres::{on_three_nodes, postgres};
-use crate::promotions::postgres_answer;
+use crate::promotions::{postgres_answer, redis_state};
 use crate::recorded;
 use crate::scene::Scene;
 
@@ -109,4 +109,22 @@ fn an_undo_disconnects_the_clients_that_were_sent_to_a_standby() {
     scene.run(&[&PROMOTE[..], &["--failover", "--yes"]].concat()).expect_exit(5);
     let output = scene.run(&["undo", "db", "--yes"]).expect_exit(0);
     assert!(output.contains("disconnect the remaining clients of db-1: done"), "{output:?}");
+}
+
+#[test]
+fn a_switchover_that_has_promoted_but_not_redirected_is_resumed_and_not_undone() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    let mut is_promoted = false;
+    scene.exec(move |_, call| {
+        if call.argv[2].contains("FAILOVER TO") {
+            is_promoted = true;
+            return fails("CONFIG REWRITE: no space left on device");
+        }
+        let healthy = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)).replace("10.102.131.9", "10.0.0.2");
+        prints(if is_promoted { redis_state(call, &[1]) } else { healthy })
+    });
+    let stopped = scene.run(&["promote", "redis", "--to", "1", "--yes"]).expect_exit(5);
+    assert!(stopped.contains("not undone automatically"), "{stopped:?}");
+    scene.run(&["resume", "redis", "--yes"]).expect_exit(0);
+    assert_eq!(scene.object("services/redis-rw")["spec"]["selector"]["statefulset.kubernetes.io/pod-name"], "redis-1");
 }

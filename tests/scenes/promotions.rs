@@ -236,7 +236,7 @@ fn a_repair_restores_the_priority_that_an_abandoned_sentinel_switchover_has_chan
 }
 
 /// The state of a Redis server while `masters` accept writes. The replicas replicate from redis-1.
-fn redis_state(call: &Call, masters: &[usize]) -> String {
+pub(crate) fn redis_state(call: &Call, masters: &[usize]) -> String {
     let recording = if masters.contains(&call.ordinal()) { 0 } else { 2 };
     recorded(&format!("redis/7.0.15/healthy-redis-{recording}.txt")).replace("host:redis-0", "host:redis-1")
 }

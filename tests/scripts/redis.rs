@@ -122,6 +122,22 @@ fn a_role_that_a_new_pod_would_lose_is_refused() {
     assert_eq!(set.refusal("role-reset"), "redis-0, redis-1 and redis-2 have no configuration file on a PVC");
 }
 
+/// The candidate responds, but receives nothing.
+#[test]
+fn sentinels_do_not_promote_a_candidate_that_has_not_caught_up() {
+    let set = start_with_data(&WITH_SENTINEL);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    set.run_steps(&promotion.before);
+    assert_eq!(redis_cli(&set, 1, "CONFIG SET masterauth wrong"), "OK");
+    assert_eq!(redis_cli(&set, 1, "CLIENT KILL TYPE master"), "1");
+    assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
+    assert!(set.apply(&promotion.promote[0].effect).unwrap_err().contains("did not catch up"));
+    assert_eq!(
+        (redis_cli(&set, 0, "INCR d"), redis_cli(&set, 1, "ROLE | head -n 1")),
+        ("5".to_owned(), "slave".to_owned())
+    );
+}
+
 /// The candidate ignores the sentinel until the master accepts writes again.
 #[test]
 fn a_sentinel_does_not_promote_a_replica_after_the_write_pause() {

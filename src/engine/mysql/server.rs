@@ -159,7 +159,8 @@ impl Server {
     /// Returns the executed transactions that another server does not have; `None` if they are unknown.
     pub(super) fn difference(&self, other: &Self) -> Option<Gtids> {
         let own = self.executed_gtids()?;
-        if self.is_mariadb() {
+        // The binary log of a clone is empty until it has replicated a transaction.
+        if self.is_mariadb() && Some(&own) != other.executed_gtids().as_ref() {
             return own.missing_from_binlog(other.variables.get("gtid_binlog_state")?);
         }
         own.difference(&other.executed_gtids()?)

@@ -1,7 +1,7 @@
 # Disconnects the clients of a standby.
 disconnect() {
   sql -c "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
-    WHERE backend_type = 'client backend' AND application_name NOT LIKE 'kubectl-stateful%'"
+    WHERE backend_type = 'client backend' AND NOT (usename = current_user AND application_name LIKE 'kubectl-stateful%')"
 }
 disconnect_repeatedly
 ok

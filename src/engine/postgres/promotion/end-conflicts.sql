@@ -1,7 +1,8 @@
 -- Replay would cancel these queries too, but only after max_standby_streaming_delay.
 PERFORM pg_stat_clear_snapshot();
 PERFORM pg_terminate_backend(pid) FROM pg_stat_activity
-WHERE backend_type = 'client backend' AND xact_start IS NOT NULL AND application_name NOT LIKE 'kubectl-stateful%' AND EXISTS (
+WHERE backend_type = 'client backend' AND xact_start IS NOT NULL
+AND NOT (usename = current_user AND application_name LIKE 'kubectl-stateful%') AND EXISTS (
   SELECT FROM pg_stat_activity
   WHERE backend_type = 'startup' AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event LIKE 'RecoveryConflict%')
 );

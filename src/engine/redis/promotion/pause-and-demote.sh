@@ -18,37 +18,35 @@ follow_new_master() {
       expect_ok REPLICAOF "$1" "$2"
       cli CLIENT UNPAUSE
       cli CLIENT KILL TYPE normal SKIPME yes
-      if [ "$1" != "$candidate" ]; then failed "the sentinels promoted $1, not $candidate"; fi
-      ok
+      if [ "$1" = "$candidate" ]; then ok; fi
+      promoted_at=$(replication_info -h "$1" -p "$2" | sed -n 's/^second_repl_offset://p')
+      if [ "${promoted_at:-0}" -le "$master_offset" ]; then
+        failed "the sentinels promoted $1 at offset ${promoted_at:-unknown} of $master_offset: later WRITES ARE LOST"
+      fi
+      failed "the sentinels promoted $1, not $candidate"
     fi
     shift 2
   done
 }
-# Ends the pause, and fails with the reason $1; the replicas follow. During a long pause, sentinels consider this master down and start a
-# failover themselves. It would discard later writes, and only a reset ends it.
-cancel() {
-  reason=$1
-  shift
+# Pauses writes, and waits half a second for the replica $1:$2 to catch up. After a longer pause, the sentinels could promote it before.
+pause_until_caught_up() {
   expect_ok CLIENT PAUSE 45000 WRITE
-  sentinel_port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" 26379)
-  for host in 127.0.0.1 $(printf '%s %s\n' "$@" | cut -d ' ' -f 1); do
-    if [ "$(cli -h "$host" -p "$sentinel_port" SENTINEL RESET '*')" != 1 ]; then
-      reason="$reason; the sentinel at $host was not reset, and may STILL PROMOTE a replica"
-    fi
+  for _ in 1 2 3 4 5 6 7 8 9 10; do
+    info=$(replication_info)
+    master_offset=$(printf '%s\n' "$info" | sed -n 's/^master_repl_offset://p')
+    # A replica reports its offset to the master only once a second.
+    own_offset=$(replication_info -h "$1" -p "$2" | sed -n 's/^slave_repl_offset://p')
+    if [ -z "$own_offset" ]; then break; fi
+    case $info in *":ip=$1,port=$2,state=online"*) if [ "$own_offset" -ge "$master_offset" ]; then return; fi ;; esac
+    sleep 0.05
   done
-  follow_new_master "$@"
   cli CLIENT UNPAUSE
-  failed "$reason"
+  return 1
 }
-expect_ok CLIENT PAUSE 45000 WRITE
 deadline=$(($(date +%s) + 20))
-while :; do
-  info=$(replication_info)
-  master_offset=$(printf '%s\n' "$info" | sed -n 's/^master_repl_offset://p')
-  replica_offset=$(printf '%s\n' "$info" | sed -n "s/^slave[0-9]*:ip=$1,port=$2,.*offset=\([0-9]*\).*/\1/p")
-  if [ -n "$master_offset" ] && [ "$master_offset" = "$replica_offset" ]; then break; fi
-  if [ "$(date +%s)" -ge "$deadline" ]; then cancel "$candidate did not catch up: offset ${replica_offset:-unknown} of ${master_offset:-unknown}" "$@"; fi
-  sleep 0.05
+until pause_until_caught_up "$1" "$2"; do
+  if [ "$(date +%s)" -ge "$deadline" ]; then failed "$candidate did not catch up: offset ${own_offset:-unknown} of ${master_offset:-unknown}"; fi
+  sleep 2
 done
 ready
 deadline=$(($(date +%s) + 20))
@@ -56,4 +54,15 @@ while [ "$(date +%s)" -lt "$deadline" ]; do
   follow_new_master "$@"
   sleep 0.02
 done
-cancel "the sentinels promoted no replica within 20 s" "$@"
+# During a long pause, sentinels also start failovers themselves. These would discard later writes, and only a reset ends them.
+reason="the sentinels promoted no replica within 20 s"
+expect_ok CLIENT PAUSE 45000 WRITE
+sentinel_port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" 26379)
+for host in 127.0.0.1 $(printf '%s %s\n' "$@" | cut -d ' ' -f 1); do
+  if [ "$(cli -h "$host" -p "$sentinel_port" SENTINEL RESET '*')" != 1 ]; then
+    reason="$reason; the sentinel at $host was not reset, and may STILL PROMOTE a replica"
+  fi
+done
+follow_new_master "$@"
+cli CLIENT UNPAUSE
+failed "$reason"

@@ -57,7 +57,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
             to.pod.name
         ),
         notes: vec!["clients that use Sentinel get the address of the new master from it".to_owned()],
-        before: vec![raise_priority(to, priority)],
+        before: vec![raise_priority(switchover.from, to, priority)],
         promote: vec![switch_master(switchover, &candidate, &sentinel)],
         after: vec![restore_priority(switchover, priority)],
         ..Promotion::default()
@@ -156,7 +156,7 @@ pub(super) fn check_priorities<'s>(
 }
 
 /// Makes sentinels prefer the candidate.
-fn raise_priority(to: &MemberServer, priority: u32) -> Step {
+fn raise_priority(from: &MemberServer, to: &MemberServer, priority: u32) -> Step {
     let name = &to.pod.name;
     let set = |description: String, value: &str| to.command(description, operations::SET_PRIORITY.with(&[value]));
     let revert = set(format!("restore replica-priority {priority} on {name}"), &priority.to_string());
@@ -166,7 +166,8 @@ fn raise_priority(to: &MemberServer, priority: u32) -> Step {
         effect: set(format!("make sentinels prefer {name} (replica-priority {HIGHEST_PRIORITY})"), HIGHEST_PRIORITY),
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![sentinels_prefer(to, HIGHEST_PRIORITY)],
-        undo: Undo::by(revert, AppliedWhen::Idempotent, Vec::new()),
+        // A candidate that hung may still execute the request of a sentinel.
+        undo: Undo::by(revert, AppliedWhen::Idempotent, vec![replicates_from(to, from)]),
         timeout: STEP_TIMEOUT,
     }
 }
@@ -175,7 +176,10 @@ fn raise_priority(to: &MemberServer, priority: u32) -> Step {
 fn switch_master(switchover: &Switchover<'_>, candidate: &[String; 2], sentinel: &Sentinel<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     // Not the addresses that the replicas announce: the password is sent there.
-    let others = switchover.siblings.iter().filter_map(|(member, _)| member.host.as_deref());
+    let others = switchover
+        .siblings
+        .iter()
+        .filter_map(|(member, _)| member.host.as_deref().or_else(|| switchover.probed_pod(member)?.pod.ip.as_deref()));
     let pairs = others.flat_map(|host| [host, candidate[1].as_str()]);
     let args: Vec<&str> = candidate.iter().map(String::as_str).chain(pairs).collect();
     let effect = Effect::Coordinate {
