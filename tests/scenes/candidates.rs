@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::exec::{fails, prints};
+use crate::exec::{fails, prints, refuses};
 use crate::postgres::{on_three_nodes, postgres};
 use crate::promotions::{postgres_answer, redis_state};
 use crate::recorded;
@@ -118,7 +118,7 @@ fn a_switchover_that_has_promoted_but_not_redirected_is_resumed_and_not_undone()
     scene.exec(move |_, call| {
         if call.argv[2].contains("FAILOVER TO") {
             is_promoted = true;
-            return fails("CONFIG REWRITE: no space left on device");
+            return refuses("CONFIG REWRITE: no space left on device");
         }
         let healthy = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod)).replace("10.102.131.9", "10.0.0.2");
         prints(if is_promoted { redis_state(call, &[1]) } else { healthy })

@@ -64,6 +64,11 @@ pub(crate) fn fails(stderr: &str) -> Option<Answer> {
     Some(Answer { status, stdout: String::new(), stderr: stderr.to_owned() })
 }
 
+/// A script that changes something reports that it has failed.
+pub(crate) fn refuses(why: &str) -> Option<Answer> {
+    Some(Answer { stdout: format!("failed {why}\n"), ..fails("")? })
+}
+
 /// The command is not started, because the API server cannot connect to the kubelet.
 pub(crate) fn unreachable(why: &str) -> Answer {
     let message =

@@ -131,7 +131,9 @@ fn sentinels_do_not_promote_a_candidate_that_has_not_caught_up() {
     assert_eq!(redis_cli(&set, 1, "CONFIG SET masterauth wrong"), "OK");
     assert_eq!(redis_cli(&set, 1, "CLIENT KILL TYPE master"), "1");
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
-    assert!(set.apply(&promotion.promote[0].effect).unwrap_err().contains("did not catch up"));
+    let Effect::Coordinate { waiter, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let refusal = format!("{:?}", set.pods[0].run(&argv(&waiter.operation), ""));
+    assert!(refusal.contains("failed node-1.node did not catch up"), "{refusal}");
     assert_eq!(
         (redis_cli(&set, 0, "INCR d"), redis_cli(&set, 1, "ROLE | head -n 1")),
         ("5".to_owned(), "slave".to_owned())
