@@ -122,6 +122,18 @@ fn a_role_that_a_new_pod_would_lose_is_refused() {
     assert_eq!(set.refusal("role-reset"), "redis-0, redis-1 and redis-2 have no configuration file on a PVC");
 }
 
+/// As after an attempt that was killed: the candidate was promoted, and only the pause fences the old master.
+#[test]
+fn a_repeated_switchover_does_not_end_the_pause_of_a_replaced_master() {
+    let set = start_with_data(&WITH_SENTINEL);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    assert_eq!(redis_cli(&set, 0, "CLIENT PAUSE 45000 WRITE"), "OK");
+    assert_eq!(redis_cli(&set, 1, "REPLICAOF NO ONE"), "OK");
+    let Effect::Coordinate { waiter, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    set.pods[0].run(&argv(&waiter.operation), "");
+    assert!(redis_cli(&set, 0, "SET d 4").starts_with("READONLY"));
+}
+
 /// The candidate responds, but receives nothing.
 #[test]
 fn sentinels_do_not_promote_a_candidate_that_has_not_caught_up() {

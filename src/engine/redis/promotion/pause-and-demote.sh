@@ -6,63 +6,78 @@ case $(replication_info) in
   *"master_host:$2"*) ok ;;
   *) failed "this server is not a master" ;;
 esac
-candidate=$2
+candidate=$2 caught_up=
 shift
 # A replica that hangs must not hide the promotion of another one.
 with_timeout=${with_timeout:+timeout 2}
-# Ends the script if one of the replicas in the arguments is a master.
-follow_new_master() {
+# Prints a field of INFO replication; further arguments name another server.
+info_field() { field=$1; shift; replication_info "$@" | sed -n "s/^$field://p"; }
+# Prints host and port of the first replica in the arguments that is a master.
+find_master() {
   while [ "$#" -gt 0 ]; do
-    if [ "$(cli -h "$1" -p "$2" ROLE | head -n 1)" = master ]; then
-      # Writes stay paused if this is refused: two masters must not accept them.
-      expect_ok REPLICAOF "$1" "$2"
-      cli CLIENT UNPAUSE
-      cli CLIENT KILL TYPE normal SKIPME yes
-      if [ "$1" = "$candidate" ]; then ok; fi
-      promoted_at=$(replication_info -h "$1" -p "$2" | sed -n 's/^second_repl_offset://p')
-      if [ "${promoted_at:-0}" -le "$master_offset" ]; then
-        failed "the sentinels promoted $1 at offset ${promoted_at:-unknown} of $master_offset: later WRITES ARE LOST"
-      fi
-      failed "the sentinels promoted $1, not $candidate"
-    fi
+    if [ "$(info_field role -h "$1" -p "$2")" = master ]; then echo "$1 $2"; return; fi
     shift 2
   done
 }
-# Pauses writes, and waits half a second for the replica $1:$2 to catch up. After a longer pause, the sentinels could promote it before.
-pause_until_caught_up() {
+# Ends the script if one of the replicas in the arguments is a master.
+follow_new_master() {
+  # shellcheck disable=SC2046 # two words
+  set -- $(find_master "$@")
+  if [ "$#" = 0 ]; then return; fi
+  # Writes stay paused if this is refused: two masters must not accept them.
+  expect_ok REPLICAOF "$1" "$2"
+  cli CLIENT UNPAUSE
+  cli CLIENT KILL TYPE normal SKIPME yes
+  if [ "$1" = "$caught_up" ]; then ok; fi
+  promoted_at=$(info_field second_repl_offset -h "$1" -p "$2")
+  if [ "${promoted_at:-0}" -le "$paused_at" ]; then
+    failed "the sentinels promoted $1 at offset ${promoted_at:-unknown} of $paused_at: WRITES MAY BE LOST"
+  fi
+  if [ "$1" = "$candidate" ]; then ok; fi
+  failed "the sentinels promoted $1, not $candidate"
+}
+# Ends the pause, and fails with the reason $1; the replicas follow. During a long pause, sentinels also start failovers themselves. These
+# would discard later writes, and only a reset ends them.
+cancel() {
+  reason=$1
+  shift
   expect_ok CLIENT PAUSE 45000 WRITE
+  follow_new_master "$@"
+  for host in 127.0.0.1 $(printf '%s %s\n' "$@" | cut -d ' ' -f 1); do
+    reply=$(configure_client sentinel; cli -h "$host" SENTINEL RESET '*') || true
+    if [ "$reply" != 1 ]; then reason="$reason; the sentinel at $host was not reset, and may STILL PROMOTE a replica"; fi
+  done
+  late=$(find_master "$@")
+  if [ -n "$late" ]; then failed "${late% *} became a SECOND MASTER while the sentinels were reset; writes to this one stay paused for 45 s"; fi
+  cli CLIENT UNPAUSE
+  failed "$reason"
+}
+# Pauses are short until the candidate has caught up: the sentinels must not promote it before.
+deadline=$(($(date +%s) + 20))
+while :; do
+  expect_ok CLIENT PAUSE 45000 WRITE
+  paused_at=$(info_field master_repl_offset)
+  if [ -z "$paused_at" ]; then unknown "this server does not report its offset"; fi
+  pause_began=$(date +%s)
   for _ in 1 2 3 4 5 6 7 8 9 10; do
-    info=$(replication_info)
-    master_offset=$(printf '%s\n' "$info" | sed -n 's/^master_repl_offset://p')
     # A replica reports its offset to the master only once a second.
-    own_offset=$(replication_info -h "$1" -p "$2" | sed -n 's/^slave_repl_offset://p')
-    if [ -z "$own_offset" ]; then break; fi
-    case $info in *":ip=$1,port=$2,state=online"*) if [ "$own_offset" -ge "$master_offset" ]; then return; fi ;; esac
+    offset=$(info_field slave_repl_offset -h "$1" -p "$2")
+    if [ -z "$offset" ]; then cancel "$candidate does not report its offset" "$@"; fi
+    case $(replication_info) in *":ip=$1,port=$2,state=online"*) if [ "$offset" -ge "$paused_at" ]; then break 2; fi ;; esac
+    if [ "$(date +%s)" -ge $((pause_began + 2)) ]; then break; fi
     sleep 0.05
   done
+  follow_new_master "$@"
+  if [ "$(date +%s)" -ge $((pause_began + 4)) ]; then cancel "the replicas respond too slowly" "$@"; fi
   cli CLIENT UNPAUSE
-  return 1
-}
-deadline=$(($(date +%s) + 20))
-until pause_until_caught_up "$1" "$2"; do
-  if [ "$(date +%s)" -ge "$deadline" ]; then failed "$candidate did not catch up: offset ${own_offset:-unknown} of ${master_offset:-unknown}"; fi
+  if [ "$(date +%s)" -ge "$deadline" ]; then failed "$candidate did not catch up: offset $offset of $paused_at"; fi
   sleep 2
 done
+caught_up=$candidate
 ready
 deadline=$(($(date +%s) + 20))
 while [ "$(date +%s)" -lt "$deadline" ]; do
   follow_new_master "$@"
   sleep 0.02
 done
-# During a long pause, sentinels also start failovers themselves. These would discard later writes, and only a reset ends them.
-reason="the sentinels promoted no replica within 20 s"
-expect_ok CLIENT PAUSE 45000 WRITE
-sentinel_port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" 26379)
-for host in 127.0.0.1 $(printf '%s %s\n' "$@" | cut -d ' ' -f 1); do
-  if [ "$(cli -h "$host" -p "$sentinel_port" SENTINEL RESET '*')" != 1 ]; then
-    reason="$reason; the sentinel at $host was not reset, and may STILL PROMOTE a replica"
-  fi
-done
-follow_new_master "$@"
-cli CLIENT UNPAUSE
-failed "$reason"
+cancel "the sentinels promoted no replica within 20 s" "$@"

@@ -11,7 +11,7 @@ use crate::engine::redis::recognise;
 use crate::engine::redis::sentinel::MonitoredMaster;
 use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::ProbedPod;
-use crate::engine::{MemberServer, Promotion};
+use crate::engine::{MemberServer, Promotion, Redirect};
 use crate::model::Known;
 use crate::plan::{
     AppliedWhen, Effect, ObjectRef, Objection, ObjectionKind, Process, Reversal, Step, Timeout, Undo, When,
@@ -60,6 +60,8 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         before: vec![raise_priority(switchover.from, to, priority)],
         promote: vec![switch_master(switchover, &candidate, &sentinel)],
         after: vec![restore_priority(switchover, priority)],
+        in_one_batch: true,
+        redirect: Redirect::AfterPromotion,
         ..Promotion::default()
     }
 }
