@@ -173,6 +173,11 @@ pub trait Engine: Sync {
         false
     }
 
+    /// Returns the checks that the failover manager is not about to replace a primary. Only then may the fence of an abandoned run end.
+    fn stays_primary(&self, _primary: &MemberServer) -> Vec<Check> {
+        Vec::new()
+    }
+
     /// Returns the check that a member which started with empty volumes has resynced all its data from the others, or the reason against
     /// starting it that way.
     ///

@@ -170,8 +170,14 @@ pub fn is_pipe(from: &Operation, into: &Operation) -> bool {
 /// Whether an operation only reverts a preparation of a promotion, and changes neither roles nor data.
 #[must_use]
 pub fn is_cleanup(operation: &Operation) -> bool {
-    ["postgres.drop-slots", "postgres.restore-sync-standbys", "mysql.set-variables", "redis.set-priority"]
-        .contains(&operation.name.as_str())
+    [
+        "postgres.drop-slots",
+        "postgres.restore-sync-standbys",
+        "mysql.set-variables",
+        "redis.set-priority",
+        "redis.unfence",
+    ]
+    .contains(&operation.name.as_str())
 }
 
 /// The addresses to which an operation makes a member connect.

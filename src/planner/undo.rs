@@ -83,7 +83,9 @@ fn roles_unchanged(run: &Run) -> Option<Check> {
     };
     // A failover manager keeps a single primary, but it does not change a selector.
     let moves_clients = run.changes().any(|step| matches!(step.effect, Effect::SetServiceSelector { .. }));
-    let check = Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: !moves_clients };
+    // Nor does it know of a fence.
+    let has_fence = plan.write_pause.is_some_and(|pause| Some(pause.first) < plan.point_of_no_return());
+    let check = Check::NoPrimaryExcept { pods: vec![from.clone()], unless_managed: !moves_clients && !has_fence };
     plan.point_of_no_return().map(|_| check)
 }
 

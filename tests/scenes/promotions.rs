@@ -233,6 +233,7 @@ fn a_repair_restores_the_priority_that_an_abandoned_sentinel_switchover_has_chan
     scene.run(&["undo", "node", "--abandon", "--yes"]).expect_exit(0);
     let repair = scene.run(&["promote", "node", "--to", "0", "--dry-run"]).expect_exit(0);
     assert!(repair.contains("on node-1: redis.set-priority(100)"), "{repair:?}");
+    assert!(repair.contains("all sentinels report node-0 as the master"), "{repair:?}");
 }
 
 /// The state of a Redis server while `masters` accept writes. The replicas replicate from redis-1.

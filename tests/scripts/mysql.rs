@@ -213,8 +213,8 @@ fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
     assert!(promotion.notes[0].contains("connected now: root"), "{:?}", promotion.notes);
     set.run_steps(promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote));
     sql(&set, 0, "SET SESSION TRANSACTION READ WRITE; INSERT INTO shop.written VALUES (4)");
-    assert!(set.broken(&promotion.promote[0].requires).contains("maria-0 has transactions that maria-1 does not have"));
-    assert!(set.broken(&promotion.after[0].ensures).contains("maria-0 has ACCEPTED WRITES"));
+    assert!(set.unmet(&promotion.promote[0].requires).contains("maria-0 has transactions that maria-1 does not have"));
+    assert!(set.unmet(&promotion.after[0].ensures).contains("maria-0 has ACCEPTED WRITES"));
 }
 
 #[test]

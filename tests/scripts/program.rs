@@ -211,19 +211,14 @@ impl StatefulSet {
         }
     }
 
-    /// Returns why the first of these checks that can never hold fails.
-    #[track_caller]
-    pub(crate) fn broken(&self, checks: &[Check]) -> String {
-        let verdicts = self.with_answers(|answers| {
-            let judge = |check: &Check| {
-                if let Check::Engine(check) = check { Some(self.engine.judge(check, answers)) } else { None }
-            };
-            checks.iter().filter_map(judge).collect::<Vec<_>>()
-        });
-        let broken = verdicts
-            .iter()
-            .find_map(|verdict| if let Verdict::Broken { why } = verdict { Some(why.clone()) } else { None });
-        broken.unwrap_or_else(|| panic!("{verdicts:?}"))
+    /// Describes the checks of the engine that do not hold now.
+    pub(crate) fn unmet(&self, checks: &[Check]) -> String {
+        self.with_answers(|answers| {
+            let checks =
+                checks.iter().filter_map(|check| if let Check::Engine(check) = check { Some(check) } else { None });
+            let verdicts = checks.map(|check| self.engine.judge(check, answers));
+            format!("{:?}", verdicts.filter(|verdict| *verdict != Verdict::Holds).collect::<Vec<_>>())
+        })
     }
 
     /// Runs the commands of an effect.

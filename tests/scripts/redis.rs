@@ -122,49 +122,32 @@ fn a_role_that_a_new_pod_would_lose_is_refused() {
     assert_eq!(set.refusal("role-reset"), "redis-0, redis-1 and redis-2 have no configuration file on a PVC");
 }
 
-/// As after an attempt that was killed: the candidate was promoted, and only the pause fences the old master.
-#[test]
-fn a_repeated_switchover_does_not_end_the_pause_of_a_replaced_master() {
-    let set = start_with_data(&WITH_SENTINEL);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-    assert_eq!(redis_cli(&set, 0, "CLIENT PAUSE 45000 WRITE"), "OK");
-    assert_eq!(redis_cli(&set, 1, "REPLICAOF NO ONE"), "OK");
-    let Effect::Coordinate { waiter, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
-    set.pods[0].run(&argv(&waiter.operation), "");
-    assert!(redis_cli(&set, 0, "SET d 4").starts_with("READONLY"));
-}
-
 /// The candidate responds, but receives nothing.
 #[test]
-fn sentinels_do_not_promote_a_candidate_that_has_not_caught_up() {
+fn sentinels_get_no_request_before_the_candidate_has_caught_up() {
     let set = start_with_data(&WITH_SENTINEL);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-    set.run_steps(&promotion.before);
     assert_eq!(redis_cli(&set, 1, "CONFIG SET masterauth wrong"), "OK");
     assert_eq!(redis_cli(&set, 1, "CLIENT KILL TYPE master"), "1");
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
-    let Effect::Coordinate { waiter, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
-    let refusal = format!("{:?}", set.pods[0].run(&argv(&waiter.operation), ""));
-    assert!(refusal.contains("failed node-1.node did not catch up"), "{refusal}");
-    assert_eq!(
-        (redis_cli(&set, 0, "INCR d"), redis_cli(&set, 1, "ROLE | head -n 1")),
-        ("5".to_owned(), "slave".to_owned())
-    );
+    assert!(set.unmet(&promotion.promote[0].requires).contains("node-0 accepts writes"));
+    set.run_steps(&promotion.fence);
+    assert!(redis_cli(&set, 0, "INCR d").starts_with("NOREPLICAS"));
+    assert!(set.unmet(&promotion.promote[0].requires).contains("node-1 has not caught up"));
+    set.undo(promotion.fence.iter());
+    assert_eq!(redis_cli(&set, 0, "INCR d"), "5");
 }
 
-/// The candidate ignores the sentinel until the master accepts writes again.
+/// The candidate ignores the sentinel, and could obey it at any time.
 #[test]
-fn a_sentinel_does_not_promote_a_replica_after_the_write_pause() {
+fn the_master_stays_fenced_while_a_sentinel_waits_for_the_promotion() {
     let set = start_with_data(&WITH_SENTINEL);
-    assert_eq!(redis_cli(&set, 0, "-p 26379 SENTINEL SET mymaster failover-timeout 180000"), "OK");
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
-    set.run_steps(&promotion.before);
+    set.run_steps(promotion.before.iter().chain(&promotion.fence));
     assert_eq!(redis_cli(&set, 1, "ACL SETUSER default -slaveof -replicaof"), "OK");
-    assert!(!set.apply(&promotion.promote[0].effect).unwrap_err().contains("was not reset"));
-    for ordinal in 0..3 {
-        let state = redis_cli(&set, ordinal, "-p 26379 SENTINEL MASTER mymaster");
-        assert!(!state.contains("failover_in_progress"), "{state}");
-    }
+    set.apply(&promotion.promote[0].effect).unwrap();
+    assert!(set.unmet(&promotion.promote[0].reversed().unwrap().ensures).contains("is running a failover"));
+    set.undo(promotion.fence.iter().chain(&promotion.promote));
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
 }
 

@@ -11,38 +11,34 @@ first_number() {
     case $value in '' | *[!0-9]*) ;; *) printf %s "$value"; return ;; esac
   done
 }
+encrypted=$(env_or_file REDIS_TLS_ENABLED VALKEY_TLS_ENABLED)
+case $1 in
+  sentinel)
+    port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" "${REDIS_SENTINEL_PORT-}" \
+      "${VALKEY_SENTINEL_PORT-}" 26379)
+    encrypted=$(env_or_file REDIS_SENTINEL_TLS_ENABLED VALKEY_SENTINEL_TLS_ENABLED)
+    password=$(env_or_file REDIS_SENTINEL_PASSWORD VALKEY_SENTINEL_PASSWORD) ;;
+  *)
+    port=$(first_number "${REDIS_PORT_NUMBER-}" "${VALKEY_PORT_NUMBER-}" "${REDIS_PORT-}" "${VALKEY_PORT-}" 6379)
+    if [ "$encrypted" = yes ]; then
+      port=$(first_number "${REDIS_TLS_PORT_NUMBER-}" "${VALKEY_TLS_PORT_NUMBER-}" "${REDIS_TLS_PORT-}" "${VALKEY_TLS_PORT-}" "$port")
+    fi
+    password= ;;
+esac
+if [ -z "$password" ]; then password=$(env_or_file REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD); fi
+unset REDISCLI_AUTH VALKEYCLI_AUTH
+if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
 # Do not leave clients behind if the server hangs.
 with_timeout=
 if command -v timeout >/dev/null 2>&1; then with_timeout='timeout 20'; fi
-# Defines `cli` for the process $1.
-configure_client() {
-  encrypted=$(env_or_file REDIS_TLS_ENABLED VALKEY_TLS_ENABLED)
-  case $1 in
-    sentinel)
-      port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" "${REDIS_SENTINEL_PORT-}" \
-        "${VALKEY_SENTINEL_PORT-}" 26379)
-      encrypted=$(env_or_file REDIS_SENTINEL_TLS_ENABLED VALKEY_SENTINEL_TLS_ENABLED)
-      password=$(env_or_file REDIS_SENTINEL_PASSWORD VALKEY_SENTINEL_PASSWORD) ;;
-    *)
-      port=$(first_number "${REDIS_PORT_NUMBER-}" "${VALKEY_PORT_NUMBER-}" "${REDIS_PORT-}" "${VALKEY_PORT-}" 6379)
-      if [ "$encrypted" = yes ]; then
-        port=$(first_number "${REDIS_TLS_PORT_NUMBER-}" "${VALKEY_TLS_PORT_NUMBER-}" "${REDIS_TLS_PORT-}" "${VALKEY_TLS_PORT-}" "$port")
-      fi
-      password= ;;
-  esac
-  if [ -z "$password" ]; then password=$(env_or_file REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD); fi
-  unset REDISCLI_AUTH VALKEYCLI_AUTH
-  if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
-  if [ "$encrypted" = yes ]; then
-    authority=$(env_or_file REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
-    certificate=$(env_or_file REDIS_TLS_CERT_FILE VALKEY_TLS_CERT_FILE REDIS_SENTINEL_TLS_CERT_FILE)
-    key=$(env_or_file REDIS_TLS_KEY_FILE VALKEY_TLS_KEY_FILE REDIS_SENTINEL_TLS_KEY_FILE)
-    cli() { $with_timeout "$client" --tls --cacert "$authority" --cert "$certificate" --key "$key" -p "$port" "$@"; }
-  else
-    cli() { $with_timeout "$client" -p "$port" "$@"; }
-  fi
-}
-configure_client "$1"
+if [ "$encrypted" = yes ]; then
+  authority=$(env_or_file REDIS_TLS_CA_FILE VALKEY_TLS_CA_FILE REDIS_SENTINEL_TLS_CA_FILE)
+  certificate=$(env_or_file REDIS_TLS_CERT_FILE VALKEY_TLS_CERT_FILE REDIS_SENTINEL_TLS_CERT_FILE)
+  key=$(env_or_file REDIS_TLS_KEY_FILE VALKEY_TLS_KEY_FILE REDIS_SENTINEL_TLS_KEY_FILE)
+  cli() { $with_timeout "$client" --tls --cacert "$authority" --cert "$certificate" --key "$key" -p "$port" "$@"; }
+else
+  cli() { $with_timeout "$client" -p "$port" "$@"; }
+fi
 # Prints the output, or fails if it is empty or an authentication error: the client exits with 0 in both cases.
 print_reply() {
   case $1 in

@@ -64,6 +64,10 @@ impl Engine for Redis {
         resync::resynced_when(answers, member)
     }
 
+    fn stays_primary(&self, primary: &super::MemberServer) -> Vec<Check> {
+        promotion::stays_primary(primary)
+    }
+
     fn restart_risk(&self, answers: &ProbeAnswers<'_>, member: &PodName) -> Option<String> {
         resync::restart_risk(answers, member)
     }

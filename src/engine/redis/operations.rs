@@ -26,11 +26,10 @@ operations! {
     CLUSTER_FAILOVER_FORCE = "redis.cluster-failover-force" ()
         => |_| server(include_str!("promotion/cluster-failover.sh"), &["FORCE"]);
     SET_PRIORITY = "redis.set-priority" (Number) => |args| server(include_str!("promotion/set-priority.sh"), args);
-    PAUSE_AND_DEMOTE = "redis.pause-and-demote" (Host, Number) [Host, Number]
-        => |args| server(include_str!("promotion/pause-and-demote.sh"), args);
+    FENCE = "redis.fence" (Number) => |args| server(include_str!("promotion/fence.sh"), args);
+    UNFENCE = "redis.unfence" (Number) => |args| server(include_str!("promotion/unfence.sh"), args);
+    DEMOTE_AND_UNFENCE = "redis.demote-and-unfence" (Number, Host, Number) => |args| server(include_str!("promotion/unfence.sh"), args);
     SENTINEL_FAILOVER = "redis.sentinel-failover" (Text) => |args| sentinel(include_str!("promotion/sentinel-failover.sh"), args);
-    SENTINEL_FAILOVER_ON_REQUEST = "redis.sentinel-failover-on-request" (Text)
-        => |args| sentinel(include_str!("promotion/sentinel-failover-on-request.sh"), args);
 }
 
 fn server(text: &str, args: &[&str]) -> Vec<String> {

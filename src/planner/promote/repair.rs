@@ -30,7 +30,7 @@ pub fn repair(
     let Ok(primary) = member_server(situation, to) else { return Ok(None) };
     let fenced = failover::find_fenced(situation).filter(|_| situation.is_primary(to));
     let promotion = engine_steps(situation, &primary, fenced.as_ref(), abandoned.is_some());
-    let Some(promotion) = promotion.or_else(|| common_steps(situation, to, fenced.as_ref(), abandoned)) else {
+    let Some(promotion) = promotion.or_else(|| common_steps(situation, &primary, fenced.as_ref(), abandoned)) else {
         return Ok(None);
     };
     let clients = repair_routing(situation, &primary, abandoned.map(|run| &run.plan));
@@ -159,10 +159,11 @@ fn engine_steps(
 /// replicas itself: then only the preparations of the abandoned run are reverted, such as a priority.
 fn common_steps(
     situation: &Situation<'_>,
-    to: &PodName,
+    primary: &MemberServer,
     fenced: Option<&FailedPrimary>,
     abandoned: Option<&Run>,
 ) -> Option<Promotion> {
+    let to = &primary.name();
     if !situation.is_primary(to) {
         return None;
     }
@@ -176,7 +177,7 @@ fn common_steps(
     let Some(run) = abandoned else {
         return (!objections.is_empty()).then(|| Promotion { objections, ..Promotion::default() });
     };
-    let end = run.plan.write_pause.map(|pause| pause.first).or(run.plan.point_of_no_return()).unwrap_or_default();
+    let end = run.plan.point_of_no_return().or(run.plan.write_pause.map(|pause| pause.first)).unwrap_or_default();
     let is_preparation = |step: &&Step| {
         matches!(step.effect, Effect::Command { .. }) && run.plan.steps.iter().take(end).any(|early| early == *step)
     };
@@ -197,6 +198,7 @@ fn common_steps(
         let undo = Undo::NotNeeded { why: "it was only needed for the abandoned run".to_owned() };
         crate::engine::is_cleanup(&operation).then(|| Step {
             effect: Effect::Command { pod, container, description, operation },
+            requires: situation.engine.stays_primary(primary),
             ensures: Vec::new(),
             undo,
             ..confirm.clone()

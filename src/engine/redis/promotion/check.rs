@@ -1,15 +1,35 @@
 //! Builds and judges the checks of a switchover or failover.
 
+use super::sentinel_switchover::FENCE_REPLICAS;
 use crate::engine::redis::sentinel::MonitoredMaster;
 use crate::engine::redis::server::Server;
 use crate::engine::redis::topology::{ProbedPod, is_cluster};
 use crate::engine::{MemberServer, ProbeAnswers};
+use crate::model::Known;
 use crate::plan::{Check, EngineCheck, Verdict};
 
 /// Builds the check that a member is the master: the only one, or in a cluster that of its slots.
 pub(super) fn is_master(member: &MemberServer) -> Check {
     let pod = &member.pod.name;
     Check::Engine(EngineCheck::new("is-master", &[("pod", pod)], format!("{pod} is the master")))
+}
+
+/// Builds the check that a member is a master, and that only the old master `from` may be one too.
+pub(super) fn is_promoted(member: &MemberServer, from: &MemberServer) -> Check {
+    let pod = &member.pod.name;
+    Check::Engine(EngineCheck::new("promoted", &[("pod", pod), ("from", &from.pod.name)], format!("{pod} is promoted")))
+}
+
+/// Builds the check that an old master refuses writes, or is a replica.
+pub(super) fn is_fenced(member: &MemberServer) -> Check {
+    let pod = &member.pod.name;
+    Check::Engine(EngineCheck::new("fenced", &[("pod", pod)], format!("{pod} refuses writes")))
+}
+
+/// Builds the check that all other members are replicas with all data of a fenced master.
+pub(super) fn all_caught_up(master: &MemberServer) -> Check {
+    let pod = &master.pod.name;
+    Check::Engine(EngineCheck::new("all-caught-up", &[("pod", pod)], format!("all replicas have the data of {pod}")))
 }
 
 /// Builds the check that a member replicates from another one.
@@ -85,6 +105,9 @@ pub(super) fn sentinels_report_master(member: &MemberServer) -> Check {
 pub(in crate::engine::redis) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Option<Verdict> {
     let judge: fn(&EngineCheck, &ProbedPod<'_>, &[ProbedPod<'_>]) -> Verdict = match check.code.as_str() {
         "is-master" => judge_master,
+        "promoted" => judge_promoted,
+        "fenced" => judge_fenced,
+        "all-caught-up" => judge_all_caught_up,
         "replicates-from" => judge_replicates_from,
         EngineCheck::HAS_DATA => judge_has_data,
         "most-advanced" => judge_most_advanced,
@@ -161,6 +184,39 @@ fn judge_master(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[Prob
         Some(other) => Verdict::broken(format!("{pod} and {} are both masters", other.name())),
         None => Verdict::Holds,
     }
+}
+
+fn judge_promoted(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let pod = probed.name();
+    match probed_pods.iter().find(|other| other.is_master() && ![pod, check.param("from")].contains(&other.name())) {
+        Some(other) => Verdict::broken(format!("the sentinels have promoted {}, not {pod}", other.name())),
+        None if probed.is_master() => Verdict::Holds,
+        None => Verdict::not_yet(format!("{pod} is a replica")),
+    }
+}
+
+/// A restart ends the fence.
+fn judge_fenced(_: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) -> Verdict {
+    match probed.server().filter(|_| probed.is_master()).map(|server| &server.min_replicas) {
+        None | Some(Known::Value(FENCE_REPLICAS)) => Verdict::Holds,
+        Some(Known::Value(_)) => {
+            Verdict::broken(format!("{} accepts writes again: it may have restarted", probed.name()))
+        }
+        Some(Known::Unknown(why)) => {
+            Verdict::unknown(format!("min-replicas-to-write of {} is unknown ({why})", probed.name()))
+        }
+    }
+}
+
+/// The messages of sentinels increase the offset of a fenced master, so this may hold only at the next read.
+fn judge_all_caught_up(_: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let compare = |other: &ProbedPod<'_>| match probed.server().zip(other.server()) {
+        None => Verdict::unknown(format!("{} does not respond", other.name())),
+        Some(_) if other.is_master() => Verdict::broken(format!("{} is a master", other.name())),
+        Some((master, replica)) if replica.comparable_offset(master) >= Some(master.offset) => Verdict::Holds,
+        Some(_) => Verdict::not_yet(format!("{} has not caught up", other.name())),
+    };
+    probed_pods.iter().filter(|other| other.name() != probed.name()).map(compare).fold(Verdict::Holds, Verdict::and)
 }
 
 /// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.

@@ -6,7 +6,7 @@
 //! after    make all others replicate from the candidate by its stable DNS name, and save that
 //! ```
 //!
-//! With Sentinel, the sentinels promote the replica while writes are paused. In a Redis Cluster, a replica replaces the master of
+//! With Sentinel, the sentinels promote the replica while the master refuses writes. In a Redis Cluster, a replica replaces the master of
 //! its own slots with one command. A master that does not respond needs a failover (`failover`).
 
 mod check;
@@ -27,7 +27,7 @@ use super::topology::{ProbedPod, is_cluster};
 use crate::engine::promotion::MemberAnswers;
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
 use crate::model::PodName;
-use crate::plan::Objection;
+use crate::plan::{Check, Objection};
 
 pub(super) use check::judge;
 pub(super) use repair::repair;
@@ -57,6 +57,11 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 pub(super) fn has_failover_manager(answers: &ProbeAnswers<'_>) -> bool {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     is_cluster(&probed_pods) || probed_pods.iter().any(|probed| probed.sentinel.is_some())
+}
+
+/// Builds the checks that a member is the only master, and that no sentinel is replacing it.
+pub(super) fn stays_primary(member: &MemberServer) -> Vec<Check> {
+    vec![check::is_master(member), check::sentinels_report_master(member)]
 }
 
 /// Returns the hint for a Redis Cluster with several unresponsive nodes.

@@ -1,11 +1,15 @@
 //! Switchover with Sentinel, which must promote the requested replica.
 //!
 //! `SENTINEL FAILOVER` treats the master as dead: writes that are not replicated are lost, and the old master stays
-//! writable for seconds. So writes are paused on it until the candidate has caught up and the old master replicates from it.
+//! writable for seconds. So it refuses writes from before the failover until it replicates from the candidate.
 
 use super::Switchover;
-use super::check::{is_master, replicates_from, sentinels_prefer, sentinels_report_master};
+use super::check::{
+    all_caught_up, has_data, is_fenced, is_master, is_promoted, replicates_from, sentinel_reports_master,
+    sentinels_prefer, sentinels_report_master,
+};
 use super::eligibility::{self, permanent_objection, transient_objection};
+use super::failover_command::step;
 use crate::engine::redis::operations;
 use crate::engine::redis::recognise;
 use crate::engine::redis::sentinel::MonitoredMaster;
@@ -23,6 +27,9 @@ pub(super) const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 /// The highest priority: sentinels prefer the lowest number except 0. The default is 100.
 pub(super) const HIGHEST_PRIORITY: &str = "1";
 
+/// The value of `min-replicas-to-write` that fences a master.
+pub(super) const FENCE_REPLICAS: u32 = 10_000;
+
 /// A sentinel that monitors the master.
 struct Sentinel<'c> {
     process: Process,
@@ -33,6 +40,7 @@ struct Sentinel<'c> {
 pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let mut objections = eligibility::objections(switchover);
     objections.extend(check_sentinels(switchover));
+    objections.extend(check_no_fence_left(switchover));
     let (address, priority) = (eligibility::listed_candidate(switchover), switchover.candidate.priority);
     let (Some(address), Some(priority), Some(sentinel)) = (address, priority, sentinel_of_master(switchover)) else {
         if objections.is_empty() {
@@ -46,24 +54,29 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         }
         return Promotion { objections, ..Promotion::default() };
     };
-    if !objections.is_empty() {
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let Known::Value(min_replicas) = &switchover.primary.min_replicas else {
+        let measured = format!("min-replicas-to-write of {} is unknown", from.pod.name);
+        objections.push(Objection::new("minReplicas", ObjectionKind::Unknown, measured, "it is used to stop writes"));
         return Promotion { objections, ..Promotion::default() };
-    }
-    let to = &switchover.request.candidate;
-    let candidate = [address.host.clone(), address.port.clone()];
-    Promotion {
+    };
+    let min_replicas = min_replicas.to_string();
+    Promotion::unless_refused(objections, || Promotion {
         summary: format!(
-            "no data loss; writes pause for some seconds, until {} has caught up and the sentinels have promoted it",
+            "no data loss; writes fail with NOREPLICAS for some seconds, until the replicas have caught up and the sentinels have promoted {}",
             to.pod.name
         ),
         notes: vec!["clients that use Sentinel get the address of the new master from it".to_owned()],
-        before: vec![raise_priority(switchover.from, to, priority)],
-        promote: vec![switch_master(switchover, &candidate, &sentinel)],
-        after: vec![restore_priority(switchover, priority)],
-        in_one_batch: true,
+        before: vec![raise_priority(from, to, priority)],
+        fence: vec![fence(from, &min_replicas)],
+        promote: vec![switch_master(switchover, &sentinel)],
         redirect: Redirect::AfterPromotion,
+        after: vec![
+            demote(switchover, [&min_replicas, &address.host, &address.port]),
+            restore_priority(switchover, priority),
+        ],
         ..Promotion::default()
-    }
+    })
 }
 
 fn sentinels<'c>(
@@ -78,11 +91,22 @@ fn sentinel_of_master<'c>(switchover: &'c Switchover<'_>) -> Option<Sentinel<'c>
     all.sort_by_key(|(probed, _)| probed.name() != switchover.from.pod.name);
     all.into_iter().find_map(|(probed, state)| {
         let monitored = state.as_ref().ok()?.first()?;
-        let operation = operations::SENTINEL_FAILOVER_ON_REQUEST.with(&[&monitored.name]);
+        let operation = operations::SENTINEL_FAILOVER.with(&[&monitored.name]);
         let process =
             Process { pod: ObjectRef::of(&probed.pod.meta), container: recognise::sentinel(probed.pod)?, operation };
         Some(Sentinel { process, pod: probed.name() })
     })
+}
+
+/// The fence of an abandoned run would be restored as if it were the setting of the member.
+fn check_no_fence_left(switchover: &Switchover<'_>) -> Option<Objection> {
+    let (member, _) =
+        eligibility::members(switchover).find(|(_, server)| server.min_replicas == Known::Value(FENCE_REPLICAS))?;
+    let measured = format!("{} is still fenced (min-replicas-to-write {FENCE_REPLICAS})", member.pod.name);
+    Some(
+        permanent_objection("fenced", measured, "an earlier switchover must be repaired first")
+            .hint(switchover.from.repair_hint()),
+    )
 }
 
 /// Returns the objections that concern the sentinels.
@@ -174,39 +198,58 @@ fn raise_priority(from: &MemberServer, to: &MemberServer, priority: u32) -> Step
     }
 }
 
-/// Makes the sentinels promote the candidate while writes are paused.
-fn switch_master(switchover: &Switchover<'_>, candidate: &[String; 2], sentinel: &Sentinel<'_>) -> Step {
+/// Makes the master refuse writes.
+fn fence(from: &MemberServer, min_replicas: &str) -> Step {
+    let name = &from.pod.name;
+    let description = format!("make {name} refuse writes (min-replicas-to-write {FENCE_REPLICAS})");
+    let revert = from.command(
+        format!("restore min-replicas-to-write {min_replicas} on {name}"),
+        operations::UNFENCE.with(&[min_replicas]),
+    );
+    let effect = from.command(description, operations::FENCE.with(&[&FENCE_REPLICAS.to_string()]));
+    step(
+        effect,
+        AppliedWhen::Idempotent,
+        Vec::new(),
+        Undo::by(revert, AppliedWhen::Idempotent, Vec::new()),
+        STEP_TIMEOUT,
+    )
+}
+
+/// Makes a sentinel promote the candidate. All replicas must have caught up, because it may choose another one.
+fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    // Not the addresses that the replicas announce: the password is sent there.
-    let others = switchover
-        .siblings
-        .iter()
-        .filter_map(|(member, _)| member.host.as_deref().or_else(|| switchover.probed_pod(member)?.pod.ip.as_deref()));
-    let pairs = others.flat_map(|host| [host, candidate[1].as_str()]);
-    let args: Vec<&str> = candidate.iter().map(String::as_str).chain(pairs).collect();
-    let effect = Effect::Coordinate {
-        waiter: from.process(operations::PAUSE_AND_DEMOTE.with(&args)),
-        trigger: sentinel.process.clone(),
-        description: format!(
-            "pause writes on {} while the sentinel of {} promotes {}",
-            from.pod.name, sentinel.pod, to.pod.name
-        ),
-    };
+    let Process { pod, container, operation } = sentinel.process.clone();
+    let description = format!("make the sentinel of {} promote {} (SENTINEL FAILOVER)", sentinel.pod, to.pod.name);
+    let no_failover = sentinel_reports_master(from, sentinel.pod);
+    // Writes resume only when the sentinel has given up: a later promotion would discard them.
     let reversal = Reversal {
         effect: from.poll(format!("keep {} as the master", from.pod.name), operations::CANCEL_SWITCHOVER.with(&[])),
         applied_when: AppliedWhen::Idempotent,
-        ensures: vec![is_master(from), sentinels_report_master(from)],
+        ensures: vec![is_master(from), no_failover.clone()],
     };
-    let why = format!("promote {} to switch back", from.pod.name);
+    let undo =
+        Undo::PointOfNoReturn { by: Box::new(reversal), why: format!("promote {} to switch back", from.pod.name) };
+    let (effect, promoted) = (Effect::Command { pod, container, description, operation }, is_promoted(to, from));
     Step {
-        when: When::Always,
-        requires: Vec::new(),
-        effect,
-        applied_when: AppliedWhen::Observed(is_master(to)),
-        ensures: vec![is_master(to)],
-        undo: Undo::PointOfNoReturn { by: Box::new(reversal), why },
-        timeout: STEP_TIMEOUT,
+        requires: vec![is_fenced(from), all_caught_up(from), no_failover],
+        // A sentinel that has given up does not adopt a late promotion.
+        ensures: vec![promoted.clone(), sentinel_reports_master(to, sentinel.pod)],
+        ..Step::observed(effect, promoted, undo, STEP_TIMEOUT)
     }
+}
+
+/// Makes the old master a replica at once. The sentinels would do that only after some seconds.
+fn demote(switchover: &Switchover<'_>, arguments: [&str; 3]) -> Step {
+    let (from, to) = (switchover.from, &switchover.request.candidate);
+    let description = format!(
+        "make {} replicate from {}, and restore min-replicas-to-write {}",
+        from.pod.name, to.pod.name, arguments[0]
+    );
+    let effect = from.command(description, operations::DEMOTE_AND_UNFENCE.with(&arguments));
+    let undo = Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() };
+    let requires = vec![is_fenced(from), is_promoted(to, from), has_data(to, &switchover.candidate)];
+    Step { requires, ..step(effect, AppliedWhen::Idempotent, vec![is_master(to)], undo, STEP_TIMEOUT) }
 }
 
 /// Restores the priority of the new master. All sentinels must report it, and all others must replicate from it.

@@ -123,8 +123,8 @@ fn an_address_that_another_replica_announces_gets_no_password() {
         outputs.push(probe_stdout("node-1", "redis", &text("node-1").replace("== end", &section)));
         promotion(&outputs, "node-0", "node-1")
     };
-    let steps = format!("{:?}", planned("node-2.node as example.com", "node-1.node").promote);
-    assert!(steps.contains("node-2.node") && !steps.contains("example.com"), "{steps}");
+    let steps = format!("{:?}", planned("node-2.node as example.com", "node-1.node"));
+    assert!(steps.contains("node-1.node") && !steps.contains("example.com"), "{steps}");
     for forged in ["node-1.node as node-1.com", "node-2.node as node-1.node", "node-2.node as node-1.com"] {
         assert_eq!(objections(&planned(forged, "node-1.node"))[0].0, "notListed", "{forged}");
     }
@@ -148,20 +148,10 @@ fn sentinels_promote_the_replica_that_they_were_made_to_prefer() {
     let planned = promotion(&answers("healthy", &NODE), "node-0", "node-1");
     assert_eq!(objections(&planned), []);
     assert_eq!(descriptions(&planned.before), ["make sentinels prefer node-1 (replica-priority 1)"]);
-    let description = "pause writes on node-0 while the sentinel of node-0 promotes node-1";
-    assert_eq!(descriptions(&planned.promote), [description]);
-    assert_eq!(descriptions(&planned.after), ["restore replica-priority 100 on node-1"]);
-    let Effect::Coordinate { waiter: waits, trigger: acts, .. } = &planned.promote[0].effect else {
-        panic!("expected Coordinate")
-    };
-    assert_eq!(
-        crate::engine::argv(&waits.operation).unwrap()[4..],
-        ["server", "node-1.node", "6379", "node-2.node", "6379"]
-    );
-    assert_eq!(
-        (acts.container.as_str(), &crate::engine::argv(&acts.operation).unwrap()[4..]),
-        ("sentinel", &["sentinel", "mymaster"].map(str::to_owned)[..])
-    );
+    assert_eq!(descriptions(&planned.fence), ["make node-0 refuse writes (min-replicas-to-write 10000)"]);
+    assert_eq!(descriptions(&planned.promote), ["make the sentinel of node-0 promote node-1 (SENTINEL FAILOVER)"]);
+    let demote = "make node-0 replicate from node-1, and restore min-replicas-to-write 0";
+    assert_eq!(descriptions(&planned.after), [demote, "restore replica-priority 100 on node-1"]);
     let refusals = |name: &str, from: &str, to: &str| {
         let replace = |output: ProbeOutput| {
             let matches = output.pod.as_str() == name && output.id == "redis";
