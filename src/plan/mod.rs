@@ -241,11 +241,17 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Whether it replaces a primary that does not respond.
+    #[must_use]
+    pub fn is_failover(&self) -> bool {
+        matches!(self.goal, Goal::Promote { failover: true, .. })
+    }
+
     /// If it is a failover without a fence, returns the step that promotes. The failed primary may return and accept writes at any time.
     #[must_use]
     pub fn unfenced_promotion(&self) -> Option<usize> {
         let has_fence = self.steps.iter().any(|step| matches!(step.effect, Effect::Fence { .. }));
-        self.point_of_no_return().filter(|_| matches!(self.goal, Goal::Promote { failover: true, .. }) && !has_fence)
+        self.point_of_no_return().filter(|_| self.is_failover() && !has_fence)
     }
 
     /// Whether its operation was never tested on a real cluster of the engine.

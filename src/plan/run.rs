@@ -303,7 +303,7 @@ impl Run {
         let fencing = preparations
             .iter()
             .rposition(|step| matches!(step.effect, Effect::Fence { .. } | Effect::DeletePod { .. }));
-        matches!(self.plan.goal, Goal::Promote { failover: true, .. })
+        self.plan.is_failover()
             && !self.has_started_point_of_no_return()
             && fencing.is_none_or(|step| self.progress(step) == Progress::Waiting)
     }

@@ -85,7 +85,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::OtherRolesKnown { pods } => are_other_roles_known(situation, pods),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
-        Check::PodGone { pod } => is_pod_deleted(situation, pod),
+        Check::PodGone { pod } => is_pod_deleted(situation, plan, pod),
         Check::Evicted { pod, node, stopped } => is_evicted(situation, pod, node, *stopped),
         Check::NewVolumesUnused(relocation) => are_new_volumes_unused(situation.snapshot, plan, relocation),
         Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
@@ -215,8 +215,18 @@ fn pods_exist(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
     missing.map_or(Verdict::Holds, |name| Verdict::not_yet(format!("pod {name} not found")))
 }
 
-fn is_pod_deleted(situation: &Situation<'_>, pod_ref: &ObjectRef) -> Verdict {
+fn is_pod_deleted(situation: &Situation<'_>, plan: &Plan, pod_ref: &ObjectRef) -> Verdict {
+    // Such a failover needs the confirmation of the kubelet before it promotes.
+    let relies_on_node = plan.is_failover() && plan.can_wait_from.is_none() && situation.has_manual_roles();
     judge_deleted(situation.snapshot.pod(&pod_ref.uid), |pod| {
+        let mut nodes = situation.snapshot.nodes.iter().filter(|node| Some(node.name()) == pod.node);
+        if let Some(node) = nodes.find(|node| relies_on_node && !node.is_ready()) {
+            let next = "run `undo`, then start the failover again";
+            return Verdict::broken(format!(
+                "node/{} became NotReady after this failover was planned: {next}",
+                node.meta.name
+            ));
+        }
         Verdict::not_yet(format!("pod/{} {}", pod_ref.name, deletion_progress(situation, pod)))
     })
 }

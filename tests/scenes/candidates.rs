@@ -128,3 +128,16 @@ fn a_switchover_that_has_promoted_but_not_redirected_is_resumed_and_not_undone()
     scene.run(&["resume", "redis", "--yes"]).expect_exit(0);
     assert_eq!(scene.object("services/redis-rw")["spec"]["selector"]["statefulset.kubernetes.io/pod-name"], "redis-1");
 }
+
+#[test]
+fn a_failover_does_not_wait_for_a_node_that_has_failed_since_it_was_planned() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    scene.cluster(|cluster| cluster.set_power("node-1", false));
+    let running = scene
+        .start(&[&PROMOTE[..], &["--failover", "--accept-loss", "any", "--yes", "--probe-timeout", "1s"]].concat());
+    running.wait_for_text("is terminating");
+    scene.cluster(|cluster| cluster.update_conditions("node-1"));
+    let output = running.wait().expect_exit(5);
+    assert!(output.contains("node/node-1 became NotReady after this failover was planned: run `undo`"), "{output:?}");
+}

@@ -218,6 +218,16 @@ fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
 }
 
 #[test]
+fn a_restart_of_the_fenced_mariadb_primary_stops_the_switchover() {
+    let mut set = start_with_data(&MARIADB);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    set.run_steps(promotion.before.iter().chain(&promotion.fence));
+    set.restart(0);
+    eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
+    assert!(set.unmet(&promotion.promote[0].requires).contains("accepts writes of privileged users again"));
+}
+
+#[test]
 fn filters_and_scheduled_events_are_refused() {
     let mysql = "STOP REPLICA; CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (bills); START REPLICA";
     let mariadb = "STOP SLAVE; SET GLOBAL replicate_ignore_db = 'bills'; START SLAVE";

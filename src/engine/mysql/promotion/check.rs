@@ -26,6 +26,7 @@ pub(in crate::engine::mysql) fn judge(check: &EngineCheck, answers: &ProbeAnswer
         "rejoined" => has_rejoined,
         "semi-sync-source" => is_semi_sync_source,
         "semi-sync-replica" => is_semi_sync_replica,
+        "fenced-for-all" => is_fenced_for_all,
         "no-errant" => has_no_errant_transactions,
         "enough-acks" => has_enough_acks,
         _ => return None,
@@ -57,6 +58,17 @@ fn is_fenced(check: &EngineCheck, server: &Server, _probed_pods: &[ProbedPod<'_>
         return Verdict::broken(format!("{} is writable again: undo the switchover", check.param("pod")));
     }
     Verdict::Holds
+}
+
+/// A restart of MariaDB ends the read-only default, and privileged clients then write there again.
+fn is_fenced_for_all(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    if server.is_mariadb() && !server.is_on("tx_read_only") && !server.is_on("transaction_read_only") {
+        return Verdict::broken(format!(
+            "{} accepts writes of privileged users again: it may have restarted",
+            check.param("pod")
+        ));
+    }
+    is_fenced(check, server, probed_pods)
 }
 
 /// Whether the replica receives and applies transactions of the new primary.

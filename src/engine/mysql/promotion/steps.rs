@@ -165,7 +165,9 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     let why = format!("promote {} to switch back", name(from));
     let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
     let step = step(effect, AppliedWhen::Observed(is_primary(to)), vec![is_primary(to)], undo, COMMAND_TIMEOUT);
-    Step { requires: vec![fenced(name(from)), fully_replicated(name(from), to)], ..step }
+    let fenced_for_all =
+        check("fenced-for-all", &[("pod", name(from))], format!("{} is read-only for all users", name(from)));
+    Step { requires: vec![fenced_for_all, fully_replicated(name(from), to)], ..step }
 }
 
 /// Sends the last clients to the new primary, and makes the other replicas replicate from it.
