@@ -222,7 +222,7 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let Process { pod, container, operation } = sentinel.process.clone();
     let description = format!("make the sentinel of {} promote {} (SENTINEL FAILOVER)", sentinel.pod, to.pod.name);
     let no_failover = sentinel_reports_master(from, sentinel.pod);
-    // Writes resume only when the sentinel has given up: a later promotion would discard them.
+    // Writes resume only when the sentinel has aborted its failover: a later promotion would discard them.
     let reversal = Reversal {
         effect: from.poll(format!("keep {} as the master", from.pod.name), operations::CANCEL_SWITCHOVER.with(&[])),
         applied_when: AppliedWhen::Idempotent,
@@ -233,7 +233,7 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
     let (effect, promoted) = (Effect::Command { pod, container, description, operation }, is_promoted(to, from));
     Step {
         requires: vec![is_fenced(from), all_caught_up(from), no_failover],
-        // A sentinel that has given up does not adopt a late promotion.
+        // A sentinel that has aborted its failover does not adopt a late promotion.
         ensures: vec![promoted.clone(), sentinel_reports_master(to, sentinel.pod)],
         ..Step::observed(effect, promoted, undo, STEP_TIMEOUT)
     }
