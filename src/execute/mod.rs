@@ -226,6 +226,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         };
         match (self.journal.append(vec![event]).await, stop) {
             (Ok(()), stop) => stop,
+            // The run belongs to another process now, so it must not be undone automatically.
+            (Err(why @ (JournalError::TakenOver | JournalError::Locked { .. })), StopReason::Failed { step, .. }) => {
+                StopReason::Journal { step, why }
+            }
             (Err(error), StopReason::Failed { step, why }) => {
                 StopReason::Failed { step, why: format!("{why}; and {error}") }
             }

@@ -71,7 +71,13 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Ok(snapshot) => planner::judge(checks, self.plan, snapshot),
                 Err(error) => Verdict::unknown(error.to_string()),
             };
-            wait.can_be_pending = self.plan.can_wait_from == Some(index) && matches!(verdict, Verdict::NotYet { .. });
+            // A run whose new primary does not respond has not achieved its goal.
+            let mut primary = checks.iter().filter(|check| matches!(check, Check::Primary { .. }));
+            wait.can_be_pending = self.plan.can_wait_from == Some(index)
+                && matches!(verdict, Verdict::NotYet { .. })
+                && observed
+                    .as_ref()
+                    .is_ok_and(|snapshot| primary.all(|check| self.judge(check, snapshot) == Verdict::Holds));
             match verdict {
                 Verdict::Holds => return Ok(Applied::No),
                 Verdict::Broken { why } => return Err(StopReason::Failed { step: index, why }),

@@ -217,8 +217,11 @@ impl Journals<'_> {
     /// Deletes the oldest finished runs. It stops at an error: without the journal of its undo, a run would be unfinished again.
     async fn prune(&self) {
         let Ok(mut found) = self.runs().await else { return };
+        // A repair needs the journal of an abandoned promotion.
+        let needed = found.abandoned_promotion().map(|run| run.plan.id.0.clone());
         found.runs.retain(|stored| stored.run.as_ref().is_ok_and(|run| !run.is_unfinished()));
-        for old in found.runs.iter().take(found.runs.len().saturating_sub(HISTORY_LIMIT)) {
+        let oldest = found.runs.iter().take(found.runs.len().saturating_sub(HISTORY_LIMIT));
+        for old in oldest.take_while(|old| Some(&old.id) != needed.as_ref()) {
             let address = self.configmaps_address(Some(&self.configmap_name(&old.id)));
             if let Some(uid) = &old.uid
                 && self.cluster.delete_object(&address, uid).await.is_err()

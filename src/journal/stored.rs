@@ -43,19 +43,24 @@ impl StoredRuns {
     /// The newest promotion that was not undone.
     #[must_use]
     pub fn last_promotion(&self) -> Option<&Run> {
+        self.promotions().next_back()
+    }
+
+    fn promotions(&self) -> impl DoubleEndedIterator<Item = &Run> {
         let counts = |run: &&Run| {
             matches!(run.plan.goal, Goal::Promote { .. }) && !matches!(run.status(), RunStatus::Undone { .. })
         };
-        self.readable().rfind(counts)
+        self.readable().filter(counts)
     }
 
     /// The newest promotion, if it was abandoned after it had changed something. A repair that is abandoned has not removed the
-    /// leftovers of the run before it.
+    /// leftovers of the run before it, so that run is returned if there is one.
     #[must_use]
     pub fn abandoned_promotion(&self) -> Option<&Run> {
-        let has_leftovers =
-            |run: &Run| run.changes().next().is_some() || matches!(run.plan.goal, Goal::Promote { from: None, .. });
-        self.last_promotion().filter(|run| run.status() == RunStatus::Abandoned && has_leftovers(run))
+        let is_repair = |run: &&Run| matches!(run.plan.goal, Goal::Promote { from: None, .. });
+        let abandoned = || self.promotions().rev().take_while(|run| run.status() == RunStatus::Abandoned);
+        let with_changes = abandoned().find(|run| !is_repair(run)).filter(|run| run.changes().next().is_some());
+        with_changes.or_else(|| abandoned().next().filter(is_repair))
     }
 
     /// The runs that can be read, oldest first.

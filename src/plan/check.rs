@@ -283,6 +283,9 @@ impl EngineCheck {
     /// The code of the check that the candidate of a promotion still has its data. It must hold until the end of the run.
     pub const HAS_DATA: &str = "has-data";
 
+    /// The code of the check that a failover manager reports the primary, and is not replacing it. An undo requires it as well.
+    pub const REPORTED_AS_PRIMARY: &str = "reported-as-master";
+
     /// Creates a check with its parameters.
     #[must_use]
     pub fn new(code: &str, params: &[(&str, &str)], description: impl Into<String>) -> Self {

@@ -31,7 +31,14 @@ fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {
             vec![Check::Replicas { are: scaled.unwrap_or(*from) }]
         }
         Goal::Promote { from, to, .. } if plan.point_of_no_return().is_some_and(|promotion| index > promotion) => {
-            vec![Check::Primary { pod: to.clone() }, no_second_primary(plan, to, from.as_ref())]
+            // With a failover manager the first two always hold, and it may have replaced the candidate again.
+            let redirects = plan.steps.get(index).is_some_and(|step| step.effect.redirects_clients());
+            let promotion = plan.point_of_no_return().and_then(|step| plan.steps.get(step)).filter(|_| redirects);
+            let is_promoted = promotion.and_then(|step| step.applied_when.check()).cloned();
+            [Check::Primary { pod: to.clone() }, no_second_primary(plan, to, from.as_ref())]
+                .into_iter()
+                .chain(is_promoted)
+                .collect()
         }
         // A failed primary that has recovered must not be replaced: it has accepted writes since the data loss was measured.
         Goal::Promote { to, failover: true, .. } => {

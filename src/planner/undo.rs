@@ -5,7 +5,9 @@ use jiff::Timestamp;
 use super::invariants::evicted_primary_not_replaced;
 use crate::model::{NodeName, PodName};
 use crate::phrase::kubectl;
-use crate::plan::{Check, Effect, FORMAT, Goal, Plan, Progress, Run, RunId, Step, Timeout, UNVERIFIED, Undo, When};
+use crate::plan::{
+    Check, Effect, EngineCheck, FORMAT, Goal, Plan, Progress, Run, RunId, Step, Timeout, UNVERIFIED, Undo, When,
+};
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
 const MIN_STEP_TIMEOUT: Timeout = Timeout::seconds(10 * 60);
@@ -36,13 +38,19 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         if let Undo::Impossible { why } = &step.undo {
             notes.push(format!("{} cannot be undone: {why}", step.effect));
         }
-        steps.extend(step.reversed().map(|reversed| Step {
-            // `kubectl apply` may have restored the replicas already.
-            when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
-            requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(run)).collect(),
-            ensures: unless_scaled_down(&run.plan, &reversed.ensures),
-            timeout: step.timeout.max(MIN_STEP_TIMEOUT),
-            ..reversed
+        steps.extend(step.reversed().map(|reversed| {
+            Step {
+                // `kubectl apply` may have restored the replicas already.
+                when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
+                requires: undo_preconditions(step, when)
+                    .into_iter()
+                    .chain(not_being_replaced(step))
+                    .chain(roles_unchanged(run))
+                    .collect(),
+                ensures: unless_scaled_down(&run.plan, &reversed.ensures),
+                timeout: step.timeout.max(MIN_STEP_TIMEOUT),
+                ..reversed
+            }
         }));
     }
     steps.extend(disconnect_from_candidate(run));
@@ -62,6 +70,14 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         can_wait_from: None,
         ..run.plan.clone()
     }
+}
+
+/// A failover manager may start a failover of its own while the primary is fenced.
+fn not_being_replaced(step: &Step) -> impl Iterator<Item = Check> {
+    step.requires
+        .iter()
+        .filter(|check| matches!(check, Check::Engine(check) if check.code == EngineCheck::REPORTED_AS_PRIMARY))
+        .cloned()
 }
 
 /// Ends the sessions that have reached the candidate through a Service. Only once the undo needs the candidate anyway: it may be down.

@@ -45,10 +45,12 @@ pub(crate) fn undo_discards_a_promotion_that_was_requested_but_has_not_happened(
     let on_candidate = |script: &str| namespace.exec("db-1", &["sh", "-c", script]);
     // A standby is not promoted before its restore_command returns.
     on_candidate("touch /tmp/slow").ok();
-    namespace.sql("db-1", "ALTER SYSTEM SET restore_command = 'while [ -e /tmp/slow ]; do sleep 1; done; false'");
+    // It becomes slow only after the plan has tested it.
+    let slow = "while [ -e /tmp/slow ] && [ %f != FFFFFFFF.history ]; do sleep 1; done; false";
+    namespace.sql("db-1", &format!("ALTER SYSTEM SET restore_command = '{slow}'"));
     namespace.sql("db-1", "SELECT pg_reload_conf()");
     let running =
-        Running::begin_until(namespace, &["promote", "db", "--to", "1", "--yes"], "4/9 shut down PostgreSQL on db-0");
+        Running::begin_until(namespace, &["promote", "db", "--to", "1", "--yes"], "5/10 shut down PostgreSQL on db-0");
     eventually("a requested promotion", || {
         let sessions = namespace.sql("db-1", "SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'DO $promote$%'");
         if sessions.trim() == "1" { Ok(()) } else { Err(sessions) }

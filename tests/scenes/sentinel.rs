@@ -33,6 +33,8 @@ impl Servers {
         let recording = if self.master == Some(call.ordinal()) { 0 } else { 2 };
         let link = if self.master.is_some() { "link_status:up" } else { "link_status:down" };
         let state = recorded(&format!("redis/7.0.15/healthy-node-{recording}.txt"));
+        let announced = format!("== announced\nreplica-announce-ip\n{}.node\n== end", call.pod);
+        let state = state.replace("== end", &announced);
         state.replace("master_host:node-0.node", &format!("master_host:{master}")).replace("link_status:up", link)
     }
 }
@@ -99,4 +101,16 @@ fn a_failover_without_a_fence_does_not_continue_after_a_suspension() {
     let output = running.wait().expect_exit(5);
     assert!(output.contains("may have accepted writes since the data loss was measured"), "{output:?}");
     assert!(!servers.lock().unwrap().was_triggered);
+}
+
+#[test]
+fn an_undo_ends_the_fence_only_while_no_sentinel_replaces_the_master() {
+    let (scene, servers) = failed_master(true);
+    servers.lock().unwrap().master = Some(0);
+    let running = scene.start(&["promote", "node", "--to", "1", "--yes"]);
+    running.wait_for_text("node-0 accepts writes again");
+    let output = running.wait().expect_exit(5);
+    assert!(output.contains("all steps were undone") && !servers.lock().unwrap().was_triggered, "{output:?}");
+    let journals = scene.cluster(|cluster| json!(cluster.all("configmaps")).to_string());
+    assert_eq!(journals.matches("no sentinel is replacing node-0").count(), 2, "the run and its undo require it");
 }

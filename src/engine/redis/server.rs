@@ -176,10 +176,10 @@ impl Version {
         of("Valkey", "valkey_version").or_else(|| of("Redis", "redis_version"))
     }
 
-    /// Returns major and minor version.
-    pub(super) fn release(&self) -> Option<(u32, u32)> {
+    /// Returns major, minor and patch version.
+    pub(super) fn release(&self) -> Option<(u32, u32, u32)> {
         let mut numbers = self.number.split('.').map(|number| number.parse().ok());
-        Some((numbers.next()??, numbers.next()??))
+        Some((numbers.next()??, numbers.next()??, numbers.next()??))
     }
 }
 

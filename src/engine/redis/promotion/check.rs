@@ -88,14 +88,29 @@ pub(super) fn sentinel_prefers(member: &MemberServer, priority: &str, sentinel: 
 pub(super) fn sentinel_reports_master(member: &MemberServer, sentinel: &str) -> Check {
     let pod = member.pod.name.as_str();
     let description = format!("the sentinel of {sentinel} reports {pod} as the master");
-    Check::Engine(EngineCheck::new("reported-as-master", &[("pod", pod), ("sentinel", sentinel)], description))
+    Check::Engine(EngineCheck::new(
+        EngineCheck::REPORTED_AS_PRIMARY,
+        &[("pod", pod), ("sentinel", sentinel)],
+        description,
+    ))
+}
+
+/// Builds the check that no sentinel that responds reports another master, or runs a failover.
+pub(super) fn is_not_being_replaced(member: &MemberServer) -> Check {
+    let pod = member.pod.name.as_str();
+    let params = [("pod", pod), ("only", "responding")];
+    Check::Engine(EngineCheck::new(
+        EngineCheck::REPORTED_AS_PRIMARY,
+        &params,
+        format!("no sentinel is replacing {pod}"),
+    ))
 }
 
 /// Builds the check that all sentinels report a member as the master, and run no failover.
 pub(super) fn sentinels_report_master(member: &MemberServer) -> Check {
     let pod = &member.pod.name;
     Check::Engine(EngineCheck::new(
-        "reported-as-master",
+        EngineCheck::REPORTED_AS_PRIMARY,
         &[("pod", pod)],
         format!("all sentinels report {pod} as the master"),
     ))
@@ -115,7 +130,7 @@ pub(in crate::engine::redis) fn judge(check: &EngineCheck, answers: &ProbeAnswer
         "preferred" => {
             |check, probed, all| judge_sentinels(check, all, |monitored| is_preferred(check, probed, monitored))
         }
-        "reported-as-master" => {
+        EngineCheck::REPORTED_AS_PRIMARY => {
             |check, probed, all| judge_sentinels(check, all, |monitored| reports_master(probed, monitored))
         }
         _ => return None,
@@ -142,6 +157,7 @@ fn judge_sentinels(
         let not_yet = |why: String| Verdict::not_yet(format!("the sentinel of {} {why}", probed.name()));
         match &probed.sentinel {
             None => Verdict::Holds,
+            Some(Err(_)) if check.param("only") == "responding" => Verdict::Holds,
             Some(Err(why)) => not_yet(format!("does not respond ({why})")),
             Some(Ok(all)) if all.is_empty() => not_yet("monitors no master".to_owned()),
             Some(Ok(all)) => match all.iter().try_for_each(&judge) {

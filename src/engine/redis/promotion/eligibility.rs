@@ -7,8 +7,8 @@ use crate::model::{ContainerName, Known, Workload};
 use crate::phrase::{agree, count, few};
 use crate::plan::{Objection, ObjectionKind};
 
-/// First version with the `FAILOVER` command.
-const FAILOVER_COMMAND_FROM: (u32, u32) = (6, 2);
+/// The `FAILOVER` command exists since 6.2.0. Scripts obey `min-replicas-to-write`, the fence with Sentinel, since 6.2.7.
+const MINIMUM_VERSION: (u32, u32, u32) = (6, 2, 7);
 
 /// Environment variables that make an image set the role at every start.
 const ROLE_VARIABLES: &[&str] = &[
@@ -55,8 +55,8 @@ pub(super) fn members<'c>(switchover: &'c Switchover<'_>) -> impl Iterator<Item 
 
 fn check_version(switchover: &Switchover<'_>) -> Vec<Objection> {
     let old = members(switchover)
-        .filter(|(_, server)| server.version.release().is_none_or(|release| release < FAILOVER_COMMAND_FROM));
-    let rule = "a switchover needs version 6.2 or later (`FAILOVER`)";
+        .filter(|(_, server)| server.version.release().is_none_or(|release| release < MINIMUM_VERSION));
+    let rule = "a switchover needs version 6.2.7 or later";
     old.map(|(member, server)| {
         permanent_objection("version", format!("{} runs {}", member.pod.name, server.version.number), rule)
     })

@@ -5,8 +5,8 @@
 
 use super::Switchover;
 use super::check::{
-    all_caught_up, has_data, is_fenced, is_master, is_promoted, replicates_from, sentinel_reports_master,
-    sentinels_prefer, sentinels_report_master,
+    all_caught_up, has_data, is_fenced, is_master, is_not_being_replaced, is_promoted, replicates_from,
+    sentinel_reports_master, sentinels_prefer, sentinels_report_master,
 };
 use super::eligibility::{self, permanent_objection, transient_objection};
 use super::failover_command::step;
@@ -68,7 +68,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         ),
         notes: vec!["clients that use Sentinel get the address of the new master from it".to_owned()],
         before: vec![raise_priority(from, to, priority)],
-        fence: vec![fence(from, &min_replicas)],
+        fence: vec![Step { requires: vec![is_not_being_replaced(from)], ..fence(from, &min_replicas) }],
         promote: vec![switch_master(switchover, &sentinel)],
         redirect: Redirect::AfterPromotion,
         after: vec![

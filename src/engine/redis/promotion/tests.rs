@@ -101,7 +101,7 @@ fn unfit_candidates_are_refused_with_the_reason() {
     assert_eq!(codes("redis-1", "master_link_status:up", "master_link_status:down"), ["notReplicating"]);
     assert_eq!(codes("redis-2", "master_link_status:up", "master_link_status:down"), ["notReplicating"]);
     assert_eq!(codes("redis-2", "master_host:redis-0.redis", "master_host:redis-1.redis"), ["chained"]);
-    assert_eq!(codes("redis-1", "redis_version:7.0.15", "redis_version:6.0.9"), ["version"]);
+    assert_eq!(codes("redis-1", "redis_version:7.0.15", "redis_version:6.2.6"), ["version"]);
     assert_eq!(codes("redis-0", "failover_state:no-failover", "failover_state:waiting-for-sync"), ["failover"]);
     assert_eq!(codes("redis-0", "master_failover_state:no-failover", "x:y"), ["failover"]);
     assert_eq!(codes("redis-0", "10.102.131.9", "10.102.131.99"), ["notListed"]);
