@@ -14,9 +14,9 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     let name = context.workload.meta.name.as_str();
     find_pods_behind_fence(context, findings);
     let Some(runs) = context.index.runs() else { return };
-    let mut state = None;
+    let mut states = Vec::new();
     for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
-        state = Some(run.state);
+        states.push(run.state);
         let unfinished = format!("has an unfinished run: {}", run.summary);
         let finding = |severity, code, predicate| ObjectFinding::new(severity, code, Kind::Set, name, predicate);
         let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
@@ -44,9 +44,9 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         });
     }
     // Taints and copies of an unfinished run are not reported: `resume` or `undo` removes them.
-    if matches!(state, None | Some(RunState::Abandoned { .. } | RunState::PrimaryEvicted)) {
-        find_fences(context, topology, state, findings);
-        let is_replaced = state == Some(RunState::PrimaryEvicted)
+    if states.iter().all(|state| matches!(state, RunState::Abandoned { .. } | RunState::PrimaryEvicted)) {
+        find_fences(context, topology, !states.contains(&RunState::Abandoned { needs_fence: false }), findings);
+        let is_replaced = states.contains(&RunState::PrimaryEvicted)
             && topology.primaries().next().is_some()
             && context.ordinals.iter().any(|ordinal| !ordinal.is_running());
         find_copies(context, is_replaced, findings);
@@ -79,7 +79,7 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
 }
 
 /// Failed primaries whose failover was abandoned before they rejoined.
-fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunState>, findings: &mut Findings) {
+fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool, findings: &mut Findings) {
     let responds = |pod: &PodName| topology.member(pod).is_some_and(|one| one.role.value().is_some());
     for node in context.index.nodes() {
         for Taint { key, value, .. } in &node.taints {
@@ -103,7 +103,7 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, state: Option<RunS
                     .why(risk)
                     .next(context.command("stateful promote {} --to {}", &[&context.workload.meta.name, &primary.pod])),
                 None if !others_respond => finding.why(risk),
-                None if state != Some(RunState::Abandoned { needs_fence: false }) => finding
+                None if needs_fence => finding
                     .why(format!(
                         "without the taint, {pod} could start as the primary with older data than the other members"
                     ))

@@ -234,8 +234,8 @@ impl Journals<'_> {
         }
     }
 
-    /// The run that blocks other changes, or else an abandoned one that has changed a role.
-    async fn unfinished_run(&self) -> Result<Option<UnfinishedRun>, JournalError> {
+    /// The run that blocks other changes, or else the abandoned ones that have changed a role.
+    async fn unfinished_runs(&self) -> Result<Vec<UnfinishedRun>, JournalError> {
         let found = self.runs().await?;
         let describe =
             |summary, changes, state| UnfinishedRun { workload: self.workload.uid.clone(), summary, changes, state };
@@ -247,21 +247,22 @@ impl Journals<'_> {
             let latest = found.readable().rfind(|run| !matches!(run.plan.goal, Goal::Undo { .. }));
             let migration =
                 latest.filter(|run| run.status() == RunStatus::Abandoned && planner::restored_primary(run).is_some());
-            let abandoned = promotion.or(migration
+            let eviction = migration
                 .filter(|run| matches!(run.plan.goal, Goal::Migrate { .. }))
-                .map(|run| (run, RunState::PrimaryEvicted)));
-            return Ok(
-                abandoned.map(|(run, state)| describe(format!("{} was abandoned", run.plan.goal), Vec::new(), state))
-            );
+                .map(|run| (run, RunState::PrimaryEvicted));
+            let abandoned = promotion.into_iter().chain(eviction);
+            return Ok(abandoned
+                .map(|(run, state)| describe(format!("{} was abandoned", run.plan.goal), Vec::new(), state))
+                .collect());
         };
         let run = match &stored.run {
             Ok(run) => run,
             Err(error) => {
-                return Ok(Some(describe(
+                return Ok(vec![describe(
                     format!("{}: {error}", stored.id),
                     vec!["unknown".to_owned()],
                     RunState::NeedsResume,
-                )));
+                )]);
             }
         };
         let state = if run.status() == RunStatus::Open && self.lock_conflict(stored.location).await.is_some() {
@@ -272,7 +273,7 @@ impl Journals<'_> {
             RunState::NeedsResume
         };
         let changes = run.changes().map(|step| step.effect.to_string()).collect();
-        Ok(run.unfinished_summary().map(|summary| describe(summary, changes, state)))
+        Ok(Vec::from_iter(run.unfinished_summary().map(|summary| describe(summary, changes, state))))
     }
 }
 
@@ -294,9 +295,9 @@ pub async fn read_unfinished(
             now,
             take_over: false,
         };
-        let why = match journals.unfinished_run().await {
-            Ok(run) => {
-                runs.extend(run);
+        let why = match journals.unfinished_runs().await {
+            Ok(found) => {
+                runs.extend(found);
                 continue;
             }
             Err(JournalError::Cluster(error)) => error.to_string(),

@@ -6,10 +6,10 @@ use crate::model::{
 };
 
 /// The suggestions for a taint that keeps db-0 from starting, after an abandoned run.
-fn suggestions(state: RunState, role_of_db_1: Role) -> Vec<Option<String>> {
+fn suggestions(states: &[RunState], role_of_db_1: Role) -> Vec<Option<String>> {
     let mut cluster = TestCluster::healthy();
     let workload = cluster.set().meta.uid.clone();
-    let (key, value) = if state == RunState::PrimaryEvicted {
+    let (key, value) = if states.contains(&RunState::PrimaryEvicted) {
         (format!("{RELOCATION_TAINT}one"), relocation_taint_value(&cluster.set().meta.namespace, "db"))
     } else {
         (fence_taint(&cluster.set().meta.namespace, &"db-0".into()), "db-0".to_owned())
@@ -18,7 +18,8 @@ fn suggestions(state: RunState, role_of_db_1: Role) -> Vec<Option<String>> {
     "Pending".clone_into(&mut cluster.pod(0).phase);
     cluster.member(0).role = Known::Unknown("not running".to_owned());
     cluster.member(1).role = Known::Value(role_of_db_1);
-    cluster.snapshot.runs = Some(vec![UnfinishedRun { workload, summary: String::new(), changes: Vec::new(), state }]);
+    let run = |&state| UnfinishedRun { workload: workload.clone(), summary: String::new(), changes: Vec::new(), state };
+    cluster.snapshot.runs = Some(states.iter().map(run).collect());
     let of_nodes = cluster.findings(Code::RunLeftover).into_iter().filter(|one| one.subject.starts_with("node/"));
     of_nodes.map(|one| one.next.and_then(|command| command.split(' ').nth(1).map(str::to_owned))).collect()
 }
@@ -32,11 +33,17 @@ fn a_taint_is_only_removed_if_no_other_member_was_promoted() {
         (RunState::PrimaryEvicted, Role::Replica, Some("taint")),
         (RunState::PrimaryEvicted, Role::Primary, None),
     ] {
-        assert_eq!(suggestions(state, role), [command.map(str::to_owned)], "{state:?}");
+        assert_eq!(suggestions(&[state], role), [command.map(str::to_owned)], "{state:?}");
     }
 }
 
 #[test]
 fn the_taint_of_an_unfinished_run_is_no_leftover() {
-    assert_eq!(suggestions(RunState::NeedsResume, Role::Primary), []);
+    assert_eq!(suggestions(&[RunState::NeedsResume], Role::Primary), []);
+}
+
+#[test]
+fn an_older_abandoned_promotion_does_not_hide_an_evicted_primary() {
+    let states = [RunState::Abandoned { needs_fence: false }, RunState::PrimaryEvicted];
+    assert_eq!(suggestions(&states, Role::Primary), [None]);
 }
