@@ -154,7 +154,7 @@ fn the_documented_roles_are_sufficient_and_the_taint_can_be_undone() {
     let _in_service = source.in_service_at_end();
     namespace.exec("box-0", &["sh", "-c", "echo kept >/data/mark && sync"]).ok();
     let user = "mover";
-    let _roles = namespace.grant(user, &[&CHANGE[..], &["migrate-cluster"]].concat());
+    let _roles = namespace.grant(user, &[&CHANGE[..], &["status-cluster", "migrate", "migrate-cluster"]].concat());
 
     let _dead = source.kill();
     source.until_down();

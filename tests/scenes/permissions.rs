@@ -1,6 +1,10 @@
-//! The roles of docs/rbac.md are exactly what the commands need, and missing permissions are reported.
+//! The roles of docs/rbac.md are generated from the requests of the commands, and missing permissions are reported.
+//!
+//! `UPDATE_RBAC=1 cargo test --test scenes permissions -- --test-threads=1` writes their rules; without it, they are compared. Repeat it if a
+//! role has changed that others build on.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
@@ -12,48 +16,75 @@ use crate::report::{codes, finding, row, rows, short};
 use crate::request::Permission;
 use crate::scene::Scene;
 
-/// Returns the permissions of a role in docs/rbac.md.
-#[track_caller]
-fn role(name: &str) -> BTreeSet<Permission> {
-    let blocks = include_str!("../../docs/rbac.md").split("```").filter_map(|block| block.strip_prefix("yaml\n"));
-    let mut roles = blocks.flat_map(|block| serde_saphyr::from_multiple::<Value>(block).unwrap());
-    let name = format!("kubectl-stateful-{name}");
-    let role = roles.find(|role| role["metadata"]["name"] == name).unwrap_or_else(|| panic!("no role {name}"));
-    let strings = |rule: &Value, field: &str| {
-        rule[field].as_array().unwrap().iter().map(|word| word.as_str().unwrap().to_owned()).collect::<Vec<_>>()
-    };
+const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/rbac.md");
+
+/// Returns the permissions of some roles in docs/rbac.md.
+fn documented(names: &[&str]) -> BTreeSet<Permission> {
+    let docs = std::fs::read_to_string(DOCS).unwrap();
+    let blocks = docs.split("```").filter_map(|block| block.strip_prefix("yaml\n"));
+    let roles = blocks.flat_map(|block| serde_saphyr::from_multiple::<Value>(block).unwrap());
     let mut permissions = BTreeSet::new();
-    for rule in role["rules"].as_array().unwrap() {
-        for resource in strings(rule, "resources") {
-            let is_cluster_wide = Kind::find(|kind| resource.split('/').next() == Some(kind.resource))
-                .is_some_and(|kind| !kind.is_namespaced);
-            assert!(
-                !is_cluster_wide || role["kind"] == "ClusterRole",
-                "{name} is a Role, which cannot allow {resource}"
-            );
-            for (group, verb) in strings(rule, "apiGroups")
-                .iter()
-                .flat_map(|group| strings(rule, "verbs").into_iter().map(move |verb| (group, verb)))
-            {
-                permissions.insert(Permission::new(&verb, group, &resource, ""));
+    for role in
+        roles.filter(|role| names.iter().any(|name| role["metadata"]["name"] == format!("kubectl-stateful-{name}")))
+    {
+        for rule in role["rules"].as_array().unwrap() {
+            let words = |field: &str| rule[field].as_array().unwrap().iter().map(|word| word.as_str().unwrap());
+            let group = words("apiGroups").next().unwrap();
+            for resource in words("resources") {
+                permissions.extend(words("verbs").map(|verb| Permission::new(verb, group, resource, "")));
             }
         }
     }
     permissions
 }
 
+/// Writes permissions as the rules of a role: one for each API group and set of verbs.
+fn rules(permissions: &BTreeSet<Permission>) -> String {
+    let mut verbs: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for Permission { verb, group, resource } in permissions {
+        verbs.entry((group.as_str(), resource.as_str())).or_default().push(verb);
+    }
+    let mut resources: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for ((group, resource), verbs) in verbs {
+        resources.entry((group, verbs.join(", "))).or_default().push(resource);
+    }
+    let mut text = String::new();
+    for ((group, verbs), resources) in resources {
+        let resources = resources.join(", ");
+        writeln!(text, "  - apiGroups: [\"{group}\"]\n    resources: [{resources}]\n    verbs: [{verbs}]").unwrap();
+    }
+    text
+}
+
+/// Generates the rules of a role in docs/rbac.md.
+#[track_caller]
+fn generate(name: &str, permissions: &BTreeSet<Permission>) {
+    let docs = std::fs::read_to_string(DOCS).unwrap();
+    let head = format!("name: kubectl-stateful-{name}\nrules:\n");
+    let (before, rest) = docs.split_once(&head).unwrap_or_else(|| panic!("no role {name}"));
+    let length = rest.lines().take_while(|line| line.starts_with("  ")).map(|line| line.len() + 1).sum();
+    let (old, after) = rest.split_at(length);
+    if std::env::var_os("UPDATE_RBAC").is_some() {
+        std::fs::write(DOCS, [before, &head, &rules(permissions), after].concat()).unwrap();
+    } else {
+        assert_eq!(old, rules(permissions), "the role {name} is out of date");
+    }
+}
+
+/// Generates the Role `name` and the `ClusterRole` `name-cluster`, with the permissions that `others` do not grant.
+#[track_caller]
+fn generate_both(name: &str, others: &[&str], required: &BTreeSet<Permission>) {
+    let is_namespaced = |permission: &Permission| {
+        Kind::find(|kind| permission.resource.split('/').next() == Some(kind.resource))
+            .is_none_or(|kind| kind.is_namespaced)
+    };
+    let (role, cluster_role) = (required - &documented(others)).into_iter().partition(is_namespaced);
+    generate(name, &role);
+    generate(&format!("{name}-cluster"), &cluster_role);
+}
+
 /// The roles for `status`.
 const STATUS: [&str; 2] = ["status", "status-cluster"];
-
-/// Asserts that some roles of docs/rbac.md allow exactly what is required in addition to other roles.
-#[track_caller]
-fn assert_exact(roles: &[&str], others: &[&str], required: &BTreeSet<Permission>) {
-    let of = |roles: &[&str]| roles.iter().flat_map(|name| role(name)).collect::<BTreeSet<_>>();
-    let (own, others) = (of(roles), of(others));
-    let missing: Vec<String> = required.difference(&(&own | &others)).map(ToString::to_string).collect();
-    let unneeded: Vec<String> = own.difference(required).map(ToString::to_string).collect();
-    assert!(missing.is_empty() && unneeded.is_empty(), "{roles:?}: missing: {missing:?}, not needed: {unneeded:?}");
-}
 
 #[test]
 fn status_and_snapshot_need_exactly_the_documented_roles() {
@@ -62,7 +93,7 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 2));
     scene.run(&["status", "db"]).expect_exit(0);
     scene.run(&["snapshot", "db"]).expect_exit(0);
-    assert_exact(&STATUS, &[], &scene.permissions());
+    generate_both("status", &[], &scene.permissions());
 }
 
 const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "2", "--allow", "no-drain", "--yes"];
@@ -95,7 +126,12 @@ fn scale_down_needs_exactly_the_documented_roles() {
     }
     scene.run(&["undo", "q", "--yes"]).expect_exit(0);
     scene.run(&["history", "q"]).expect_exit(0);
-    assert_exact(&["change", "journal", "scale-down"], &STATUS, &scene.permissions());
+    let on = |resources: &[&str]| {
+        scene.permissions().into_iter().filter(|one| resources.contains(&one.resource.as_str())).collect()
+    };
+    generate("journal", &on(&["configmaps", "leases"]));
+    generate("scale-down", &on(&["statefulsets/scale"]));
+    generate("change", &(&scene.permissions() - &documented(&[&STATUS[..], &["journal", "scale-down"]].concat())));
 }
 
 #[test]
@@ -107,7 +143,8 @@ fn switchovers_need_exactly_the_documented_role() {
     for (pod, role) in [("db-0", "primary"), ("db-1", "replica"), ("db-2", "replica")] {
         scene.patch(&format!("pods/{pod}"), json!({"metadata": {"labels": {"role": role}}}));
     }
-    assert_exact(&["promote"], &CHANGE, &checked_permissions(&scene, "kubectl stateful promote db --to db-1"));
+    let required = checked_permissions(&scene, "kubectl stateful promote db --to db-1");
+    generate("promote", &(&required - &documented(&CHANGE)));
 }
 
 /// The roles that all changes need.
@@ -120,7 +157,7 @@ fn migration_of_local_volumes_needs_exactly_the_documented_roles() {
     let mut required = checked_permissions(&scene, "own/kubectl-stateful migrate db-2");
     // It is listed after the run has started.
     required.insert(Permission::new("list", "networking.k8s.io", "networkpolicies", ""));
-    assert_exact(&["copy", "copy-cluster"], &[&CHANGE[..], &["migrate-cluster"]].concat(), &required);
+    generate_both("copy", &CHANGE, &required);
 }
 
 /// Three members of an unknown engine on two nodes, with network volumes.
@@ -133,9 +170,8 @@ fn network_volumes() -> Scene {
 
 #[test]
 fn migration_of_network_volumes_needs_exactly_the_documented_role() {
-    let mut required = checked_permissions(&network_volumes(), "kubectl stateful migrate q-2 --allow unknown-role");
-    assert!(required.remove(&Permission::new("create", "", "pods/eviction", "")), "{required:?}");
-    assert_exact(&["migrate-cluster"], &CHANGE, &required);
+    let required = checked_permissions(&network_volumes(), "kubectl stateful migrate q-2 --allow unknown-role");
+    generate_both("migrate", &CHANGE, &required);
 }
 
 #[test]
@@ -148,7 +184,10 @@ fn migration_off_a_node_that_is_down_needs_exactly_the_documented_role() {
         cluster.update_conditions("node-1");
     });
     let required = checked_permissions(&scene, "kubectl stateful migrate q-2 --allow unknown-role,node-off");
-    assert_exact(&["migrate-off"], &[&CHANGE[..], &["migrate-cluster"]].concat(), &required);
+    let mut additional = &required - &documented(&[&CHANGE[..], &["migrate-cluster"]].concat());
+    let lists_all_pods = scene.requests().iter().any(|request| request.path == "/api/v1/pods");
+    additional.extend(lists_all_pods.then(|| Permission::new("list", "", "pods", "")));
+    generate("migrate-off", &additional);
 }
 
 #[test]
@@ -163,7 +202,7 @@ fn failover_needs_exactly_the_documented_roles() {
         &scene,
         "kubectl stateful promote db --to db-1 --failover --accept-loss any --allow primary-running",
     );
-    assert_exact(&["failover", "failover-cluster"], &[&CHANGE[..], &["promote"]].concat(), &failover);
+    generate_both("failover", &[&CHANGE[..], &["promote"]].concat(), &failover);
 }
 
 #[test]
@@ -174,7 +213,7 @@ fn status_without_the_cluster_role_reports_what_is_unknown() {
     let wide = scene.run(&["status", "db", "-o", "wide"]).expect_exit(0);
     assert!(wide.contains("local-path") && wide.contains("Delete"), "{wide:?}");
 
-    for permission in role("status-cluster") {
+    for permission in documented(&["status-cluster"]) {
         scene.forbid(&permission.to_string());
     }
     let report = scene.status("db");
