@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::Api;
 use kube::api::{AttachParams, AttachedProcess};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
 use crate::model::{Answer, Namespace, Outcome, PodName, Probe, Script};
@@ -198,31 +198,36 @@ impl RunningCommand {
     ) -> Result<Answer, ExecError> {
         let Self { mut process, script } = self;
         let (status, stdin) = (process.take_status(), process.stdin());
+        let (running, mut ended) = watch::channel(());
         let write = async {
             let mut stdin = stdin?;
-            // Write errors are ignored: the command has ended then, and its status has the reason.
-            let _ = stdin.write_all(script.unwrap_or_default().as_bytes()).await;
+            write_until(&mut ended, stdin.write_all(script.unwrap_or_default().as_bytes())).await;
             match input.await {
-                Input::KeepOpen(text) => _ = stdin.write_all(text).await,
-                Input::ThenClose(text) => _ = write_and_close(&mut stdin, text).await,
+                Input::KeepOpen(text) => write_until(&mut ended, stdin.write_all(text)).await,
+                Input::ThenClose(text) => write_until(&mut ended, write_and_close(&mut stdin, text)).await,
             }
             Some(stdin)
         };
-        // Read both at the same time and before the status: their buffers are small, and a full one blocks the other.
-        let (_open, stdout, stderr) =
-            tokio::join!(write, read(process.stdout(), on_line), read(process.stderr(), |_| ()));
-        let exit_code = exit_code(status).await?;
-        Ok(Answer::Ended { exit_code, stdout: stdout?, stderr: stderr? })
+        let (stdout, stderr) = (read(process.stdout(), on_line), read(process.stderr(), |_| ()));
+        let finish = async {
+            let _running = running;
+            // At the same time: a full buffer blocks the others, and no stream ends if the connection is lost.
+            tokio::try_join!(exit_code(status), stdout, stderr)
+        };
+        let (_open, result) = tokio::join!(write, finish);
+        result.map(|(exit_code, stdout, stderr)| Answer::Ended { exit_code, stdout, stderr })
     }
 
     /// Passes each line of the output to `on_line` and returns the exit code.
     async fn lines(self, text: &[u8], mut on_line: impl FnMut(&str)) -> Result<i32, ExecError> {
         let Self { mut process, script: _ } = self;
-        let status = process.take_status();
-        if let Some(mut stdin) = process.stdin() {
-            // As above.
-            let _ = write_and_close(&mut stdin, text).await;
-        }
+        let (status, stdin) = (process.take_status(), process.stdin());
+        let (running, mut ended) = watch::channel(());
+        let write = async {
+            if let Some(mut stdin) = stdin {
+                write_until(&mut ended, write_and_close(&mut stdin, text)).await;
+            }
+        };
         let (stdout, stderr) = (process.stdout(), process.stderr());
         let read_stdout = async {
             let Some(stdout) = stdout else { return Ok(()) };
@@ -240,8 +245,20 @@ impl RunningCommand {
                 }
             }
         };
-        tokio::try_join!(read_stdout, read(stderr, |_| ()))?;
-        exit_code(status).await
+        let finish = async {
+            let _running = running;
+            tokio::try_join!(exit_code(status), read_stdout, read(stderr, |_| ()))
+        };
+        tokio::join!(write, finish).1.map(|(exit_code, ..)| exit_code)
+    }
+}
+
+/// Writes to a command until the sender of `ended` is dropped: the client's stream blocks forever once the command has ended. Errors are
+/// ignored, because the status of the command has the reason.
+async fn write_until(ended: &mut watch::Receiver<()>, write: impl Future<Output = std::io::Result<()>>) {
+    tokio::select! {
+        _ = write => {}
+        _ = ended.changed() => {}
     }
 }
 

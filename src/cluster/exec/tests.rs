@@ -38,6 +38,24 @@ async fn read_until(socket: &mut Socket, text: &str) -> String {
     read
 }
 
+/// Accepts a request for exec, and returns its path.
+async fn accept(stream: TcpStream) -> (Socket, String) {
+    let mut path = String::new();
+    #[expect(clippy::result_large_err, reason = "the type of the library")]
+    let accept = |request: &Request, mut response: Response| {
+        path = request.uri().to_string();
+        response.headers_mut().insert("sec-websocket-protocol", "v5.channel.k8s.io".parse().unwrap());
+        Ok(response)
+    };
+    let socket = tokio_tungstenite::accept_hdr_async(stream, accept).await.unwrap();
+    (socket, path)
+}
+
+fn cluster_at(address: std::net::SocketAddr) -> Cluster {
+    let config = kube::Config::new(format!("http://{address}").parse().unwrap());
+    Cluster::from_client(kube::Client::try_from(config).unwrap(), "shop", Duration::from_secs(10))
+}
+
 /// Runs the two commands; `waits` plays the waiting one. Returns their results, the line that the acting one gets, and the requests.
 async fn coordinate(
     waits: &'static [(u8, &'static str)],
@@ -52,14 +70,7 @@ async fn coordinate(
         while let Ok((stream, _)) = listener.accept().await {
             let (seen, got) = (Arc::clone(&seen), Arc::clone(&got));
             tokio::spawn(async move {
-                let mut path = String::new();
-                #[expect(clippy::result_large_err, reason = "the type of the library")]
-                let accept = |request: &Request, mut response: Response| {
-                    path = request.uri().to_string();
-                    response.headers_mut().insert("sec-websocket-protocol", "v5.channel.k8s.io".parse().unwrap());
-                    Ok(response)
-                };
-                let mut socket = tokio_tungstenite::accept_hdr_async(stream, accept).await.unwrap();
+                let (mut socket, path) = accept(stream).await;
                 seen.lock().unwrap().push(path.clone());
                 read_until(&mut socket, "\nkubectl-stateful\n").await;
                 if path.contains("/db-1/") {
@@ -79,8 +90,7 @@ async fn coordinate(
             });
         }
     });
-    let config = kube::Config::new(format!("http://{address}").parse().unwrap());
-    let cluster = Cluster::from_client(kube::Client::try_from(config).unwrap(), "shop", Duration::from_secs(10));
+    let cluster = cluster_at(address);
     let probe = Probe { id: "command", container: "main".into(), argv: Script::argv("secret script", &["argument"]) };
     let before = async {
         tokio::time::sleep(first).await;
@@ -111,4 +121,24 @@ async fn a_command_does_not_act_without_the_other_one() {
     let late = &[(STDOUT, "ready\nfailed no WAL\n")];
     let (outcomes, line, _) = coordinate(late, Duration::from_secs(1)).await;
     assert_eq!((outcomes, line.as_str()), (ended, "(closed)"), "it has ended before the earlier steps");
+}
+
+/// The script is larger than all buffers, and the server reads none of it.
+#[tokio::test]
+async fn a_command_that_is_not_started_or_loses_its_connection_ends_at_once() {
+    let not_found = r#"{"status":"Failure","message":"unable to upgrade connection: container not found"}"#;
+    for (status, expected) in [(Some(not_found), "Again"), (None, "the connection dropped")] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let cluster = cluster_at(listener.local_addr().unwrap());
+        let serve = async {
+            let (mut socket, _) = accept(listener.accept().await.unwrap().0).await;
+            print(&mut socket, STATUS, status?).await;
+            Some(socket)
+        };
+        let probe = Probe { id: "command", container: "main".into(), argv: Script::argv(&"#".repeat(1 << 18), &[]) };
+        let (namespace, pod) = ("shop".into(), "db-0".into());
+        let (_open, outcome) =
+            tokio::join!(serve, cluster.exec_change(&namespace, &pod, &probe, None, Duration::from_secs(20)));
+        assert!(format!("{outcome:?}").contains(expected), "{outcome:?}");
+    }
 }
