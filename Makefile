@@ -35,7 +35,7 @@ demo: ## recorded screens after a few minutes, then a live PostgreSQL; CONTEXT=N
 test: root packages ## lints, unit tests, scenes, then live tests on clusters of their own
 	@tests/all
 
-bench: ## measure the plugin against kubectl, repmgr and patronictl: 30,000 pods, scale-downs, switchovers, migrations
+bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 pods, scale-downs, switchovers, migrations
 	@tests/bench/run
 	tests/bench/scaling
 	tests/bench/promote

@@ -106,8 +106,14 @@ pub(super) fn with_recovery_hints(
     }
     // Neither an undo nor a run past its point of no return can be undone.
     let can_be_undone = run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
-    let alternative = if can_be_undone { undo_hint } else { abandon_hint };
-    failure.hint(resume_hint(workload, location)).hint(alternative(workload, location))
+    let alternative = match run {
+        Some(run) if can_be_undone && run.has_started_point_of_no_return() => {
+            format!("only if the point of no return has not taken effect, {}", undo_hint(workload, location))
+        }
+        _ if can_be_undone => undo_hint(workload, location),
+        _ => abandon_hint(workload, location),
+    };
+    failure.hint(resume_hint(workload, location)).hint(alternative)
 }
 
 /// The hint for continuing a run.

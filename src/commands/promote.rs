@@ -50,7 +50,7 @@ pub struct Args {
     /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any` [default: ask; 0 with --yes]
     #[arg(long, value_name = "SIZE|any", requires = "failover", value_parser = parse_accepted_loss)]
     accept_loss: Option<AcceptedLoss>,
-    /// Whether the promotion waits until the old primary has restarted as a replica (PostgreSQL) [default: only if its image is not known to restart as one]
+    /// Whether the promotion waits until the old primary is a replica (PostgreSQL, MySQL) [default: only if it might restart writable]
     #[arg(long, value_enum, value_name = "always|never")]
     wait_for_restart: Option<WaitForRestart>,
     /// At the end, test a write through the Service that clients use; no test data remains
@@ -72,7 +72,7 @@ pub struct Args {
 /// The values of `--wait-for-restart`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum WaitForRestart {
-    /// Promote after the old primary has restarted as a replica; writes pause for seconds
+    /// Promote after the old primary has become a replica; writes pause for seconds
     Always,
     /// Promote as soon as the candidate has all transactions; writes pause for about half a second
     Never,
@@ -94,6 +94,7 @@ const OVERRIDES: &[&str] = &[
     "role-reset",
     "unknown-role",
     "unlogged",
+    "unreachable",
 ];
 
 /// Parses the accepted data loss.
@@ -315,7 +316,7 @@ impl PromoteCommand<'_> {
         let plan = promote(&situation, to, self.request, run_id(now), now);
         let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
         let note = self.blocked_helper_pod(&plan, &snapshot).await;
-        plan.notes.extend(note);
+        plan.interim_notes.extend(note);
         Ok(plan)
     }
 

@@ -155,6 +155,7 @@ const PIPES: &[(&str, &str)] = &[
     ("mysql.describe", "mariadb.start-read-only"),
     ("mysql.describe", "mysql.start-read-only"),
     ("mysql.executed-gtids", "mysql.catch-up"),
+    ("mysql.fence", "mysql.catch-up"),
     ("mysql.read-saved-credentials", "mysql.demote"),
     ("postgres.conninfo", "postgres.rejoin"),
     ("postgres.show-conninfo", "postgres.configure-standby"),

@@ -106,6 +106,17 @@ pub enum OldPrimary {
     Failed(FailedPrimary),
 }
 
+impl OldPrimary {
+    /// The name of its pod.
+    #[must_use]
+    pub fn name(&self) -> PodName {
+        match self {
+            Self::Healthy(server) => server.name(),
+            Self::Failed(failed) => failed.pod.clone(),
+        }
+    }
+}
+
 /// A primary that does not respond.
 #[derive(Clone, Debug)]
 pub struct FailedPrimary {
@@ -317,8 +328,10 @@ pub struct Promotion {
     pub objections: Vec<Objection>,
     /// The method and its cost, shown above the steps: "no write is lost; writes pause for about 3 s".
     pub summary: String,
-    /// Notes shown with the plan.
+    /// Notes shown with the plan, and again at the end of the run.
     pub notes: Vec<String>,
+    /// Notes that apply only until the run has finished.
+    pub interim_notes: Vec<String>,
     /// Steps while the old primary still accepts writes.
     pub before: Vec<Step>,
     /// Steps that fence the old primary.

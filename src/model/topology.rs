@@ -107,6 +107,8 @@ pub struct Member {
     pub lag: Option<Lag>,
     /// Whether it receives changes now; `None` if it does not replicate from another member.
     pub receiving: Option<Known<bool>>,
+    /// The host from which it is configured to replicate, also while it is disconnected; `None` if the engine does not report one.
+    pub source: Option<String>,
     /// The engine's name of its replication state: "streaming", "in archive recovery".
     pub replication: Option<String>,
     /// Whether replay is paused.
@@ -139,6 +141,7 @@ impl Member {
             share: None,
             lag: None,
             receiving: None,
+            source: None,
             replication: None,
             replay_paused: false,
             timeline: None,

@@ -201,6 +201,8 @@ mod tests {
             confirmations: Vec::new(),
             write_pause: None,
             failed_at: None,
+            interim_notes: Vec::new(),
+            unreachable: Vec::new(),
             can_wait_from: None,
             claims: Vec::new(),
             notes: notes.iter().map(|note| (*note).to_owned()).collect(),

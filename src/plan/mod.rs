@@ -221,6 +221,9 @@ pub struct Plan {
     pub summary: String,
     /// Notes for people: which PVCs are kept, what cannot be undone.
     pub notes: Vec<String>,
+    /// Notes that apply only until the run has finished.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub interim_notes: Vec<String>,
     /// The words to type at the prompt. `--yes` with the corresponding flags replaces them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub confirmations: Vec<Confirmation>,
@@ -230,6 +233,9 @@ pub struct Plan {
     /// In a failover: since when the failed primary or its node is not ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_at: Option<Timestamp>,
+    /// In a failover: the replicas that did not respond. The checks of the engine leave them out until they do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<PodName>,
     /// The first step that may wait for a node that is down: the earlier steps achieve the goal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub can_wait_from: Option<usize>,

@@ -1,12 +1,15 @@
-//! Failover: how the failed primary is identified and fenced, and how it rejoins as a replica.
+//! Failover: how the failed primary is fenced, and how it rejoins as a replica.
 
+mod failed_primary;
+
+use self::failed_primary::locate_failed_primary;
+pub(super) use self::failed_primary::{check_unreachable, find_failed_primary, unreachable_note, unreachable_replicas};
 use super::Situation;
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
-use super::promote::{AcceptedLoss, PlanParts, Promote, member_server, plan_parts, request_of};
-use crate::analyze::pinned_node;
+use super::promote::{AcceptedLoss, PlanParts, Promote, plan_parts, request_of};
 use crate::engine::{DataLoss, FailedPrimary, OldPrimary, Rejoin};
-use crate::model::{Claim, ContainerName, Known, PodManagement, PodName, Resource, fence_taint};
-use crate::phrase::{bytes, kubectl, list};
+use crate::model::{Known, PodManagement, PodName, fence_taint};
+use crate::phrase::{bytes, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Confirmation, Effect, HelperPod, ObjectRef, Objection, ObjectionKind, Plan, Step, Timeout,
     Undo, Verdict, When,
@@ -23,123 +26,6 @@ const NODE_RETURN_TIMEOUT: Timeout = Timeout::seconds(10);
 
 /// Grace period, in seconds, of a server that does not respond.
 const GRACE_SECONDS: u32 = 1;
-
-/// Finds the failed primary: the only member whose role is unknown, while all others are replicas.
-pub(super) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPrimary, Objection> {
-    if !situation.engine.supports_failover() {
-        let title = situation.engine.title();
-        let measured = format!("failover of {title} is not supported");
-        let rule = "the failed primary must not be able to return as a second primary";
-        return Err(Objection::new("noFailover", ObjectionKind::Permanent, measured, rule));
-    }
-    if let Some(primary) = situation.topology.primaries().next() {
-        return Err(Objection::new(
-            "primaryResponds",
-            ObjectionKind::Permanent,
-            format!("{} is the primary, and responds", primary.pod),
-            "failover can lose data: it is only for a primary that does not respond",
-        )
-        .hint("run a switchover instead, without --failover: it loses no data"));
-    }
-    let unresponsive: Vec<&PodName> = situation
-        .report
-        .rows
-        .iter()
-        .filter(|row| row.wanted && row.role.value().is_none())
-        .map(|row| &row.pod)
-        .collect();
-    match unresponsive.as_slice() {
-        [one] => locate_failed_primary(situation, one),
-        [] => Err(Objection::new(
-            "noPrimary",
-            ObjectionKind::Permanent,
-            "all members respond, and none is the primary",
-            "failover needs a primary that does not respond",
-        )
-        .hint("run `promote` without --failover: it loses no data")),
-        several => {
-            let names: Vec<String> = several.iter().map(ToString::to_string).collect();
-            Err(Objection::new(
-                "unresponsive",
-                ObjectionKind::Unknown,
-                format!("{} do not respond", list(&names)),
-                "only one member may be unresponsive: each of them may have the newest data",
-            )
-            .hint(
-                situation
-                    .with_answers(|answers| situation.engine.quorum_loss_hint(answers))
-                    .unwrap_or("bring other members back first"),
-            ))
-        }
-    }
-}
-
-/// Finds the node to which the volumes of the failed primary are pinned.
-fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPrimary, Objection> {
-    let snapshot = situation.snapshot;
-    for (resource, noun) in [(Resource::Claims, "PVCs"), (Resource::Volumes, "PVs"), (Resource::Nodes, "nodes")] {
-        if let Some(gap) = snapshot.gap(resource) {
-            let measured = format!("{noun} are unknown ({})", gap.why);
-            let rule = "the node of the failed primary's volumes must be known to fence it";
-            return Err(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
-        }
-    }
-    let set = situation.workload;
-    let claim = |template: &str| {
-        let claim_name = format!("{template}-{name}");
-        let mut in_namespace = snapshot.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);
-        in_namespace.find(|claim| claim.meta.name == claim_name)
-    };
-    let claims: Vec<&Claim> = set.claim_templates.iter().filter_map(|template| claim(&template.name)).collect();
-    let node_of = |claim: &&Claim| {
-        let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
-        pinned_node(snapshot, volume)
-    };
-    let mut nodes: Vec<Option<String>> = claims.iter().map(node_of).collect();
-    if has_failover_manager(situation) {
-        let current_node = situation.pod(name).and_then(|pod| pod.node.as_ref()).map(ToString::to_string);
-        nodes.extend(current_node.map(Some));
-        nodes.retain(Option::is_some);
-    }
-    nodes.dedup();
-    let manually = format!("make sure that {name} cannot start, and promote another member manually");
-    let [Some(node)] = nodes.as_slice() else {
-        return Err(Objection::new(
-            "notFenceable",
-            ObjectionKind::Permanent,
-            format!("the volumes of {name} are not pinned to one node"),
-            "a pod that can start on another node cannot be fenced: it could return as a second primary",
-        )
-        .hint(manually));
-    };
-    let Some(node) = snapshot.nodes.iter().find(|one| one.meta.name == *node) else {
-        return Err(Objection::new(
-            "notFenceable",
-            ObjectionKind::Permanent,
-            format!("the volumes of {name} are pinned to {node}, which does not exist"),
-            "the node must be tainted to fence the old primary in case it restarts",
-        ));
-    };
-    if set.template.scheduling.tolerates_everything() && !has_failover_manager(situation) {
-        let measured = format!("{name} tolerates all taints");
-        let rule = "a taint must keep the failed primary from returning as a second primary";
-        return Err(Objection::new("notFenceable", ObjectionKind::Permanent, measured, rule).hint(manually));
-    }
-    let server = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| member_server(situation, name).ok());
-    let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
-    let container = match &running {
-        Some(server) => Some(server.container.clone()),
-        None => situation.report.rows.iter().find_map(|row| database_container(situation, &row.pod)),
-    };
-    Ok(FailedPrimary {
-        pod: name.clone(),
-        server: running,
-        container: container.unwrap_or_default(),
-        claims: claims.iter().map(|claim| ObjectRef::of(&claim.meta)).collect(),
-        node: ObjectRef::of(&node.meta),
-        node_ready: node.is_ready(),
-    })
-}
 
 /// Finds a failed primary that an abandoned failover has left fenced. Its pod has stopped, or waits for a node that is down to confirm it.
 pub(super) fn find_fenced(situation: &Situation<'_>) -> Option<FailedPrimary> {
@@ -161,20 +47,18 @@ fn scheduled_pod(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<Ob
     situation.pod(&failed.pod).filter(|pod| pod.node.is_some()).map(|pod| ObjectRef::of(&pod.meta))
 }
 
-fn database_container(situation: &Situation<'_>, pod: &PodName) -> Option<ContainerName> {
-    situation.container(situation.pod(pod)?)
-}
-
 /// Whether the node was cordoned before this run.
 fn is_cordoned(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
     situation.snapshot.nodes.iter().any(|node| node.meta.uid == failed.node.uid && node.unschedulable)
 }
 
 /// Preconditions of the promotion: the failed primary is fenced, unless a failover manager decides who accepts writes,
-/// and no other member is missing, since it may have received more changes than the others.
-pub(super) fn promotion_preconditions(situation: &Situation<'_>, failed: &FailedPrimary, to: &PodName) -> Vec<Check> {
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != failed.pod && row.pod != *to);
-    let pods: Vec<PodName> = others.map(|row| row.pod.clone()).collect();
+/// and none of the other replicas `pods` is missing, since it may have received more changes than the candidate.
+pub(super) fn promotion_preconditions(
+    situation: &Situation<'_>,
+    failed: &FailedPrimary,
+    pods: Vec<PodName>,
+) -> Vec<Check> {
     let exist = (!pods.is_empty()).then_some(Check::Exist { pods });
     let fenced = (!has_failover_manager(situation)).then(|| fenced_check(situation, failed));
     exist.into_iter().chain(fenced).collect()
@@ -283,11 +167,14 @@ fn has_failover_manager(situation: &Situation<'_>) -> bool {
 pub(super) fn delete_after_failover(
     situation: &Situation<'_>,
     failed: &FailedPrimary,
+    is_promoted: Option<Check>,
     rejoined_when: Check,
 ) -> Vec<Step> {
     let mut steps = fence(situation, failed, None, None);
-    if let Some(step) = steps.last_mut().filter(|_| failed.node_ready && !is_cordoned(situation, failed)) {
-        step.ensures.push(rejoined_when);
+    if let Some(step) = steps.last_mut() {
+        // The failover manager may have made it the primary again before a `resume`.
+        step.requires.extend(is_promoted);
+        step.ensures.extend((failed.node_ready && !is_cordoned(situation, failed)).then_some(rejoined_when));
     }
     steps
 }
@@ -453,21 +340,6 @@ mod tests {
     use crate::planner::judge;
 
     #[test]
-    fn a_pod_that_tolerates_all_taints_cannot_be_fenced() {
-        let refusal = |cluster: &TestCluster| {
-            let criteria = Criteria { max_lag_bytes: 0, engine: Some("postgres".to_owned()) };
-            let uid = &cluster.snapshot.workloads[0].meta.uid;
-            let situation = Situation::new(&cluster.snapshot, uid, None, &criteria).expect("the set");
-            locate_failed_primary(&situation, &"db-0".into()).err().map(|objection| objection.measured)
-        };
-        let mut cluster = TestCluster::healthy();
-        assert_eq!(refusal(&cluster), None);
-        let all = crate::model::Toleration { operator: "Exists".to_owned(), ..Default::default() };
-        cluster.set().template.scheduling.tolerations.push(all);
-        assert_eq!(refusal(&cluster).as_deref(), Some("db-0 tolerates all taints"));
-    }
-
-    #[test]
     fn failover_waits_while_a_planned_replica_has_no_pod() {
         let mut cluster = TestCluster::healthy();
         let criteria = Criteria { max_lag_bytes: 0, engine: Some("postgres".to_owned()) };
@@ -481,7 +353,7 @@ mod tests {
             node_ready: true,
         };
         let situation = Situation::new(&cluster.snapshot, &set.meta.uid, None, &criteria).expect("the set");
-        let checks = promotion_preconditions(&situation, &failed, &"db-1".into());
+        let checks = promotion_preconditions(&situation, &failed, vec!["db-2".into()]);
         let goal = Goal::ScaleDown { from: 3, to: 3 };
         let plan = situation.plan(RunId("one".to_owned()), cluster.snapshot.taken_at, goal, &[]);
         assert_eq!(judge(&checks, &plan, &cluster.snapshot), Verdict::Holds);

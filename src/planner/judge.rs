@@ -141,7 +141,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Engine(check) => match situation.snapshot.gap(Resource::Pods) {
             // An engine compares all members.
             Some(gap) => Verdict::unknown(gap.to_string()),
-            None => situation.with_answers(|answers| situation.engine.judge(check, answers)),
+            None => situation.with_answers_except(&plan.unreachable, |answers| situation.engine.judge(check, answers)),
         },
     }
 }

@@ -75,6 +75,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     (UNKNOWN_ROLE, "the role of the member is unknown"),
     ("unknown-seeds", "it is unknown which seeds the remaining members contact when they start"),
     ("unlogged", "unlogged tables are emptied"),
+    ("unreachable", "a replica that cannot be reached may have newer data"),
 ];
 
 /// The reasons why an operation is refused.

@@ -157,6 +157,8 @@ pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Prom
 /// The inputs of a promotion plan.
 pub(super) struct PlanParts {
     pub(super) old_primary: OldPrimary,
+    /// The other replicas that take part.
+    pub(super) siblings: Vec<PodName>,
     pub(super) promotion: Promotion,
     pub(super) clients: ClientRouting,
 }
@@ -192,7 +194,8 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
     let direct = engine_request.candidate.host.clone().unwrap_or_else(|| to.to_string());
     engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
     let promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
-    Ok(PlanParts { old_primary: engine_request.old_primary, promotion, clients })
+    let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
+    Ok(PlanParts { old_primary: engine_request.old_primary, siblings, promotion, clients })
 }
 
 /// Describes the promotion for the engine: the old primary, the candidate and the other members.
@@ -206,11 +209,10 @@ fn promotion_request<'a>(
         Some(_) => OldPrimary::Failed(failover::find_failed_primary(situation)?),
     };
     let candidate = member_server(situation, to)?;
-    let from = match &old_primary {
-        OldPrimary::Healthy(server) => server.name(),
-        OldPrimary::Failed(failed) => failed.pod.clone(),
-    };
+    let from = old_primary.name();
+    let unreachable = request.failover.map(|_| failover::unreachable_replicas(situation, &from)).unwrap_or_default();
     let others = situation.report.rows.iter().filter(|row| row.pod != *to && row.pod != from && row.wanted);
+    let others = others.filter(|row| !unreachable.contains(&row.pod));
     let siblings = others.map(|row| member_server(situation, &row.pod)).collect::<Result<_, _>>()?;
     let restart_backoff = match (&old_primary, situation.pod(&from)) {
         (OldPrimary::Healthy(old), Some(pod)) => next_restart_backoff(pod, &old.container, situation.snapshot.taken_at),
@@ -267,15 +269,12 @@ fn single_primary(situation: &Situation<'_>) -> Result<PodName, Objection> {
             "a switchover needs a primary that responds",
         )
         .hint(no_primary_hint(situation))),
-        several => {
-            let names: Vec<String> = several.iter().map(ToString::to_string).collect();
-            Err(Objection::new(
-                "twoPrimaries",
-                ObjectionKind::Permanent,
-                format!("{} accept writes", list(&names)),
-                "a person must decide which one to keep: each may have writes that the others do not have",
-            ))
-        }
+        several => Err(Objection::new(
+            "twoPrimaries",
+            ObjectionKind::Permanent,
+            format!("{} accept writes", list(several)),
+            "a person must decide which one to keep: each may have writes that the others do not have",
+        )),
     }
 }
 
@@ -360,9 +359,10 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         (Ok(primary), Some(expected)) if primary != expected => found.push(unexpected_primary(primary, expected)),
         (Ok(_), _) => {}
     }
-    // The failed primary does not respond, so its role is unknown.
-    let failed_primary = from.ok().filter(|_| request.failover.is_some());
-    found.extend(check_roles_known(situation, failed_primary.as_slice()));
+    match from.ok().filter(|_| request.failover.is_some()) {
+        Some(failed) => found.extend(failover::check_unreachable(situation, &failed)),
+        None => found.extend(check_roles_known(situation, &[])),
+    }
     found
 }
 

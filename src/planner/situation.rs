@@ -57,6 +57,8 @@ impl<'a> Situation<'a> {
             confirmations: Vec::new(),
             write_pause: None,
             failed_at: None,
+            interim_notes: Vec::new(),
+            unreachable: Vec::new(),
             can_wait_from: None,
             claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| ObjectRef::of(&claim.meta)).collect(),
             steps: Vec::new(),
@@ -159,7 +161,14 @@ impl<'a> Situation<'a> {
 
     /// Passes the probe output of the StatefulSet's pods to a function of the engine.
     pub(super) fn with_answers<T>(&self, read: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
-        let mut pods: Vec<&Pod> = self.snapshot.pods.iter().filter(|pod| self.owns_pod(pod)).collect();
+        self.with_answers_except(&[], read)
+    }
+
+    /// Like [`Self::with_answers`], without those of the `optional` members that do not respond.
+    pub(super) fn with_answers_except<T>(&self, optional: &[PodName], read: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
+        let responds = |pod: &PodName| self.topology.member(pod).is_some_and(|member| member.role.value().is_some());
+        let counts = |pod: &&Pod| self.owns_pod(pod) && (!optional.contains(&pod.name()) || responds(&pod.name()));
+        let mut pods: Vec<&Pod> = self.snapshot.pods.iter().filter(counts).collect();
         pods.sort_by_key(|pod| self.workload.ordinal_of(&pod.meta.name));
         let answers = |output: &&ProbeOutput| pods.iter().any(|pod| pod.meta.uid == output.pod_uid);
         let outputs: Vec<&ProbeOutput> = self.snapshot.probes.iter().filter(answers).collect();

@@ -42,11 +42,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             Step {
                 // `kubectl apply` may have restored the replicas already.
                 when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
-                requires: undo_preconditions(step, when)
-                    .into_iter()
-                    .chain(not_being_replaced(step))
-                    .chain(roles_unchanged(run))
-                    .collect(),
+                requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(run)).collect(),
                 ensures: unless_scaled_down(&run.plan, &reversed.ensures),
                 timeout: step.timeout.max(MIN_STEP_TIMEOUT),
                 ..reversed
@@ -67,27 +63,28 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         confirmations: Vec::new(),
         write_pause: None,
         failed_at: None,
+        interim_notes: Vec::new(),
+        unreachable: Vec::new(),
         can_wait_from: None,
         ..run.plan.clone()
     }
 }
 
-/// A failover manager may start a failover of its own while the primary is fenced.
-fn not_being_replaced(step: &Step) -> impl Iterator<Item = Check> {
-    step.requires
-        .iter()
-        .filter(|check| matches!(check, Check::Engine(check) if check.code == EngineCheck::REPORTED_AS_PRIMARY))
-        .cloned()
-}
-
 /// Ends the sessions that have reached the candidate through a Service. Only once the undo needs the candidate anyway: it may be down.
 fn disconnect_from_candidate(run: &Run) -> Option<Step> {
-    let was_redirected =
-        run.has_started_point_of_no_return() && run.changes().any(|step| step.effect.redirects_clients());
+    let Goal::Promote { to, .. } = &run.plan.goal else { return None };
+    let promotion = run.plan.point_of_no_return().filter(|_| run.has_started_point_of_no_return())?;
+    let steps = run.plan.steps.get(..=promotion)?;
+    let was_redirected = steps.iter().any(|step| step.effect.redirects_clients());
     let operation = crate::engine::by_name(&run.plan.engine)?.disconnect_clients().filter(|_| was_redirected)?;
-    let cancellation = run.plan.steps.get(run.plan.point_of_no_return()?)?.reversed()?;
-    let Effect::Poll { pod, container, .. } = cancellation.effect else { return None };
-    Some(crate::engine::MemberServer { pod, container, host: None }.disconnect_clients(operation))
+    let candidate =
+        steps.iter().flat_map(|step| step.reversed().into_iter().chain([step.clone()])).find_map(|step| {
+            let (Effect::Command { pod, container, .. } | Effect::Poll { pod, container, .. }) = step.effect else {
+                return None;
+            };
+            (pod.name == to.0).then_some(crate::engine::MemberServer { pod, container, host: None })
+        })?;
+    Some(candidate.disconnect_clients(operation))
 }
 
 /// The undo of a promotion, or of the eviction of a primary, makes the old primary writable: no other member may have become the primary.
@@ -136,7 +133,11 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
         let Check::NotScheduled { member, terminating, allowed_node: _ } = check else { return None };
         Some(Check::NotScheduled { member: member.clone(), terminating: terminating.clone(), allowed_node: None })
     });
-    let also_guards_undo = |check: &&Check| matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. });
+    let also_guards_undo = |check: &&Check| {
+        // A failover manager may start a failover of its own while the primary is fenced.
+        matches!(check, Check::Engine(check) if check.code == EngineCheck::REPORTED_AS_PRIMARY)
+            || matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. })
+    };
     let kept = step.requires.iter().filter(also_guards_undo).cloned();
     let still_replicating = if when == When::Always { still_replicating(step) } else { Vec::new() };
     let unused = if let (Undo::PointOfNoReturn { .. }, Effect::Relocate { relocation, .. }) = (&step.undo, &step.effect)

@@ -43,7 +43,7 @@ fn draw_plan(plan: &Plan, with_operations: bool, screen: &Screen) -> String {
             line(&mut out, &format!("--- {} ---", downtime_markers(plan).1), screen);
         }
     }
-    out + &notes(plan, screen)
+    out + &notes(&plan.notes, screen) + &notes(&plan.interim_notes, screen)
 }
 
 /// The markers before and after the steps with downtime.
@@ -194,9 +194,9 @@ fn undo(undo: &Undo) -> String {
 
 /// Writes the notes of a plan.
 #[must_use]
-pub fn notes(plan: &Plan, screen: &Screen) -> String {
+pub fn notes(notes: &[String], screen: &Screen) -> String {
     let mut out = String::new();
-    for note in &plan.notes {
+    for note in notes {
         Paragraph { prefix: "  ", prefix_style: PLAIN, body: note, body_style: PLAIN, indent: 4 }
             .write(&mut out, screen);
     }

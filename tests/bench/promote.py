@@ -1,287 +1,259 @@
 #!/usr/bin/env python3
 """Measures the write outage of switchovers on the cluster of $KUBECONFIG, and prints Markdown tables.
 
-    promote.py [--runs N] [--only WORD]
-
-A session in a pod writes as clients do; the outage is the longest time between two acknowledged writes during a
-switchover. The logs of the two servers show its phases. All methods are measured in turn, so that other load on the
-machine affects all of them.
+`writer.py` runs in the network of a node, so it reaches Services through kube-proxy. The outage is the longest time between two
+acknowledged writes. All methods are measured in turn, so that other load on the machine affects all of them.
 """
 
 import argparse
 import dataclasses
-import datetime
 import json
 import os
+import pathlib
 import re
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
+import urllib.parse
 
+import writer
 from measure import verdict
 
-PSQL = "/usr/lib/postgresql/17/bin/psql -XAtq -U postgres -d postgres"
-# Seconds of writes before and after the command.
-AROUND = 1.5
-# Seconds without changes before that: kube-proxy delays a change that follows another one within a second.
-REST = 3
-PATIENCE = 180
-REPMGR, FAST, SAFE = "`repmgr standby switchover`", "`promote`, fast path", "`promote`, safe path"
-PATRONICTL, THROUGH = "`patronictl switchover`", "`promote`, through Patroni"
-# The maximum ratios of the medians, and the maximum seconds of the safe method.
-TARGETS = [(FAST, REPMGR, 0.5), (THROUGH, PATRONICTL, 1)]
-SAFE_SECONDS = 3
-# Log messages of the old primary: its last checkpoint, which ends its WAL, and its return; then those of the new primary.
-STOPS, ENDS = "checkpoint starting: shutdown", "checkpoint complete"
-BACK = "database system is ready to accept read-only connections"
-BEGINS, TAKES = "received promote request", "database system is ready to accept connections"
-STREAMING = (
-    "SELECT count(*) FROM pg_stat_replication WHERE state = $$streaming$$ AND replay_lsn >= pg_current_wal_lsn() - 65536"
-)
+HERE = pathlib.Path(__file__).parent
+NODE_NETWORK = "--net=/run/netns/promote-node-3"
+# Seconds of writes before and after the command. kube-proxy delays a change that follows another one within a second.
+AROUND = 1.2
+TIMEOUT = 480
+ROUND_TRIPS_MS = [0, 100]
+# The maximum ratio of the medians of `promote` and of its baseline.
+TARGET = 0.5
+# They end with this process, which keeps their standard input open.
+PROXIES = []
+POD_NAME = "statefulset.kubernetes.io/pod-name"
 
 
-def kubectl(*words):
-    done = subprocess.run(["kubectl", *words], capture_output=True, check=False, text=True)
+def run(*words, **options):
+    done = subprocess.run(words, capture_output=True, check=False, text=True, **options)
     if done.returncode != 0:
-        raise SystemExit(f"kubectl {' '.join(words)} failed with {done.returncode}: {done.stdout}{done.stderr}")
+        raise SystemExit(f"{' '.join(words)} failed with {done.returncode}: {done.stdout}{done.stderr}")
     return done.stdout
 
 
-def until(words, look):
-    deadline = time.monotonic() + PATIENCE
-    while not look():
+def kubectl(*words):
+    return run("kubectl", *words)
+
+
+def field(name, path):
+    return kubectl("get", name, "-o", f"jsonpath={{{path}}}")
+
+
+def until(what, look):
+    deadline = time.monotonic() + TIMEOUT
+    while not (found := look()):
         if time.monotonic() > deadline:
-            raise SystemExit(f"not within {PATIENCE} s: {words}")
-        time.sleep(0.3)
+            raise SystemExit(f"not within {TIMEOUT} s: {what}")
+        time.sleep(0.5)
+    return found
 
 
-class Plain:
-    """PostgreSQL with a Service that selects the primary by pod name."""
+class StatefulSet:
+    """Three members from tests/cluster/workloads."""
 
-    conninfo = "host=db-rw"
-    members = ["db-0", "db-1", "db-2"]
+    def __init__(self, plugin, manifest, name, driver, service=None):
+        self.plugin, self.name, self.driver, self.service = plugin, name, driver, service
+        self.manifest = HERE.parent / f"cluster/workloads/{manifest}.yaml"
+        self.members = [f"{name}-0", f"{name}-1"]
 
-    def leader(self):
-        pod_name = r"jsonpath={.spec.selector.statefulset\.kubernetes\.io/pod-name}"
-        return kubectl("get", "service", "db-rw", "-o", pod_name)
+    def ip(self, pod):
+        return field(f"pod/{pod}", ".status.podIP")
 
-    def settle(self, before):
-        # A new pod has no restart back-off: the tenth restart would be delayed by five minutes.
-        if before:
-            kubectl("delete", "pod", before, "--wait")
-        for pod in self.members:
-            until(f"{pod} is there", lambda: f"pod/{pod}\n" in kubectl("get", "pods", "-o", "name"))
-        kubectl("wait", "pod", *self.members, "--for=condition=Ready", f"--timeout={PATIENCE}s")
-        streams = ["exec", self.leader(), "-c", "postgres", "--", "sh", "-c", f"{PSQL} -c '{STREAMING}'"]
-        until("two standbys stream", lambda: kubectl(*streams).strip() == "2")
+    def address(self):
+        if self.driver == "sentinel":
+            return json.dumps({pod: self.ip(pod) for pod in [f"{self.name}-2", *self.members]})
+        return ("host=" if self.driver == "postgres" else "") + field(f"service/{self.service}", ".spec.clusterIP")
 
-    def log(self, pod):
-        words = ["logs", pod, "-c", "postgres"]
-        # The log of the previous container, if there was one.
-        before = subprocess.run(["kubectl", *words, "-p"], capture_output=True, check=False, text=True)
-        return before.stdout + kubectl(*words)
+    def primary(self):
+        """Waits until the two other members replicate from it."""
 
+        def look():
+            status = subprocess.run([self.plugin, "status", self.name, "-o", "json"], capture_output=True, check=False)
+            report = json.loads(status.stdout)["items"][0]
+            receiving = sum("value" in (row["lag"] or {}).get("bytes", {}) for row in report["rows"])
+            return report["head"]["ready"] == 3 and receiving == 2 and report["head"]["primaries"].get("value")
 
-class Patroni:
-    """PostgreSQL with Patroni, which manages the leader and its Service."""
-
-    conninfo = "host=pat"
-    members = ["pat-0", "pat-1", "pat-2"]
-
-    def listed(self):
-        return json.loads(kubectl("exec", self.members[0], "--", "patronictl", "list", "-f", "json"))
-
-    def leader(self):
-        return next(row["Member"] for row in self.listed() if row["Role"] == "Leader")
-
-    def settle(self, _before):
-        until("a leader", lambda: sum(row["Role"] == "Leader" for row in self.listed()) == 1)
-        streams = lambda row: row["Role"] == "Replica" and row["State"] == "streaming"
-        until("two standbys stream", lambda: sum(map(streams, self.listed())) == 2)
-        # Patroni updates the labels, and thereby its Services, with a delay.
-        roles = lambda: kubectl("get", "pods", "-l", "cluster-name=pat", "-o", "jsonpath={.items[*].metadata.labels.role}")
-        until("one primary and two replicas", lambda: sorted(roles().split()) == ["primary", "replica", "replica"])
-
-    def log(self, pod):
-        return kubectl("logs", pod)
+        return until(f"a primary of {self.name} with two replicas", look)[0]
 
 
 class Repmgr:
     """Three servers with repmgr in one pod. Clients try all of them, because there is no Service."""
 
-    conninfo = "host=repmgr,repmgr,repmgr port=5432,5433,5434 target_session_attrs=read-write"
-    members = ["1", "2", "3"]
+    manifest, driver, members = HERE / "promote.yaml", "postgres", ["1", "2"]
 
-    def ask(self, node, statement):
-        return kubectl("exec", "repmgr", "--", "sh", "-c", f"{PSQL} -p {5431 + int(node)} -c '{statement}'").strip()
+    def address(self):
+        ip = field("pod/repmgr", ".status.podIP")
+        return f"host={ip},{ip},{ip} port=5432,5433,5434 target_session_attrs=read-write"
 
-    def leader(self):
-        return next(node for node in self.members if self.ask(node, "SELECT pg_is_in_recovery()") == "f")
-
-    def settle(self, _before):
-        leader = self.leader()
-        until("two standbys stream", lambda: self.ask(leader, STREAMING) == "2")
-
-    def log(self, node):
-        return kubectl("exec", "repmgr", "--", "cat", f"/var/lib/postgresql/data/{node}/data/log/server.log")
+    def primary(self):
+        kubectl("wait", "pod/repmgr", "--for=condition=Ready", f"--timeout={TIMEOUT}s")
+        streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
+        psql = ["exec", "repmgr", "--", "/usr/lib/postgresql/17/bin/psql", "-XAtqU", "postgres", "-c", streaming]
+        has_standbys = lambda node: kubectl(*psql, "-p", str(5431 + int(node))).strip() == "2"
+        return until("a primary of repmgr", lambda: next(filter(has_standbys, self.members), None))
 
 
 @dataclasses.dataclass
-class Part:
-    """The phases of an outage in seconds, and the time until the old primary is back after the end of its WAL."""
-
-    stop: float
-    between: float
-    promote: float
-    client: float
-    back: float
-
-
-@dataclasses.dataclass
-class Way:
+class Method:
     title: str
     servers: object
-    # Returns the command for the old and the new leader.
-    command: object
+    # Switches from one member to another.
+    switch: object
+    # The method of the baseline, which this one is compared with.
+    baseline: object = None
+    # Whether a lost write ends the benchmark.
+    must_keep_writes: bool = False
     outages: list = dataclasses.field(default_factory=list)
-    parts: list = dataclasses.field(default_factory=list)
+    lost: int = 0
 
 
-def promote(name, *words):
-    return lambda _from, to: ["kubectl", "stateful", "promote", name, "--to", to, "--yes", *words]
+def distant_kubeconfig(round_trip_ms, directory):
+    """Returns the path of a kubeconfig for an API server at this distance."""
+    if not round_trip_ms:
+        return os.environ["KUBECONFIG"]
+    config = json.loads(kubectl("config", "view", "--raw", "--minify", "--flatten", "-o", "json"))
+    cluster = config["clusters"][0]["cluster"]
+    server = urllib.parse.urlparse(cluster["server"])
+    delay = [sys.executable, HERE / "delay.py", server.hostname, str(server.port), str(round_trip_ms / 1000)]
+    proxy = subprocess.Popen(delay, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    cluster.update({"server": f"https://127.0.0.1:{proxy.stdout.readline().strip()}", "tls-server-name": server.hostname})
+    PROXIES.append(proxy)
+    path = pathlib.Path(directory, f"{round_trip_ms}.json")
+    path.write_text(json.dumps(config))
+    return str(path)
 
 
-def ways():
-    plain, patroni, repmgr = Plain(), Patroni(), Repmgr()
-    inside = lambda pod, words: ["kubectl", "exec", pod, "--", *words.split()]
-    switch = lambda _from, to: inside(
-        "repmgr",
-        f"/usr/lib/postgresql/17/bin/repmgr -f /var/lib/postgresql/data/{to}/repmgr.conf standby switchover --siblings-follow",
-    )
-    patronictl = lambda leader, to: inside(
-        leader, f"patronictl switchover pat --leader {leader} --candidate {to} --force"
-    )
-    return [
-        Way(REPMGR, repmgr, switch),
-        Way(FAST, plain, promote("db", "--wait-for-restart", "never")),
-        Way(SAFE, plain, promote("db", "--wait-for-restart", "always")),
-        Way(PATRONICTL, patroni, patronictl),
-        Way(THROUGH, patroni, promote("pat")),
-    ]
+def promotions(args, title, servers, round_trips=ROUND_TRIPS_MS):
+    """`promote` and its baseline. Neither reads the journals of the other, so they are deleted."""
+
+    def promote(plugin, round_trip_ms):
+        def switch(_from, to):
+            environment = {**os.environ, "KUBECONFIG": args.kubeconfigs[round_trip_ms]}
+            run(plugin, "promote", servers.name, "--to", to, "--yes", env=environment)
+            kubectl("delete", "configmaps", "-l", "app.kubernetes.io/managed-by=kubectl-stateful")
+
+        return switch
+
+    for round_trip_ms in round_trips:
+        suffix = f"{title}, API server {round_trip_ms} ms away"
+        baseline = Method(f"baseline{suffix}", servers, promote(args.baseline, round_trip_ms))
+        yield baseline
+        yield Method(f"`promote`{suffix}", servers, promote(args.current, round_trip_ms), baseline, True)
 
 
-class Client:
-    """The session with the writes."""
+def postgres(args):
+    def repmgr(_from, to):
+        command = f"/usr/lib/postgresql/17/bin/repmgr -f /var/lib/postgresql/data/{to}/repmgr.conf standby switchover"
+        kubectl("exec", "repmgr", "--", *command.split(), "--siblings-follow")
 
-    def __init__(self, conninfo):
-        self.out = tempfile.TemporaryFile("w+")
-        conninfo += " user=postgres dbname=postgres"
-        command = ["kubectl", "exec", "-i", "client", "--", "python3", "/scripts/writer.py", conninfo]
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=self.out)
+    def patronictl(leader, to):
+        kubectl("exec", leader, "--", *f"patronictl switchover pat --leader {leader} --candidate {to} --force".split())
 
-    def end(self):
-        """Returns the times of acknowledged writes."""
-        self.process.stdin.close()
-        if self.process.wait() != 0:
-            raise SystemExit(f"the client failed with {self.process.returncode}")
-        self.out.seek(0)
-        *times, last = self.out.read().split("\n")[:-1]
-        if not last.startswith("lost 0 of "):
-            raise SystemExit(f"acknowledged writes are missing: {last}")
-        return [float(time) for time in times]
+    patroni = StatefulSet(args.current, "patroni", "pat", "postgres", "pat")
+    yield from promotions(args, "", StatefulSet(args.current, "postgres", "db", "postgres", "db-rw"))
+    yield Method("`repmgr standby switchover`", Repmgr(), repmgr)
+    yield Method("`patronictl switchover`", patroni, patronictl)
+    yield dataclasses.replace(list(promotions(args, " with Patroni", patroni, [0]))[1], baseline=None)
 
 
-def longest(times):
-    return max(zip(times, times[1:]), key=lambda pair: pair[1] - pair[0])
+def mysql(args):
+    servers = StatefulSet(args.current, "mysql", "my", "mysql", "my-rw")
+
+    def graceful_takeover(old, new):
+        """The statements of orchestrator's graceful-master-takeover, over open connections, and a hook that changes the Service."""
+        source, candidate, sibling = (writer.mysql(servers.ip(pod)) for pod in [old, new, "my-2"])
+        source.run("SET PERSIST super_read_only = ON")
+        (gtids,) = source.run("SELECT @@gtid_executed").fetchone()
+        candidate.run(f"SELECT WAIT_FOR_EXECUTED_GTID_SET('{gtids}', 30)")
+        for statement in ["STOP REPLICA", "RESET REPLICA ALL", "SET PERSIST super_read_only = OFF", "SET PERSIST read_only = OFF"]:
+            candidate.run(statement)
+        kubectl("patch", "service/my-rw", "-p", json.dumps({"spec": {"selector": {POD_NAME: new}}}))
+        for replica in [source, sibling]:
+            replica.run("STOP REPLICA")
+            replica.run(
+                f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '{new}.my', SOURCE_USER = 'replicator', "
+                "SOURCE_PASSWORD = 'not-a-secret-either', SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1"
+            )
+            replica.run("START REPLICA")
+
+    yield from promotions(args, "", servers)
+    yield Method("statements of orchestrator", servers, graceful_takeover)
 
 
-def logged_at(log, words, after):
-    """Finds the first log message after a time."""
-    for at in re.findall(rf"^(\S+ \S+) UTC \[\d+\] LOG:  {words}", log, re.MULTILINE):
-        at = datetime.datetime.fromisoformat(at + "+00:00").timestamp()
-        if at >= after:
-            return at
-    return None
+def redis(args):
+    servers = StatefulSet(args.current, "redis-sentinel", "node", "sentinel")
+
+    def sentinel_failover(old, _new):
+        writer.redis_sentinel(servers.ip(old)).execute_command("SENTINEL", "FAILOVER", "mymaster")
+        until("a new master", lambda: servers.primary() != old)
+
+    yield from promotions(args, "", StatefulSet(args.current, "redis", "redis", "redis", "redis-rw"))
+    yield from promotions(args, " with Sentinel", servers, [0])
+    yield Method("`SENTINEL FAILOVER`", servers, sentinel_failover)
 
 
-def part(before, after, old, new):
-    """Splits an outage into phases. Returns nothing if the logs do not match it: then something else took longer."""
-    stops = logged_at(old, STOPS, before)
-    ended = stops and logged_at(old, ENDS, stops)
-    begins = ended and logged_at(new, BEGINS, ended)
-    takes = begins and logged_at(new, TAKES, begins)
-    back = takes and logged_at(old, BACK, ended)
-    if not back or ended > after:
-        return None
-    return Part(ended - before, begins - ended, takes - begins, after - takes, back - ended)
-
-
-def switch(way):
-    servers = way.servers
-    old = servers.leader()
+def measure(method):
+    servers = method.servers
+    old = servers.primary()
     new = next(member for member in servers.members if member != old)
-    time.sleep(REST)
-    client = Client(servers.conninfo)
+    command = ["nsenter", NODE_NETWORK, sys.executable, HERE / "writer.py", servers.driver, servers.address()]
+    client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    if client.stdout.readline() != "ready\n":
+        raise SystemExit("the writer has not started")
     time.sleep(AROUND)
-    started = time.monotonic()
-    done = subprocess.run(way.command(old, new), capture_output=True, check=False, text=True)
-    took = time.monotonic() - started
-    if done.returncode != 0 or servers.leader() != new:
-        raise SystemExit(f"{way.title} from {old} to {new} failed with {done.returncode}: {done.stdout}{done.stderr}")
+    method.switch(old, new)
     time.sleep(AROUND)
-    before, after = longest(client.end())
-    divided = part(before, after, servers.log(old), servers.log(new))
-    way.outages.append(after - before)
-    if divided:
-        way.parts.append(divided)
-    parts = dataclasses.asdict(divided).items() if divided else []
-    said = ", ".join(f"{name} {seconds:.3f}" for name, seconds in parts) or "not divided"
-    outage = f"{after - before:.3f} s ({said}), the command {took:.1f} s"
-    print(f"  {way.title} {old} -> {new}: {outage}", file=sys.stderr, flush=True)
-    servers.settle(old)
+    result = json.loads(client.communicate()[0])
+    outage = max(after - before for before, after in zip(result["times"], result["times"][1:]))
+    method.outages.append(outage)
+    method.lost += result["lost"]
+    writes = f"{result['lost']} of {len(result['times']) - 1} writes lost"
+    print(f"  {method.title}: {old} -> {new}: {outage:.3f} s, {writes}", file=sys.stderr, flush=True)
+    if result["lost"] and method.must_keep_writes:
+        raise SystemExit("acknowledged writes are missing")
 
 
-def row(title, values):
-    return f"| {title} | {min(values):.3f} | {statistics.median(values):.3f} | {max(values):.3f} |"
-
-
-def show(all_ways, runs):
-    print(f"\nSeconds without an acknowledged write, {runs} runs each, load {os.getloadavg()[0]:.1f}\n")
-    print("| | minimum | median | maximum |\n| --- | --- | --- | --- |")
-    for way in all_ways:
-        print(row(way.title, way.outages))
-    print("\nPhases of the outage, medians in milliseconds\n")
-    heads = ("old primary shuts down", "promotion requested", "promoted", "first write of a client")
-    print(f"| | {' | '.join(heads)} | old primary back after the end of its WAL |\n|{' --- |' * 6}")
-    for way in all_ways:
-        columns = zip(*map(dataclasses.astuple, way.parts))
-        cells = [f"{1000 * statistics.median(column):.0f}" for column in columns] or ["unknown"] * 5
-        print(f"| {way.title} | {' | '.join(cells)} |")
-    median = {way.title: statistics.median(way.outages) for way in all_ways}
-    for title, peer, limit in TARGETS:
-        if title in median and peer in median:
-            print(f"\n{title} / {peer}: {verdict(median[title] / median[peer], limit)}")
-    if SAFE in median:
-        print(f"\n{SAFE}, seconds: {verdict(median[SAFE], SAFE_SECONDS)}")
+def show(engine, methods, runs):
+    print(f"\n{engine}: seconds without an acknowledged write, {runs} runs each, load {os.getloadavg()[0]:.1f}\n")
+    print("| | minimum | median | maximum | lost writes | median / baseline |\n|" + " --- |" * 6)
+    for method in methods:
+        median, baseline = statistics.median(method.outages), method.baseline and method.baseline.outages
+        ratio = verdict(median / statistics.median(baseline), TARGET) if baseline else ""
+        seconds = " | ".join(f"{value:.3f}" for value in [min(method.outages), median, max(method.outages)])
+        print(f"| {method.title} | {seconds} | {method.lost} | {ratio} |", flush=True)
 
 
 def main():
+    engines = {engine.__name__: engine for engine in [postgres, mysql, redis]}
     parser = argparse.ArgumentParser()
-    parser.add_argument("--runs", type=int, default=10)
-    parser.add_argument("--only", default="", help="a word of the titles of what is measured: Patroni, promote")
+    parser.add_argument("engines", nargs="*", default=list(engines))
+    parser.add_argument("--current", required=True, help="the plugin")
+    parser.add_argument("--baseline", required=True, help="the plugin of an earlier commit")
+    parser.add_argument("--runs", type=int, default=20)
+    parser.add_argument("--only", default="", help="a regular expression for the titles of the methods")
     args = parser.parse_args()
-    kubectl("wait", "pod", "client", "repmgr", "--for=condition=Ready", f"--timeout={PATIENCE}s")
-    measured = [way for way in ways() if args.only.lower() in way.title.lower()]
-    for servers in {id(way.servers): way.servers for way in measured}.values():
-        servers.settle(None)
-    for turn in range(args.runs):
-        print(f"run {turn + 1} of {args.runs}, load {os.getloadavg()[0]:.1f}", file=sys.stderr, flush=True)
-        # In the next turn, each method gets the other direction.
-        for way in measured if turn % 2 == 0 else reversed(measured):
-            switch(way)
-    show(measured, args.runs)
+    with tempfile.TemporaryDirectory() as directory:
+        args.kubeconfigs = {round_trip_ms: distant_kubeconfig(round_trip_ms, directory) for round_trip_ms in ROUND_TRIPS_MS}
+        for engine in args.engines:
+            methods = [method for method in engines[engine](args) if re.search(args.only, method.title)]
+            manifests = [f"--filename={manifest}" for manifest in {method.servers.manifest for method in methods}]
+            kubectl("apply", *manifests)
+            for turn in range(args.runs):
+                # In the next turn, each method gets the other direction.
+                for method in methods if turn % 2 == 0 else reversed(methods):
+                    measure(method)
+            show(engine, methods, args.runs)
+            kubectl("delete", *manifests)
 
 
 if __name__ == "__main__":

@@ -1,50 +1,121 @@
-"""Writes into a table as fast as one session can, with a pause, and prints the time of each acknowledged write.
+"""Writes over 20 connections until its standard input ends, like an application with a connection pool.
 
-    writer.py CONNINFO
+    writer.py postgres|mysql|redis|sentinel ADDRESS
 
-Creates a table, ends with its standard input, and finally prints how many acknowledged rows are missing.
+Prints `ready` once every connection has written. At the end, it prints the times of all acknowledged writes and the number of those that
+are missing, as JSON.
 """
 
-import os
-import select
+import itertools
+import json
 import sys
+import threading
 import time
 
-import psycopg2
+CONNECTIONS = 20
+# Seconds between two writes of a connection, and before it reconnects after an error.
+PAUSE = 0.02
+PASSWORD = "not-a-secret"
 
-# Seconds between two writes and between two connection attempts: the precision of the measured outage.
-PAUSE = 0.002
+
+class Sql:
+    def __init__(self, connection):
+        self.connection = connection
+
+    def run(self, statement):
+        cursor = self.connection.cursor()
+        cursor.execute(statement)
+        return cursor
+
+    def reset(self):
+        self.run("DROP TABLE IF EXISTS written")
+        self.run("CREATE TABLE written (n bigint PRIMARY KEY)")
+
+    def write(self, number):
+        self.run(f"INSERT INTO written VALUES ({number})")
+
+    def numbers(self):
+        return {number for (number,) in self.run("SELECT n FROM written").fetchall()}
 
 
-def connect(conninfo):
-    connection = psycopg2.connect(conninfo, connect_timeout=1)
+class Redis:
+    def __init__(self, connection):
+        self.connection = connection
+
+    def reset(self):
+        self.connection.delete("written")
+
+    def write(self, number):
+        self.connection.sadd("written", number)
+
+    def numbers(self):
+        return set(map(int, self.connection.smembers("written")))
+
+
+def postgres(conninfo):
+    import psycopg2
+
+    connection = psycopg2.connect(conninfo, user="postgres", password=PASSWORD, dbname="postgres", connect_timeout=1)
     connection.autocommit = True
-    return connection
+    return Sql(connection)
 
 
-def ended():
-    return bool(select.select([sys.stdin], [], [], 0)[0]) and not os.read(0, 1)
+def mysql(host):
+    import pymysql
+
+    return Sql(pymysql.connect(host=host, user="root", password=PASSWORD, database="mysql", autocommit=True, connect_timeout=1))
+
+
+def redis(host, port=6379):
+    from redis import Redis as Connection
+
+    return Redis(Connection(host, port, password=PASSWORD, socket_connect_timeout=1))
+
+
+def sentinel(members):
+    """`members` is a JSON object with the address of each pod: there is no cluster DNS outside of pods."""
+    addresses = json.loads(members)
+    host, _ = redis_sentinel(next(iter(addresses.values()))).sentinel_get_master_addr_by_name("mymaster")
+    return redis(addresses[host.split(".")[0]])
+
+
+def redis_sentinel(host):
+    from redis import Redis as Connection
+
+    return Connection(host, 26379, decode_responses=True)
 
 
 def main():
-    conninfo = sys.argv[1]
-    connection = connect(conninfo)
-    connection.cursor().execute("DROP TABLE IF EXISTS written; CREATE TABLE written (n bigint PRIMARY KEY)")
-    number, acknowledged = 0, []
-    while not ended():
-        number += 1
-        try:
-            connection = connection or connect(conninfo)
-            connection.cursor().execute("INSERT INTO written VALUES (%s)", (number,))
-            acknowledged.append(number)
-            print(f"{time.time():.4f}", flush=True)
-        except psycopg2.Error:
-            connection = None
-        time.sleep(PAUSE)
-    cursor = connect(conninfo).cursor()
-    cursor.execute("SELECT n FROM written")
-    lost = set(acknowledged) - {n for (n,) in cursor.fetchall()}
-    print(f"lost {len(lost)} of {len(acknowledged)}", flush=True)
+    connect = lambda: {"postgres": postgres, "mysql": mysql, "redis": redis, "sentinel": sentinel}[sys.argv[1]](sys.argv[2])
+    connect().reset()
+    numbers, acknowledged, ended = itertools.count(), {}, threading.Event()
+    started = threading.Barrier(CONNECTIONS + 1)
+
+    def write(index):
+        connection = connect()
+        started.wait()
+        time.sleep(PAUSE * index / CONNECTIONS)
+        while not ended.wait(PAUSE):
+            try:
+                connection = connection or connect()
+                connection.write(number := next(numbers))
+                acknowledged[number] = time.time()
+            except Exception:  # each driver has errors of its own
+                connection = None
+
+    threads = [threading.Thread(target=write, args=[index], daemon=True) for index in range(CONNECTIONS)]
+    for thread in threads:
+        thread.start()
+    started.wait(60)
+    print("ready", flush=True)
+    sys.stdin.read()
+    ended.set()
+    end = time.time()
+    for thread in threads:
+        thread.join()
+    lost = len(acknowledged.keys() - connect().numbers())
+    # With the end, an outage that lasts until then counts.
+    json.dump({"times": sorted(acknowledged.values()) + [end], "lost": lost}, sys.stdout)
 
 
 if __name__ == "__main__":

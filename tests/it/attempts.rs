@@ -105,3 +105,14 @@ async fn an_effect_that_spans_a_suspend_continues_only_with_the_lock_and_new_che
         assert!(format!("{end:?}").contains(expected) && cluster.annotation_keys().is_empty(), "{end:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_run_whose_new_primary_does_not_respond_is_not_pending() {
+    let never = Check::Annotated { key: "node".to_owned(), value: "back".to_owned() };
+    let requires = vec![never, Check::Primary { pod: "db-1".into() }];
+    let late = Step { requires, timeout: Timeout::seconds(60), ..annotate_step("b") };
+    let the_plan =
+        Plan { engine: "postgres".to_owned(), can_wait_from: Some(1), ..plan_with(vec![annotate_step("a"), late]) };
+    let end = run_process(&FakeCluster::new(FROM), &the_plan, &Interrupt::default(), &|_| ()).await;
+    assert!(matches!(end, End::Stopped(StopReason::Failed { step: 1, .. })), "{end:?}");
+}

@@ -33,6 +33,8 @@ fn plan() -> Plan {
         confirmations: Vec::new(),
         write_pause: None,
         failed_at: None,
+        interim_notes: Vec::new(),
+        unreachable: Vec::new(),
         can_wait_from: None,
         claims: Vec::new(),
         steps: Vec::new(),

@@ -11,6 +11,7 @@ mod support;
 mod draining;
 mod etcd;
 mod failover;
+mod failover_faults;
 mod galera;
 mod kafka;
 mod migrate;

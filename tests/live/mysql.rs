@@ -108,7 +108,7 @@ impl Family {
 }
 
 pub(crate) fn follows(row: &Value) -> bool {
-    row["role"]["value"] == "replica" && lag_bytes(row) == Some(0) && row["receiving"]["value"] != false
+    row["role"]["value"] == "replica" && lag_bytes(row) == Some(0)
 }
 
 fn lag_bytes(row: &Value) -> Option<u64> {

@@ -27,6 +27,11 @@ impl Writer {
     /// Starts to write from one pod: through the Service, and to each member directly.
     pub(crate) fn begin(namespace: &Namespace, pod: &str) -> Self {
         namespace.sql("db-0", "CREATE TABLE IF NOT EXISTS written (n bigint PRIMARY KEY, through text)");
+        Self::begin_through(namespace, pod, "0 1 2")
+    }
+
+    /// The same with an existing table, and with direct connections only to these ordinals.
+    pub(crate) fn begin_through(namespace: &Namespace, pod: &str, ordinals: &str) -> Self {
         let script = r#"
             export PGPASSWORD=$POSTGRES_PASSWORD PGCONNECT_TIMEOUT=2 PGOPTIONS='-c statement_timeout=3000'
             # A pod that moved to another node with its network does not close its connections.
@@ -36,10 +41,10 @@ impl Writer {
             statements() { while pause 0.1; do echo "INSERT INTO written VALUES (${EPOCHREALTIME/./}$1, '$2') RETURNING n;" || return; done; }
             # Connections stay open: a new one for each write would use half a core.
             write() { while pause 0.3; do statements "$@" | psql -XAtq "host=$2 user=postgres dbname=postgres $timeouts" $3 2>/dev/null; done; }
-            for ordinal in 0 1 2; do write $ordinal db-$ordinal.db <&0 & done
+            for ordinal in $0; do write $ordinal db-$ordinal.db <&0 & done
             write 3 db-rw --set=ON_ERROR_STOP=1"#;
         let mut child = command("kubectl")
-            .args(["exec", "-i", "-n", &namespace.name, pod, "-c", "postgres", "--", "bash", "-c", script])
+            .args(["exec", "-i", "-n", &namespace.name, pod, "-c", "postgres", "--", "bash", "-c", script, ordinals])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

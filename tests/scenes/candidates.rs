@@ -141,3 +141,52 @@ fn a_failover_does_not_wait_for_a_node_that_has_failed_since_it_was_planned() {
     let output = running.wait().expect_exit(5);
     assert!(output.contains("node/node-1 became NotReady after this failover was planned: run `undo`"), "{output:?}");
 }
+
+#[test]
+fn a_failover_names_an_unreachable_replica_and_continues_without_it_on_request() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[0, 2]));
+    let refused = dry_run(&scene, &["--failover"]).expect_exit(4);
+    assert!(refused.contains("besides the primary db-0, db-2 cannot be reached"), "{refused:?}");
+    let failover = [&PROMOTE[..], &["--failover", "--allow", "unreachable"]].concat();
+    let plan = scene.plan(&failover);
+    assert!(plan["notes"].to_string().contains("db-2 cannot be reached, and may have data that db-1 lacks"), "{plan}");
+    assert!(!plan["steps"].to_string().contains("db-2"), "{plan}");
+
+    let selector = json!({"statefulset.kubernetes.io/pod-name": "db-2"});
+    scene.add("services", json!({"metadata": {"name": "db-primary"}, "spec": {"selector": selector}}));
+    let refused = scene.run(&[&failover[..], &["--dry-run"]].concat()).expect_exit(4);
+    assert!(refused.contains("each of them may be the primary"), "{refused:?}");
+}
+
+#[test]
+fn a_failover_stops_if_the_unreachable_replica_returns_with_more_wal() {
+    let scene = postgres();
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    scene.exec(|cluster, call| {
+        if call.ordinal() != 2 || cluster.find("pods/db-0").is_some() {
+            return postgres_answer(call, &[0, 2]);
+        }
+        let mut state: Value = serde_json::from_str(&recorded("postgres/17/promote-db-2.json")).unwrap();
+        (state["wal_receiver"], state["receive_lsn"]) = (Value::Null, json!("1/0"));
+        prints(state.to_string())
+    });
+    let output = scene.run(&[&PROMOTE[..], &["--failover", "--allow", "unreachable", "--yes"]].concat()).expect_exit(5);
+    assert!(output.contains("db-2 has more WAL than db-1"), "{output:?}");
+}
+
+#[test]
+fn a_replica_outside_the_statefulset_is_named() {
+    let scene = postgres();
+    scene.exec(|_, call| {
+        if call.ordinal() != 0 || call.args().is_empty() {
+            return postgres_answer(call, &[]);
+        }
+        let mut state: Value = serde_json::from_str(&recorded("postgres/17/promote-db-0.json")).unwrap();
+        let standby = json!({"pid": 7, "application_name": "reports", "client_addr": "10.9.9.9", "state": "streaming"});
+        state["standbys"].as_array_mut().unwrap().push(standby);
+        prints(state.to_string())
+    });
+    let plan = dry_run(&scene, &[]).expect_exit(0);
+    assert!(plan.contains("replica reports is not a pod of the StatefulSet"), "{plan:?}");
+}

@@ -342,7 +342,9 @@ fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
         is_fenced |= script.contains("lock_wait_timeout = 10");
         (!script.contains("\nmake_writable\n")).then(|| prints("done"))?
     });
-    let output = scene.run(&["promote", "db", "--to", "1", "--yes", "--step-timeout", "5s"]).expect_exit(5);
+    let output = scene
+        .run(&["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes", "--step-timeout", "5s"])
+        .expect_exit(5);
     assert!(output.contains("not undone automatically") && output.contains("db-1 is a writable replica"), "{output:?}");
 }
 
@@ -361,4 +363,37 @@ fn a_master_without_persistence_is_migrated_only_after_a_switchover() {
     assert!(allowing("downtime").expect_exit(4).contains("pod/redis-0 does not persist data"));
     allowing("downtime,empty-primary").expect_exit(0);
     assert!(scene.run(&MIGRATE).expect_exit(0).contains("Two plans follow"));
+}
+
+#[test]
+fn the_journal_of_an_abandoned_promotion_is_not_pruned_before_its_repair() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[]));
+    kill_at(&scene, &["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes"], "db-0 is stopping");
+    scene.run(&["undo", "db", "--abandon", "--yes"]).expect_exit(0);
+    let abandoned = scene.names("configmaps").remove(0);
+    scene.patch("statefulsets/db", json!({"spec": {"replicas": 15}}));
+    scene.cluster(|cluster| cluster.remove("poddisruptionbudgets/db"));
+    for _ in 0..12 {
+        scene
+            .run(&["scale-down", "db", "--by", "1", "--engine", "generic", "--allow", "no-drain", "--yes"])
+            .expect_exit(0);
+    }
+    assert!(scene.names("configmaps").contains(&abandoned));
+}
+
+#[test]
+fn a_switchover_that_was_taken_over_is_not_undone_by_its_old_process() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[]));
+    let switchover = ["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes", "--step-timeout", "2s"];
+    let sleeper = scene.start(&switchover);
+    sleeper.wait_for_text("db-0 is stopping");
+    sleeper.signal("STOP");
+    scene.run(&["undo", "db", "--abandon", "--take-over", "--yes"]).expect_exit(0);
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    let journals = scene.names("configmaps");
+    sleeper.signal("CONT");
+    let output = sleeper.wait().expect_exit(5);
+    assert!(!output.contains("undoing") && scene.names("configmaps") == journals, "{output:?}");
 }

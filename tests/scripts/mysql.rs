@@ -87,7 +87,7 @@ fn rows(set: &StatefulSet, ordinal: usize) -> String {
 
 fn switchover(fixture: &'static Fixture) {
     let set = start_with_data(fixture);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     let preparation = || promotion.before.iter().chain(&promotion.fence);
     set.run_steps(preparation());
     set.undo(preparation());
@@ -112,7 +112,7 @@ fn switchover_of_mariadb_loses_no_data_and_can_be_undone() {
 fn a_compromised_candidate_runs_no_command_on_the_primary() {
     for fixture in [&MYSQL, &MARIADB] {
         let set = start_with_data(fixture);
-        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
         let steps = promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote);
         let receivers: Vec<_> = steps
             .filter_map(|step| if let Effect::Pipe { into, .. } = &step.effect { Some(into) } else { None })
@@ -160,7 +160,7 @@ fn switchover_ignores_client_warnings() {
 #[test]
 fn failed_fence_leaves_the_primary_writable() {
     let set = start_with_data(&MYSQL);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     let hold =
         "MYSQL_PWD=$MYSQL_ROOT_PASSWORD exec mysql -u root -e 'LOCK TABLES shop.written WRITE; SELECT SLEEP(30)'";
     let _lock_holder = set.pods[0].spawn(&["sh", "-c", hold].map(str::to_owned), COMMAND_TIMEOUT_SECONDS);
@@ -190,7 +190,7 @@ fn has_session(set: &StatefulSet, ordinal: usize) -> bool {
 fn clients_that_reconnect_to_the_old_primary_cannot_write_and_are_disconnected() {
     for fixture in [&MYSQL, &MARIADB] {
         let set = start_with_data(fixture);
-        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+        let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
         let write = |ordinal| try_sql(&set, ordinal, "INSERT INTO shop.written VALUES (4)");
         set.run_steps(promotion.before.iter().chain(&promotion.fence));
         write(0).unwrap_err();
@@ -209,7 +209,7 @@ fn clients_that_reconnect_to_the_old_primary_cannot_write_and_are_disconnected()
 fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
     let set = start_with_data(&MARIADB);
     let _pool = open_session(&set, 0);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     assert!(promotion.notes[0].contains("connected now: root"), "{:?}", promotion.notes);
     set.run_steps(promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote));
     sql(&set, 0, "SET SESSION TRANSACTION READ WRITE; INSERT INTO shop.written VALUES (4)");
@@ -220,7 +220,7 @@ fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
 #[test]
 fn a_restart_of_the_fenced_mariadb_primary_stops_the_switchover() {
     let mut set = start_with_data(&MARIADB);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
     set.restart(0);
     eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
@@ -258,7 +258,7 @@ fn errant_transactions_are_found_after_the_primary_has_written_more() {
 #[test]
 fn failed_promotion_can_be_undone() {
     let set = start_with_data(&MYSQL);
-    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
     set.run_steps(promotion.before.iter().chain(&promotion.fence));
     set.pods[1].sh("cd /var/lib/mysql; /busybox/bin/mount --bind mysqld-auto.cnf mysqld-auto.cnf");
     set.apply(&promotion.promote[0].effect).unwrap_err();
@@ -364,4 +364,39 @@ fn unreplicated_transactions_of_mysql_are_counted_and_kept() {
 #[test]
 fn unreplicated_transactions_of_mariadb_are_counted_and_kept() {
     failover_with_data_loss(&MARIADB);
+}
+
+#[test]
+fn the_fast_path_of_mysql_can_be_undone_and_survives_a_restart_of_the_old_primary() {
+    let mut set = start_with_data(&MYSQL);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    assert!(promotion.fence.is_empty());
+    let until_fenced = || promotion.before.iter().chain(&promotion.promote[..1]);
+    set.run_steps(until_fenced());
+    set.undo(promotion.before.iter().chain(&promotion.promote));
+    sql(&set, 0, "INSERT INTO shop.written VALUES (4)");
+    set.run_steps(until_fenced().chain(&promotion.promote[1..]));
+    sql(&set, 1, "INSERT INTO shop.written VALUES (5)");
+    set.restart(0);
+    eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
+    try_sql(&set, 0, "INSERT INTO shop.written VALUES (6)").unwrap_err();
+    set.run_steps(&promotion.after);
+    eventually("all rows", || if rows(&set, 0) == "5" { Ok(()) } else { Err(rows(&set, 0)) });
+    assert_eq!(set.pods[0].sh("find /var/lib/mysql -name '.kubectl-stateful*'"), "");
+}
+
+#[test]
+fn switchover_works_without_root_without_a_password_and_with_tls_required() {
+    let mut set = start_with_data(&MYSQL);
+    sql(&set, 0, "ALTER USER root@localhost IDENTIFIED BY ''");
+    for ordinal in 0..3 {
+        set.pods[ordinal].set_env("MYSQL_ROOT_PASSWORD", "");
+        eventually("no password", || try_sql(&set, ordinal, "SET GLOBAL require_secure_transport = ON"));
+    }
+    for replica in [1, 2] {
+        sql(&set, replica, "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_SSL = 1; START REPLICA");
+    }
+    set.run_as("mysql");
+    set.run_switchover(0, 1, SwitchoverPath::Auto);
+    set.wait_until_all_replicate_from(1);
 }

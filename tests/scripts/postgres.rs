@@ -307,7 +307,9 @@ fn rejoin_has_no_password_on_a_command_line() {
     let mut argv = argv(&rejoin.operation);
     // Prints what the first client gets, and ends the script.
     argv[2].insert_str(0, "psql() { printf %s \"permission denied: $* <$PGPASSWORD>\"; return 1; }\nsleep() { :; }\n");
-    set.pods[1].sh(&format!(r#"printf '%s\n' "user=r password='it\\'s a\\\\b' host=db-1" >{HELPER_INPUT}"#));
+    set.pods[1].sh(&format!(
+        r#"printf %s "user=r password='it\\'s a\\\\b' host=db-1" | od -An -v -tx1 | tr -d ' \n' >{HELPER_INPUT}"#
+    ));
     let output = result(&argv, set.pods[1].run(&argv, ""));
     let expected = r"permission denied: -XAtw -d user=r  host=db-1 replication=true -c IDENTIFY_SYSTEM <it's a\b>";
     assert_eq!(output, Err(Outcome::Failed(expected.to_owned())));
@@ -351,4 +353,55 @@ fn unreplicated_transactions_are_counted_before_the_first_checkpoint() {
     set.run_steps(promotion.promote.iter().chain(&promotion.after));
     fail_primary(&set, 1);
     assert_eq!(data_loss(&set.plan_failover(1, 0)).transactions, Known::Value(3));
+}
+
+#[test]
+fn switchover_and_failover_work_without_root_and_with_tls_required() {
+    let mut set = start_with_data();
+    set.create_certificates();
+    for ordinal in 0..3 {
+        set.pods[ordinal].sh("sed -i 's/^host /hostssl /' $PGDATA/pg_hba.conf; chown postgres $PGDATA/../tls.*");
+        let files = "ALTER SYSTEM SET ssl_cert_file = '../tls.crt'; ALTER SYSTEM SET ssl_key_file = '../tls.key';";
+        sql(&set, ordinal, &format!("{files} ALTER SYSTEM SET ssl = on; SELECT pg_reload_conf()"));
+    }
+    set.run_as("postgres");
+    set.run_switchover(0, 1, SwitchoverPath::Fast);
+    assert_eq!(sql(&set, 1, "SELECT count(*) FROM pg_stat_replication JOIN pg_stat_ssl USING (pid) WHERE ssl"), "2");
+    fail_primary(&set, 1);
+    let promotion = set.plan_failover(1, 0);
+    assert_eq!(data_loss(&promotion).transactions, Known::Value(3));
+    let rejoin = set.run_failover(1, &promotion).unwrap();
+    assert_eq!(set.rejoin(1, &rejoin).unwrap(), "rewound");
+    set.wait_until_all_replicate_from(0);
+}
+
+/// The WAL receiver also ends if the network fails.
+#[test]
+fn a_candidate_without_the_shutdown_checkpoint_is_not_promoted() {
+    let set = start_with_data();
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
+    let Effect::Coordinate { waiter, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let argv: Vec<String> = argv(&waiter.operation).iter().map(|word| word.replace("'20 s'", "'6 s'")).collect();
+    let mut waiting = set.pods[1].spawn(&argv, COMMAND_TIMEOUT_SECONDS);
+    assert!(waiting.wait_until_ready());
+    sql(&set, 0, "INSERT INTO written VALUES (101); CHECKPOINT");
+    thread::sleep(Duration::from_millis(300));
+    set.disconnect(0);
+    let outcome = format!("{:?}", result(&argv, waiting.finish("")));
+    assert!(outcome.starts_with("Err(Failed") && sql(&set, 1, "SELECT pg_is_in_recovery()") == "t", "{outcome}");
+}
+
+#[test]
+fn a_connection_string_from_a_compromised_candidate_must_be_hexadecimal() {
+    let set = start_with_data();
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Fast);
+    let Effect::Pipe { into, .. } = &promotion.before.last().unwrap().effect else { panic!("{:?}", promotion.before) };
+    let argv = argv(&into.operation);
+    for text in ["host=db-1 `id`\n", "686f73743d610a62\n"] {
+        let outcome = result(&argv, set.pods[0].run(&argv, text));
+        assert!(
+            matches!(&outcome, Err(Outcome::Failed(why)) if why.starts_with("the other member has sent")),
+            "{outcome:?}"
+        );
+    }
 }

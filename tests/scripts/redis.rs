@@ -208,3 +208,12 @@ fn sentinel_without_quorum_fails_over_on_request() {
     set.restart(0);
     set.wait_until_all_replicate_from(1);
 }
+
+#[test]
+fn the_end_of_a_fence_changes_no_other_value() {
+    let set = start_with_data(&WITH_SENTINEL);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    assert_eq!(redis_cli(&set, 0, "CONFIG SET min-replicas-to-write 1"), "OK");
+    set.undo(promotion.fence.iter());
+    assert!(redis_cli(&set, 0, "CONFIG GET min-replicas-to-write").ends_with("\n1"));
+}

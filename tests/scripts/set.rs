@@ -167,6 +167,22 @@ impl StatefulSet {
         }
     }
 
+    /// Runs commands as the user of the server, as in a pod with `runAsUser`.
+    pub(crate) fn run_as(&mut self, user: &str) {
+        for pod in &mut self.pods {
+            pod.wrapper = ["setpriv", "--reuid", user, "--regid", user, "--clear-groups"].map(str::to_owned).to_vec();
+        }
+    }
+
+    /// Puts a self-signed certificate `tls.crt` and its key `tls.key` into the root of each volume.
+    pub(crate) fn create_certificates(&self) {
+        let script = "for volume in /mnt/volumes/*; do
+            openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=member -keyout $volume/tls.key -out $volume/tls.crt
+            chown 999:999 $volume/tls.*
+          done";
+        self.node.run(script, &[]);
+    }
+
     /// Makes a file system read-only for commands, but not for the server. `/` is the file system of the image.
     pub(crate) fn remount_read_only(&mut self, path: &str) {
         let script = "/busybox/bin/mount -o remount,ro,bind $0 && exec \"$@\"";

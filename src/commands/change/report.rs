@@ -90,7 +90,7 @@ impl Change<'_> {
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
         let ui = &self.context.ui;
         if self.args.output.is_none() {
-            ui.print_stderr(&plan::notes(plan, &ui.stderr_screen()));
+            ui.print_stderr(&plan::notes(&plan.notes, &ui.stderr_screen()));
         }
         Ok(())
     }
@@ -112,12 +112,17 @@ impl Change<'_> {
             }
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
+        let ui = &self.context.ui;
         for step in run.plan.steps.iter().skip(step) {
-            self.context.ui.status(&format!("  pending: {}", step.effect));
+            ui.status(&format!("  pending: {}", step.effect));
         }
-        self.context
-            .ui
-            .status(&format!("when the node is back, {}", resume_hint(&journals.workload, journals.location)));
+        if self.args.output.is_none() {
+            ui.print_stderr(&plan::notes(
+                &[&run.plan.notes[..], &run.plan.interim_notes].concat(),
+                &ui.stderr_screen(),
+            ));
+        }
+        ui.status(&format!("when the node is back, {}", resume_hint(&journals.workload, journals.location)));
         Ok(())
     }
 

@@ -118,6 +118,10 @@ impl Engine for Family {
         promotion::is_group(answers)
     }
 
+    fn disconnect_clients(&self) -> Option<crate::plan::Operation> {
+        Some(operations::DISCONNECT_CLIENTS.with(&[]))
+    }
+
     fn supports_failover(&self) -> bool {
         true
     }

@@ -74,6 +74,7 @@ fn member(
     };
     if let Some(channel) = main_channel(probed_pods, server) {
         member.receiving = Some(Known::Value(channel.is_receiving()));
+        member.source = Some(channel.host.clone());
         member.lag = Some(lag(probed_pods, server, channel, primary));
         member.replication = Some(channel.state());
         // An applier that stopped without an error was stopped by an administrator.

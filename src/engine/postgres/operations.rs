@@ -15,8 +15,8 @@ const CHECKPOINT_BYTES: u32 = 24 + 2 + 88;
 /// Seconds that a promotion may take.
 const PROMOTE_TIMEOUT_SECONDS: u32 = 60;
 
-/// Finds the container's own server.
-const SERVER: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"));
+/// Finds the container's own server, and defines the encoding of connection strings.
+const SERVER: &str = concat!(include_str!("../env_or_file.sh"), include_str!("server.sh"), include_str!("hex.sh"));
 
 operations! {
     CREATE_SLOTS = "postgres.create-slots" (Word) [Word] => |names| sql(&format!(
@@ -33,7 +33,7 @@ operations! {
         => |args| script(include_str!("promotion/set-sync-standbys.sh"), args);
     RESTORE_SYNC_STANDBYS = "postgres.restore-sync-standbys" ()
         => |args| script(include_str!("promotion/restore-sync-standbys.sh"), args);
-    SHOW_CONNINFO = "postgres.show-conninfo" () => |_| sql("SHOW primary_conninfo");
+    SHOW_CONNINFO = "postgres.show-conninfo" () => |args| script(include_str!("promotion/show-conninfo.sh"), args);
     CONFIGURE_STANDBY = "postgres.configure-standby" (Host, Number, Word, Optional(&Word), OneOf(&["fast", "safe"]))
         => |args| script(include_str!("promotion/configure-standby.sh"), args);
     RESTORE_PRIMARY = "postgres.restore-primary" () => |args| script(include_str!("promotion/restore-primary.sh"), args);

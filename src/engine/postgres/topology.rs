@@ -125,6 +125,7 @@ fn member(
         member.lag = Some(lag(server, primary, &receiving, row));
         member.replication = replication(server, &receiving, row);
         member.receiving = Some(receiving);
+        member.source.clone_from(&server.primary_host);
         member.sync = primary.as_ref().ok().and_then(|_| sync_state(row, sync));
     }
     member

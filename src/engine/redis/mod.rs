@@ -96,6 +96,10 @@ impl Engine for Redis {
         promotion::shard_primary_of(answers, candidate)
     }
 
+    fn disconnect_clients(&self) -> Option<crate::plan::Operation> {
+        Some(operations::DISCONNECT_CLIENTS.with(&[]))
+    }
+
     fn supports_failover(&self) -> bool {
         true
     }

@@ -150,6 +150,7 @@ pub(super) fn base_member(
             (false, false) => "link down".to_owned(),
         });
         member.receiving = Some(Known::Value(is_up));
+        member.source = Some(upstream.host.clone());
         member.lag = Some(lag(probed, server, is_up, master));
     }
     member

@@ -19,13 +19,14 @@ pub(super) fn assemble_plan(
     now: Timestamp,
 ) -> Plan {
     let max_loss = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
-    let PlanParts { old_primary, promotion, mut clients } = parts;
-    let (from, failed_primary) = match &old_primary {
-        OldPrimary::Healthy(server) => (server.name(), None),
-        OldPrimary::Failed(failed_primary) => (failed_primary.pod.clone(), Some(failed_primary)),
-    };
-    let mut notes = promotion.notes;
-    notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));
+    let PlanParts { old_primary, siblings, promotion, mut clients } = parts;
+    let from = old_primary.name();
+    let failed_primary =
+        if let OldPrimary::Failed(failed_primary) = &old_primary { Some(failed_primary) } else { None };
+    let unreachable = failed_primary.map(|_| failover::unreachable_replicas(situation, &from)).unwrap_or_default();
+    let (mut notes, mut interim_notes) = (promotion.notes, promotion.interim_notes);
+    notes.extend(left_out_notes(situation, &unreachable, to));
+    interim_notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));
     let mut steps = promotion.before;
     let first = steps.len();
     let is_delegated = promotion.redirect == Redirect::ByFailoverManager;
@@ -44,15 +45,13 @@ pub(super) fn assemble_plan(
     let promote_index = steps.len();
     steps.extend(promotion.promote.into_iter().chain(clients.steps));
     if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
-        step.requires.extend(failover::promotion_preconditions(situation, failed_primary, to));
-        notes.extend(failover::node_note(situation, failed_primary));
-        notes.extend(failover::ordered_ready_note(situation, failed_primary, to));
+        step.requires.extend(failover::promotion_preconditions(situation, failed_primary, siblings));
+        interim_notes.extend(failover::node_note(situation, failed_primary));
+        interim_notes.extend(failover::ordered_ready_note(situation, failed_primary, to));
     }
     if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
-        // The failover manager may have made it the primary again before a `resume`.
         let is_promoted = steps.get(promote_index).and_then(|step| step.applied_when.check()).cloned();
-        let deletion = failover::delete_after_failover(situation, failed_primary, rejoined_when);
-        steps.extend(deletion.into_iter().map(|step| Step { requires: Vec::from_iter(is_promoted.clone()), ..step }));
+        steps.extend(failover::delete_after_failover(situation, failed_primary, is_promoted, rejoined_when));
     }
     let last = steps.len().saturating_sub(1);
     steps.extend(promotion.after);
@@ -74,6 +73,8 @@ pub(super) fn assemble_plan(
     Plan {
         summary: promotion.summary,
         notes,
+        interim_notes,
+        unreachable,
         confirmations: failed_primary.map(failover::confirmations).unwrap_or_default(),
         write_pause: failed_primary.is_none().then_some(WritePause {
             first,
@@ -86,6 +87,15 @@ pub(super) fn assemble_plan(
         steps,
         ..situation.plan(id, now, goal, &request.allowed)
     }
+}
+
+/// Notes on the replicas that the plan does not attach to the new primary.
+fn left_out_notes(situation: &Situation<'_>, unreachable: &[PodName], to: &PodName) -> Vec<String> {
+    let outside = situation.topology.members_without_pod.value().into_iter().flatten();
+    let outside = outside.filter(|_| situation.has_manual_roles()).map(|name| {
+        format!("replica {name} is not a pod of the StatefulSet, and is not changed: make it replicate from {to}")
+    });
+    unreachable.iter().map(|replica| failover::unreachable_note(situation, replica, to)).chain(outside).collect()
 }
 
 /// Makes the first step repeat all checks, and applies `--step-timeout`.

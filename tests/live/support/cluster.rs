@@ -61,6 +61,9 @@ pub(crate) struct Node {
 /// A failed node. It is started again when this is dropped, even after a failed test.
 pub(crate) struct KilledNode<'a>(&'a Node);
 
+/// A node on which a script runs when this is dropped.
+pub(crate) struct Changed<'a>(&'a Node, &'static str);
+
 /// A node that loses its out-of-service taint when this is dropped.
 pub(crate) struct InService<'a>(&'a Node);
 
@@ -78,6 +81,26 @@ impl Node {
         let dead = KilledNode(self);
         script(&["node", "kill", &self.number]);
         dead
+    }
+
+    /// Stops the kubelet. The containers continue, and keep their network.
+    pub(crate) fn stop_kubelet(&self) -> KilledNode<'_> {
+        let stopped = KilledNode(self);
+        script(&["node", "stop", &self.number]);
+        stopped
+    }
+
+    /// Runs a script on the node.
+    #[track_caller]
+    pub(crate) fn sh(&self, text: &str) -> String {
+        script(&["node", "run", &self.number, "sh", "-ec", text])
+    }
+
+    /// Runs a script on the node now, and `cleanup` when the result is dropped.
+    #[track_caller]
+    pub(crate) fn change(&self, text: &str, cleanup: &'static str) -> Changed<'_> {
+        self.sh(text);
+        Changed(self, cleanup)
     }
 
     /// Uncordons the node.
@@ -142,6 +165,12 @@ fn two_minutes_ago() -> String {
 impl Drop for KilledNode<'_> {
     fn drop(&mut self) {
         self.0.start();
+    }
+}
+
+impl Drop for Changed<'_> {
+    fn drop(&mut self) {
+        self.0.sh(self.1);
     }
 }
 

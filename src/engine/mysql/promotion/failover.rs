@@ -261,13 +261,13 @@ impl<'a> Failover<'a> {
             summary: describe_data_loss(from, name, &loss),
             notes: [rejoin_note]
                 .into_iter()
-                .chain(saves_credentials.then(credentials_note))
                 .chain(semi_sync_note)
                 .chain(self.candidate.events.iter().map(|events| {
                     format!("enable the scheduled events on {name} afterwards, and disable them on {from}: {events}")
                 }))
                 .collect(),
-            before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
+            interim_notes: Vec::from_iter(saves_credentials.then(credentials_note)),
+            before: saves_credentials.then(|| steps::save_credentials(to, to, from)).into_iter().collect(),
             promote: vec![steps::promote_without_primary(to, &self.candidate, from)],
             after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, &self.candidate)).collect(),
             loss: Some(loss),

@@ -1,4 +1,4 @@
-# Makes the server read-only and disconnects its clients. Makes the server writable
+# Makes the server read-only, disconnects its clients, and returns the GTIDs that it has executed. Makes the server writable
 # again if running transactions do not release their locks in time.
 if ! (sql "SET SESSION lock_wait_timeout = 10; $set_read_only;"); then
   sql "$set_writable;"
@@ -7,4 +7,5 @@ fi
 # read_only of MariaDB does not apply to root and other privileged users. A session can override this default.
 if [ "$family" = mariadb ]; then sql 'SET GLOBAL TRANSACTION READ ONLY;'; fi
 disconnect
-ok
+executed=$(sql "$select_executed;")
+ok "$executed"

@@ -9,6 +9,9 @@
 //! after    disconnect the clients of the old primary again, and compare its transactions; make the other replicas replicate from it
 //! ```
 //!
+//! The fast path needs `super_read_only`, which stops all users and survives a restart. It redirects clients, fences and promotes
+//! without probes in between, and makes the old primary a replica afterwards.
+//!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a failover (`failover`).
 
 mod check;
@@ -22,11 +25,11 @@ mod steps;
 mod tests;
 
 use super::probed_pod::ProbedPod;
-use super::read_pods;
 use super::server::Server;
+use super::{read_pods, semi_sync};
 use crate::engine::promotion::MemberAnswers;
-use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect};
-use crate::plan::Objection;
+use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath};
+use crate::plan::{Objection, Step};
 
 pub(super) use check::judge;
 pub(super) use failover::measure_data_loss;
@@ -76,7 +79,32 @@ impl<'a> Switchover<'a> {
         if self.primary.is_group_member() {
             return steps::group_switchover(self);
         }
-        Promotion::unless_refused(eligibility::objections(self), || Promotion {
+        let plan = if self.can_use_fast_path() { Self::fast_path } else { Self::safe_path };
+        Promotion::unless_refused(eligibility::objections(self), || plan(self))
+    }
+
+    /// Semi-synchronous commits would wait for the old primary, so it must replicate before the promotion.
+    fn can_use_fast_path(&self) -> bool {
+        self.request.path != SwitchoverPath::Safe
+            && self.candidate.is_on("super_read_only")
+            && !self.primary.is_mariadb()
+            && [&self.primary, &self.candidate].iter().all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
+    }
+
+    fn fast_path(&self) -> Promotion {
+        let to = &self.request.candidate;
+        Promotion {
+            summary: "no data loss; writes pause for about half a second".to_owned(),
+            before: vec![steps::test_connection(self), steps::save_credentials(to, self.from, &self.from.pod.name)],
+            promote: vec![steps::fence_and_catch_up(self), Step { requires: Vec::new(), ..steps::promote(self) }],
+            after: [steps::demote_afterwards(self)].into_iter().chain(steps::after(self)).collect(),
+            in_one_batch: true,
+            ..Promotion::default()
+        }
+    }
+
+    fn safe_path(&self) -> Promotion {
+        Promotion {
             summary: "no data loss; writes pause for a few seconds while the candidate applies the last transactions"
                 .to_owned(),
             notes: eligibility::notes(self),
@@ -91,6 +119,6 @@ impl<'a> Switchover<'a> {
             in_one_batch: true,
             redirect: Redirect::AfterPromotion,
             ..Promotion::default()
-        })
+        }
     }
 }

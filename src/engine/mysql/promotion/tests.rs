@@ -35,7 +35,7 @@ fn promotion_with_siblings(siblings: &[&str], outputs: &[ProbeOutput], old_prima
         old_primary,
         siblings: siblings.iter().map(|name| member_server(name)).collect(),
         max_lag_bytes: 0,
-        path: SwitchoverPath::Auto,
+        path: SwitchoverPath::Safe,
         restart_is_safe: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
@@ -277,7 +277,11 @@ fn the_only_replica_saves_the_replication_credentials_for_the_failed_primary() {
     assert_eq!(descriptions(&alone.before), ["save the replication credentials of db-1 for db-0"]);
     let Undo::Reverse(reversal) = &alone.before[0].undo else { panic!("{:?}", alone.before[0].undo) };
     assert_eq!(reversal.effect.to_string(), "delete the saved replication credentials on db-1");
-    assert!(alone.notes[1].contains("are saved in its data directory until db-0 rejoins"), "{:?}", alone.notes);
+    assert!(
+        alone.interim_notes[0].contains("are saved in its data directory until db-0 rejoins"),
+        "{:?}",
+        alone.interim_notes
+    );
     let rejoin = alone.rejoin.expect("a helper");
     assert_eq!(
         descriptions(&rejoin.after),

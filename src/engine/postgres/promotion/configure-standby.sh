@@ -3,7 +3,8 @@
 # $5 "fast" if the new primary will not wait for the restart.
 receive
 if [ -z "$received" ]; then failed "the candidate has no primary_conninfo"; fi
-conninfo=$(rewrite_conninfo "$received" "host='$1' hostaddr='' port='$2' application_name='$3'")
+from_hex "$received"
+conninfo=$(rewrite_conninfo "$decoded" "host='$1' hostaddr='' port='$2' application_name='$3'")
 if [ -z "$conninfo" ]; then failed "the candidate's primary_conninfo cannot be changed: it is a URI, or too long"; fi
 # A point-in-time recovery leaves these behind. A primary ignores them; a standby stops replaying there, or promotes itself.
 targets=$(sql -c "SELECT string_agg(name, ', ' ORDER BY name) FROM (

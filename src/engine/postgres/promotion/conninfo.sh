@@ -4,4 +4,5 @@ sql -c CHECKPOINT
 current=$(sql -c 'SHOW primary_conninfo')
 conninfo=$(rewrite_conninfo "$current" "host='$1' hostaddr='' port='$2' application_name='$3'")
 if [ -z "$conninfo" ]; then failed "primary_conninfo is empty, a URI, or too long to be changed"; fi
-ok "$conninfo"
+encoded=$(to_hex "$conninfo")
+ok "$encoded"

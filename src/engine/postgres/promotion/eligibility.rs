@@ -368,19 +368,25 @@ pub(super) fn check_role_set_by_image(workload: &Workload) -> Vec<Objection> {
         .collect()
 }
 
-/// Returns the notes for the plan.
-pub(super) fn notes(switchover: &Switchover<'_>, fast: bool) -> Vec<String> {
+/// Returns the notes on the new primary.
+pub(super) fn notes(switchover: &Switchover<'_>) -> Vec<String> {
     let mut notes = Vec::new();
-    let from = &switchover.from.pod.name;
-    if let Some(age) = switchover.primary.oldest_transaction_ms.filter(|age| *age >= LONG_TRANSACTION_MS) {
-        notes.push(format!("a transaction on {from} is {}s old and will be rolled back", age / 1000));
-    }
     if let Some(prepared) = switchover.primary.prepared.as_ref().filter(|prepared| prepared.count > 0) {
         notes.push(format!("prepared transactions that keep their locks on the new primary: {}", prepared.count));
     }
     if let Some(setting) = switchover.new_synchronous_standby_names() {
         let to = &switchover.request.candidate.pod.name;
         notes.push(format!("commits on {to} will use synchronous_standby_names = '{setting}'"));
+    }
+    notes
+}
+
+/// Returns the notes on the switchover itself.
+pub(super) fn interim_notes(switchover: &Switchover<'_>, fast: bool) -> Vec<String> {
+    let mut notes = Vec::new();
+    let from = &switchover.from.pod.name;
+    if let Some(age) = switchover.primary.oldest_transaction_ms.filter(|age| *age >= LONG_TRANSACTION_MS) {
+        notes.push(format!("a transaction on {from} is {}s old and will be rolled back", age / 1000));
     }
     if switchover.candidate.count_sessions().value().is_some_and(|sessions| sessions.total() > 0) {
         notes.push(format!(

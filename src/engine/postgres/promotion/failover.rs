@@ -207,7 +207,7 @@ impl<'a> Failover<'a> {
         let mut slots: Vec<String> = members.map(|pod| self.slot(pod)).filter(|slot| !slot.is_empty()).collect();
         slots.retain(|name| !self.candidate.slots.iter().any(|slot| slot.slot_name == *name));
         let loss = self.data_loss(answers);
-        let mut notes = Vec::new();
+        let mut notes = vec!["unlogged tables are empty after a failover, as after a crash".to_owned()];
         if self.blocks_commits() {
             notes.push(format!(
                 "commits on {} would wait for missing standbys: the failover clears synchronous_standby_names; set it again \
@@ -215,18 +215,17 @@ impl<'a> Failover<'a> {
                 to.pod.name
             ));
         }
-        if self.uses_slots() {
-            notes.push(format!(
-                "{} retains WAL for {from} until {from} rejoins: watch the free disk space",
-                to.pod.name
-            ));
-        }
+        let retention_note = self
+            .uses_slots()
+            .then(|| format!("{} retains WAL for {from} until {from} rejoins: watch the free disk space", to.pod.name));
         let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
         let mut rejoin = rejoin(from, to, &self.candidate, &address, &self.slot(from));
-        rejoin.rejoined_when.push(steps::all_stream_from(&to.pod.name));
+        let has_all_members = self.siblings.len() + 2 >= self.request.workload.replicas as usize;
+        rejoin.rejoined_when.extend(has_all_members.then(|| steps::all_stream_from(&to.pod.name)));
         Promotion {
             summary: describe_data_loss(from, &to.pod.name, &loss),
             notes,
+            interim_notes: Vec::from_iter(retention_note),
             before: steps::create_slots(to, &slots).into_iter().chain(clear_sync_standbys).collect(),
             promote: vec![steps::promote_without_primary(self.request, from)],
             after: self

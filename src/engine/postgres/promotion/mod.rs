@@ -148,7 +148,8 @@ impl<'a> Switchover<'a> {
             // Build the steps even if a safety check fails: the user can override it.
             objections: eligibility::objections(self),
             summary: format!("no data loss; writes pause {pause} ({why})"),
-            notes: eligibility::notes(self, fast),
+            notes: eligibility::notes(self),
+            interim_notes: eligibility::interim_notes(self, fast),
             before: steps::before(self, fast),
             fence: if fast { Vec::new() } else { steps::stop(self) },
             promote: vec![if fast { steps::stop_and_promote(self) } else { steps::promote_after_fencing(self) }],

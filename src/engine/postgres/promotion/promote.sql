@@ -13,7 +13,7 @@ BEGIN
     END IF;
     -- If the startup process gets the request while it reconnects to the old primary, it sleeps for wal_retrieve_retry_interval
     -- (5 s) first. Another request wakes it up. The extra request may leave a promote file, which PostgreSQL removes at startup.
-    IF clock_timestamp() > last_request_at + interval '50 ms' AND EXISTS (
+    IF clock_timestamp() > last_request_at + interval '5 ms' AND EXISTS (
       SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval'
     ) THEN
       BEGIN

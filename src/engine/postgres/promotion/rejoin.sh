@@ -5,7 +5,8 @@
 export LC_ALL=C
 unset PGOPTIONS
 wait_for_input "$5"
-conninfo=$(cat "$5")
+from_hex "$(cat "$5")"
+conninfo=$decoded
 # Other users of the node can read command lines, so the password is passed in the environment.
 pattern="^(.* )?password=('(([^'\\\\]|\\\\.)*)'|(([^ '\\\\]|\\\\.)([^ \\\\]|\\\\.)*))( .*)?\$"
 replication_password=$(printf '%s\n' "$conninfo" | sed -nE "s/$pattern/\\3\\5/p" | sed 's/\\\(.\)/\1/g')

@@ -7,8 +7,12 @@ fi
 if [ ! -e "$dir/standby.signal" ]; then failed "standby.signal is missing: the server would restart as a primary"; fi
 postmaster_pid=$(head -n 1 "$dir/postmaster.pid")
 if [ "${1-}" = on-request ]; then
+  # The shutdown checkpoint is part of the write pause. This one makes it short; it may take longer than the candidate waits.
+  connect -c "SET statement_timeout = '3s'" -c CHECKPOINT || true
   ready
   read -r _ || failed "no shutdown request received: the primary keeps running"
+  # kube-proxy applies the new Service meanwhile.
+  sleep 0.1
 elif [ -n "${2-}" ]; then
   # The shutdown waits for every standby, also for one that hangs. Only the candidate must receive all WAL now.
   walsenders=$(echo "SELECT pid FROM pg_stat_replication WHERE application_name <> :'candidate'" | sql -v "candidate=$2")

@@ -156,10 +156,13 @@ fn a_delay_by_the_kubelets_back_off_is_shown_in_seconds() {
     let safe = with_backoff(SwitchoverPath::Safe, Known::Value(40));
     assert!(safe.summary.contains("writes pause until db-0 has restarted, about 42 s"), "{safe:?}");
     let fast = with_backoff(SwitchoverPath::Auto, Known::Value(40));
-    assert!(fast.summary.contains("about half a second") && fast.notes[0].contains("in about 40 s"), "{fast:?}");
+    assert!(
+        fast.summary.contains("about half a second") && fast.interim_notes[0].contains("in about 40 s"),
+        "{fast:?}"
+    );
     let unknown = with_backoff(SwitchoverPath::Safe, Known::Unknown("no status".to_owned()));
     assert!(unknown.summary.contains("2 s to 5 min: no status"), "{unknown:?}");
-    assert_eq!(with_backoff(SwitchoverPath::Auto, Known::Value(0)).notes, [""; 0]);
+    assert_eq!(with_backoff(SwitchoverPath::Auto, Known::Value(0)).interim_notes, [""; 0]);
 }
 
 #[test]

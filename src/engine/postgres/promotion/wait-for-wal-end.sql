@@ -14,6 +14,10 @@ DECLARE
   redo pg_lsn;
   checkpoint_offset bigint;
   header int;
+  timeline bigint := (SELECT received_tli FROM pg_stat_wal_receiver);
+  replayed pg_lsn;
+  start bigint;
+  bytes bytea;
   why text;
 BEGIN
   LOOP
@@ -23,6 +27,15 @@ BEGIN
     IF EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') THEN
       why := 'the old primary still streams WAL';
     ELSE
+      -- Reading the last record is faster than a restartpoint. It matches on a little-endian machine, unless it spans two pages: length,
+      -- info and resource manager of a shutdown checkpoint, and its own position as redo.
+      replayed := pg_last_wal_replay_lsn();
+      start := replayed - '0/0'::pg_lsn - ({record} + 7) / 8 * 8;
+      bytes := pg_read_binary_file('pg_wal/' || upper(lpad(to_hex(timeline), 8, '0') || lpad(to_hex(start >> 32), 8, '0')
+        || lpad(to_hex(start % 4294967296 / segment), 8, '0')), start % segment, 34, true);
+      EXIT WHEN length(bytes) = 34 AND start >= lsn_before_shutdown - '0/0'::pg_lsn
+        AND substr(bytes, 1, 4) = set_byte('\x00000000', 0, {record}) AND substr(bytes, 17, 2) = '\x0000'
+        AND (SELECT bool_and(get_byte(bytes, 26 + place) = (start >> 8 * place) & 255) FROM generate_series(0, 7) AS place);
       EXECUTE 'CHECKPOINT';
       SELECT checkpoint_lsn, redo_lsn INTO last_checkpoint, redo FROM pg_control_checkpoint();
       checkpoint_offset := last_checkpoint - '0/0'::pg_lsn;
@@ -34,12 +47,12 @@ BEGIN
       END IF;
       why := format('this standby has not replayed the shutdown checkpoint of the old primary: last checkpoint %s, redo %s, replayed up to %s',
         last_checkpoint, redo, pg_last_wal_replay_lsn());
+      {end conflicts}
     END IF;
     IF clock_timestamp() > deadline THEN
       RAISE EXCEPTION 'not promoted: %', why;
     END IF;
-    {end conflicts}
-    PERFORM pg_sleep(0.01);
+    PERFORM pg_sleep(0.002);
   END LOOP;
 END
 $wait$;

@@ -3,7 +3,7 @@
 use super::check::{has_data, is_master, replicates_from};
 use super::{Switchover, eligibility};
 use crate::engine::redis::operations;
-use crate::engine::{MemberServer, Promotion, Redirect};
+use crate::engine::{MemberServer, Promotion};
 use crate::plan::{AppliedWhen, Check, Effect, Reversal, Step, Timeout, Undo, When};
 
 /// Timeout of a command.
@@ -65,7 +65,6 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         promote: vec![promote],
         after: after(switchover, &host, &port),
         in_one_batch: true,
-        redirect: Redirect::AfterPromotion,
         ..Promotion::default()
     }
 }

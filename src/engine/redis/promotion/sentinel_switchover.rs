@@ -27,7 +27,7 @@ pub(super) const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 /// The highest priority: sentinels prefer the lowest number except 0. The default is 100.
 pub(super) const HIGHEST_PRIORITY: &str = "1";
 
-/// The value of `min-replicas-to-write` that fences a master.
+/// The value of `min-replicas-to-write` that fences a master; also in `unfence.sh`.
 pub(super) const FENCE_REPLICAS: u32 = 10_000;
 
 /// A sentinel that monitors the master.

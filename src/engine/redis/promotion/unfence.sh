@@ -3,7 +3,11 @@ if [ "$#" = 4 ]; then
   expect_ok REPLICAOF "$3" "$4"
   cli CLIENT KILL TYPE normal SKIPME yes
 fi
-expect_ok CONFIG SET min-replicas-to-write "$2"
+# Only the fence is replaced: $2 may come from a forged journal, and an administrator may have set another value since.
+case $(cli CONFIG GET min-replicas-to-write | tail -n 1) in
+  10000) expect_ok CONFIG SET min-replicas-to-write "$2" ;;
+  '' | *[!0-9]*) again "min-replicas-to-write is unknown" ;;
+esac
 # A sentinel may have saved the fence in the configuration file.
 rewrite_config
 ok

@@ -1,0 +1,191 @@
+//! Identifies the failed primary, its node, and the replicas that cannot be reached either.
+
+use super::has_failover_manager;
+use crate::analyze::{is_primary_label, pinned_node};
+use crate::engine::FailedPrimary;
+use crate::model::{Claim, ContainerName, PodName, Resource, is_at};
+use crate::phrase::{kubectl, list};
+use crate::plan::{ObjectRef, Objection, ObjectionKind, Verdict};
+use crate::planner::Situation;
+use crate::planner::clients::no_writes_routed;
+use crate::planner::promote::member_server;
+
+/// Finds the failed primary: a member whose role is unknown, while all that respond are replicas.
+pub(in crate::planner) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPrimary, Objection> {
+    if !situation.engine.supports_failover() {
+        let title = situation.engine.title();
+        let measured = format!("failover of {title} is not supported");
+        let rule = "the failed primary must not be able to return as a second primary";
+        return Err(Objection::new("noFailover", ObjectionKind::Permanent, measured, rule));
+    }
+    if let Some(primary) = situation.topology.primaries().next() {
+        return Err(Objection::new(
+            "primaryResponds",
+            ObjectionKind::Permanent,
+            format!("{} is the primary, and responds", primary.pod),
+            "failover can lose data: it is only for a primary that does not respond",
+        )
+        .hint("run a switchover instead, without --failover: it loses no data"));
+    }
+    let unresponsive = unresponsive(situation);
+    let suspects: Vec<&PodName> = unresponsive.iter().filter(|pod| is_treated_as_primary(situation, pod)).collect();
+    match (unresponsive.as_slice(), suspects.as_slice()) {
+        ([one], _) => locate_failed_primary(situation, one),
+        // A failover manager needs its quorum.
+        (_, [one]) if situation.has_manual_roles() => locate_failed_primary(situation, one),
+        ([], _) => Err(Objection::new(
+            "noPrimary",
+            ObjectionKind::Permanent,
+            "all members respond, and none is the primary",
+            "failover needs a primary that does not respond",
+        )
+        .hint("run `promote` without --failover: it loses no data")),
+        (several, _) => Err(Objection::new(
+            "unresponsive",
+            ObjectionKind::Unknown,
+            format!("{} do not respond", list(several)),
+            "each of them may be the primary, or have the newest data",
+        )
+        .hint(
+            situation
+                .with_answers(|answers| situation.engine.quorum_loss_hint(answers))
+                .unwrap_or("bring other members back first"),
+        )),
+    }
+}
+
+fn unresponsive(situation: &Situation<'_>) -> Vec<PodName> {
+    let rows = situation.report.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
+    rows.map(|row| row.pod.clone()).collect()
+}
+
+/// Whether a replica is configured to replicate from a member, or a Service or role label may send writes to it.
+fn is_treated_as_primary(situation: &Situation<'_>, member: &PodName) -> bool {
+    let pod = situation.pod(member);
+    let ip = pod.and_then(|pod| pod.ip.as_deref());
+    let mut sources = situation.topology.members.iter().filter_map(|replica| replica.source.as_deref());
+    sources.any(|host| is_at(&situation.workload.meta.namespace, member.as_str(), ip, host))
+        || no_writes_routed(situation, member) != Verdict::Holds
+        || pod.is_some_and(|pod| pod.meta.labels.iter().any(|(key, value)| is_primary_label(key, value)))
+}
+
+/// The members besides the failed primary that do not respond.
+pub(in crate::planner) fn unreachable_replicas(situation: &Situation<'_>, failed: &PodName) -> Vec<PodName> {
+    unresponsive(situation).into_iter().filter(|pod| pod != failed).collect()
+}
+
+/// Refuses a failover without some replicas, unless the user accepts that.
+pub(in crate::planner) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> Option<Objection> {
+    let replicas = unreachable_replicas(situation, failed);
+    (!replicas.is_empty()).then(|| {
+        let names = list(&replicas);
+        let measured = format!("besides the primary {failed}, {names} cannot be reached");
+        let rule = "an unreachable replica may have newer data than the candidate; it is not fenced";
+        Objection::new("unreachable", ObjectionKind::Unknown, measured, rule)
+            .hint(format!("bring {names} back, or make sure that nobody has promoted {names}"))
+            .allow("unreachable")
+    })
+}
+
+/// The note on a replica that a failover leaves out.
+pub(in crate::planner) fn unreachable_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> String {
+    let set = &situation.workload.meta;
+    format!(
+        "{replica} cannot be reached, and may have data that {to} lacks; when it is back, `{}` makes it replicate from {to}, \
+         unless it is ahead and must be re-cloned",
+        kubectl("stateful promote {} --to {} -n {}", &[&set.name, to, &set.namespace])
+    )
+}
+
+/// Finds the node to which the volumes of the failed primary are pinned.
+pub(super) fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -> Result<FailedPrimary, Objection> {
+    let snapshot = situation.snapshot;
+    for (resource, noun) in [(Resource::Claims, "PVCs"), (Resource::Volumes, "PVs"), (Resource::Nodes, "nodes")] {
+        if let Some(gap) = snapshot.gap(resource) {
+            let measured = format!("{noun} are unknown ({})", gap.why);
+            let rule = "the node of the failed primary's volumes must be known to fence it";
+            return Err(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
+        }
+    }
+    let set = situation.workload;
+    let claim = |template: &str| {
+        let claim_name = format!("{template}-{name}");
+        let mut in_namespace = snapshot.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);
+        in_namespace.find(|claim| claim.meta.name == claim_name)
+    };
+    let claims: Vec<&Claim> = set.claim_templates.iter().filter_map(|template| claim(&template.name)).collect();
+    let node_of = |claim: &&Claim| {
+        let volume = snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
+        pinned_node(snapshot, volume)
+    };
+    let mut nodes: Vec<Option<String>> = claims.iter().map(node_of).collect();
+    if has_failover_manager(situation) {
+        let current_node = situation.pod(name).and_then(|pod| pod.node.as_ref()).map(ToString::to_string);
+        nodes.extend(current_node.map(Some));
+        nodes.retain(Option::is_some);
+    }
+    nodes.dedup();
+    let manually = format!("make sure that {name} cannot start, and promote another member manually");
+    let [Some(node)] = nodes.as_slice() else {
+        return Err(Objection::new(
+            "notFenceable",
+            ObjectionKind::Permanent,
+            format!("the volumes of {name} are not pinned to one node"),
+            "a pod that can start on another node cannot be fenced: it could return as a second primary",
+        )
+        .hint(manually));
+    };
+    let Some(node) = snapshot.nodes.iter().find(|one| one.meta.name == *node) else {
+        return Err(Objection::new(
+            "notFenceable",
+            ObjectionKind::Permanent,
+            format!("the volumes of {name} are pinned to {node}, which does not exist"),
+            "the node must be tainted to fence the old primary in case it restarts",
+        ));
+    };
+    if set.template.scheduling.tolerates_everything() && !has_failover_manager(situation) {
+        let measured = format!("{name} tolerates all taints");
+        let rule = "a taint must keep the failed primary from returning as a second primary";
+        return Err(Objection::new("notFenceable", ObjectionKind::Permanent, measured, rule).hint(manually));
+    }
+    let server = situation.pod(name).filter(|_| node.is_ready()).and_then(|_| member_server(situation, name).ok());
+    let running = server.filter(|server| situation.pod(name).is_some_and(|pod| pod.runs(&server.container)));
+    let container = match &running {
+        Some(server) => Some(server.container.clone()),
+        None => situation.report.rows.iter().find_map(|row| database_container(situation, &row.pod)),
+    };
+    Ok(FailedPrimary {
+        pod: name.clone(),
+        server: running,
+        container: container.unwrap_or_default(),
+        claims: claims.iter().map(|claim| ObjectRef::of(&claim.meta)).collect(),
+        node: ObjectRef::of(&node.meta),
+        node_ready: node.is_ready(),
+    })
+}
+
+fn database_container(situation: &Situation<'_>, pod: &PodName) -> Option<ContainerName> {
+    situation.container(situation.pod(pod)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analyze::Criteria;
+    use crate::analyze::tests::build::TestCluster;
+
+    #[test]
+    fn a_pod_that_tolerates_all_taints_cannot_be_fenced() {
+        let refusal = |cluster: &TestCluster| {
+            let criteria = Criteria { max_lag_bytes: 0, engine: Some("postgres".to_owned()) };
+            let uid = &cluster.snapshot.workloads[0].meta.uid;
+            let situation = Situation::new(&cluster.snapshot, uid, None, &criteria).expect("the set");
+            locate_failed_primary(&situation, &"db-0".into()).err().map(|objection| objection.measured)
+        };
+        let mut cluster = TestCluster::healthy();
+        assert_eq!(refusal(&cluster), None);
+        let all = crate::model::Toleration { operator: "Exists".to_owned(), ..Default::default() };
+        cluster.set().template.scheduling.tolerations.push(all);
+        assert_eq!(refusal(&cluster).as_deref(), Some("db-0 tolerates all taints"));
+    }
+}
