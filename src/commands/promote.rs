@@ -121,8 +121,19 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     }
     let criteria = args.plan.engine.criteria(args.max_lag.0);
     let workload = find_workload(name, context, &cluster).await?;
+    let requested = args.to.as_deref().map(|word| parse_member(&workload, word)).transpose()?;
+    let journals = context.journals(&cluster, WorkloadRef::of(&workload), &args.plan.change.journal_args).await;
+    if change.applies_changes() {
+        // First of all: the changes of an unfinished run can be the reason why no member is a candidate.
+        change.ensure_no_unfinished_run(&journals, None).await?;
+    }
+    // A dry run needs no permission for journals.
+    let runs = journals.runs().await.or_else(|error| {
+        if change.applies_changes() { Err(journal_failure(&error)) } else { Ok(StoredRuns::default()) }
+    })?;
     let request = Promote {
         expected: args.expected_primary.as_deref().map(|word| parse_member(&workload, word)).transpose()?,
+        last_promoted: runs.last_promoted().cloned(),
         allowed: args.allow.clone(),
         path: match args.wait_for_restart {
             None => SwitchoverPath::Auto,
@@ -138,16 +149,6 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         step_timeout: args.step_timeout.map(to_timeout),
     };
     let command = PromoteCommand { change: &change, input: &input, criteria: &criteria, request: &request };
-    let requested = args.to.as_deref().map(|word| parse_member(&workload, word)).transpose()?;
-    let journals = context.journals(&cluster, WorkloadRef::of(&workload), &args.plan.change.journal_args).await;
-    if change.applies_changes() {
-        // First of all: the changes of an unfinished run can be the reason why no member is a candidate.
-        change.ensure_no_unfinished_run(&journals, None).await?;
-    }
-    // A dry run needs no permission for journals.
-    let runs = journals.runs().await.or_else(|error| {
-        if change.applies_changes() { Err(journal_failure(&error)) } else { Ok(StoredRuns::default()) }
-    })?;
     let snapshot = input.read(context, &cluster, &criteria).await?;
     if let Some(to) = command.member_to_repair(&snapshot, &runs, requested.as_ref())? {
         let changed =
@@ -195,14 +196,7 @@ pub(super) async fn switch_over(
 
 /// A switchover with default options.
 fn default_switchover(from: &PodName) -> Promote {
-    Promote {
-        expected: Some(from.clone()),
-        allowed: Vec::new(),
-        path: SwitchoverPath::Auto,
-        verify_write: false,
-        failover: None,
-        step_timeout: None,
-    }
+    Promote { expected: Some(from.clone()), ..Promote::default() }
 }
 
 /// Parses the name or the ordinal of a member.

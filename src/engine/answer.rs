@@ -29,6 +29,8 @@ fn error_text(exit_code: i32, stderr: &str) -> String {
 /// Makes text from a server fit into an error message: no control characters, no repeated blanks, limited length.
 pub(super) fn one_line(text: &str) -> String {
     let plain: String = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect();
+    // Backticks mark the commands that this program suggests.
+    let plain = plain.replace('\u{60}', "'");
     let collapsed = plain.split_whitespace().collect::<Vec<_>>().join(" ");
     match collapsed.char_indices().nth(MAX_REASON_CHARS) {
         Some((end, _)) => format!("{}...", &collapsed[..end]),

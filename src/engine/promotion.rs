@@ -198,6 +198,8 @@ pub struct PromotionRequest<'a> {
     pub old_primary: OldPrimary,
     /// The other replicas.
     pub siblings: Vec<MemberServer>,
+    /// The replicas that a failover leaves out, because they do not respond.
+    pub unreachable: Vec<PodName>,
     /// The maximum lag of the candidate, in bytes.
     pub max_lag_bytes: u64,
     /// The requested order of the steps.

@@ -21,7 +21,7 @@ mod wait;
 
 use std::future::poll_fn;
 use std::mem;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
@@ -53,6 +53,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 /// How long a check counts as current.
 const MAX_CHECK_AGE: Duration = Duration::from_secs(10);
+
+/// How long the steps of a batch may take before their results are checked ahead of the promotion.
+const MAX_BATCH_CHECK_AGE: Duration = Duration::from_secs(3);
 
 /// Maximum number of attempts to send an effect if the server is busy or its response is lost.
 const MAX_ATTEMPTS: u32 = 5;
@@ -189,29 +192,42 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// was applied, each step continues on its own.
     async fn run_batch(&mut self, batch: RangeInclusive<usize>) -> Result<(), StopReason> {
         let started = Instant::now();
-        let (first, last) = (*batch.start(), *batch.end());
-        let steps = self.plan.steps.get(batch.clone()).unwrap_or_default();
+        let (first, last, plan) = (*batch.start(), *batch.end(), self.plan);
+        let steps = |range: Range<usize>| plan.steps.get(range).unwrap_or_default();
+        let all =
+            |checks: fn(&Step) -> &[Check]| steps(first..last + 1).iter().flat_map(checks).cloned().collect::<Vec<_>>();
+        // The promotion is journaled only once the steps before it have succeeded: until then, an undo does not need the candidate.
+        let promotion = plan.promotion_begins_at().filter(|step| batch.contains(step)).unwrap_or(first);
+        let mut requires = all(|step| &step.requires);
         self.wait_reason.clear();
-        (self.options.report)(Event::Started { step: first });
-        let all = |checks: fn(&Step) -> &[Check]| steps.iter().flat_map(checks).cloned().collect::<Vec<_>>();
-        let began = batch.clone().map(|step| JournalEvent::Began { step }).collect();
-        self.prepare_attempt((first, last), &all(|step| &step.requires), None, began).await?;
-        (self.options.report)(Event::Started { step: last });
-        let effects: Vec<&Effect> = steps.iter().map(|step| &step.effect).collect();
-        let wait = Wait::start(self.plan, last, "sending the requests");
-        match self.send(&wait, &effects).await? {
-            Ok(()) => {}
-            Err((index, SendError::Refused(why))) => return Err(StopReason::Failed { step: first + index, why }),
-            Err((index, SendError::OutcomeUnknown(why) | SendError::RetryLater(why))) => {
-                (self.options.report)(Event::Retrying { step: first + index, why });
-                for (index, step) in batch.zip(steps) {
-                    self.run_step(index, step, &Progress::Began).await?;
+        for part in [first..promotion, promotion..last + 1].into_iter().filter(|part| !part.is_empty()) {
+            (self.options.report)(Event::Started { step: part.start });
+            let done = (first..part.start).map(|step| JournalEvent::Done { step });
+            let events = done.chain(part.clone().map(|step| JournalEvent::Began { step })).collect();
+            self.prepare_attempt((part.start, last), &mem::take(&mut requires), None, events).await?;
+            if part.len() > 1 {
+                (self.options.report)(Event::Started { step: part.end - 1 });
+            }
+            let effects: Vec<&Effect> = steps(part.clone()).iter().map(|step| &step.effect).collect();
+            match self.send(&Wait::start(plan, part.end - 1, "sending the requests"), &effects).await? {
+                Ok(()) => {
+                    self.last_attempt = self.last_attempt.filter(|checked| checked.elapsed() <= MAX_BATCH_CHECK_AGE);
                 }
-                return Ok(());
+                Err((index, SendError::Refused(why))) => {
+                    return Err(StopReason::Failed { step: part.start + index, why });
+                }
+                Err((index, SendError::OutcomeUnknown(why) | SendError::RetryLater(why))) => {
+                    (self.options.report)(Event::Retrying { step: part.start + index, why });
+                    for (index, step) in (part.start..).zip(steps(part.start..last + 1)) {
+                        let progress = if part.contains(&index) { Progress::Began } else { Progress::Waiting };
+                        self.run_step(index, step, &progress).await?;
+                    }
+                    return Ok(());
+                }
             }
         }
         self.wait_until(last, &all(|step| &step.ensures), None).await?;
-        self.write(last, batch.clone().map(|step| JournalEvent::Done { step }).collect()).await?;
+        self.write(last, (promotion..=last).map(|step| JournalEvent::Done { step }).collect()).await?;
         batch.for_each(|step| (self.options.report)(Event::Done { step, took: started.elapsed() }));
         Ok(())
     }

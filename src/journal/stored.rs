@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::storage::Storage;
 use super::{JournalError, JournalLocation, MANAGED_BY, MANAGER, STATEFULSET_UID_LABEL, disk, read_run};
 use crate::cluster::{Address, Cluster, ClusterError};
-use crate::model::Namespace;
+use crate::model::{Namespace, PodName};
 use crate::plan::{Goal, Run, RunStatus, Unreadable, WorkloadRef};
 
 /// A stored run.
@@ -44,6 +44,13 @@ impl StoredRuns {
     #[must_use]
     pub fn last_promotion(&self) -> Option<&Run> {
         self.promotions().next_back()
+    }
+
+    /// The member that the newest promotion may have made the primary.
+    #[must_use]
+    pub fn last_promoted(&self) -> Option<&PodName> {
+        let run = self.promotions().rfind(|run| run.has_started_point_of_no_return())?;
+        if let Goal::Promote { to, .. } = &run.plan.goal { Some(to) } else { None }
     }
 
     fn promotions(&self) -> impl DoubleEndedIterator<Item = &Run> {

@@ -114,6 +114,11 @@ pub enum Check {
         /// The PV.
         volume: ObjectRef,
     },
+    /// A member has no client sessions, or does not respond.
+    NoClients {
+        /// The member.
+        pod: PodName,
+    },
     /// A member other than this one is the primary, so this one only has replicated data.
     OtherPrimary {
         /// The member.
@@ -327,6 +332,7 @@ impl std::fmt::Display for Check {
             Self::VolumeGone { volume } => write!(f, "pv/{} is deleted", volume.name),
             Self::OtherPrimary { pod } => write!(f, "a member other than {pod} is the primary"),
             Self::VolumeKept { volume } => write!(f, "pv/{} still exists", volume.name),
+            Self::NoClients { pod } => write!(f, "{pod} has no clients, or does not respond"),
             Self::NoWritesRouted { pod } => write!(f, "no Service sends writes to {pod}"),
             Self::Selects { service, value, .. } => write!(f, "service/{} selects {value}", service.name),
             Self::Addressed { service, to, .. } => write!(f, "service/{service} points to {to}"),
@@ -418,6 +424,7 @@ impl Check {
             }
             Self::Engine(_)
             | Self::OtherPrimary { .. }
+            | Self::NoClients { .. }
             | Self::Primary { .. }
             | Self::NoPrimaryExcept { .. }
             | Self::OtherRolesKnown { .. }

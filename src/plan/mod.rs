@@ -272,6 +272,15 @@ impl Plan {
         self.steps.iter().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. }))
     }
 
+    /// In a switchover: the first step that is journaled together with the promotion. Commands that coordinate it start before the other
+    /// steps of their batch.
+    #[must_use]
+    pub fn promotion_begins_at(&self) -> Option<usize> {
+        let promotion = self.point_of_no_return()?;
+        let is_coordinated = matches!(self.steps.get(promotion)?.effect, Effect::Coordinate { .. });
+        self.write_pause?.batch_from.filter(|_| is_coordinated).or(Some(promotion))
+    }
+
     /// Whether another plan makes the same changes to the same StatefulSet. Notes may differ: they mention sessions, for example.
     #[must_use]
     pub fn is_equivalent(&self, other: &Self) -> bool {

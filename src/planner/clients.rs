@@ -169,7 +169,10 @@ pub(super) fn repair_routing(
             .extend(role_labels(situation, from, to).into_iter().flat_map(|key| swap_label_steps(key, from, to)));
     }
     for step in abandoned.map(|plan| routing_of(plan, &primary.name())).unwrap_or_default() {
-        if clients.steps.iter().all(|planned| planned.effect.to_string() != step.effect.to_string()) {
+        let changes_selector = matches!(&step.effect, Effect::Label { key, .. } if is_in_selector(situation, key));
+        if !changes_selector
+            && clients.steps.iter().all(|planned| planned.effect.to_string() != step.effect.to_string())
+        {
             clients.steps.push(Step { when: When::UnlessApplied, ..step });
         }
     }
@@ -265,6 +268,15 @@ pub(super) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> V
     })
 }
 
+/// Judges [`Check::NoClients`].
+pub(super) fn has_no_clients(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+    let member = situation.topology.member(pod).filter(|member| member.role.value().is_some());
+    if member.is_some_and(|member| member.sessions.value().is_none_or(|sessions| sessions.total() > 0)) {
+        return Verdict::not_yet(format!("{pod} has clients"));
+    }
+    Verdict::Holds
+}
+
 /// Judges [`Check::Selects`].
 pub(super) fn service_selects(situation: &Situation<'_>, service_ref: &ObjectRef, key: &str, value: &str) -> Verdict {
     if let Some(gap) = situation.snapshot.gap(Resource::Services) {
@@ -298,12 +310,12 @@ pub(super) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option
 /// The labels that only the primary has. Those in the StatefulSet's selector must not change.
 fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) -> Vec<&'p str> {
     let differs = |key: &str| from.meta.labels.get(key) != candidate.meta.labels.get(key);
-    let selecting = &situation.workload.selector.labels;
     let primary_labels = from.meta.labels.iter().filter(|(key, value)| is_primary_label(key, value));
-    primary_labels
-        .map(|(key, _)| key.as_str())
-        .filter(|key| differs(key) && !selecting.iter().any(|(one, _)| one.as_str() == *key))
-        .collect()
+    primary_labels.map(|(key, _)| key.as_str()).filter(|key| differs(key) && !is_in_selector(situation, key)).collect()
+}
+
+fn is_in_selector(situation: &Situation<'_>, key: &str) -> bool {
+    situation.workload.selector.labels.iter().any(|(one, _)| one == key)
 }
 
 /// The step that replaces the old primary's address by the candidate's, for a Service without selector. `None` if the Service also

@@ -48,7 +48,7 @@ fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {
             let fencing = earlier.iter().skip(plan.write_pause.map_or(index, |pause| pause.first));
             // Until the old primary is fenced, only somebody else can have promoted the candidate.
             let is_unfenced = plan.write_pause.is_some_and(|pause| {
-                index <= pause.first && pause.batch_from.or(plan.point_of_no_return()).is_some_and(|step| index < step)
+                index <= pause.first && plan.promotion_begins_at().is_some_and(|step| index < step)
             });
             let pods = [from].into_iter().chain((!is_unfenced).then_some(to)).cloned().collect();
             let roles = Check::NoPrimaryExcept { pods, unless_managed: false };

@@ -96,6 +96,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, plan),
         Check::Selects { service, key, value } => clients::service_selects(situation, service, key, value),
+        Check::NoClients { pod } => clients::has_no_clients(situation, pod),
         Check::NoWritesRouted { pod } => clients::no_writes_routed(situation, pod),
         Check::Addressed { service, list, to, not } => service_points_to(situation, service, list, (to, not)),
         Check::Labelled { pod, key, value } => has_label(situation.member(plan, pod), pod, key, value.as_deref()),

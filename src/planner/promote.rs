@@ -27,6 +27,8 @@ use crate::plan::{Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Timeou
 pub struct Promote {
     /// The expected primary (`--expected-primary`).
     pub expected: Option<PodName>,
+    /// The member that the latest run has promoted, according to the journals.
+    pub last_promoted: Option<PodName>,
     /// The overrides (`--allow`).
     pub allowed: Vec<String>,
     /// The order of the steps (`--wait-for-restart`).
@@ -159,6 +161,8 @@ pub(super) struct PlanParts {
     pub(super) old_primary: OldPrimary,
     /// The other replicas that take part.
     pub(super) siblings: Vec<PodName>,
+    /// Those that do not.
+    pub(super) unreachable: Vec<PodName>,
     pub(super) promotion: Promotion,
     pub(super) clients: ClientRouting,
 }
@@ -195,7 +199,13 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
     engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
     let promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
     let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
-    Ok(PlanParts { old_primary: engine_request.old_primary, siblings, promotion, clients })
+    Ok(PlanParts {
+        old_primary: engine_request.old_primary,
+        siblings,
+        unreachable: engine_request.unreachable,
+        promotion,
+        clients,
+    })
 }
 
 /// Describes the promotion for the engine: the old primary, the candidate and the other members.
@@ -226,6 +236,7 @@ fn promotion_request<'a>(
         siblings,
         max_lag_bytes: situation.max_lag_bytes,
         path: request.path,
+        unreachable,
         restart_is_safe: is_safe_restart_recorded(situation),
         replace_pod: restart_backoff.value().and_then(|seconds| replace_pod(situation, &from, *seconds)),
         restart_backoff,
@@ -360,7 +371,7 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         (Ok(_), _) => {}
     }
     match from.ok().filter(|_| request.failover.is_some()) {
-        Some(failed) => found.extend(failover::check_unreachable(situation, &failed)),
+        Some(failed) => found.extend(failover::check_unreachable(situation, &failed, request)),
         None => found.extend(check_roles_known(situation, &[])),
     }
     found

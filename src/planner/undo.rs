@@ -3,10 +3,12 @@
 use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
+use crate::engine::MemberServer;
 use crate::model::{NodeName, PodName};
 use crate::phrase::kubectl;
 use crate::plan::{
-    Check, Effect, EngineCheck, FORMAT, Goal, Plan, Progress, Run, RunId, Step, Timeout, UNVERIFIED, Undo, When,
+    AppliedWhen, Check, Effect, EngineCheck, FORMAT, Goal, Plan, Progress, Run, RunId, Step, Timeout, UNVERIFIED, Undo,
+    When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -18,8 +20,10 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     let mut steps = Vec::new();
     let mut notes = Vec::new();
     let mut reverse_order: Vec<_> = run.plan.steps.iter().enumerate().rev().collect();
-    // The first step decides whether it is too late, and a batch starts steps after the promotion together with it.
-    reverse_order.sort_by_key(|(index, _)| run.switchover_step() != Some(*index));
+    // The first step decides whether it is too late, and a batch starts steps after the promotion together with it. The preparations of the
+    // candidate come last: it may be down.
+    let prepares_candidate = |step: &Step| candidate_of(&run.plan, &step.effect).is_some() && !step.undo.is_final();
+    reverse_order.sort_by_key(|(index, step)| (run.switchover_step() != Some(*index), prepares_candidate(step)));
     for (index, step) in reverse_order {
         let when = match run.progress(index) {
             Progress::Waiting => continue,
@@ -70,21 +74,26 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     }
 }
 
-/// Ends the sessions that have reached the candidate through a Service. Only once the undo needs the candidate anyway: it may be down.
+/// The candidate of a promotion, if an effect is a command in its container.
+fn candidate_of(plan: &Plan, effect: &Effect) -> Option<MemberServer> {
+    let Goal::Promote { to, .. } = &plan.goal else { return None };
+    let (Effect::Command { pod, container, .. } | Effect::Poll { pod, container, .. }) = effect else { return None };
+    (pod.name == to.0).then(|| MemberServer { pod: pod.clone(), container: container.clone(), host: None })
+}
+
+/// Ends the sessions that have reached the candidate through a Service.
 fn disconnect_from_candidate(run: &Run) -> Option<Step> {
-    let Goal::Promote { to, .. } = &run.plan.goal else { return None };
-    let promotion = run.plan.point_of_no_return().filter(|_| run.has_started_point_of_no_return())?;
-    let steps = run.plan.steps.get(..=promotion)?;
-    let was_redirected = steps.iter().any(|step| step.effect.redirects_clients());
+    let steps = run.plan.steps.get(..=run.plan.point_of_no_return()?)?;
+    let was_redirected = run.changes().any(|step| step.effect.redirects_clients() && steps.contains(step));
     let operation = crate::engine::by_name(&run.plan.engine)?.disconnect_clients().filter(|_| was_redirected)?;
-    let candidate =
-        steps.iter().flat_map(|step| step.reversed().into_iter().chain([step.clone()])).find_map(|step| {
-            let (Effect::Command { pod, container, .. } | Effect::Poll { pod, container, .. }) = step.effect else {
-                return None;
-            };
-            (pod.name == to.0).then_some(crate::engine::MemberServer { pod, container, host: None })
-        })?;
-    Some(candidate.disconnect_clients(operation))
+    let mut with_reversals = steps.iter().cloned().chain(steps.iter().filter_map(Step::reversed));
+    let candidate = with_reversals.find_map(|step| candidate_of(&run.plan, &step.effect))?;
+    Some(Step {
+        when: When::UnlessApplied,
+        requires: Vec::from_iter(roles_unchanged(run)),
+        applied_when: AppliedWhen::Observed(Check::NoClients { pod: candidate.name() }),
+        ..candidate.disconnect_clients(operation)
+    })
 }
 
 /// The undo of a promotion, or of the eviction of a primary, makes the old primary writable: no other member may have become the primary.

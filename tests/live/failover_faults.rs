@@ -107,6 +107,10 @@ fn a_failover_leaves_out_an_unreachable_replica_and_a_switchover_avoids_a_long_b
         assert!(db.try_run(failover).stderr.contains("db-2 cannot be reached"));
         db.run(&format!("{failover},unreachable"));
     });
+    assert_eq!(
+        db.namespace.sql("db-1", "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'db_2'").trim(),
+        "1"
+    );
     thaw(&replica);
     db.wait_for_members();
     db.run("promote db --to db-1");

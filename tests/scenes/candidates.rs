@@ -190,3 +190,55 @@ fn a_replica_outside_the_statefulset_is_named() {
     let plan = dry_run(&scene, &[]).expect_exit(0);
     assert!(plan.contains("replica reports is not a pod of the StatefulSet"), "{plan:?}");
 }
+
+/// MySQL with the fast path. `on_catch_up` is the result of that command; db-1 no longer responds if it fails.
+fn fast_mysql(on_catch_up: fn() -> Option<crate::exec::Answer>, stays_fenced: bool) -> Scene {
+    let scene = on_three_nodes(
+        &include_str!("../cluster/workloads/mysql.yaml")
+            .replace("my-", "db-")
+            .replace(": my}", ": db}")
+            .replace(": my,", ": db,")
+            .replace("Name: my", "Name: db"),
+    );
+    let (mut is_fenced, mut is_down) = (false, false);
+    scene.exec(move |_, call| {
+        let script = &call.argv[2];
+        if call.ordinal() == 1 && is_down {
+            return fails("the server does not respond");
+        }
+        if script.contains("'variables' AS kubectl_stateful") {
+            let state = recorded(&format!("mysql/9.7.4/healthy-{}.txt", call.pod));
+            let state = state.replace("\nread_only\t", "\npersisted_globals_load\tON\nread_only\t");
+            return prints(if is_fenced { state.replace("read_only\tOFF", "read_only\tON") } else { state });
+        }
+        if script.contains("were not applied within") {
+            (is_fenced, is_down) = (stays_fenced, stays_fenced);
+            return on_catch_up();
+        }
+        let makes_writable = script.contains("\nmake_writable\n");
+        is_fenced &= !makes_writable;
+        (!makes_writable || call.ordinal() == 0).then(|| prints("done"))?
+    });
+    scene
+}
+
+#[test]
+fn the_fast_path_of_mysql_is_undone_without_a_candidate_that_has_died() {
+    let scene = fast_mysql(|| refuses("the connection was lost"), true);
+    let output = scene.run(&[&PROMOTE[..], &["--yes"]].concat()).expect_exit(5);
+    assert!(
+        output.contains("make db-0 writable again: done") && output.contains("all steps were undone"),
+        "{output:?}"
+    );
+    assert_eq!(scene.object("services/db-rw")["spec"]["selector"]["statefulset.kubernetes.io/pod-name"], "db-0");
+}
+
+#[test]
+fn the_fence_of_mysql_is_checked_again_after_a_slow_catch_up() {
+    let slow = || {
+        std::thread::sleep(std::time::Duration::from_millis(3100));
+        prints("done")
+    };
+    let output = fast_mysql(slow, false).run(&[&PROMOTE[..], &["--yes"]].concat()).expect_exit(5);
+    assert!(output.contains("db-0 is writable again") && output.contains("all steps were undone"), "{output:?}");
+}

@@ -342,9 +342,7 @@ fn an_automatic_undo_does_not_restore_a_primary_while_a_replica_is_writable() {
         is_fenced |= script.contains("lock_wait_timeout = 10");
         (!script.contains("\nmake_writable\n")).then(|| prints("done"))?
     });
-    let output = scene
-        .run(&["promote", "db", "--to", "1", "--wait-for-restart", "always", "--yes", "--step-timeout", "5s"])
-        .expect_exit(5);
+    let output = scene.run(&["promote", "db", "--to", "1", "--yes", "--step-timeout", "5s"]).expect_exit(5);
     assert!(output.contains("not undone automatically") && output.contains("db-1 is a writable replica"), "{output:?}");
 }
 

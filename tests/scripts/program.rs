@@ -146,6 +146,7 @@ impl StatefulSet {
                 .collect(),
             max_lag_bytes: 1 << 24,
             path,
+            unreachable: Vec::new(),
             restart_is_safe: true,
             verify_host: Some(self.fixture.host(to)),
             restart_backoff: Known::Value(0),

@@ -69,7 +69,7 @@ SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl_semi_sync_%_enabled' OR Vari
   'log_bin', 'log_slave_updates', 'log_replica_updates', 'gtid_mode', 'gtid_executed', 'gtid_purged',
   'gtid_current_pos', 'gtid_binlog_pos', 'gtid_binlog_state', 'gtid_strict_mode', 'datadir', 'group_replication_group_name',
   'group_replication_single_primary_mode', 'tx_read_only', 'transaction_read_only',
-  'wsrep_on', 'wsrep_node_name', 'wsrep_cluster_name');
+  'persisted_globals_load', 'wsrep_on', 'wsrep_node_name', 'wsrep_cluster_name');
 SELECT 'options' AS kubectl_stateful;
 SELECT 'events' AS Variable_name, GROUP_CONCAT(EVENT_SCHEMA, '.', EVENT_NAME SEPARATOR ', ') AS Value FROM information_schema.events
   WHERE STATUS <> 'DISABLED' AND @@GLOBAL.event_scheduler = 'ON' $options;

@@ -25,7 +25,7 @@ esac
 # Runs the statements $1. If the connection is lost (errors 2000 to 2999), it is unknown what they changed; other errors are those of
 # the server. `echo` would replace backslashes in passwords. In binary mode, the client runs no commands of its own, such as `\!`.
 sql() {
-  { client_error=$(printf '%s\n' "SET SESSION TRANSACTION READ WRITE; $1" |
+  { client_error=$(printf '%s\n' "SET NAMES utf8mb4; SET SESSION TRANSACTION READ WRITE; $1" |
     run_client --binary-mode --default-character-set=utf8mb4 --skip-column-names --raw 2>&1 >&4 4>&-) && return; } 4>&1
   printf '%s\n' "$client_error" >&2
   case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *) failed ;; esac

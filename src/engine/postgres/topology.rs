@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
+use crate::engine::answer::one_line;
 use crate::model::{Known, Lag, Member, Pod, PodName, Role, Slot, SyncRule, SyncState, Topology};
 
 /// Programs that read WAL from a server without being standbys.
@@ -298,9 +299,9 @@ fn display_name(row: &Standby) -> String {
     let name = row.application_name.as_deref().unwrap_or_default();
     let address = row.client_addr.as_deref().unwrap_or("local socket");
     if name.is_empty() || name == DEFAULT_APPLICATION_NAME {
-        format!("{DEFAULT_APPLICATION_NAME} at {address}")
+        one_line(&format!("{DEFAULT_APPLICATION_NAME} at {address}"))
     } else {
-        name.to_owned()
+        one_line(name)
     }
 }
 

@@ -185,7 +185,10 @@ fn lag(probed: &ProbedPod<'_>, server: &Server, is_up: bool, master: &Result<&Se
 /// Returns the name of a replica: its pod, or else its address.
 fn display_name(follower: &ConnectedReplica, probed_pods: &[ProbedPod<'_>]) -> String {
     let pod = probed_pods.iter().find(|probed| probed.is_host(&follower.host));
-    pod.map_or_else(|| format!("{}:{}", follower.host, follower.port), |probed| probed.name().to_owned())
+    pod.map_or_else(
+        || crate::engine::answer::one_line(&format!("{}:{}", follower.host, follower.port)),
+        |probed| probed.name().to_owned(),
+    )
 }
 
 /// Describes a master outside the StatefulSet, and the sentinels.

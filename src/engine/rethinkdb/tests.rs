@@ -71,7 +71,7 @@ fn a_server_with_the_only_ready_replica_is_not_safe_to_stop() {
 fn an_error_of_the_server_is_reported_as_it_is() {
     let text = "# answer\n{\"t\":18,\"r\":[\"User `mon` does not have the required `read` permission\"]}\n# end\n";
     let topology = read(&ENGINE, &pods()[..1], &[probe_stdout("s1", "rethinkdb", text)]);
-    assert_eq!(topology.members[0].role, Known::unknown("User `mon` does not have the required `read` permission"));
+    assert_eq!(topology.members[0].role, Known::unknown("User 'mon' does not have the required 'read' permission"));
 }
 
 #[test]

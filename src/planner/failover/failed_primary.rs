@@ -8,7 +8,7 @@ use crate::phrase::{kubectl, list};
 use crate::plan::{ObjectRef, Objection, ObjectionKind, Verdict};
 use crate::planner::Situation;
 use crate::planner::clients::no_writes_routed;
-use crate::planner::promote::member_server;
+use crate::planner::promote::{Promote, member_server};
 
 /// Finds the failed primary: a member whose role is unknown, while all that respond are replicas.
 pub(in crate::planner) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPrimary, Objection> {
@@ -75,8 +75,21 @@ pub(in crate::planner) fn unreachable_replicas(situation: &Situation<'_>, failed
 }
 
 /// Refuses a failover without some replicas, unless the user accepts that.
-pub(in crate::planner) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> Option<Objection> {
+pub(in crate::planner) fn check_unreachable(
+    situation: &Situation<'_>,
+    failed: &PodName,
+    request: &Promote,
+) -> Option<Objection> {
     let replicas = unreachable_replicas(situation, failed);
+    if let Some(promoted) =
+        request.last_promoted.as_ref().filter(|pod| replicas.contains(pod) && request.expected.is_none())
+    {
+        let measured = format!("{failed} seems to be the primary, but the latest run has promoted {promoted}");
+        let objection = Objection::new("unresponsive", ObjectionKind::Unknown, measured, "only one member is fenced");
+        return Some(objection.hint(format!(
+            "bring {promoted} back; if it has become a replica since, pass --expected-primary {failed}"
+        )));
+    }
     (!replicas.is_empty()).then(|| {
         let names = list(&replicas);
         let measured = format!("besides the primary {failed}, {names} cannot be reached");

@@ -19,11 +19,10 @@ pub(super) fn assemble_plan(
     now: Timestamp,
 ) -> Plan {
     let max_loss = parts.lost_transactions().value().copied().filter(|_| request.failover != Some(AcceptedLoss::Any));
-    let PlanParts { old_primary, siblings, promotion, mut clients } = parts;
+    let PlanParts { old_primary, siblings, unreachable, promotion, mut clients } = parts;
     let from = old_primary.name();
     let failed_primary =
         if let OldPrimary::Failed(failed_primary) = &old_primary { Some(failed_primary) } else { None };
-    let unreachable = failed_primary.map(|_| failover::unreachable_replicas(situation, &from)).unwrap_or_default();
     let (mut notes, mut interim_notes) = (promotion.notes, promotion.interim_notes);
     notes.extend(left_out_notes(situation, &unreachable, to));
     interim_notes.extend(sessions_note(situation, &from).filter(|_| !situation.is_sharded()));

@@ -87,7 +87,7 @@ impl<'a> Switchover<'a> {
     fn can_use_fast_path(&self) -> bool {
         self.request.path != SwitchoverPath::Safe
             && self.candidate.is_on("super_read_only")
-            && !self.primary.is_mariadb()
+            && self.primary.is_on("persisted_globals_load")
             && [&self.primary, &self.candidate].iter().all(|server| !semi_sync::is_on(semi_sync::source_flag(server)))
     }
 

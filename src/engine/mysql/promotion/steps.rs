@@ -119,7 +119,6 @@ pub(super) fn fence_and_catch_up(switchover: &Switchover<'_>) -> Step {
     Step {
         requires: vec![replicates_from(to, from)],
         effect,
-        applied_when: AppliedWhen::Observed(fenced(name(from))),
         ensures: vec![fenced(name(from)), fully_replicated(name(from), to)],
         ..fence(switchover)
     }
@@ -179,15 +178,7 @@ fn demote_args<'t>(host: &'t str, port: &'t str, flags: &[(&'static str, bool)])
 /// Makes the candidate writable.
 pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let effect = to.command(format!("promote {}", name(to)), operations::PROMOTE.with(&[]));
-    let reversal = Reversal {
-        effect: to.command(format!("keep {} as a replica", name(to)), operations::CANCEL_PROMOTION.with(&[])),
-        applied_when: AppliedWhen::Idempotent,
-        ensures: vec![replicates_from(to, from)],
-    };
-    let why = format!("promote {} to switch back", name(from));
-    let undo = Undo::PointOfNoReturn { by: Box::new(reversal), why };
-    let step = step(effect, AppliedWhen::Observed(is_primary(to)), vec![is_primary(to)], undo, COMMAND_TIMEOUT);
+    let step = make_writable(to, format!("promote {} to switch back", name(from)));
     let fenced_for_all =
         check("fenced-for-all", &[("pod", name(from))], format!("{} is read-only for all users", name(from)));
     Step { requires: vec![fenced_for_all, fully_replicated(name(from), to)], ..step }
@@ -244,7 +235,7 @@ pub(super) fn promote_without_primary(to: &MemberServer, server: &Server, from: 
     Step { requires: vec![check("ready-to-promote", &params, description)], ..make_writable(to, why) }
 }
 
-/// Promotes a member while no other member is the primary. `why` explains the point of no return.
+/// Promotes a member while no other member is writable. `why` explains the point of no return.
 pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
     let reversal = Reversal {
         effect: to.command(format!("keep {} as a replica", name(to)), operations::CANCEL_PROMOTION.with(&[])),

@@ -58,6 +58,7 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], to: &str, old_pr
             .collect(),
         max_lag_bytes: 0,
         path: SwitchoverPath::Auto,
+        unreachable: Vec::new(),
         restart_is_safe: false,
         verify_host: None,
         restart_backoff: Known::Value(0),

@@ -16,7 +16,8 @@ use super::{names, server_state, steps};
 use crate::engine::postgres::server::{Lsn, Server};
 use crate::engine::script::probe_argv;
 use crate::engine::{DataLoss, FailedPrimary, MemberServer, ProbeAnswers, Promotion, PromotionRequest, Rejoin, answer};
-use crate::model::{Known, Pod, Probe};
+use crate::model::{Known, Pod, PodName, Probe};
+use crate::phrase::list;
 use crate::plan::{EngineCheck, Objection, ObjectionKind, Timeout, Verdict};
 
 /// Identifies the output of the data loss measurement.
@@ -203,7 +204,9 @@ impl<'a> Failover<'a> {
         let (to, from) = (&self.request.candidate, self.failed_primary.pod.as_str());
         let port = self.candidate.settings.port.clone().unwrap_or_else(|| "5432".to_owned());
         let address = (to.host.clone().unwrap_or_default(), port);
-        let members = self.siblings.iter().map(|(member, _)| member.pod.name.as_str()).chain([from]);
+        let absent: Vec<&str> =
+            [from].into_iter().chain(self.request.unreachable.iter().map(PodName::as_str)).collect();
+        let members = self.siblings.iter().map(|(member, _)| member.pod.name.as_str()).chain(absent.iter().copied());
         let mut slots: Vec<String> = members.map(|pod| self.slot(pod)).filter(|slot| !slot.is_empty()).collect();
         slots.retain(|name| !self.candidate.slots.iter().any(|slot| slot.slot_name == *name));
         let loss = self.data_loss(answers);
@@ -215,13 +218,12 @@ impl<'a> Failover<'a> {
                 to.pod.name
             ));
         }
-        let retention_note = self
-            .uses_slots()
-            .then(|| format!("{} retains WAL for {from} until {from} rejoins: watch the free disk space", to.pod.name));
+        let retention_note = self.uses_slots().then(|| {
+            format!("{} retains WAL for {} in the meantime: watch the free disk space", to.pod.name, list(&absent))
+        });
         let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
         let mut rejoin = rejoin(from, to, &self.candidate, &address, &self.slot(from));
-        let has_all_members = self.siblings.len() + 2 >= self.request.workload.replicas as usize;
-        rejoin.rejoined_when.extend(has_all_members.then(|| steps::all_stream_from(&to.pod.name)));
+        rejoin.rejoined_when.extend(self.request.unreachable.is_empty().then(|| steps::all_stream_from(&to.pod.name)));
         Promotion {
             summary: describe_data_loss(from, &to.pod.name, &loss),
             notes,

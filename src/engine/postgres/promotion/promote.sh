@@ -5,8 +5,12 @@ if [ -e "$dir/kubectl-stateful.default_transaction_read_only" ]; then
   reload
 fi
 # cancel-promotion.sh finds the session by its name, and the request by a file with the server's start time.
-export PGAPPNAME='kubectl-stateful promote' MARKER="$TMPDIR/kubectl-stateful.promoting"
-sed -n 3p "$dir/postmaster.pid" >"$MARKER.new" || failed
-printf '%s\n' "$1" '\! mv "$MARKER.new" "$MARKER"' "$2" | sql
+export PGAPPNAME='kubectl-stateful promote'
+MARKER=$TMPDIR/kubectl-stateful.promoting
+started=$(sed -n 3p "$dir/postmaster.pid")
+# psql writes the file without starting a process, but does not report a full file system.
+echo "$started" >"$MARKER.test" || failed
+rm "$MARKER.test"
+printf '%s\n' "$1" '\o :marker' '\qecho :started' '\o' "$2" | sql -v "marker=$MARKER" -v "started=$started"
 discard_saved_setting synchronous_standby_names
 ok

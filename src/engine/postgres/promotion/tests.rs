@@ -93,6 +93,7 @@ impl Scene {
             siblings: vec![member_server("db-2")],
             max_lag_bytes: 1 << 24,
             path,
+            unreachable: Vec::new(),
             restart_is_safe: false,
             verify_host: Some("db-rw".to_owned()),
             restart_backoff,

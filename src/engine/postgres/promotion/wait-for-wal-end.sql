@@ -15,7 +15,8 @@ DECLARE
   checkpoint_offset bigint;
   header int;
   timeline bigint := (SELECT received_tli FROM pg_stat_wal_receiver);
-  replayed pg_lsn;
+  is_streaming boolean;
+  is_shutdown_checkpoint boolean;
   start bigint;
   bytes bytea;
   why text;
@@ -24,18 +25,19 @@ BEGIN
     IF NOT pg_is_in_recovery() THEN
       RETURN;
     END IF;
-    IF EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') THEN
+    is_streaming := EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming');
+    -- Reading the last record is faster than a restartpoint, once earlier rounds have filled the caches. It matches on a little-endian
+    -- machine, unless it spans two pages: length, info and resource manager of a shutdown checkpoint, and its own position as redo.
+    start := pg_last_wal_replay_lsn() - '0/0'::pg_lsn - ({record} + 7) / 8 * 8;
+    bytes := pg_read_binary_file('pg_wal/' || upper(lpad(to_hex(timeline), 8, '0') || lpad(to_hex(start >> 32), 8, '0')
+      || lpad(to_hex(start % 4294967296 / segment), 8, '0')), start % segment, 34, true);
+    is_shutdown_checkpoint := length(bytes) = 34 AND start >= lsn_before_shutdown - '0/0'::pg_lsn
+      AND substr(bytes, 1, 4) = set_byte('\x00000000', 0, {record}) AND substr(bytes, 17, 2) = '\x0000'
+      AND (SELECT bool_and(get_byte(bytes, 26 + place) = (start >> 8 * place) & 255) FROM generate_series(0, 7) AS place);
+    IF is_streaming THEN
       why := 'the old primary still streams WAL';
     ELSE
-      -- Reading the last record is faster than a restartpoint. It matches on a little-endian machine, unless it spans two pages: length,
-      -- info and resource manager of a shutdown checkpoint, and its own position as redo.
-      replayed := pg_last_wal_replay_lsn();
-      start := replayed - '0/0'::pg_lsn - ({record} + 7) / 8 * 8;
-      bytes := pg_read_binary_file('pg_wal/' || upper(lpad(to_hex(timeline), 8, '0') || lpad(to_hex(start >> 32), 8, '0')
-        || lpad(to_hex(start % 4294967296 / segment), 8, '0')), start % segment, 34, true);
-      EXIT WHEN length(bytes) = 34 AND start >= lsn_before_shutdown - '0/0'::pg_lsn
-        AND substr(bytes, 1, 4) = set_byte('\x00000000', 0, {record}) AND substr(bytes, 17, 2) = '\x0000'
-        AND (SELECT bool_and(get_byte(bytes, 26 + place) = (start >> 8 * place) & 255) FROM generate_series(0, 7) AS place);
+      EXIT WHEN is_shutdown_checkpoint;
       EXECUTE 'CHECKPOINT';
       SELECT checkpoint_lsn, redo_lsn INTO last_checkpoint, redo FROM pg_control_checkpoint();
       checkpoint_offset := last_checkpoint - '0/0'::pg_lsn;

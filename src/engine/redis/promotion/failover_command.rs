@@ -51,6 +51,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let port = address.1.clone();
     let mut promote = switch_master(from, to, &address);
+    promote.requires.push(replicates_from(to, from));
     promote.ensures.push(has_data(to, &switchover.candidate));
     Promotion {
         objections: eligibility::check_role_saved(switchover.request.workload, eligibility::members(switchover))

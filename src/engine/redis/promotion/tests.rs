@@ -40,6 +40,7 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], from: (&str, Old
         siblings: others.map(member_server).collect(),
         max_lag_bytes: 0,
         path: SwitchoverPath::Auto,
+        unreachable: Vec::new(),
         restart_is_safe: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
