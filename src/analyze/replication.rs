@@ -184,7 +184,14 @@ impl ReplicationCheck<'_, '_> {
         } else {
             "writes may fail"
         };
-        self.workload_finding(severity, Code::NoPrimary, predicate).why(why)
+        let finding = self.workload_finding(severity, Code::NoPrimary, predicate).why(why);
+        let (engine, _) = engine::recognise(self.context.workload, None);
+        let has_candidate = self.topology.members.iter().any(|member| member.role == Known::Value(Role::Replica));
+        if any_receiving || !has_candidate || !engine.supports_failover() {
+            return finding;
+        }
+        finding
+            .next(self.context.command("stateful promote {} --failover --dry-run", &[&self.context.workload.meta.name]))
     }
 
     fn check_divergence(&self, findings: &mut Findings) {

@@ -341,9 +341,15 @@ async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Resu
         Some(why) if why.contains("unable to upgrade connection: container not found") => {
             ExecError::NotStarted(why.clone())
         }
-        Some(why) => ExecError::Lost(why.clone()),
+        Some(why) => ExecError::Lost(without_url(why)),
         None => ExecError::Lost("the command could not be started".to_owned()),
     })
+}
+
+/// The API server quotes its whole request to the kubelet before the reason: `... Post "https://...": connection refused`.
+fn without_url(message: &str) -> String {
+    let reason = message.split_once("Post \"").and_then(|(_, rest)| rest.split_once("\": "));
+    reason.map_or_else(|| message.to_owned(), |(_, why)| format!("the API server cannot reach the kubelet: {why}"))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the client has many errors, and new versions add more")]

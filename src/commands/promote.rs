@@ -50,7 +50,7 @@ pub struct Args {
     /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any` [default: ask; 0 with --yes]
     #[arg(long, value_name = "SIZE|any", requires = "failover", value_parser = parse_accepted_loss)]
     accept_loss: Option<AcceptedLoss>,
-    /// Whether the promotion waits until the old primary is a replica (PostgreSQL, MySQL) [default: only if it might restart writable]
+    /// Whether the promotion waits until the old primary is seen as a replica (PostgreSQL, MySQL) [default: only if it might restart writable]
     #[arg(long, value_enum, value_name = "always|never")]
     wait_for_restart: Option<WaitForRestart>,
     /// At the end, test a write through the Service that clients use; no test data remains
@@ -74,7 +74,7 @@ pub struct Args {
 enum WaitForRestart {
     /// Promote after the old primary has become a replica; writes pause for seconds
     Always,
-    /// Promote as soon as the candidate has all transactions; writes pause for about half a second
+    /// Promote as soon as the candidate has all transactions; writes pause for less than a second
     Never,
 }
 

@@ -135,6 +135,15 @@ pub struct FailedPrimary {
 }
 
 impl FailedPrimary {
+    /// Why no command can run in its pod.
+    pub(super) fn why_unmeasurable(&self) -> String {
+        if self.node_ready {
+            format!("no container is running in {}", self.pod)
+        } else {
+            format!("node/{} is NotReady", self.node.name)
+        }
+    }
+
     /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the setting after which a dead connection ends.
     pub(super) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
         let (pod, node) = (&self.pod, &self.node.name);

@@ -55,7 +55,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_CHECK_AGE: Duration = Duration::from_secs(10);
 
 /// How long the steps of a batch may take before their results are checked ahead of the promotion.
-const MAX_BATCH_CHECK_AGE: Duration = Duration::from_secs(3);
+const MAX_BATCH_CHECK_AGE: Duration = Duration::from_secs(4);
 
 /// Maximum number of attempts to send an effect if the server is busy or its response is lost.
 const MAX_ATTEMPTS: u32 = 5;
@@ -204,7 +204,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             (self.options.report)(Event::Started { step: part.start });
             let done = (first..part.start).map(|step| JournalEvent::Done { step });
             let events = done.chain(part.clone().map(|step| JournalEvent::Began { step })).collect();
-            self.prepare_attempt((part.start, last), &mem::take(&mut requires), None, events).await?;
+            match self.prepare_attempt((part.start, last), &mem::take(&mut requires), None, events).await {
+                Err(StopReason::Interrupted { .. }) => return Err(self.interrupted(part.start)),
+                prepared => prepared?,
+            };
             if part.len() > 1 {
                 (self.options.report)(Event::Started { step: part.end - 1 });
             }

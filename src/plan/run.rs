@@ -224,9 +224,10 @@ impl Run {
         match self.status() {
             RunStatus::Open => Some(format!("{goal}, {}/{steps} steps done", self.steps_done())),
             RunStatus::Stopped { step, why } => Some(format!("{goal} stopped at step {} of {steps}: {why}", step + 1)),
-            RunStatus::Pending { step, why } => {
-                Some(format!("{goal} done, {} pending: {why}", count(steps.saturating_sub(step), "step")))
-            }
+            RunStatus::Pending { step, why } => Some(format!(
+                "{goal} done, {} pending (when it last ran: {why})",
+                count(steps.saturating_sub(step), "step")
+            )),
             RunStatus::Finished | RunStatus::Undone { .. } | RunStatus::Abandoned => None,
         }
     }

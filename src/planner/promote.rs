@@ -216,7 +216,7 @@ fn promotion_request<'a>(
 ) -> Result<PromotionRequest<'a>, Objection> {
     let old_primary = match request.failover {
         None => OldPrimary::Healthy(member_server(situation, &primary_replaced_by(situation, to, request)?)?),
-        Some(_) => OldPrimary::Failed(failover::find_failed_primary(situation)?),
+        Some(_) => OldPrimary::Failed(failover::find_failed_primary(situation, request)?),
     };
     let candidate = member_server(situation, to)?;
     let from = old_primary.name();
@@ -348,8 +348,10 @@ fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
 fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Objection> {
     let mut found = common_objections(situation);
     if situation.is_sharded() {
-        let failed_primary =
-            request.failover.and_then(|_| failover::find_failed_primary(situation).ok()).map(|failed| failed.pod);
+        let failed_primary = request
+            .failover
+            .and_then(|_| failover::find_failed_primary(situation, request).ok())
+            .map(|failed| failed.pod);
         found.extend(check_roles_known(situation, failed_primary.as_slice()));
         return found;
     }
@@ -363,7 +365,7 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
     }
     let from = match request.failover {
         None => single_primary(situation),
-        Some(_) => failover::find_failed_primary(situation).map(|failed| failed.pod),
+        Some(_) => failover::find_failed_primary(situation, request).map(|failed| failed.pod),
     };
     match (&from, &request.expected) {
         (Err(objection), _) => found.push(objection.clone()),
@@ -371,7 +373,7 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         (Ok(_), _) => {}
     }
     match from.ok().filter(|_| request.failover.is_some()) {
-        Some(failed) => found.extend(failover::check_unreachable(situation, &failed, request)),
+        Some(failed) => found.extend(failover::check_unreachable(situation, &failed)),
         None => found.extend(check_roles_known(situation, &[])),
     }
     found

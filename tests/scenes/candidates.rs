@@ -236,7 +236,7 @@ fn the_fast_path_of_mysql_is_undone_without_a_candidate_that_has_died() {
 #[test]
 fn the_fence_of_mysql_is_checked_again_after_a_slow_catch_up() {
     let slow = || {
-        std::thread::sleep(std::time::Duration::from_millis(3100));
+        std::thread::sleep(std::time::Duration::from_millis(4100));
         prints("done")
     };
     let output = fast_mysql(slow, false).run(&[&PROMOTE[..], &["--yes"]].concat()).expect_exit(5);

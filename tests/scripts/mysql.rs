@@ -371,18 +371,17 @@ fn the_fast_path_of_mysql_can_be_undone_and_survives_a_restart_of_the_old_primar
     let mut set = start_with_data(&MYSQL);
     let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
     assert!(promotion.fence.is_empty());
-    let until_fenced = || promotion.before.iter().chain(&promotion.promote[..1]);
+    let until_fenced = || promotion.before.iter().chain(&promotion.promote[..2]);
     set.run_steps(until_fenced());
     set.undo(promotion.before.iter().chain(&promotion.promote));
     sql(&set, 0, "INSERT INTO shop.written VALUES (4)");
-    set.run_steps(until_fenced().chain(&promotion.promote[1..]));
+    set.run_steps(until_fenced().chain(&promotion.promote[2..]));
     sql(&set, 1, "INSERT INTO shop.written VALUES (5)");
     set.restart(0);
     eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
     try_sql(&set, 0, "INSERT INTO shop.written VALUES (6)").unwrap_err();
     set.run_steps(&promotion.after);
     eventually("all rows", || if rows(&set, 0) == "5" { Ok(()) } else { Err(rows(&set, 0)) });
-    assert_eq!(set.pods[0].sh("find /var/lib/mysql -name '.kubectl-stateful*'"), "");
 }
 
 #[test]

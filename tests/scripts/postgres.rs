@@ -405,3 +405,15 @@ fn a_connection_string_from_a_compromised_candidate_must_be_hexadecimal() {
         );
     }
 }
+
+/// The control file of a standby has the new timeline only after a restartpoint.
+#[test]
+fn standbys_that_have_lost_their_new_primary_are_on_its_timeline() {
+    let set = start_with_data();
+    set.run_switchover(0, 1, SwitchoverPath::Fast);
+    fail_primary(&set, 1);
+    for standby in [0, 2] {
+        set.wait_until_disconnected(standby);
+    }
+    assert_eq!(set.timelines(), [Some(2), None, Some(2)]);
+}

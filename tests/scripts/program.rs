@@ -74,6 +74,11 @@ impl StatefulSet {
         });
     }
 
+    /// Returns the timeline of each member.
+    pub(crate) fn timelines(&self) -> Vec<Option<u32>> {
+        self.with_answers(|answers| answers.topology.members.iter().map(|member| member.timeline).collect())
+    }
+
     fn server(&self, ordinal: usize) -> MemberServer {
         let model = &self.models[ordinal];
         let host = Some(self.fixture.host(ordinal));

@@ -12,7 +12,7 @@ const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("se
 /// Returns one JSON document on one line.
 const STATEMENT: &str = include_str!("probe.sql");
 
-/// Builds the query: one process in the container, one connection, one statement.
+/// Builds the query: one process in the container, one connection, one request.
 pub(in crate::engine) fn probe(container: &ContainerName) -> Probe {
     Probe { id: ID, container: container.clone(), argv: probe_argv(SCRIPT, &[STATEMENT]) }
 }

@@ -1,6 +1,13 @@
 -- One JSON document about one server: the same statement for PostgreSQL 12 to 18, primary or standby.
 -- Views are returned as whole rows: their columns differ between versions. conninfo is removed: it holds passwords.
 -- Client sessions exclude Patroni's two and those of this tool.
+-- Without a WAL receiver, only the names of its files have the current timeline of a standby. Not every user may list them.
+DO $$ BEGIN
+    IF pg_is_in_recovery() AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') THEN
+        PERFORM set_config('kubectl_stateful.wal_file', max(name COLLATE "C"), false) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$';
+    END IF;
+EXCEPTION WHEN insufficient_privilege THEN NULL;
+END $$;
 SELECT jsonb_build_object(
     'version', current_setting('server_version'),
     'user', current_user,
@@ -10,7 +17,8 @@ SELECT jsonb_build_object(
     'system_identifier', (SELECT system_identifier::text FROM pg_control_system()),
     'checkpoint_timeline', (SELECT timeline_id FROM pg_control_checkpoint()),
     'recovery_timeline', (SELECT min_recovery_end_timeline FROM pg_control_recovery()),
-    'wal_file', CASE WHEN NOT me.in_recovery THEN pg_walfile_name(pg_current_wal_lsn()) END,
+    'wal_file', CASE WHEN NOT me.in_recovery THEN pg_walfile_name(pg_current_wal_lsn())
+        ELSE current_setting('kubectl_stateful.wal_file', true) END,
     'current_lsn', CASE WHEN NOT me.in_recovery THEN pg_current_wal_lsn() END,
     'flush_lsn', CASE WHEN NOT me.in_recovery THEN pg_current_wal_flush_lsn() END,
     'receive_lsn', CASE WHEN me.in_recovery THEN pg_last_wal_receive_lsn() END,

@@ -229,14 +229,15 @@ impl Server {
 
     /// Returns the current timeline.
     ///
-    /// On a primary, that of its WAL file. On a standby, the highest of three sources: each can be outdated, none is ever
+    /// On a primary, that of its WAL file. On a standby, the highest of four sources: each can be outdated, none is ever
     /// ahead.
     pub(super) fn timeline(&self) -> Option<u32> {
+        let of_file = self.wal_file.as_deref().and_then(|file| u32::from_str_radix(file.get(..8)?, 16).ok());
         if !self.in_recovery {
-            return u32::from_str_radix(self.wal_file.as_deref()?.get(..8)?, 16).ok();
+            return of_file;
         }
         let received = self.wal_receiver.as_ref().and_then(|receiver| receiver.received_tli);
-        [received, self.recovery_timeline, self.checkpoint_timeline]
+        [received, of_file, self.recovery_timeline, self.checkpoint_timeline]
             .into_iter()
             .flatten()
             .max()

@@ -11,7 +11,10 @@ use crate::planner::clients::no_writes_routed;
 use crate::planner::promote::{Promote, member_server};
 
 /// Finds the failed primary: a member whose role is unknown, while all that respond are replicas.
-pub(in crate::planner) fn find_failed_primary(situation: &Situation<'_>) -> Result<FailedPrimary, Objection> {
+pub(in crate::planner) fn find_failed_primary(
+    situation: &Situation<'_>,
+    request: &Promote,
+) -> Result<FailedPrimary, Objection> {
     if !situation.engine.supports_failover() {
         let title = situation.engine.title();
         let measured = format!("failover of {title} is not supported");
@@ -28,29 +31,29 @@ pub(in crate::planner) fn find_failed_primary(situation: &Situation<'_>) -> Resu
         .hint("run a switchover instead, without --failover: it loses no data"));
     }
     let unresponsive = unresponsive(situation);
-    let suspects: Vec<&PodName> = unresponsive.iter().filter(|pod| is_treated_as_primary(situation, pod)).collect();
-    match (unresponsive.as_slice(), suspects.as_slice()) {
-        ([one], _) => locate_failed_primary(situation, one),
-        // A failover manager needs its quorum.
-        (_, [one]) if situation.has_manual_roles() => locate_failed_primary(situation, one),
-        ([], _) => Err(Objection::new(
+    let identified = identify_primary(situation, &unresponsive, request);
+    match (unresponsive.as_slice(), identified) {
+        ([one], _) | (_, Some(one)) => locate_failed_primary(situation, one),
+        ([], None) => Err(Objection::new(
             "noPrimary",
             ObjectionKind::Permanent,
             "all members respond, and none is the primary",
             "failover needs a primary that does not respond",
         )
         .hint("run `promote` without --failover: it loses no data")),
-        (several, _) => Err(Objection::new(
+        (several, None) => Err(Objection::new(
             "unresponsive",
             ObjectionKind::Unknown,
             format!("{} do not respond", list(several)),
             "each of them may be the primary, or have the newest data",
         )
-        .hint(
-            situation
-                .with_answers(|answers| situation.engine.quorum_loss_hint(answers))
-                .unwrap_or("bring other members back first"),
-        )),
+        .hint(situation.with_answers(|answers| situation.engine.quorum_loss_hint(answers)).unwrap_or(
+            if situation.has_manual_roles() {
+                "bring other members back first; if no Service selects the primary, name it with --expected-primary"
+            } else {
+                "bring other members back first"
+            },
+        ))),
     }
 }
 
@@ -59,14 +62,27 @@ fn unresponsive(situation: &Situation<'_>) -> Vec<PodName> {
     rows.map(|row| row.pod.clone()).collect()
 }
 
-/// Whether a replica is configured to replicate from a member, or a Service or role label may send writes to it.
-fn is_treated_as_primary(situation: &Situation<'_>, member: &PodName) -> bool {
-    let pod = situation.pod(member);
-    let ip = pod.and_then(|pod| pod.ip.as_deref());
-    let mut sources = situation.topology.members.iter().filter_map(|replica| replica.source.as_deref());
-    sources.any(|host| is_at(&situation.workload.meta.namespace, member.as_str(), ip, host))
-        || no_writes_routed(situation, member) != Verdict::Holds
-        || pod.is_some_and(|pod| pod.meta.labels.iter().any(|(key, value)| is_primary_label(key, value)))
+/// Finds the primary among several members that do not respond: the user, a Service, a role label or the journal must name it, and
+/// nothing may name another one. The source of a replica is not enough, because that may be a replica too.
+fn identify_primary<'p>(situation: &Situation<'_>, members: &'p [PodName], request: &Promote) -> Option<&'p PodName> {
+    let is_named = |member: &&PodName| {
+        let mut labels = situation.pod(member).into_iter().flat_map(|pod| &pod.meta.labels);
+        request.expected.as_ref().or(request.last_promoted.as_ref()) == Some(member)
+            || no_writes_routed(situation, member) != Verdict::Holds
+            || labels.any(|(key, value)| is_primary_label(key, value))
+    };
+    let is_source = |member: &PodName| {
+        let ip = situation.pod(member).and_then(|pod| pod.ip.as_deref());
+        let mut sources = situation.topology.members.iter().filter_map(|replica| replica.source.as_deref());
+        sources.any(|host| is_at(&situation.workload.meta.namespace, member.as_str(), ip, host))
+    };
+    // A failover manager needs its quorum.
+    let primary = members.iter().find(is_named).filter(|_| situation.has_manual_roles())?;
+    members
+        .iter()
+        .filter(|other| *other != primary)
+        .all(|other| !is_named(&other) && !is_source(other))
+        .then_some(primary)
 }
 
 /// The members besides the failed primary that do not respond.
@@ -75,27 +91,14 @@ pub(in crate::planner) fn unreachable_replicas(situation: &Situation<'_>, failed
 }
 
 /// Refuses a failover without some replicas, unless the user accepts that.
-pub(in crate::planner) fn check_unreachable(
-    situation: &Situation<'_>,
-    failed: &PodName,
-    request: &Promote,
-) -> Option<Objection> {
+pub(in crate::planner) fn check_unreachable(situation: &Situation<'_>, failed: &PodName) -> Option<Objection> {
     let replicas = unreachable_replicas(situation, failed);
-    if let Some(promoted) =
-        request.last_promoted.as_ref().filter(|pod| replicas.contains(pod) && request.expected.is_none())
-    {
-        let measured = format!("{failed} seems to be the primary, but the latest run has promoted {promoted}");
-        let objection = Objection::new("unresponsive", ObjectionKind::Unknown, measured, "only one member is fenced");
-        return Some(objection.hint(format!(
-            "bring {promoted} back; if it has become a replica since, pass --expected-primary {failed}"
-        )));
-    }
     (!replicas.is_empty()).then(|| {
         let names = list(&replicas);
         let measured = format!("besides the primary {failed}, {names} cannot be reached");
         let rule = "an unreachable replica may have newer data than the candidate; it is not fenced";
         Objection::new("unreachable", ObjectionKind::Unknown, measured, rule)
-            .hint(format!("bring {names} back, or make sure that nobody has promoted {names}"))
+            .hint(format!("bring {names} back, or make sure that {names} cannot start as a primary"))
             .allow("unreachable")
     })
 }
@@ -104,7 +107,7 @@ pub(in crate::planner) fn check_unreachable(
 pub(in crate::planner) fn unreachable_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> String {
     let set = &situation.workload.meta;
     format!(
-        "{replica} cannot be reached, and may have data that {to} lacks; when it is back, `{}` makes it replicate from {to}, \
+        "{replica} cannot be reached, and may have data that {to} lacks; when it is back and this run has ended, `{}` makes it replicate from {to}, \
          unless it is ahead and must be re-cloned",
         kubectl("stateful promote {} --to {} -n {}", &[&set.name, to, &set.namespace])
     )

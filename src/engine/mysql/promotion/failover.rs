@@ -267,7 +267,7 @@ impl<'a> Failover<'a> {
                 }))
                 .collect(),
             interim_notes: Vec::from_iter(saves_credentials.then(credentials_note)),
-            before: saves_credentials.then(|| steps::save_credentials(to, to, from)).into_iter().collect(),
+            before: saves_credentials.then(|| steps::save_credentials(to, from)).into_iter().collect(),
             promote: vec![steps::promote_without_primary(to, &self.candidate, from)],
             after: self.siblings.iter().map(|(member, _)| steps::replicate_from(member, to, &self.candidate)).collect(),
             loss: Some(loss),
@@ -289,7 +289,7 @@ impl<'a> Failover<'a> {
             (Some(_), Some(pod)) => {
                 answer::stdout_of(answers.outputs, pod, DATA_LOSS_PROBE).and_then(|text| self.count_missing(text))
             }
-            (None, _) | (_, None) => Err(format!("no container is running in {}", self.failed_primary.pod)),
+            (None, _) | (_, None) => Err(self.failed_primary.why_unmeasurable()),
         };
         let (bytes, transactions) = match measured {
             Ok(0) => (Known::Value(0), Known::Value(0)),

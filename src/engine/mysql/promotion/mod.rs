@@ -10,7 +10,7 @@
 //! ```
 //!
 //! The fast path needs `super_read_only`, which stops all users and survives a restart. It redirects clients, fences and promotes
-//! without probes in between, and makes the old primary a replica afterwards.
+//! without probes in between.
 //!
 //! Group Replication needs one command on the candidate. A primary that does not respond needs a failover (`failover`).
 
@@ -83,7 +83,7 @@ impl<'a> Switchover<'a> {
         Promotion::unless_refused(eligibility::objections(self), || plan(self))
     }
 
-    /// Semi-synchronous commits would wait for the old primary, so it must replicate before the promotion.
+    /// Semi-synchronous commits would wait for the old primary, so its replication must be verified before the promotion.
     fn can_use_fast_path(&self) -> bool {
         self.request.path != SwitchoverPath::Safe
             && self.candidate.is_on("super_read_only")
@@ -92,14 +92,13 @@ impl<'a> Switchover<'a> {
     }
 
     fn fast_path(&self) -> Promotion {
-        let to = &self.request.candidate;
+        let promote = Step { requires: Vec::new(), ..steps::promote(self) };
         Promotion {
-            summary: "no data loss; writes pause for about half a second".to_owned(),
-            before: vec![steps::test_connection(self), steps::save_credentials(to, self.from, &self.from.pod.name)],
-            promote: vec![steps::fence_and_catch_up(self), Step { requires: Vec::new(), ..steps::promote(self) }],
-            after: [steps::demote_afterwards(self)].into_iter().chain(steps::after(self)).collect(),
-            in_one_batch: true,
-            ..Promotion::default()
+            summary: "no data loss; writes pause for about a second".to_owned(),
+            fence: Vec::new(),
+            promote: vec![steps::fence_and_catch_up(self), steps::demote(self), promote],
+            redirect: Redirect::BeforePromotion,
+            ..self.safe_path()
         }
     }
 

@@ -31,7 +31,14 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             ));
         }
         repair.objections.extend(check_filters(to, &primary));
-        repair.promote.push(promote(request));
+        let complete =
+            check("all-transactions", &[("pod", name)], format!("{name} has the transactions of all members"));
+        let requires =
+            request.replicas.iter().map(|member| steps::fenced(&member.pod.name)).chain([complete]).collect();
+        repair.promote.push(Step {
+            requires,
+            ..steps::make_writable(to, "switch over with `kubectl stateful promote`".to_owned())
+        });
     } else if request.has_leftovers && primary.is_mariadb() {
         repair.after.push(steps::unfence(to));
     }
@@ -54,19 +61,12 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
                 repair.after.push(steps::replicate_from(member, to, &primary));
             }
             // An abandoned switchover may have left clients and the read-only default there.
-            ([], other) if other.is_some() || request.has_leftovers => {
-                let credentials =
-                    other.map_or_else(|| steps::saved_credentials(member), |(other, _)| steps::credentials(other));
-                repair
-                    .after
-                    .extend([steps::attach(member, credentials, to, &primary), steps::disconnect_clients(member)]);
+            ([], Some((other, _))) => {
+                repair.after.extend([steps::attach(member, other, to, &primary), steps::disconnect_clients(member)]);
             }
             (channels, _) => repair.objections.push(refuse(format!("{replica} has {} sources", channels.len()))),
         }
     }
-    repair
-        .after
-        .extend((request.has_leftovers && request.fenced.is_none()).then(|| steps::delete_saved_credentials(to)));
     repair.rejoin = request.fenced.map(|fenced| {
         // Without another replica, the failover has saved the credentials on the new primary.
         let credentials =
@@ -80,12 +80,4 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
         repair.objections.extend(check_gtids(all()));
     }
     Some(repair)
-}
-
-/// Makes the member writable while all others are read-only, and have no other transactions.
-fn promote(request: &RepairRequest<'_>) -> Step {
-    let (to, name) = (&request.primary, request.primary.pod.name.as_str());
-    let complete = check("all-transactions", &[("pod", name)], format!("{name} has the transactions of all members"));
-    let requires = request.replicas.iter().map(|member| steps::fenced(&member.pod.name)).chain([complete]).collect();
-    Step { requires, ..steps::make_writable(to, "switch over with `kubectl stateful promote`".to_owned()) }
 }

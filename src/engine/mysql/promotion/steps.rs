@@ -124,12 +124,6 @@ pub(super) fn fence_and_catch_up(switchover: &Switchover<'_>) -> Step {
     }
 }
 
-/// Makes the old primary replicate from the new one, with the credentials that were saved before the promotion.
-pub(super) fn demote_afterwards(switchover: &Switchover<'_>) -> Step {
-    let (from, to) = (switchover.from, &switchover.request.candidate);
-    attach(from, saved_credentials(from), to, &switchover.candidate)
-}
-
 /// Enables semi-synchronous replication on the candidate, as on the primary. As a replica it has no commits that could block.
 pub(super) fn enable_semi_sync(switchover: &Switchover<'_>) -> Option<Step> {
     let to = &switchover.request.candidate;
@@ -251,12 +245,12 @@ pub(super) fn make_writable(to: &MemberServer, why: String) -> Step {
     )
 }
 
-/// Makes a member without a source replicate from the primary, with the output of `read_credentials`.
-pub(super) fn attach(member: &MemberServer, read_credentials: Process, to: &MemberServer, server: &Server) -> Step {
+/// Makes a member without a source replicate from the primary, with the credentials of another replica.
+pub(super) fn attach(member: &MemberServer, replica: &MemberServer, to: &MemberServer, server: &Server) -> Step {
     let (host, port) = (to.host.as_deref().unwrap_or_default(), server.variable("port").unwrap_or("3306"));
     let flags = semi_sync_settings::failed_primary_flags(server);
     let effect = Effect::Pipe {
-        from: read_credentials,
+        from: credentials(replica),
         into: member.process(operations::DEMOTE.with(&demote_args(host, port, &flags))),
         description: format!(
             "make {} replicate from {}{}",
@@ -265,14 +259,7 @@ pub(super) fn attach(member: &MemberServer, read_credentials: Process, to: &Memb
             semi_sync_settings::describe(&flags)
         ),
     };
-    // The command deletes saved credentials, so it cannot be repeated.
-    let applied_when = AppliedWhen::Observed(replicates_from(member, to));
-    Step {
-        requires: vec![fully_replicated(name(member), to)],
-        effect,
-        applied_when,
-        ..replicate_from(member, to, server)
-    }
+    Step { requires: vec![fully_replicated(name(member), to)], effect, ..replicate_from(member, to, server) }
 }
 
 /// Builds the command of the helper pod that configures a failed primary to start read-only.
@@ -290,14 +277,14 @@ pub(super) fn saved_credentials(member: &MemberServer) -> Process {
     member.process(operations::READ_SAVED_CREDENTIALS.with(&[]))
 }
 
-/// Saves the replication credentials of the candidate on `keeper`, for the old primary `from`: the promotion deletes them.
-pub(super) fn save_credentials(to: &MemberServer, keeper: &MemberServer, from: &str) -> Step {
+/// Saves the replication credentials of the only replica: its promotion deletes them, and no other member has them.
+pub(super) fn save_credentials(to: &MemberServer, from: &str) -> Step {
     let effect = Effect::Pipe {
         from: credentials(to),
-        into: keeper.process(operations::SAVE_CREDENTIALS.with(&[])),
+        into: to.process(operations::SAVE_CREDENTIALS.with(&[])),
         description: format!("save the replication credentials of {} for {from}", name(to)),
     };
-    let undo = Undo::by(delete_saved_effect(keeper), AppliedWhen::Idempotent, Vec::new());
+    let undo = Undo::by(delete_saved_effect(to), AppliedWhen::Idempotent, Vec::new());
     step(effect, AppliedWhen::Idempotent, Vec::new(), undo, COMMAND_TIMEOUT)
 }
 

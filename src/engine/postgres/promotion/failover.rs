@@ -254,7 +254,7 @@ impl<'a> Failover<'a> {
         let pod = answers.pods.iter().find(|pod| pod.meta.name == self.failed_primary.pod.0);
         let output = |pod: &&Pod| answer::stdout_of(&outputs, pod, DATA_LOSS_PROBE);
         let measured = match (&self.failed_primary.server, pod.map(output)) {
-            (None, _) | (_, None) => Err(format!("no container is running in {}", self.failed_primary.pod)),
+            (None, _) | (_, None) => Err(self.failed_primary.why_unmeasurable()),
             (Some(_), Some(output)) => output.and_then(read),
         };
         let (bytes, transactions) = match measured {
