@@ -242,3 +242,11 @@ fn the_fence_of_mysql_is_checked_again_after_a_slow_catch_up() {
     let output = fast_mysql(slow, false).run(&[&PROMOTE[..], &["--yes"]].concat()).expect_exit(5);
     assert!(output.contains("db-0 is writable again") && output.contains("all steps were undone"), "{output:?}");
 }
+
+#[test]
+fn a_mysql_primary_without_a_pod_can_be_replaced() {
+    let scene = fast_mysql(|| None, false);
+    scene.cluster(|cluster| cluster.delete_pod_permanently("db", 0));
+    let output = dry_run(&scene, &["--failover", "--allow", "primary-running"]).expect_exit(0);
+    assert!(output.contains("failover from db-0 to db-1"), "{output:?}");
+}

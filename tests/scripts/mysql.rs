@@ -379,6 +379,7 @@ fn the_fast_path_of_mysql_can_be_undone_and_survives_a_restart_of_the_old_primar
     sql(&set, 1, "INSERT INTO shop.written VALUES (5)");
     set.restart(0);
     eventually("the restart", || try_sql(&set, 0, "SELECT 1"));
+    set.wait_for_checks(&promotion.promote[0].ensures);
     try_sql(&set, 0, "INSERT INTO shop.written VALUES (6)").unwrap_err();
     set.run_steps(&promotion.after);
     eventually("all rows", || if rows(&set, 0) == "5" { Ok(()) } else { Err(rows(&set, 0)) });

@@ -217,3 +217,24 @@ fn the_end_of_a_fence_changes_no_other_value() {
     set.undo(promotion.fence.iter());
     assert!(redis_cli(&set, 0, "CONFIG GET min-replicas-to-write").ends_with("\n1"));
 }
+
+/// The master asks a replica that has acknowledged everything at once, and waits for it without a timeout.
+#[test]
+fn roles_are_saved_if_the_candidate_takes_over_after_the_command_has_ended() {
+    let mut set = start_with_data(&REDIS);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    assert_eq!(redis_cli(&set, 0, "CONFIG SET repl-ping-replica-period 100 repl-timeout 200"), "OK");
+    assert_eq!(redis_cli(&set, 1, "CONFIG SET repl-timeout 200"), "OK");
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    set.pods[1].sh("kill -STOP $(cat /server)");
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let argv: Vec<String> =
+        argv(operation).iter().map(|word| word.replace("wait_for_end 50", "wait_for_end 2")).collect();
+    let outcome = result(&argv, set.pods[0].run(&argv, ""));
+    assert_eq!(outcome, Err(Outcome::Unknown("the failover is still in progress".to_owned())));
+    set.pods[0].sh("grep ^replicaof /data/redis.conf");
+    set.pods[1].sh("kill -CONT $(cat /server)");
+    set.pods[0].sh("timeout 20 sh -c 'until grep \"^replicaof redis-1\" /data/redis.conf; do sleep 0.1; done'");
+    set.restart(1);
+    set.wait_for_role(1, kubectl_stateful::model::Role::Primary);
+}

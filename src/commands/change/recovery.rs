@@ -82,7 +82,11 @@ impl Change<'_> {
         plan.overrides.extend(allows_unknown_role.then(|| planner::ROLES_CONFIRMED.to_owned()));
         let approved = plan.approve(consent);
         let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
-        self.run_steps(&approved, journal, journals).await
+        let result = self.run_steps(&approved, journal, journals).await;
+        if result.is_err() {
+            self.close_if_too_late(&run.plan, journals).await;
+        }
+        result
     }
 
     /// Plans and runs the undo of a run.
@@ -157,7 +161,7 @@ impl Change<'_> {
                 return refuse(format!("{message}: {why}"), None);
             };
             let command = kubectl("stateful promote {} --to {} -n {}", &[name, from, namespace]);
-            return refuse(message, Some(format!("switch back with `{command}`")));
+            return refuse(message, Some(format!("once it has finished, switch back with `{command}`")));
         }
         let effects: Vec<_> = undo.steps.iter().map(|step| &step.effect).collect();
         if !allows(OUT_OF_SCOPE)
@@ -216,7 +220,7 @@ impl Change<'_> {
         }
         let journal = journals.open(undo.clone(), Some(run)).await.map_err(|error| journal_failure(&error))?;
         let result = Box::pin(self.run_steps(&undo.clone().approve(consent), journal, journals)).await;
-        if result.is_err() && run.has_started_point_of_no_return() {
+        if result.is_err() {
             self.close_if_too_late(&undo, journals).await;
         }
         result
@@ -225,9 +229,11 @@ impl Change<'_> {
     /// Closes an undo whose run has passed its point of no return, so that `resume` continues the original run. If that fails,
     /// `undo --abandon` does the same.
     async fn close_if_too_late(&self, undo: &Plan, journals: &Journals<'_>) {
-        let blocker = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await;
-        if let (Ok(Some(_)), Ok(found)) = (blocker, journals.runs().await)
+        let Goal::Undo { of } = &undo.goal else { return };
+        if let Ok(found) = journals.runs().await
+            && found.readable().any(|run| run.plan.id == *of && run.has_started_point_of_no_return())
             && let Some(run) = found.readable().find(|run| run.plan.id == undo.id && run.steps_done() == 0)
+            && let Ok(Some(_)) = first_step_blocker(undo, &LiveCluster::new(self.cluster, undo, self.context.now)).await
             && close(run, JournalEvent::Abandoned, journals).await.is_ok()
         {
             self.context
@@ -249,6 +255,14 @@ impl Change<'_> {
         ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
         run.changes().for_each(|step| ui.status(&format!("  still in effect: {}", step.effect)));
         let workload = &journals.workload;
+        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        if let Some(original) = found.unfinished() {
+            ui.status(&format!(
+                "run {} is still unfinished: {}",
+                original.id,
+                resume_hint(workload, journals.location)
+            ));
+        }
         ui.status(&format!(
             "`{}` shows what needs to be repaired",
             kubectl("stateful status {} -n {}", &[&workload.name, &workload.namespace])

@@ -87,10 +87,10 @@ impl CommandResult {
     }
 }
 
-/// Truncates a text for a failure message.
+/// Shortens a text for a failure message. Its end has the error.
 pub(crate) fn truncate(text: &str) -> String {
-    match text.char_indices().nth(MAX_OUTPUT_CHARS) {
-        Some((end, _)) => format!("{} [...]", &text[..end]),
+    match text.char_indices().nth_back(MAX_OUTPUT_CHARS) {
+        Some((start, _)) => format!("[...] {}", &text[start..]),
         None => text.to_owned(),
     }
 }

@@ -13,13 +13,14 @@
 
 use super::eligibility::{self, permanent_objection};
 use super::{read_pods, semi_sync_settings, server_state, steps};
+use crate::engine::mysql::channel::Channel;
 use crate::engine::mysql::server::Server;
 use crate::engine::script::probe_argv;
 use crate::engine::{
     DataLoss, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, Rejoin,
     answer,
 };
-use crate::model::{Known, Probe};
+use crate::model::{Known, Probe, is_at};
 use crate::phrase::count;
 use crate::plan::{Objection, ObjectionKind, Step, Timeout};
 
@@ -153,7 +154,11 @@ impl<'a> Failover<'a> {
     /// Replicas must apply transactions and be read-only.
     fn check_replication(&self, answers: &ProbeAnswers<'_>) -> Vec<Objection> {
         let probed_pods = read_pods(answers.pods, answers.outputs);
-        let is_direct = |channel| eligibility::source_of(&probed_pods, channel) == self.failed_primary.pod.as_str();
+        let (namespace, from) = (&self.request.workload.meta.namespace, self.failed_primary.pod.as_str());
+        // The failed primary may have no pod.
+        let is_direct = |channel: &Channel| {
+            eligibility::source_of(&probed_pods, channel) == from || is_at(namespace, from, None, &channel.host)
+        };
         let direct = self.members().filter(|(_, server)| server.channels.iter().any(is_direct));
         let mut objections = Vec::new();
         for (member, server) in self.members() {

@@ -48,6 +48,11 @@ fn fully_replicated(pod: &str, to: &MemberServer) -> Check {
     )
 }
 
+fn no_errant(from: &MemberServer, to: &MemberServer) -> Check {
+    let params = [("pod", name(from)), ("primary", name(to))];
+    check("no-errant", &params, format!("{} has accepted no further writes", name(from)))
+}
+
 fn has_enough_acks(member: &MemberServer, count: u32) -> Check {
     let description = format!("{count} or more replicas acknowledge commits of {}", name(member));
     check("enough-acks", &[("pod", name(member))], description)
@@ -119,7 +124,8 @@ pub(super) fn fence_and_catch_up(switchover: &Switchover<'_>) -> Step {
     Step {
         requires: vec![replicates_from(to, from)],
         effect,
-        ensures: vec![fenced(name(from)), fully_replicated(name(from), to)],
+        // Checked after the promotion, when the old primary may report transactions of the new one that are newer than its answer.
+        ensures: vec![fenced(name(from)), no_errant(from, to)],
         ..fence(switchover)
     }
 }
@@ -181,9 +187,7 @@ pub(super) fn promote(switchover: &Switchover<'_>) -> Step {
 /// Sends the last clients to the new primary, and makes the other replicas replicate from it.
 pub(super) fn after(switchover: &Switchover<'_>) -> Vec<Step> {
     let (from, to) = (switchover.from, &switchover.request.candidate);
-    let params = [("pod", name(from)), ("primary", name(to))];
-    let no_errant = check("no-errant", &params, format!("{} has accepted no further writes", name(from)));
-    let mut steps = vec![Step { ensures: vec![no_errant], ..disconnect_clients(from) }];
+    let mut steps = vec![Step { ensures: vec![no_errant(from, to)], ..disconnect_clients(from) }];
     steps.extend(switchover.siblings.iter().map(|(member, _)| replicate_from(member, to, &switchover.candidate)));
     if let Some(last) = steps.last_mut() {
         last.ensures.push(replicates_from(from, to));

@@ -3,8 +3,9 @@ case $(replication_info) in
   *master_failover_state:waiting-for-sync*)
     cli FAILOVER ABORT
     again "the failover is being cancelled" ;;
-  *master_failover_state:failover-in-progress*) again "the failover is in progress" ;;
-  *role:master*) ok ;;
+  *master_failover_state:failover-in-progress*)
+    again "the failover ends when the candidate responds; only if its server has been killed, run FAILOVER ABORT on this one" ;;
+  *role:master*) rewrite_config; ok ;;
   *role:slave*) failed "the failover has completed" ;;
 esac
 again "its role is unknown"

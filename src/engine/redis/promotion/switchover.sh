@@ -6,20 +6,37 @@ case $(replication_info) in
   *) failed "this server is not a master" ;;
 esac
 expect_ok FAILOVER TO "$2" "$3" TIMEOUT "$4"
-deadline=$(($(date +%s) + 50))
-while [ "$(date +%s)" -lt "$deadline" ]; do
-  info=$(replication_info)
-  case $info in *master_failover_state:no-failover*) break ;; esac
-  sleep 0.05
-done
-case $info in
-  *role:slave*) ;;
-  *master_failover_state:no-failover*) failed "$2:$3 did not take over within $4 ms; this server is still the master" ;;
-  *) unknown "the failover is still in progress" ;;
-esac
-cli CLIENT KILL TYPE normal SKIPME yes >/dev/null
-# Both roles must survive a restart even if the run ends here. The new master is saved first, and by its DNS name $5.
-rewrite_config -h "$2" -p "$3"
-expect_ok REPLICAOF "$5" "$3"
-rewrite_config
-ok
+host=$2 candidate_port=$3 name=$5 is_saved=
+# Waits at most $1 s for the end of the failover, with pauses of $2 s.
+wait_for_end() {
+  deadline=$(($(date +%s) + $1))
+  while [ "$(date +%s)" -lt "$deadline" ]; do
+    info=$(replication_info)
+    case $is_saved$info in
+      *master_failover_state:no-failover*) return ;;
+      yes*) ;;
+      # The candidate may take over at any time from now on, so this server must not restart as a master.
+      *master_failover_state:failover-in-progress*) rewrite_config; is_saved=yes ;;
+    esac
+    sleep "$2"
+  done
+  return 1
+}
+# Both roles must survive a restart even if the run ends here. The new master is saved by its DNS name.
+save_roles() {
+  case $info in
+    *role:slave*)
+      cli CLIENT KILL TYPE normal SKIPME yes >/dev/null
+      rewrite_config -h "$host" -p "$candidate_port"
+      expect_ok REPLICAOF "$name" "$candidate_port" ;;
+  esac
+  rewrite_config
+}
+if ! wait_for_end 50 0.05; then
+  # A candidate that hangs takes over when it continues, also after this command has ended.
+  { wait_for_end 86400 1 && save_roles; } </dev/null >/dev/null 2>&1 3>&- &
+  unknown "the failover is still in progress"
+fi
+save_roles
+case $info in *role:slave*) ok ;; esac
+failed "$2:$3 did not take over within $4 ms; this server is still the master"
