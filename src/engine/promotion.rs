@@ -277,7 +277,7 @@ impl RepairRequest<'_> {
                     kubectl("scale statefulset {} --replicas {} -n {}", &[&meta.name, &replicas, &meta.namespace])
                 ))
             }
-            None => objection,
+            None => objection.hint("an address may be that of a member's former pod").allow("unknown-role"),
         })
     }
 }

@@ -78,7 +78,8 @@ fn a_primary_with_a_full_disk_is_replaced_and_rejoins_once_it_has_space() {
     node.sh("cat /dev/zero >/var/lib/small/filler 2>/dev/null || true");
     let fill_wal = "SELECT pg_logical_emit_message(true, 'load', repeat('x', 100000000))";
     let crash = namespace.exec("db-0", &["psql", "-U", "postgres", "-c", fill_wal]);
-    assert!(crash.combined().contains("No space left on device"), "{crash:?}");
+    // Another process may be the first that cannot write WAL.
+    assert_ne!(crash.code, 0, "{crash:?}");
 
     let stopped = eventually("a failover", || {
         let result = namespace.stateful(&FAILOVER);

@@ -60,12 +60,12 @@ fn lines(namespace: &Namespace) -> usize {
 /// Starts a migration and kills the client while the member is down; another pod of the StatefulSet is replaced in the meantime.
 fn stays_down(namespace: &Namespace, target: &str) {
     let words = ["migrate", "web-0", "--to", target, "--yes", "--allow", "unknown-role"];
-    let begun = eventually("a migration that starts", || {
-        let mut begun = Running::begin(namespace, &words);
-        if begun.prints("7/12") { Ok(begun) } else { Err(begun.end().combined()) }
-    });
+    // The finalizer keeps the run from its last copy, after which it could not be resumed.
+    namespace.patch("pod/web-0", r#"{"metadata":{"finalizers":["example.com/hold"]}}"#);
+    let begun = Running::begin_until(namespace, &words, "finalizer example.com/hold");
     begun.signal("-KILL");
     begun.end();
+    namespace.patch("pod/web-0", r#"{"metadata":{"finalizers":null}}"#);
     let uids = |pod: &str| namespace.kubectl(&["get", "pod", pod, "-o", "jsonpath={.metadata.uid}"]).stdout;
     let before = uids("web-1");
     namespace.kubectl(&["delete", "pod", "web-1", "--wait=true"]).ok();

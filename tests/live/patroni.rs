@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::failover::{freeze, thaw};
 use crate::migrate::a_primary_is_migrated;
 use crate::patroni_failover::the_leader_fails_while_patroni_is_paused;
 use crate::support::{
@@ -154,6 +155,12 @@ fn switches_over(namespace: &Namespace) {
     let dry = namespace.changes(&["promote", "pat", "--to", &first, "--dry-run", "-o", "json"]);
     assert!(!dry.stdout.contains("not-a-secret") && dry.stdout.contains("run a Patroni switchover"), "{dry:?}");
     let turns = there_and_back(&second, &first, 2);
+    // The first one begins with a checkpoint that takes longer than Patroni waits to respond.
+    let checkpointer = freeze(namespace, &second, |_, line| line.contains("checkpointer"));
+    std::thread::spawn(move || {
+        std::thread::sleep(std::time::Duration::from_secs(40));
+        thaw(&checkpointer);
+    });
     for (from, to) in &turns {
         let done = namespace.changes(&["promote", "pat", "--to", to, "--expected-primary", from, "--yes"]);
         let expected = format!("promote {from} -> {to} done; writes paused for at most");

@@ -180,7 +180,7 @@ fn switches_over(namespace: &Namespace) {
     namespace.changes(&["undo", "redis", "--take-over", "--yes"]);
     wait_for_primary("redis-0");
     proves("killed before the switchover: undo keeps the master");
-    killed_at("3/9 switch the master from redis-0");
+    killed_at("4/9 switch the master from redis-0");
     namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
     wait_for_primary("redis-1");
     proves("killed during the switchover: resume ends with redis-1 as the only master");

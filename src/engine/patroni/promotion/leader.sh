@@ -6,15 +6,17 @@ is_running_primary() {
   case $(fetch "$base/patroni") in *'"state": "running"'*'"role": "'[pm]*) return 0 ;; esac
   return 1
 }
+# After it has accepted a switchover, Patroni runs a checkpoint while it still reports the server as running.
+is_in_checkpoint() { cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | grep -q '^postgres: .* CHECKPOINT'; }
 # Waits for the leader, until $deadline, and sets $outcome: `new` for $2; `other` for neither $1 nor $2; `old` when $1 has
-# remained the leader, with its server running, for 5 s: an accepted request would have stopped that server immediately; else `unknown`.
+# remained the leader, with its server running, for 5 s: an accepted request would have begun to stop that server; else `unknown`.
 wait_for_leader() {
   since= outcome=unknown
   while now=$(date +%s) && [ "$now" -lt "$deadline" ]; do
     current_leader=$(read_leader)
     case $current_leader in
       "$2") outcome=new && return ;;
-      "$1") if is_running_primary; then since=${since:-$now}; else since=; fi ;;
+      "$1") if is_running_primary && ! is_in_checkpoint; then since=${since:-$now}; else since=; fi ;;
       '') since= ;;
       *) outcome=other && return ;;
     esac

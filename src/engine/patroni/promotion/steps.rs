@@ -60,7 +60,8 @@ pub(super) fn request_switchover(switchover: &Switchover<'_>) -> Step {
     let why = format!("promote {} to switch back", name(from));
     Step {
         when: When::Always,
-        requires: Vec::new(),
+        // Patroni also promotes a candidate that is disconnected, if it lacks less than `maximum_lag_on_failover`.
+        requires: vec![streams_from(name(to), from)],
         effect: from.command(format!("run a Patroni switchover from {} to {}", name(from), name(to)), operation),
         applied_when: AppliedWhen::Observed(is_leader(to)),
         ensures: vec![is_leader(to)],

@@ -6,6 +6,6 @@ case $(replication_info) in
   *master_failover_state:failover-in-progress*)
     again "the failover ends when the candidate responds; only if its server has been killed, run FAILOVER ABORT on this one" ;;
   *role:master*) rewrite_config; ok ;;
-  *role:slave*) failed "the failover has completed" ;;
+  *role:slave*) failed "this server is a replica: the failover has completed, or the server has restarted during it" ;;
 esac
 again "its role is unknown"
