@@ -2,8 +2,8 @@
 
 mod failed_primary;
 
-use self::failed_primary::locate_failed_primary;
 pub(super) use self::failed_primary::{check_unreachable, find_failed_primary, unreachable_note, unreachable_replicas};
+use self::failed_primary::{locate_failed_primary, unresponsive};
 use super::Situation;
 use super::objections::{node_off_confirmation, node_off_unconfirmed};
 use super::promote::{AcceptedLoss, PlanParts, Promote, plan_parts, request_of};
@@ -29,8 +29,7 @@ const GRACE_SECONDS: u32 = 1;
 
 /// Finds a failed primary that an abandoned failover has left fenced. Its pod has stopped, or waits for a node that is down to confirm it.
 pub(super) fn find_fenced(situation: &Situation<'_>) -> Option<FailedPrimary> {
-    let members = situation.report.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
-    members.filter_map(|row| locate_failed_primary(situation, &row.pod).ok()).find(|failed| {
+    unresponsive(situation).iter().filter_map(|pod| locate_failed_primary(situation, pod).ok()).find(|failed| {
         let pod = situation.pod(&failed.pod).filter(|pod| pod.node.is_some());
         is_fenced(situation, failed) && pod.is_none_or(|pod| pod.meta.deleting.is_some() && !failed.node_ready)
     })

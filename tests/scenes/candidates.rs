@@ -81,16 +81,16 @@ fn a_failover_reports_when_writes_resume_and_redirects_clients_again_after_its_p
     assert!(running.interrupt().contains("db-1 is the primary and accepts writes, "));
 }
 
+/// The objects of a manifest whose StatefulSet `name` is called db, as in the recordings.
+fn renamed_to_db(manifest: &str, name: &str) -> Scene {
+    let rename = |text: String, place: &str| text.replace(&place.replace("db", name), place);
+    on_three_nodes(&["db-", ": db}", ": db,", "Name: db"].into_iter().fold(manifest.to_owned(), rename))
+}
+
 /// Root can write to a replica of MariaDB.
 #[test]
 fn no_client_is_sent_to_a_mariadb_candidate_before_it_is_the_primary() {
-    let scene = on_three_nodes(
-        &include_str!("../cluster/workloads/mariadb.yaml")
-            .replace("maria-", "db-")
-            .replace(": maria}", ": db}")
-            .replace(": maria,", ": db,")
-            .replace("Name: maria", "Name: db"),
-    );
+    let scene = renamed_to_db(include_str!("../cluster/workloads/mariadb.yaml"), "maria");
     scene.exec(|_, call| prints(recorded(&format!("mariadb/10.11.18/healthy-{}.txt", call.pod))));
     let plan = scene.plan(&PROMOTE);
     let position = |text: &str| {
@@ -193,13 +193,7 @@ fn a_replica_outside_the_statefulset_is_named() {
 
 /// MySQL with the fast path. `on_catch_up` is the result of that command; db-1 no longer responds if it fails.
 fn fast_mysql(on_catch_up: fn() -> Option<crate::exec::Answer>, stays_fenced: bool) -> Scene {
-    let scene = on_three_nodes(
-        &include_str!("../cluster/workloads/mysql.yaml")
-            .replace("my-", "db-")
-            .replace(": my}", ": db}")
-            .replace(": my,", ": db,")
-            .replace("Name: my", "Name: db"),
-    );
+    let scene = renamed_to_db(include_str!("../cluster/workloads/mysql.yaml"), "my");
     let (mut is_fenced, mut is_down) = (false, false);
     scene.exec(move |_, call| {
         let script = &call.argv[2];

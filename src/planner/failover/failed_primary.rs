@@ -57,7 +57,8 @@ pub(in crate::planner) fn find_failed_primary(
     }
 }
 
-fn unresponsive(situation: &Situation<'_>) -> Vec<PodName> {
+/// The members in range whose role is unknown.
+pub(super) fn unresponsive(situation: &Situation<'_>) -> Vec<PodName> {
     let rows = situation.report.rows.iter().filter(|row| row.wanted && row.role.value().is_none());
     rows.map(|row| row.pod.clone()).collect()
 }
