@@ -270,7 +270,7 @@ impl<'a> Index<'a> {
 }
 
 /// Whether the scheduler could place a pod without tolerations on the node.
-pub(crate) fn accepts_pods(node: &Node) -> bool {
+pub(super) fn accepts_pods(node: &Node) -> bool {
     node.is_ready()
         && !node.unschedulable
         && node.meta.deleting.is_none()

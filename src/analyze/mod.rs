@@ -42,7 +42,7 @@ mod verdict;
 mod volumes;
 mod writes;
 
-pub(crate) use index::{accepts_pods, selects_labels};
+pub(crate) use index::selects_labels;
 pub(crate) use owners::gitops_owner;
 pub use owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
 pub(crate) use writes::{POD_NAME_LABEL, is_for_writes, is_primary_label, routes_writes_to};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::context::{OrdinalContext, SetContext};
+use super::context::{ClaimContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, ObjectFinding};
 use crate::model::{
     Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
@@ -31,6 +31,12 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             }
             RunState::NeedsResume => stopped("resume"),
             RunState::NeedsUndo => stopped("undo"),
+            RunState::NeedsOverride { command, check } => finding(Severity::Critical, Code::UnfinishedRun, unfinished.clone())
+                .why(
+                    "a PVC of the member was deleted meanwhile, and it has got a volume without its data; the command restarts it \
+                     with its data and retains that volume",
+                )
+                .next(context.command("stateful {} {} --allow {}", &[&command, &name, &check])),
             RunState::PrimaryEvicted => continue,
             RunState::Abandoned { .. } => {
                 let repair = match topology.primaries().next() {
@@ -117,7 +123,9 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool,
 /// Copy pods, PVCs and taints of abandoned migrations. `is_replaced`: the member was the primary, and another one is now.
 fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findings) {
     let mut runs = BTreeSet::new();
-    for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims) {
+    // A copy pod may be all that keeps a terminating PVC, and with it the member from starting empty.
+    let is_kept = |pvc: &&ClaimContext<'_>| pvc.claim.is_none_or(|claim| claim.meta.deleting.is_none());
+    for pvc in context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter(is_kept) {
         let Some(copy) = context.index.claim(context.namespace(), &copy_claim_name(pvc.name.as_str())) else {
             continue;
         };
@@ -159,7 +167,10 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
             let names = [pvc.name.to_string(), copy_claim_name(pvc.name.as_str())];
             let is_stale = |volume: &&Volume| volume.phase != "Bound" && volume.meta.labels.contains_key(HELPER_LABEL);
             let volumes = names.iter().flat_map(|name| context.index.volumes_of(context.namespace(), name));
-            for name in volumes.copied().filter(is_stale).map(|volume| volume.meta.name.as_str()) {
+            for volume in volumes.copied().filter(is_stale) {
+                let name = volume.meta.name.as_str();
+                let delete_reader =
+                    context.command("delete pods -l {}={}", &[&HELPER_LABEL, &volume.meta.labels[HELPER_LABEL]]);
                 let retained = retained_for(&context.workload.meta.namespace, &ordinal.name);
                 let patch = serde_json::json!({
                     "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained}},
@@ -174,10 +185,10 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
                         "is a copy from an abandoned migration",
                     )
                     .why(format!(
-                        "a new pvc/{} could get this outdated data; the command releases the PV and deletes nothing",
+                        "a new pvc/{} could get this outdated data; the command releases the PV, and deletes only the copy pods",
                         pvc.name
                     ))
-                    .next(kubectl(&format!("patch pv {{}} --type merge -p '{patch}'"), &[&name])),
+                    .next(kubectl(&format!("patch pv {{}} --type merge -p '{patch}'"), &[&name]) + " && " + &delete_reader),
                 );
             }
         }

@@ -7,7 +7,7 @@ use super::findings::{Findings, Kind, ObjectFinding};
 use super::names;
 use super::node_access::{self, NodeAccess};
 use crate::model::{
-    Claim, Code, Node, PodName, RETAINED_LABEL, Resource, Severity, Volume, parse_ordinal, retained_for,
+    Claim, Code, Node, PodName, RETAINED_LABEL, Resource, RetainedData, Severity, Volume, parse_ordinal, retained_for,
 };
 use crate::phrase::{self, kubectl};
 
@@ -43,7 +43,12 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
     for volume in context.index.retained_volumes(context.namespace()).iter().filter(|volume| volume.phase == "Released")
     {
         let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else { continue };
-        let predicate = format!("is retained{}: {pod} no longer uses it after a migration", size_clause(volume));
+        let data = RetainedData::of(volume);
+        let predicate = format!("is retained{}: it has {}", size_clause(volume), data.describe(&pod));
+        let why = match data {
+            RetainedData::Superseded | RetainedData::Copy => "it occupies storage and is no longer used",
+            RetainedData::Rescued | RetainedData::Unique => "check that you do not need this data before you delete it",
+        };
         findings.add_merged(
             ObjectFinding::new(
                 Severity::Note,
@@ -53,7 +58,7 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
                 predicate,
             )
             .qualifier(claim.name.as_str())
-            .why("it occupies storage and is no longer used")
+            .why(why)
             .next(context.command("stateful migrate {} --finish", &[&pod])),
         );
     }

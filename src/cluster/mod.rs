@@ -33,7 +33,7 @@ pub(crate) use helper::HelperState;
 pub use kubeconfig::KubeconfigEntry;
 pub(crate) use list::Filter;
 pub use list::Scope;
-pub(crate) use relocate::{CopyError, RelocationContext, StageProgress, VolumeCopy};
+pub(crate) use relocate::{CopyError, FinalCopy, RelocationContext, StageProgress, VolumeCopy};
 pub(crate) use stopwatch::Stopwatch;
 pub(crate) use write::Address;
 pub use write::RequestMode;

@@ -360,7 +360,16 @@ impl Cluster {
 
     /// Creates an object and returns it as stored by the server.
     pub(crate) async fn create_object(&self, list: &Address, object: &Value) -> Result<Value, ClusterError> {
-        let path = format!("{}{}", list.path, RequestMode::Apply.query());
+        self.create_with_mode(list, object, RequestMode::Apply).await
+    }
+
+    pub(super) async fn create_with_mode(
+        &self,
+        list: &Address,
+        object: &Value,
+        mode: RequestMode,
+    ) -> Result<Value, ClusterError> {
+        let path = format!("{}{}", list.path, mode.query());
         self.send_write(Method::POST, &path, JSON, Some(object), &format!("create {}", list.resource)).await
     }
 
@@ -396,12 +405,6 @@ impl Cluster {
         self.delete(address, uid, &json!({}), RequestMode::Apply).await
     }
 
-    /// Deletes an object, if it has this uid and resourceVersion. A missing object is not an error.
-    pub(crate) async fn delete_version(&self, address: &Address, uid: &str, version: &str) -> Result<(), ClusterError> {
-        let options = json!({"preconditions": {"uid": uid, "resourceVersion": version}});
-        self.delete(address, uid, &options, RequestMode::Apply).await
-    }
-
     /// Reads one object; `None` if it does not exist.
     pub(crate) async fn read_optional(&self, address: &Address) -> Result<Option<Value>, ClusterError> {
         match self.read_object(address).await {
@@ -411,7 +414,7 @@ impl Cluster {
         }
     }
 
-    async fn delete(
+    pub(super) async fn delete(
         &self,
         address: &Address,
         uid: &str,

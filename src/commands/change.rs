@@ -234,8 +234,12 @@ impl Change<'_> {
             if let Effect::SetReplicas { from, to: _ } = &mut effect {
                 *from = replicas;
             }
-            if let Err(SendError::Refused(why) | SendError::OutcomeUnknown(why) | SendError::RetryLater(why)) =
-                target.send_with_mode(&effect, RequestMode::DryRun).await
+            if let Err(
+                SendError::Refused(why)
+                | SendError::OutcomeUnknown(why)
+                | SendError::RetryLater(why)
+                | SendError::CopyOutdated(why),
+            ) = target.send_with_mode(&effect, RequestMode::DryRun).await
             {
                 return Err(Failure::new(
                     FailureKind::Refused,

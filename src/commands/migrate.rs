@@ -12,7 +12,7 @@ use crate::collect::{Keep, ReadRequest, read_cluster};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{NodeName, Pod, PodName, Snapshot, Workload, WorkloadName, parse_ordinal};
 use crate::phrase::kubectl;
-use crate::plan::{Effect, Plan, Relocation, WorkloadRef};
+use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{Migrate, Strategy, finish, migrate};
 use kubectl_stateful_mover::program::find_mover;
 
@@ -31,7 +31,7 @@ use kubectl_stateful_mover::program::find_mover;
   # Migrate all StatefulSet pods off node-3
   kubectl stateful migrate --from-node node-3 -n shop
 
-  # Undo the migration if copying the last changes takes longer than 20s
+  # Undo the migration if db-2 is not on its new node 20s after its eviction
   kubectl stateful migrate db-2 --max-downtime 20s")]
 pub struct Args {
     /// Member to migrate: name of its pod, or NAME/ORDINAL
@@ -50,7 +50,8 @@ pub struct Args {
     /// How to move the volumes
     #[arg(long, value_enum, value_name = "auto|reattach|copy|rebuild", default_value = "auto")]
     strategy: StrategyArg,
-    /// Maximum downtime while volumes are copied; a migration that would take longer is not started, or is undone
+    /// Maximum time from the eviction until a member with copied volumes is scheduled on its new node; a migration that would take longer
+    /// is not started, or is undone
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
     max_downtime: Duration,
     /// How long to retry an eviction that a PodDisruptionBudget refuses [default: the pod's grace period plus 1m]
@@ -77,7 +78,7 @@ pub struct Args {
 enum Verify {
     /// Only the blocks that were not already verified while the member was running
     Incremental,
-    /// The whole copy; the downtime then grows with the size of the volumes
+    /// Both volumes are read completely, whatever their file times are; the downtime then grows with the size of the volumes
     Full,
 }
 
@@ -300,7 +301,7 @@ fn build_plan(
     let now = (change.context.now)();
     let plan =
         migrate(&situation, pod, request, run_id(now), now).map_err(|refusal| change.refusal_failure(&refusal))?;
-    find_relocation(&plan).filter(|relocation| !relocation.empty).map_or(Ok(()), ensure_movers_installed)?;
+    plan.stage(Stage::Copy).map_or(Ok(()), |(_, relocation)| ensure_movers_installed(relocation))?;
     Ok(plan)
 }
 
@@ -314,12 +315,6 @@ fn build_cleanup_plan(
     let now = (change.context.now)();
     finish(&input.situation(snapshot, criteria)?, pod, run_id(now), now)
         .map_err(|refusal| change.refusal_failure(&refusal))
-}
-
-fn find_relocation(plan: &Plan) -> Option<&Relocation> {
-    plan.steps.iter().find_map(|step| {
-        if let Effect::Relocate { relocation, .. } = &step.effect { Some(relocation.as_ref()) } else { None }
-    })
 }
 
 /// Checks before any change that the mover binaries are installed.

@@ -9,7 +9,7 @@ use crate::cluster::Cluster;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase::{self, kubectl};
-use crate::plan::{Goal, Run, RunStatus, WorkloadRef};
+use crate::plan::{CURRENT_VOLUME, Goal, NEW_VOLUME, OLD_VOLUME, Run, RunStatus, WorkloadRef};
 use crate::planner::{OUT_OF_SCOPE, UNKNOWN_ROLE};
 use crate::ui::{Ui, Written};
 use crate::view::{Layout, Screen, history, plan};
@@ -31,7 +31,7 @@ pub struct Args {
 #[derive(Clone, Debug, clap::Args)]
 pub struct ResumeArgs {
     /// Override a safety check of an interrupted run or undo
-    #[arg(long, value_name = "CHECK", value_parser = super::allowed_parser(&[OUT_OF_SCOPE, UNKNOWN_ROLE]))]
+    #[arg(long, value_name = "CHECK", value_parser = super::allowed_parser(&[CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, OUT_OF_SCOPE, UNKNOWN_ROLE]))]
     allow: Vec<String>,
     #[command(flatten)]
     args: Args,
@@ -44,7 +44,7 @@ pub struct UndoArgs {
     #[arg(long)]
     abandon: bool,
     /// Override a safety check
-    #[arg(long, value_name = "CHECK", conflicts_with = "abandon", value_parser = super::allowed_parser(&["old-volume", OUT_OF_SCOPE, "stale-data", UNKNOWN_ROLE]))]
+    #[arg(long, value_name = "CHECK", conflicts_with = "abandon", value_parser = super::allowed_parser(&[CURRENT_VOLUME, OLD_VOLUME, OUT_OF_SCOPE, "stale-data", UNKNOWN_ROLE]))]
     allow: Vec<String>,
     #[command(flatten)]
     args: Args,

@@ -1,13 +1,13 @@
 //! Executes a plan on a cluster.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::time::Duration;
 
 use kubectl_stateful_mover::program::find_mover;
 
 use super::target::{ExecutionTarget, SendError, send_sequentially};
 use crate::cluster::{
-    Cluster, ClusterError, CopyError, HelperState, RelocationContext, RequestMode, Scope, StageProgress, Stopwatch,
+    Cluster, ClusterError, CopyError, FinalCopy, HelperState, RelocationContext, RequestMode, Scope, StageProgress,
     VolumeCopy,
 };
 use crate::collect::{self, Keep, Probing, ReadRequest};
@@ -36,15 +36,15 @@ pub struct LiveCluster<'a> {
     now: fn() -> jiff::Timestamp,
     /// The copy in progress and its remaining amount.
     current_activity: RefCell<Option<(String, Option<Measure>)>>,
-    /// When this process started the successful copy of the last changes of a migrated member.
-    final_copy: Cell<Option<Stopwatch>>,
+    /// The copy of the last changes of a migrated member, if this process has made one.
+    final_copy: RefCell<Option<FinalCopy>>,
 }
 
 impl<'a> LiveCluster<'a> {
     /// Connects a plan to its cluster.
     #[must_use]
     pub fn new(cluster: &'a Cluster, plan: &'a Plan, now: fn() -> jiff::Timestamp) -> Self {
-        Self { cluster, plan, now, current_activity: RefCell::default(), final_copy: Cell::default() }
+        Self { cluster, plan, now, current_activity: RefCell::default(), final_copy: RefCell::default() }
     }
 
     fn read_request(&self, reads: RequiredReads) -> ReadRequest {
@@ -241,27 +241,24 @@ impl<'a> LiveCluster<'a> {
 
     /// Runs one stage of a migration.
     async fn run_relocation_stage(&self, stage: Stage, relocation: &Relocation) -> Result<(), SendError> {
-        let context = RelocationContext { workload: &self.plan.workload, run: self.original_run_id(), relocation };
-        let run_stage = async |stage| match self.cluster.relocate(context, stage).await {
-            Ok(StageProgress::Done) => Ok(()),
-            Ok(StageProgress::Waiting(why)) => Err(SendError::RetryLater(why)),
-            Err(error) => Err(error.into()),
+        if stage.is_interruptible() {
+            // A pass that fails may have changed the result of an earlier one.
+            self.final_copy.take();
+        }
+        let final_copy = self.final_copy.borrow().clone();
+        let context = RelocationContext {
+            workload: &self.plan.workload,
+            run: self.original_run_id(),
+            relocation,
+            is_undo: matches!(self.plan.goal, Goal::Undo { .. }),
+            overrides: &self.plan.overrides,
+            final_copy: final_copy.as_ref(),
         };
-        let is_copy_current = self.final_copy.get().is_some_and(|started| !started.was_suspended());
-        let needs_copy = matches!(stage, Stage::Reserve | Stage::Swap) && !relocation.empty && !is_copy_current;
-        if needs_copy && self.cluster.has_old_claims(&context).await? {
-            return Err(SendError::Refused(format!(
-                "the run was interrupted after the last changes of {0} were copied, and {0} may have written more since: run `undo`, then \
-                 start a new migration",
-                relocation.member
-            )));
-        }
-        if !stage.is_interruptible() {
-            return run_stage(stage).await;
-        }
-        if stage == Stage::Copy {
-            // The copy pods may have ended or been deleted: recreate them while the member still runs.
-            run_stage(Stage::Prepare).await?;
+        match Box::pin(self.cluster.relocate(context, stage)).await? {
+            StageProgress::Done if stage.is_interruptible() => {}
+            StageProgress::Done => return Ok(()),
+            StageProgress::Waiting(why) => return Err(SendError::RetryLater(why)),
+            StageProgress::CopyOutdated(why) => return Err(SendError::CopyOutdated(why)),
         }
         let program = |architecture: &str| -> Result<Vec<u8>, SendError> {
             let plugin_path = std::env::current_exe().map_err(|error| SendError::Refused(error.to_string()))?;
@@ -271,10 +268,12 @@ impl<'a> LiveCluster<'a> {
         let programs = [program(&relocation.source.architecture)?, program(&relocation.target.architecture)?];
         let report_progress = |activity, measure| *self.current_activity.borrow_mut() = Some((activity, measure));
         let copy = VolumeCopy { cluster: self.cluster, context, programs, on_progress: &report_progress };
-        let started = Stopwatch::start();
-        let done = if stage == Stage::Copy { copy.copy_live().await } else { copy.copy_final().await };
+        let done = if stage == Stage::Copy {
+            copy.copy_live().await
+        } else {
+            copy.copy_final().await.map(|made| *self.final_copy.borrow_mut() = Some(made))
+        };
         *self.current_activity.borrow_mut() = None;
-        self.final_copy.set((stage == Stage::Finish && done.is_ok()).then_some(started));
         done.map_err(|error| match error {
             CopyError::Refused(why) => SendError::Refused(why),
             CopyError::Retryable(why) => SendError::OutcomeUnknown(why),

@@ -6,6 +6,7 @@
 //!                 wait for `requires` -> journal Began -> send the effect -> wait for `ensures` -> journal Done
 //!                 not applied?      wait for `requires` -> confirm the lock -> send it again
 //!                 after a resume, a long wait or a suspend, `requires` includes the invariants of the plan
+//!                 final pass of a migration outdated? continue with its step
 //! a batch of steps: each phase runs for all steps before the next phase starts
 //! wait for = poll until all checks pass, one fails permanently, the timeout expires, or the user interrupts
 //! ```
@@ -37,7 +38,7 @@ use crate::cluster::Stopwatch;
 use crate::journal::{Journal, JournalError};
 use crate::plan::{
     Approved, Check, Effect, Event, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, ROLES_KNOWN_FOR, RequiredReads,
-    Run, Step, When,
+    Run, Stage, Step, When,
 };
 use crate::planner;
 use wait::{Wait, with_ticks};
@@ -125,20 +126,22 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         last_attempt,
         roles_checked: last_attempt,
         planned: last_attempt,
+        down_since: None,
     };
-    let mut index = 0;
+    let (mut index, mut is_repeating) = (0, false);
     while let Some(step) = approved.plan().steps.get(index) {
         let batch = batch_starting_at(run, index);
         let next = batch.as_ref().map_or(index, |batch| *batch.end()) + 1;
         let outcome = match (batch, run.progress(index)) {
-            (Some(batch), _) => execution.run_batch(batch).await,
-            (None, Progress::Done) => Ok(()),
+            (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
+            (None, Progress::Done) if !is_repeating => Ok(Next::Following),
             (None, progress) => execution.run_step(index, step, &progress).await,
         };
-        if let Err(stop) = outcome {
-            return Err(execution.record_stop(stop).await);
+        match outcome {
+            Ok(Next::Following) => index = next,
+            Ok(Next::Repeat(earlier)) => (index, is_repeating) = (earlier, true),
+            Err(stop) => return Err(execution.record_stop(stop).await),
         }
-        index = next;
     }
     let last = approved.plan().steps.len();
     execution.write(last, vec![JournalEvent::Finished]).await
@@ -164,6 +167,15 @@ struct Execution<'e, T, J> {
     roles_checked: Option<Stopwatch>,
     /// When the plan was checked; `None` in a run that was resumed.
     planned: Option<Stopwatch>,
+    /// Since when this process has kept a member down, if the plan limits that.
+    down_since: Option<Stopwatch>,
+}
+
+/// The step with which a run continues.
+enum Next {
+    Following,
+    /// An earlier one, whose result is outdated.
+    Repeat(usize),
 }
 
 /// Whether an effect was applied.
@@ -174,18 +186,23 @@ enum Applied {
 }
 
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
-    async fn run_step(&mut self, index: usize, step: &Step, progress: &Progress) -> Result<(), StopReason> {
+    async fn run_step(&mut self, index: usize, step: &Step, progress: &Progress) -> Result<Next, StopReason> {
         let started = Instant::now();
+        if self.downtime_limit(index).is_some() {
+            self.down_since.get_or_insert_with(Stopwatch::start);
+        }
         self.wait_reason.clear();
         (self.options.report)(Event::Started { step: index });
         let may_be_applied = *progress != Progress::Waiting || step.when == When::UnlessApplied;
-        if !may_be_applied || self.is_applied(index, step).await? == Applied::No {
-            self.apply(index, step, may_be_applied).await?;
+        if (!may_be_applied || self.is_applied(index, step).await? == Applied::No)
+            && let repeat @ Next::Repeat(_) = self.apply(index, step, may_be_applied).await?
+        {
+            return Ok(repeat);
         }
         self.wait_until(index, &step.ensures, None).await?;
         self.write(index, vec![JournalEvent::Done { step: index }]).await?;
         (self.options.report)(Event::Done { step: index, took: started.elapsed() });
-        Ok(())
+        Ok(Next::Following)
     }
 
     /// Executes a batch of steps: all `requires` before the first effect, all `ensures` after the last one. If it is unknown whether one
@@ -216,7 +233,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Ok(()) => {
                     self.last_attempt = self.last_attempt.filter(|checked| checked.elapsed() <= MAX_BATCH_CHECK_AGE);
                 }
-                Err((index, SendError::Refused(why))) => {
+                Err((index, SendError::Refused(why) | SendError::CopyOutdated(why))) => {
                     return Err(StopReason::Failed { step: part.start + index, why });
                 }
                 Err((index, SendError::OutcomeUnknown(why) | SendError::RetryLater(why))) => {
@@ -336,7 +353,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     }
 
     /// Sends the effect until it is applied or refused.
-    async fn apply(&mut self, index: usize, step: &Step, mut may_be_applied: bool) -> Result<(), StopReason> {
+    async fn apply(&mut self, index: usize, step: &Step, mut may_be_applied: bool) -> Result<Next, StopReason> {
         let mut wait = Wait::start(self.plan, index, "sending the request");
         let mut pause = FIRST_PAUSE;
         let mut unknown_outcomes = 0;
@@ -347,13 +364,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             if self.prepare_attempt((index, index), &step.requires, applied_when, mem::take(&mut began)).await?
                 == Applied::Yes
             {
-                return Ok(());
+                return Ok(Next::Following);
             }
             may_be_applied = true;
             let attempt = Instant::now();
             let why = match self.send(&wait, &[&step.effect]).await?.map_err(|(_, error)| error) {
-                Ok(()) => return Ok(()),
+                Ok(()) => return Ok(Next::Following),
                 Err(SendError::Refused(why)) => return Err(StopReason::Failed { step: index, why }),
+                Err(SendError::CopyOutdated(why)) => return self.repeat_final_copy(wait, why),
                 Err(SendError::RetryLater(why)) => {
                     wait.set_reason(why, None);
                     unknown_outcomes = 0;
@@ -368,7 +386,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             };
             unknown_outcomes += 1;
             if self.is_applied(index, step).await? == Applied::Yes {
-                return Ok(());
+                return Ok(Next::Following);
             }
             if unknown_outcomes == MAX_ATTEMPTS {
                 return Err(StopReason::Failed { step: index, why });
@@ -377,6 +395,17 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             self.pause(index, pause).await?;
             pause = (pause * 2).min(MAX_PAUSE);
         }
+    }
+
+    /// Returns to the final pass of a migration, unless the member has been down for too long.
+    fn repeat_final_copy(&self, mut wait: Wait, why: String) -> Result<Next, StopReason> {
+        let Some((step, _)) = self.plan.stage(Stage::Finish) else {
+            return Err(StopReason::Failed { step: wait.step, why });
+        };
+        wait.set_reason(why, None);
+        self.stop_if_timed_out(&wait)?;
+        (self.options.report)(Event::Retrying { step, why: wait.why });
+        Ok(Next::Repeat(step))
     }
 
     /// Sends effects once, and renews the lock meanwhile. Only copies are cancelled by a signal or the timeout of their step: all

@@ -130,9 +130,22 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         self.plan.write_pause.is_some_and(|pause| (pause.first..=pause.last).contains(&index))
     }
 
+    /// The limit of the downtime, if this step counts towards it. After the point of no return, an undo could lose data.
+    pub(super) fn downtime_limit(&self, index: usize) -> Option<Duration> {
+        let pause = self.plan.write_pause?;
+        pause
+            .limit
+            .filter(|_| pause.first < index && Some(index) <= self.plan.point_of_no_return())
+            .map(Timeout::duration)
+    }
+
     pub(super) fn stop_if_timed_out(&self, wait: &Wait) -> Result<(), StopReason> {
         let (step, why) = (wait.step, &wait.why);
-        let expired = if wait.has_timed_out() {
+        let exceeded =
+            self.downtime_limit(step).filter(|limit| self.down_since.is_some_and(|since| since.elapsed() >= *limit));
+        let expired = if let Some(limit) = exceeded {
+            format!("the downtime has reached {} s, the limit of --max-downtime", limit.as_secs())
+        } else if wait.has_timed_out() {
             format!("timed out after {:?}", wait.timeout)
         } else if self.options.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             "the run exceeded --timeout".to_owned()

@@ -55,4 +55,6 @@ pub enum SendError {
     OutcomeUnknown(String),
     /// It cannot be applied yet: retry until the timeout of the step.
     RetryLater(String),
+    /// The final pass of a migration is outdated: continue with its step.
+    CopyOutdated(String),
 }

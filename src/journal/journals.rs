@@ -235,7 +235,7 @@ impl Journals<'_> {
     }
 
     /// The run that blocks other changes, or else the abandoned ones that have changed a role.
-    async fn unfinished_runs(&self) -> Result<Vec<UnfinishedRun>, JournalError> {
+    async fn unfinished_runs(&self, snapshot: &Snapshot) -> Result<Vec<UnfinishedRun>, JournalError> {
         let found = self.runs().await?;
         let describe =
             |summary, changes, state| UnfinishedRun { workload: self.workload.uid.clone(), summary, changes, state };
@@ -270,7 +270,7 @@ impl Journals<'_> {
         } else if run.is_before_switchover() || run.is_before_fencing() {
             RunState::NeedsUndo
         } else {
-            RunState::NeedsResume
+            planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)
         };
         let changes = run.changes().map(|step| step.effect.to_string()).collect();
         Ok(Vec::from_iter(run.unfinished_summary().map(|summary| describe(summary, changes, state))))
@@ -295,7 +295,7 @@ pub async fn read_unfinished(
             now,
             take_over: false,
         };
-        let why = match journals.unfinished_runs().await {
+        let why = match journals.unfinished_runs(snapshot).await {
             Ok(found) => {
                 runs.extend(found);
                 continue;

@@ -210,8 +210,15 @@ pub enum RunState {
     Running,
     /// It has stopped, and should be completed.
     NeedsResume,
-    /// It has stopped before a promotion, and should be reverted.
+    /// It has stopped before a promotion, or cannot be completed, and should be reverted.
     NeedsUndo,
+    /// It is a migration whose member has got another volume, because another user has deleted its PVC.
+    NeedsOverride {
+        /// The command that returns the member to its data: `resume` or `undo`.
+        command: &'static str,
+        /// The override that it needs.
+        check: &'static str,
+    },
     /// It is a promotion that was abandoned, and no later one has removed its temporary settings.
     Abandoned {
         /// Whether the old primary must not start unchanged: the candidate may have been promoted, or has newer data.

@@ -10,6 +10,63 @@ use super::{ClaimName, Condition, Meta, Namespace, Node, PodName, Requirement, U
 /// The label of a PV that a member used before its migration, or before that was undone. Its value is [`retained_for`].
 pub const RETAINED_LABEL: &str = "kubectl-stateful.io/retained-for";
 
+/// The label of a retained PV with the kind of its data: [`RetainedData::word`].
+pub const RETAINED_DATA_LABEL: &str = "kubectl-stateful.io/retained-data";
+
+/// The label of a new PV that has replaced the old one of a member, who may start on it from then on. Its value is the uid of the member's pod
+/// at that time: as long as that pod is pending, the member has not started.
+pub const SWAPPED_LABEL: &str = "kubectl-stateful.io/swapped";
+
+/// The data on a retained PV.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RetainedData {
+    /// The data before a migration that was completed.
+    Superseded,
+    /// A copy that the member has never used.
+    Copy,
+    /// A copy of a volume that had a read error.
+    Rescued,
+    /// Data that the current volume of the member may lack.
+    Unique,
+}
+
+impl RetainedData {
+    /// The value of [`RETAINED_DATA_LABEL`].
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Superseded => "superseded",
+            Self::Copy => "copy",
+            Self::Rescued => "rescued",
+            Self::Unique => "unique",
+        }
+    }
+
+    /// Reads the label of a PV. Unknown data may be unique.
+    #[must_use]
+    pub fn of(volume: &Volume) -> Self {
+        let word = volume.meta.labels.get(RETAINED_DATA_LABEL).map(String::as_str);
+        [Self::Superseded, Self::Copy, Self::Rescued]
+            .into_iter()
+            .find(|data| Some(data.word()) == word)
+            .unwrap_or(Self::Unique)
+    }
+
+    /// Describes the data, as the object of a sentence.
+    #[must_use]
+    pub fn describe(self, member: &PodName) -> String {
+        match self {
+            Self::Superseded => format!("the data of {member} from before its migration"),
+            Self::Copy => format!("an unused copy of the data of {member}"),
+            Self::Rescued => format!("a copy of the data of {member}, whose own volume had a read error"),
+            Self::Unique => format!("data of {member} that its current volume may lack"),
+        }
+    }
+}
+
+/// The annotation of a PV with the provisioner that created it, and deletes it.
+pub const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
+
 /// The maximum length of a label value.
 const LABEL_LENGTH: usize = 63;
 
@@ -70,8 +127,12 @@ pub struct Volume {
     pub meta: Meta,
     /// `Available`, `Bound`, `Released`, `Failed` or `Pending`.
     pub phase: String,
+    /// When it entered that phase.
+    pub phase_since: Option<Timestamp>,
     /// Why it failed.
     pub message: String,
+    /// Whether it was created manually: no provisioner deletes its data.
+    pub is_static: bool,
     /// The PVC that it is bound to or reserved for.
     pub claim: Option<ClaimReference>,
     /// Its storage class.

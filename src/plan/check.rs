@@ -43,7 +43,7 @@ pub enum Check {
         /// Whether its termination must have ended.
         stopped: bool,
     },
-    /// A migrated member cannot have started on its new volumes, since not all of its PVCs are bound to them.
+    /// A migrated member cannot have started on other volumes than its old ones.
     NewVolumesUnused(Box<Relocation>),
     /// A primary that was stopped can start again: no other member has become the primary. Also holds once it responds.
     NotReplaced {
@@ -249,9 +249,6 @@ pub enum Check {
         member: PodName,
         /// The terminating pod; `None` if there was none.
         terminating: Option<ObjectRef>,
-        /// A node on which a new pod of it is accepted, because its volumes can only be there.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        allowed_node: Option<NodeName>,
     },
     /// The helper pod of this run succeeded.
     HelperPodSucceeded {
@@ -314,7 +311,7 @@ impl std::fmt::Display for Check {
             Self::NoPrimaryExcept { .. } => write!(f, "no other member is the primary"),
             Self::Evicted { pod, node, stopped: true } => write!(f, "{pod} has stopped on {node}"),
             Self::Evicted { pod, node, stopped: false } => write!(f, "{pod} is evicted from {node}"),
-            Self::NewVolumesUnused(relocation) => write!(f, "{} has not used its new volumes", relocation.member),
+            Self::NewVolumesUnused(relocation) => write!(f, "{} has not started on another volume", relocation.member),
             Self::NotReplaced { pod } => write!(f, "no other member was promoted while {pod} was down"),
             Self::OtherRolesKnown { .. } => write!(f, "the roles of the other members are known"),
             Self::DataLossAtMost { .. } => write!(f, "the data loss has not grown"),
@@ -413,9 +410,8 @@ impl Check {
             Self::Selects { .. } | Self::NoWritesRouted { .. } => RequiredReads { services: true, ..nothing },
             Self::Addressed { .. } => RequiredReads { pods: true, endpoints: true, ..nothing },
             Self::VolumeGone { .. } | Self::VolumeKept { .. } => RequiredReads { volumes: true, ..nothing },
-            Self::ClaimGone { .. } | Self::ClaimsKept { .. } | Self::NewVolumesUnused(_) => {
-                RequiredReads { claims: true, ..nothing }
-            }
+            Self::ClaimGone { .. } | Self::ClaimsKept { .. } => RequiredReads { claims: true, ..nothing },
+            Self::NewVolumesUnused(_) => RequiredReads { pods: true, claims: true, volumes: true, ..nothing },
             Self::Cordoned { .. } | Self::NodeReady { .. } | Self::NodeStable { .. } | Self::OutOfService { .. } => {
                 RequiredReads { every_node: true, ..nothing }
             }

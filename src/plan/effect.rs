@@ -119,7 +119,7 @@ pub enum Effect {
     DeleteVolume {
         /// The PV.
         volume: ObjectRef,
-        /// Whether its node no longer exists. Its provisioner may then never delete the data, so the PV object is deleted as well.
+        /// Whether it has no provisioner, or its node no longer exists. Its data may then never be erased, and the PV object is deleted.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         orphaned: bool,
     },
@@ -263,7 +263,7 @@ impl std::fmt::Display for Effect {
             Self::DeleteClaim { claim } => write!(f, "delete pvc/{}", claim.name),
             Self::DeleteVolume { volume, orphaned: false } => write!(f, "delete pv/{}", volume.name),
             Self::DeleteVolume { volume, orphaned: true } => {
-                write!(f, "delete pv/{} (its node no longer exists)", volume.name)
+                write!(f, "delete pv/{} (only the object, not its data)", volume.name)
             }
             Self::Cordon { node, cordoned: true } => write!(f, "cordon node/{}", node.name),
             Self::Cordon { node, cordoned: false } => write!(f, "uncordon node/{}", node.name),
@@ -425,7 +425,7 @@ impl Effect {
             }
             Self::DeletePod { .. } => vec![Permission::new("get", "", "pods"), Permission::new("delete", "", "pods")],
             Self::Evict { .. } => vec![Permission::new("create", "", "pods/eviction")],
-            Self::Relocate { stage, .. } => stage.permissions(),
+            Self::Relocate { .. } => Stage::permissions(),
             Self::Wait { .. } => Vec::new(),
             Self::RunHelperPod(_) => vec![
                 Permission::new("get", "apps", "statefulsets"),

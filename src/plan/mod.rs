@@ -29,7 +29,7 @@ pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, P
 pub use event::{Amount, Event};
 pub use objection::{Objection, ObjectionKind};
 pub use operation::Operation;
-pub use relocation::{RelocatedClaim, Relocation, RelocationNode, Stage};
+pub use relocation::{CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, RelocatedClaim, Relocation, RelocationNode, Stage};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use step::{Reversal, Step, Timeout, Undo, When};
 pub use verdict::{Measure, Verdict};
@@ -181,6 +181,9 @@ pub struct WritePause {
     /// How many further steps commits wait for synchronous replicas.
     #[serde(default)]
     pub blocked_steps: usize,
+    /// The longest time from the end of the first step to the end of the point of no return. After it, the run is undone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<Timeout>,
 }
 
 impl WritePause {
@@ -247,6 +250,21 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Finds the step with a stage of a migration.
+    #[must_use]
+    pub fn stage(&self, stage: Stage) -> Option<(usize, &Relocation)> {
+        self.steps.iter().enumerate().find_map(|(index, step)| {
+            let Effect::Relocate { stage: found, relocation } = &step.effect else { return None };
+            (*found == stage).then_some((index, relocation.as_ref()))
+        })
+    }
+
+    /// Whether it has an override.
+    #[must_use]
+    pub fn allows(&self, check: &str) -> bool {
+        self.overrides.iter().any(|word| word == check)
+    }
+
     /// Whether it replaces a primary that does not respond.
     #[must_use]
     pub fn is_failover(&self) -> bool {
@@ -263,7 +281,7 @@ impl Plan {
     /// Whether its operation was never tested on a real cluster of the engine.
     #[must_use]
     pub fn is_unverified(&self) -> bool {
-        self.overrides.iter().any(|word| word == UNVERIFIED)
+        self.allows(UNVERIFIED)
     }
 
     /// The index of the step after which nothing can be undone.

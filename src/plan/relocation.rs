@@ -5,6 +5,15 @@ use serde::{Deserialize, Serialize};
 use super::{ObjectRef, Permission};
 use crate::model::{ContainerName, PodName, copy_claim_name};
 
+/// The override of `undo` that returns a member to its old volumes, although it may have newer data on others.
+pub const OLD_VOLUME: &str = "old-volume";
+
+/// The override of `resume` that returns a member to its new volumes, after another user has replaced its PVCs.
+pub const NEW_VOLUME: &str = "new-volume";
+
+/// The override of `undo` that leaves a member on the volumes that it got when another user replaced its PVCs.
+pub const CURRENT_VOLUME: &str = "current-volume";
+
 /// The migration of a member and its volumes to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -27,7 +36,7 @@ pub struct Relocation {
     /// The bandwidth limit in bytes per second; `None` for no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<u64>,
-    /// Whether the whole copy is read again for verification while the member is down.
+    /// Whether both volumes are read completely and compared while the member is down.
     pub verify_all: bool,
     /// Whether nothing is copied: the new volumes are empty, and the member resyncs from the others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -101,19 +110,21 @@ pub enum Stage {
     Discard,
     /// Copies the volumes repeatedly while the member runs, until few changes are left.
     Copy,
+    /// Cordons the source node, unless another user or controller has done so.
+    Cordon,
     /// Taints the source node. The taint's key contains the run, so that ordinary tolerations do not match it.
     BlockNode,
-    /// Removes that taint.
+    /// Removes the taints of the run from both nodes.
     UnblockNode,
-    /// Uncordons a source node that another user or controller has cordoned, until the member is scheduled there.
+    /// Uncordons the source node. If another user or controller has cordoned it, only until the member is scheduled there.
     AllowReturn,
     /// Copies the remaining changes and compares both sides.
     Finish,
-    /// Deletes the copy pods and reserves the new volumes for the member's PVCs.
+    /// Taints the target node, so that no other pod takes the place of the member, and deletes the pod and the PVCs that use the new volumes.
     Reserve,
-    /// Binds the PVCs to the new volumes.
+    /// Binds the PVCs to the new volumes, and lets the member be scheduled on the target node.
     Swap,
-    /// Binds the PVCs to the old volumes again.
+    /// Binds the PVCs to the old volumes, unless they are.
     SwapBack,
     /// Sets the original reclaim policy on the new PVs. The old PVs are kept.
     Finalize,
@@ -146,21 +157,21 @@ impl Stage {
             Self::Discard => format!("delete the copy pods, and the new PV unless {member} has used it"),
             Self::Copy => format!("copy {names} to {target} while {member} runs"),
             Self::BlockNode => format!("taint node/{source} so that {member} is not scheduled there"),
-            Self::UnblockNode => format!("remove the taint from node/{source}"),
-            Self::AllowReturn => format!("uncordon node/{source} until {member} is scheduled there"),
-            Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),
-            Self::Reserve if relocation.empty => {
-                format!("delete the placeholder pod, and reserve the empty {volume} for {names}")
+            Self::UnblockNode => format!("remove the taints from node/{source} and node/{target}"),
+            Self::Cordon => format!("cordon node/{source}"),
+            Self::AllowReturn => {
+                format!("uncordon node/{source}; a cordon of another user is restored once {member} is scheduled")
             }
+            Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),
             Self::Swap if relocation.empty => {
                 format!("bind {names} to the empty {volume} on {target}; {member} resyncs from the other members")
             }
             Self::SwapBack if relocation.empty => {
                 format!("evict {member}, and bind {names} to {old} on {source} again")
             }
-            Self::Reserve => format!("delete the copy pods, and reserve the new {volume} for {names}"),
+            Self::Reserve => format!("taint node/{target} to reserve it for {member}, and unmount the new {volume}"),
             Self::Swap => format!("bind {names} to the new {volume} on {target}"),
-            Self::SwapBack => format!("bind {names} to {old} on {source} again"),
+            Self::SwapBack => format!("bind {names} to {old} on {source}, unless already bound"),
             Self::Finalize => format!("keep the old {volume} on {source}, no longer in use"),
         }
     }
@@ -171,42 +182,19 @@ impl Stage {
         matches!(self, Self::Copy | Self::Finish)
     }
 
-    pub(super) fn permissions(self) -> Vec<Permission> {
-        let claims = |verb| Permission::new(verb, "", "persistentvolumeclaims");
-        let volumes = |verb| Permission::new(verb, "", "persistentvolumes");
-        let pods = |verb| Permission::new(verb, "", "pods");
-        match self {
-            Self::Protect => vec![volumes("get"), volumes("patch")],
-            Self::Unprotect => vec![claims("get"), volumes("get"), volumes("patch")],
-            // Copying creates copy pods again if they have ended.
-            Self::Prepare | Self::Copy => vec![
-                Permission::new("get", "apps", "statefulsets"),
-                claims("get"),
-                claims("create"),
-                volumes("list"),
-                volumes("get"),
-                volumes("patch"),
-                pods("get"),
-                pods("create"),
-                pods("delete"),
-                Permission::new("create", "", "pods/exec"),
-            ],
-            Self::Finish => vec![pods("get"), Permission::new("create", "", "pods/exec")],
-            Self::BlockNode | Self::UnblockNode | Self::AllowReturn => {
-                vec![pods("get"), Permission::new("get", "", "nodes"), Permission::new("patch", "", "nodes")]
-            }
-            Self::Discard | Self::Reserve | Self::Swap | Self::SwapBack => vec![
-                claims("get"),
-                claims("create"),
-                claims("patch"),
-                claims("delete"),
-                volumes("list"),
-                volumes("get"),
-                volumes("patch"),
-                pods("get"),
-                pods("delete"),
-            ],
-            Self::Finalize => vec![claims("get"), claims("patch"), volumes("list"), volumes("get"), volumes("patch")],
-        }
+    /// All stages need the same permissions: each of them may lead to an undo, which must not fail for lack of one.
+    pub(super) fn permissions() -> Vec<Permission> {
+        let verbs: [(&'static str, &[&'static str]); 6] = [
+            ("nodes", &["get", "patch"]),
+            ("persistentvolumeclaims", &["get", "create", "patch", "delete"]),
+            ("persistentvolumes", &["get", "list", "patch"]),
+            ("pods", &["get", "create", "patch", "delete"]),
+            ("pods/eviction", &["create"]),
+            ("pods/exec", &["create"]),
+        ];
+        let core = verbs
+            .into_iter()
+            .flat_map(|(resource, verbs)| verbs.iter().map(move |verb| Permission::new(verb, "", resource)));
+        core.chain([Permission::new("get", "apps", "statefulsets")]).collect()
     }
 }

@@ -261,9 +261,8 @@ impl Run {
     #[must_use]
     pub fn rebuilt_with_unknown_role(&self) -> Option<&PodName> {
         let Goal::Migrate { pod, empty: true, .. } = &self.plan.goal else { return None };
-        let steps = &self.plan.steps;
-        let swap = steps.iter().position(|step| matches!(step.effect, Effect::Relocate { stage: Stage::Swap, .. }))?;
-        let was_running = steps.iter().any(|step| matches!(step.effect, Effect::Evict { .. }));
+        let (swap, _) = self.plan.stage(Stage::Swap)?;
+        let was_running = self.plan.steps.iter().any(|step| matches!(step.effect, Effect::Evict { .. }));
         (!was_running && self.progress(swap) != Progress::Waiting).then_some(pod)
     }
 

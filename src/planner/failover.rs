@@ -64,11 +64,7 @@ pub(super) fn promotion_preconditions(
 }
 
 fn fenced_check(situation: &Situation<'_>, failed: &FailedPrimary) -> Check {
-    Check::NotScheduled {
-        member: failed.pod.clone(),
-        terminating: scheduled_pod(situation, failed),
-        allowed_node: None,
-    }
+    Check::NotScheduled { member: failed.pod.clone(), terminating: scheduled_pod(situation, failed) }
 }
 
 /// Since when the node of the failed primary, or else its pod, is not ready. A server that only hangs may still be ready.

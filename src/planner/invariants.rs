@@ -86,7 +86,7 @@ pub const ROLES_CONFIRMED: &str = "roles-confirmed";
 /// counts as a primary. Until then, a member that fails must not prolong the pause of writes.
 #[must_use]
 pub fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
-    if plan.overrides.iter().any(|word| word == ROLES_CONFIRMED) {
+    if plan.allows(ROLES_CONFIRMED) {
         return None;
     }
     let pods = match &plan.goal {
@@ -98,7 +98,7 @@ pub fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
             let may_be_primary = |check| matches!(check, Check::NoPrimaryExcept { .. } | Check::NotReplaced { .. });
             checks.into_iter().any(may_be_primary).then(|| vec![pod.clone()])?
         }
-        Goal::Undo { .. } if !plan.overrides.iter().any(|word| word == UNKNOWN_ROLE) => {
+        Goal::Undo { .. } if !plan.allows(UNKNOWN_ROLE) => {
             plan.steps.get(index)?.requires.iter().find_map(restored_primary)?
         }
         Goal::Promote { .. } | Goal::ScaleDown { .. } | Goal::Finish { .. } | Goal::Undo { .. } => return None,

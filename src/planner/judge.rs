@@ -7,9 +7,7 @@ use crate::model::{
     AddressList, Claim, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource,
     Snapshot,
 };
-use crate::plan::{
-    Check, Effect, Measure, ObjectRef, Objection, ObjectionKind, Plan, RelocatedClaim, Relocation, RunId, Verdict,
-};
+use crate::plan::{Check, Effect, Measure, ObjectRef, Objection, ObjectionKind, Plan, RunId, Verdict};
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
 #[must_use]
@@ -87,7 +85,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Exist { pods } => pods_exist(situation, pods),
         Check::PodGone { pod } => is_pod_deleted(situation, plan, pod),
         Check::Evicted { pod, node, stopped } => is_evicted(situation, pod, node, *stopped),
-        Check::NewVolumesUnused(relocation) => are_new_volumes_unused(situation.snapshot, plan, relocation),
+        Check::NewVolumesUnused(relocation) => migrate::are_new_volumes_unused(situation.snapshot, plan, relocation),
         Check::ClaimGone { claim } => is_claim_deleted(situation.snapshot, claim),
         Check::ClaimsKept { claims } => scale_down::are_claims_kept(situation.snapshot, claims),
         Check::NodeStable { node } => judge_objections(migrate::check_node_stable(situation, &node.uid).as_slice()),
@@ -127,9 +125,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
                 if *tainted { "does not have the out-of-service taint" } else { "has the out-of-service taint" };
             judge_node(situation, node, |found| (found.is_out_of_service() != *tainted).then_some(mismatch))
         }
-        Check::NotScheduled { member, terminating, allowed_node } => {
-            is_not_scheduled(situation, member, terminating.as_ref(), allowed_node.as_ref())
-        }
+        Check::NotScheduled { member, terminating } => is_not_scheduled(situation, member, terminating.as_ref()),
         Check::HelperPodSucceeded { helper } => helper_pod_succeeded(situation, helper, &plan.id),
         Check::HelperPodGone { helper } => judge_deleted(helper_pod(situation, helper), |_| {
             Verdict::not_yet(format!("helper pod {helper} still exists"))
@@ -315,38 +311,14 @@ fn judge_node(
 }
 
 /// Whether a member is fenced. A pod that tolerates all taints could still be scheduled, and would break this.
-fn is_not_scheduled(
-    situation: &Situation<'_>,
-    member: &PodName,
-    terminating: Option<&ObjectRef>,
-    allowed_node: Option<&NodeName>,
-) -> Verdict {
+fn is_not_scheduled(situation: &Situation<'_>, member: &PodName, terminating: Option<&ObjectRef>) -> Verdict {
     let is_old_pod = |pod: &Pod| terminating.is_some_and(|pod_ref| pod_ref.uid == pod.meta.uid);
     judge_deleted(situation.snapshot.found(Resource::Pods, situation.pod(member)), |pod| match &pod.node {
-        Some(node) if allowed_node != Some(node) && !is_old_pod(pod) => {
+        Some(node) if !is_old_pod(pod) => {
             Verdict::broken(format!("{member} was scheduled on {node}: it may have written data there"))
         }
         Some(_) | None => Verdict::Holds,
     })
-}
-
-/// A missing pod proves nothing: the member may have run, and been deleted or scaled away since.
-fn are_new_volumes_unused(snapshot: &Snapshot, plan: &Plan, relocation: &Relocation) -> Verdict {
-    if let Some(gap) = snapshot.gap(Resource::Claims) {
-        return Verdict::unknown(gap.to_string());
-    }
-    let is_rebound = |old: &RelocatedClaim| {
-        let is_new = |claim: &Claim| claim.volume.as_ref().is_some_and(|volume| volume.as_str() != old.volume.name);
-        let mut claims = snapshot.claims.iter().filter(|claim| claim.meta.name == old.claim.name);
-        claims.any(|claim| is_new(claim) && claim.phase == "Bound" && claim.meta.deleting.is_none())
-    };
-    if !relocation.claims.iter().all(is_rebound) || plan.overrides.iter().any(|word| word == "old-volume") {
-        return Verdict::Holds;
-    }
-    Verdict::broken(format!(
-        "{} may have written data on {} that its old volumes lack (override with `undo --allow old-volume`)",
-        relocation.member, relocation.target.node.name
-    ))
 }
 
 /// Whether a member is scheduled on a node with new volumes.
@@ -360,7 +332,9 @@ fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: &NodeName, bef
     for claim_ref in before {
         let has_name = |claim: &&Claim| claim.meta.namespace == *namespace && claim.meta.name == claim_ref.name;
         match situation.snapshot.claims.iter().find(has_name) {
-            Some(claim) if claim.meta.uid != claim_ref.uid && claim.phase == "Bound" => {}
+            // A terminating PVC is `Lost` once its volume is reserved for the next one.
+            Some(claim)
+                if claim.meta.uid != claim_ref.uid && (claim.phase == "Bound" || claim.meta.deleting.is_some()) => {}
             Some(_) | None => {
                 return Verdict::not_yet(format!("pvc/{} is not bound to its new volume yet", claim_ref.name));
             }

@@ -31,7 +31,7 @@ mod verified;
 
 pub use invariants::{ROLES_CONFIRMED, UNKNOWN_ROLE, invariants, roles_known};
 pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
-pub use migrate::{Migrate, Strategy, finish, migrate};
+pub use migrate::{Migrate, Strategy, finish, migrate, migration_state};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, repair};
 pub use scale_down::{ScaleDown, scale_down};
 pub use scope::{OUT_OF_SCOPE, out_of_scope, scope_reads, validate};
@@ -46,6 +46,10 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("archive", "WAL that is not archived yet delays the shutdown of the primary"),
     ("autoscaler", "an autoscaler may scale the StatefulSet up again"),
     ("clients", "it is unknown how clients reach the primary"),
+    (
+        "current-volume",
+        "the member keeps the volume that it got when its PVC was replaced; its earlier one is retained",
+    ),
     ("downtime", "clients wait while the primary or the only member is down"),
     ("errant", "transactions that exist only on a replica spread to the other members, or stop their replication"),
     ("events", "scheduled events do not run on the new primary, and may still run on the old one"),
@@ -57,11 +61,15 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("host-path", "data in hostPath volumes is not moved"),
     ("lag", "the remaining replicas may be behind"),
     ("logical-slots", "subscribers of logical replication lose their position"),
+    (
+        "new-volume",
+        "the member returns to its new volume, without the data that it has written since its PVC was replaced",
+    ),
     ("no-drain", "it is unknown how to remove a member of this engine safely"),
     ("no-replica", "the primary has no replica left"),
     ("node-off", "the node is powered off, and does not start again by itself"),
     ("not-ready", "the member is not ready, and may not become ready on the new node"),
-    ("old-volume", "the member returns to its old volume, without the data that it has written to the new one"),
+    ("old-volume", "the member returns to its old volume, without the data that it has written to another one"),
     ("on-delete", "with OnDelete, the recreated pod gets the newest revision"),
     ("operator", "an operator may react while the member is down"),
     ("other-node", "the scheduler may choose a node other than the one given with --to"),

@@ -25,17 +25,23 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     let prepares_candidate = |step: &Step| candidate_of(&run.plan, &step.effect).is_some() && !step.undo.is_final();
     reverse_order.sort_by_key(|(index, step)| (run.switchover_step() != Some(*index), prepares_candidate(step)));
     for (index, step) in reverse_order {
+        let may_restore_claim =
+            matches!((&step.undo, &step.effect), (Undo::PointOfNoReturn { .. }, Effect::Relocate { .. }));
         let when = match run.progress(index) {
+            // Another user may have deleted a PVC, so the undo of a copy always starts with the check that the member has its volumes.
+            Progress::Waiting if may_restore_claim && run.progress(0) == Progress::Done => When::Always,
             Progress::Waiting => continue,
             // It may or may not have been applied.
             Progress::Began => When::UnlessApplied,
             Progress::Done => When::Always,
         };
-        if let (Undo::PointOfNoReturn { .. }, Effect::Relocate { relocation, .. }) = (&step.undo, &step.effect) {
+        if let Effect::Relocate { relocation, .. } = &step.effect
+            && may_restore_claim
+            && run.progress(index) != Progress::Waiting
+        {
             notes.push(format!(
-                "if {} has run on {}, its latest data is only there: the volume is retained until `{}`",
+                "a volume that {} may have used is retained until `{}`",
                 relocation.member,
-                relocation.target.node.name,
                 kubectl("stateful migrate {} --finish -n {}", &[&relocation.member, &run.plan.workload.namespace])
             ));
         }
@@ -131,17 +137,12 @@ fn unless_scaled_down(plan: &Plan, checks: &[Check]) -> Vec<Check> {
     checks.iter().map(|check| Check::UnlessScaledDown { from, check: Box::new(check.clone()) }).collect()
 }
 
-/// The requirements of an undo step: the StatefulSet was not scaled by another user, and a migrated member is still down. For a
+/// The requirements of an undo step: the StatefulSet was not scaled by another user, and a migrated member has not run elsewhere. For a
 /// rebuilt member also that its old volume exists, that another member is the primary, and that it still replicates: it has no
 /// data of its own then.
 fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     let replicas = |check: &&Check| matches!(check, Check::Replicas { .. });
     let replicas_unchanged = step.applied_when.check().filter(replicas);
-    let is_relocation = matches!(step.effect, Effect::Relocate { .. });
-    let still_fenced = step.requires.iter().filter(|_| is_relocation).filter_map(|check| {
-        let Check::NotScheduled { member, terminating, allowed_node: _ } = check else { return None };
-        Some(Check::NotScheduled { member: member.clone(), terminating: terminating.clone(), allowed_node: None })
-    });
     let also_guards_undo = |check: &&Check| {
         // A failover manager may start a failover of its own while the primary is fenced.
         matches!(check, Check::Engine(check) if check.code == EngineCheck::REPORTED_AS_PRIMARY)
@@ -155,14 +156,7 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     } else {
         None
     };
-    replicas_unchanged
-        .cloned()
-        .into_iter()
-        .chain(still_fenced)
-        .chain(unused)
-        .chain(kept)
-        .chain(still_replicating)
-        .collect()
+    replicas_unchanged.cloned().into_iter().chain(unused).chain(kept).chain(still_replicating).collect()
 }
 
 /// The checks that a rebuilt member replicates. They are repeated before every attempt, so they must end when the undo has evicted it.

@@ -12,6 +12,7 @@ const ANNOTATIONS: &[&str] = &[
     "kubectl-stateful.io/keeps-role",
     "kubectl-stateful.io/restarts-as-replica",
     "meta.helm.sh/release-name",
+    crate::model::PROVISIONED_BY,
     "storageclass.kubernetes.io/is-default-class",
 ];
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::meta::{Condition, ObjectMeta, ObjectReference, Requirement};
-use super::scalar::Quantity;
+use super::scalar::{Quantity, Time};
 use super::{Ignored, Object, convert_all, non_empty};
 use crate::model::{self, Resource, Snapshot};
 
@@ -198,6 +198,8 @@ struct VolumeStatus {
     phase: String,
     #[prost(string, tag = "2")]
     message: String,
+    #[prost(message, optional, tag = "4")]
+    last_phase_transition_time: Option<Time>,
 }
 
 impl Object for Volume {
@@ -215,8 +217,10 @@ impl From<Volume> for model::Volume {
         let status = raw.status.unwrap_or_default();
         let required = spec.node_affinity.and_then(|affinity| affinity.required).unwrap_or_default();
         Self {
+            is_static: raw.metadata.as_ref().is_none_or(|meta| !meta.annotations.contains_key(model::PROVISIONED_BY)),
             meta: raw.metadata.unwrap_or_default().into(),
             phase: status.phase,
+            phase_since: status.last_phase_transition_time.and_then(Time::timestamp),
             message: status.message,
             claim: spec.claim_ref.map(|claim| model::ClaimReference {
                 namespace: claim.namespace.into(),

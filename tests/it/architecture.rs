@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 /// The maximum length of a file, in lines.
 const MAX_FILE_LINES: usize = 500;
 
+/// The mover is a crate of its own, without the layers of the plugin.
+const MOVER: &str = "src/mover";
+
 /// A source file.
 struct File {
     /// From the repository's root, with forward slashes.
@@ -33,7 +36,7 @@ fn find(directory: &Path, files: &mut Vec<PathBuf>) {
     let mut entries: Vec<PathBuf> = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     entries.sort();
     for entry in entries {
-        if entry.is_dir() {
+        if entry.is_dir() && !entry.ends_with(MOVER) {
             find(&entry, files);
         } else if entry.extension().is_some_and(|end| end == "rs") {
             files.push(entry);
@@ -183,7 +186,7 @@ fn each_dependency_is_used_in_one_module() {
 
 #[test]
 fn files_are_short() {
-    let all = files("src").into_iter().chain(files("tests")).chain(files("mover"));
+    let all = files("src").into_iter().chain(files("tests")).chain(files(MOVER));
     let long: Vec<String> = all
         .filter(|file| file.lines > MAX_FILE_LINES)
         .map(|file| format!("{}: {} lines", file.path, file.lines))
@@ -196,7 +199,7 @@ fn the_source_has_no_forbidden_words() {
     let words =
         ["TO\u{44}O", "FIX\u{4d}E", "db\u{67}!", "util\u{73}", "helper\u{73}", "unimplemente\u{64}!", "tod\u{6f}!("];
     let mut offenders = Vec::new();
-    for file in files("src").into_iter().chain(files("tests")).chain(files("mover")) {
+    for file in files("src").into_iter().chain(files("tests")).chain(files(MOVER)) {
         for (at, line) in file.text.lines().enumerate() {
             if words.iter().any(|word| line.contains(word)) {
                 offenders.push(format!("{}:{}: {}", file.path, at + 1, line.trim()));

@@ -136,7 +136,7 @@ async fn steps_started_together_share_a_journal_write_and_resume_one_by_one() {
     const KEYS: [&str; 4] = ["a", "b", "c", "d"];
     let mut the_plan = plan(&FakeCluster::new(FROM));
     the_plan.steps = KEYS.map(annotate_step).to_vec();
-    the_plan.write_pause = Some(WritePause { first: 0, last: 2, batch_from: Some(1), blocked_steps: 0 });
+    the_plan.write_pause = Some(WritePause { limit: None, first: 0, last: 2, batch_from: Some(1), blocked_steps: 0 });
     let cluster = FakeCluster::new(FROM);
     assert_eq!(run_plan(&cluster, &the_plan).await, End::Done);
     assert_eq!(cluster.annotation_keys(), KEYS);

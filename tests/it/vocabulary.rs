@@ -53,12 +53,11 @@ const REPLACED: &[(&str, &str)] = &[
 ];
 
 /// What is searched. Recorded output (`tests/data`) is not.
-const SEARCHED: [&str; 12] = [
+const SEARCHED: [&str; 11] = [
     "src",
     "docs",
     "demo",
     "examples",
-    "mover",
     "scripts",
     "tests/it",
     "tests/live",

@@ -116,7 +116,7 @@ async fn a_change_is_sent_once_for_every_response() {
         let as_expected = match &sent {
             Err(SendError::Refused(_)) => is_permanent,
             Err(SendError::OutcomeUnknown(_)) => !is_permanent,
-            Err(SendError::RetryLater(_)) | Ok(()) => false,
+            Err(SendError::RetryLater(_) | SendError::CopyOutdated(_)) | Ok(()) => false,
         };
         assert!(as_expected, "{code}: {sent:?}");
         assert_eq!(requests.iter().filter(|(line, ..)| line.starts_with("PATCH")).count(), 1, "{code}: {requests:?}");

@@ -17,6 +17,8 @@ mod kafka;
 mod migrate;
 mod migrate_after;
 mod migrate_faults;
+mod migrate_interference;
+mod migrate_placement;
 mod migrate_plain;
 mod mysql;
 mod mysql_failover;

@@ -237,12 +237,11 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     ));
 }
 
-fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied(namespace: &Namespace) {
+fn slow_copies_and_lost_copy_pods_are_handled(namespace: &Namespace) {
     let report = start(namespace);
     let source = Node::new(&node_of(&report, "db-2"));
     let target = other_node(&source.name);
     let _uncordoned = source.uncordoned_at_end();
-    let claim = namespace.field("pvc/data-db-2", "{.metadata.uid}");
 
     // On a busy machine a member may be not ready for a moment, so the migration is refused.
     let undone = eventually("a migration that stops", || {
@@ -266,19 +265,10 @@ fn a_member_is_back_at_once_if_its_last_changes_cannot_be_copied(namespace: &Nam
     namespace.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1"]).ok();
     namespace.patch("pod/db-2", r#"{"metadata":{"finalizers":null}}"#);
     let ended = moving.end();
-    print_screen(&ended.combined());
-    assert_eq!(ended.code, 5, "{ended:?}");
-    assert!(ended.combined().contains("all steps were undone"), "{ended:?}");
-    let report = namespace.until_ready("db", 3);
-    assert_eq!(node_of(&report, "db-2"), source.name);
-    assert_eq!(namespace.field("pvc/data-db-2", "{.metadata.uid}"), claim, "the same PVC");
-    let cordoned = run("kubectl", &["get", "node", &source.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
-    assert_eq!(cordoned, "", "the node is uncordoned");
-    let policy = namespace.volume_of("data-db-2");
-    let policy = run("kubectl", &["get", "pv", &policy, "-o", "jsonpath={.spec.persistentVolumeReclaimPolicy}"]).ok();
-    assert_eq!(policy, "Delete");
+    assert_eq!(ended.code, 0, "{ended:?}");
+    assert_eq!(node_of(&namespace.until_ready("db", 3), "db-2"), target);
     assert_no_leftovers(namespace, &source.name);
-    proves("a copy pod fails while the member is down: the member starts again on its volume, without `undo`");
+    proves("a copy pod that is deleted while the member is down is created again for the final pass");
 }
 
 impl FaultyClient<'_> {
@@ -309,7 +299,7 @@ fn case(client: &FaultyClient<'_>, to: &str, (at, fault, back): Case) -> bool {
 fn a_migration_survives_faults_at_every_request_and_command() {
     require_mover();
     let namespace = Namespace::new("migrate-sweep");
-    a_member_is_back_at_once_if_its_last_changes_cannot_be_copied(&namespace);
+    slow_copies_and_lost_copy_pods_are_handled(&namespace);
     let report = wait_for_primary(&namespace, "db-0");
     create_edge_case_files(&namespace, "db-2");
     let before = listing(&namespace, "db-2");

@@ -3,7 +3,7 @@
 use crate::migrate::{node_of, other_node, require_mover};
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
-use crate::support::{Namespace, Node, Running, VolumeWatch, proves, run};
+use crate::support::{Namespace, Node, Running, VolumeWatch, eventually, proves, run};
 
 /// The StatefulSet of `migrate_plain`. Its members do not stop while one file exists, and are not ready on the node that another file names.
 fn set() -> String {
@@ -25,7 +25,7 @@ fn set() -> String {
 }
 
 /// Waits until all members are ready, and chooses the target of web-0.
-fn of(namespace: &Namespace) -> Move<'_> {
+pub(crate) fn of(namespace: &Namespace) -> Move<'_> {
     let report = namespace.until_ready("web", 3);
     let source = Node::new(&node_of(&report, "web-0"));
     let target = Node::new(&other_node(&source.name));
@@ -33,7 +33,7 @@ fn of(namespace: &Namespace) -> Move<'_> {
 }
 
 impl Move<'_> {
-    fn exec(&self, script: &str) -> String {
+    pub(crate) fn exec(&self, script: &str) -> String {
         self.namespace.exec(self.member, &["sh", "-ec", script]).ok()
     }
 
@@ -43,7 +43,7 @@ impl Move<'_> {
     }
 
     /// Names the node of the member; empty if it is pending or does not exist.
-    fn current_node(&self) -> String {
+    pub(crate) fn current_node(&self) -> String {
         self.namespace.kubectl(&["get", "pod", self.member, "-o", "jsonpath={.spec.nodeName}"]).stdout
     }
 }
@@ -92,7 +92,10 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     let begun = of.begin("the old pvc/logs-web-0 is terminating", &[]);
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
-    assert_ne!(of.namespace.volume_of("data-web-0"), before[0], "the other PVC has its new volume");
+    eventually("the other PVC has its new volume", || {
+        let volume = of.namespace.kubectl(&["get", "pvc", "data-web-0", "-o", "jsonpath={.spec.volumeName}"]).stdout;
+        if volume == before[0] { Err(volume) } else { Ok(()) }
+    });
     assert_eq!(of.current_node(), "", "with volumes on two nodes, the pod cannot be scheduled");
     let mut back = Running::begin(of.namespace, &["undo", "web", "--yes", "--take-over"]);
     back.wait_for_output("the old pvc/logs-web-0 is terminating");
@@ -101,6 +104,7 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_source();
     assert_eq!(of.volumes(), before);
+    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
     proves(
         "35: while one of two PVCs is not rebound, the member is not scheduled; undo gives it both old volumes again",
     );

@@ -85,6 +85,17 @@ impl<'n> Move<'n> {
         self.namespace.changes(&["migrate", self.member, "--finish", "--yes"]);
     }
 
+    /// Makes both nodes schedulable, as a person on call would.
+    pub(crate) fn remove_taints_and_cordons(&self) {
+        for node in [&self.source, &self.target] {
+            let taints = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.taints[*].key}"]).ok();
+            for key in taints.split_whitespace().filter(|key| key.contains("kubectl-stateful")) {
+                run("kubectl", &["taint", "node", &node.name, &format!("{key}-")]).ok();
+            }
+            node.uncordon();
+        }
+    }
+
     pub(crate) fn kubectl(&self, words: &[&str]) {
         self.namespace.kubectl(words).ok();
     }
@@ -264,11 +275,7 @@ fn the_client_is_killed(of: &Move<'_>) {
 /// Rows 5 and 27: another user removes taint and cordon, so the member starts on its old node.
 fn the_taint_is_removed(of: &Move<'_>) {
     of.killed_while_down();
-    let node = &of.source.name;
-    let taints = run("kubectl", &["get", "node", node, "-o", "jsonpath={.spec.taints[*].key}"]).ok();
-    let ours = taints.split_whitespace().find(|key| key.contains("kubectl-stateful")).expect("our taint").to_owned();
-    run("kubectl", &["taint", "node", node, &format!("{ours}-")]).ok();
-    of.source.uncordon();
+    of.remove_taints_and_cordons();
     of.namespace.until_ready("db", 3);
     let resumed = of.recover("resume");
     assert_eq!(resumed.code, 5, "{resumed:?}");
@@ -330,10 +337,7 @@ fn the_namespace_is_deleted(of: &Move<'_>) {
         run("kubectl", &["patch", "pv", &volume, "-p", r#"{"spec": {"persistentVolumeReclaimPolicy": "Delete"}}"#])
             .ok();
     }
-    let taints = run("kubectl", &["get", "node", &of.source.name, "-o", "jsonpath={.spec.taints[*].key}"]).ok();
-    for key in taints.split_whitespace().filter(|key| key.contains("kubectl-stateful")) {
-        run("kubectl", &["taint", "node", &of.source.name, &format!("{key}-")]).ok();
-    }
+    of.remove_taints_and_cordons();
     proves("29: if the namespace is deleted, both volumes remain with all data");
 }
 
@@ -397,8 +401,9 @@ fn the_source_fails(of: &Move<'_>) {
     drop(dead);
     // The copy pod on that node has ended as well.
     let resumed = of.recover("resume");
-    assert_eq!(resumed.code, 5, "{resumed:?}");
-    assert!(resumed.stderr.contains("all steps were undone"), "{resumed:?}");
-    of.assert_on_source();
-    proves("18: the source fails while the member stops: the member starts on its old volume when the node is back");
+    assert_eq!(resumed.code, 0, "{resumed:?}");
+    of.assert_on_target();
+    proves(
+        "18: the source fails while the member stops: when the node is back, the final pass is made with a new reader",
+    );
 }

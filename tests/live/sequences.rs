@@ -70,12 +70,12 @@ fn interrupted_failovers_and_migrations_of_postgresql_have_a_way_out() {
     db.assert_healthy("migration killed, its member is scaled away, resume");
 
     db.kill_at("migrate db-2", "the old pvc/data-db-2 is terminating");
-    db.wait_for_members();
     db.kubectl("scale statefulset db --replicas 2");
+    db.kubectl("wait --for=delete pod/db-2");
     db.namespace.refuses(&["undo", "db"], &["db-2 may have written data on", "--allow old-volume"]);
     db.kubectl("scale statefulset db --replicas 3");
     db.run("resume db");
-    db.assert_healthy("migration killed at the swap, the member runs and is scaled away: no undo, resume");
+    db.assert_healthy("migration killed at the swap, the member is scaled away: no undo, resume");
 }
 
 #[test]
@@ -105,10 +105,10 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     db.assert_healthy("migration killed during the copy, the pod is recreated, resume");
 
     db.kubectl(UNCORDON);
-    db.kill_at("migrate redis-2", "bind data-redis-2");
+    db.kill_at("migrate redis-2", "unmount the new volume: done");
     db.run("undo redis --abandon");
-    assert_eq!(db.follow_suggestions(&["run-leftover", "volume-node-cordoned"]), 3, "taint, cordon and PV");
-    db.assert_healthy("migration abandoned with a reserved PV, suggested commands");
+    assert_eq!(db.follow_suggestions(&["run-leftover", "volume-node-cordoned"]), 4, "two taints, cordon and PV");
+    db.assert_healthy("migration abandoned before the swap, suggested commands");
     db.run("migrate redis-2 --finish");
     assert!(!codes(&db.report()).iter().any(|code| code.starts_with("volume-re")), "{}", short(&db.report()));
 }

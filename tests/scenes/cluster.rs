@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::disks::Disks;
+
 /// A served kind of object.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Kind {
@@ -126,6 +128,10 @@ pub(crate) struct Cluster {
     pub(crate) used_bytes: u64,
     /// The limit of the `ResourceQuota` for pods.
     pub(crate) max_pods: usize,
+    /// Whether the controllers of `scheduler.rs` run.
+    pub(crate) has_scheduler: bool,
+    /// The data on the PVs.
+    pub(crate) disks: Disks,
     objects: BTreeMap<String, Value>,
     changes: u64,
     /// The number of changes and the quota when the controllers acted last.
@@ -138,6 +144,8 @@ impl Cluster {
             namespace: namespace.to_owned(),
             used_bytes: 100 << 20,
             max_pods: usize::MAX,
+            has_scheduler: false,
+            disks: Disks::default(),
             objects: BTreeMap::new(),
             changes: 0,
             reconciled: None,
@@ -233,9 +241,14 @@ impl Cluster {
         Ok(object)
     }
 
-    /// Whether a deleted object remains: until its finalizers are removed, and a pod until its kubelet has stopped it.
+    /// Whether a deleted object remains: until its finalizers are removed, and a pod until its kubelet has stopped it, and a PVC while it is mounted.
     fn remains(&self, object: &Value) -> bool {
-        has_finalizers(object) || object["spec"]["nodeName"].as_str().is_some_and(|node| self.is_off(node))
+        let is_mounted = object["kind"] == "PersistentVolumeClaim"
+            && self.has_scheduler
+            && self.is_mounted(super::controllers::name_of(object));
+        has_finalizers(object)
+            || is_mounted
+            || object["spec"]["nodeName"].as_str().is_some_and(|node| self.is_off(node))
     }
 
     /// Deletes an object, if the preconditions match. If it remains, it is terminating.
@@ -243,7 +256,7 @@ impl Cluster {
         let mut object = self.find(name).ok_or_else(|| ApiError::not_found(name))?.clone();
         check_precondition("uid", preconditions, &object["metadata"])?;
         check_precondition("resourceVersion", preconditions, &object["metadata"])?;
-        if !self.remains(&object) {
+        if !self.remains(&object) || grace_seconds == 0 && !has_finalizers(&object) {
             self.changes += 1;
             self.objects.remove(name);
         } else if !is_terminating(&object) {

@@ -6,7 +6,7 @@
 //! - A Service with a selector has an EndpointSlice with its pods.
 //! - A PDB counts its ready pods and the allowed disruptions.
 //!
-//! There are no rollouts, no scheduling and no garbage collection.
+//! There are no rollouts and no garbage collection. Pods are scheduled only if a scene asks for it (`scheduler.rs`).
 
 use serde_json::{Value, json};
 
@@ -33,9 +33,13 @@ impl Cluster {
         for pod in self.names("pods", is_terminating) {
             self.remove(&format!("pods/{pod}"));
         }
-        self.reclaim_volumes();
-        for pod in self.names("pods", |pod| pod["spec"]["nodeName"].is_null()) {
-            self.select_node(&pod);
+        if self.has_scheduler {
+            self.schedule();
+        } else {
+            self.reclaim_volumes();
+            for pod in self.names("pods", |pod| pod["spec"]["nodeName"].is_null()) {
+                self.select_node(&pod);
+            }
         }
         let sets: Vec<Value> = self.all("statefulsets").into_iter().cloned().collect();
         for set in &sets {
@@ -73,6 +77,10 @@ impl Cluster {
         for ordinal in desired {
             let pod = format!("{name}-{ordinal}");
             let path = format!("pods/{pod}");
+            let is_pending = self.find(&path).is_none_or(|pod| pod["status"]["phase"] == "Pending");
+            if self.has_scheduler && is_pending && !self.ensure_pending_pvcs(set, &pod) {
+                continue;
+            }
             match self.find(&path).map(|pod| &pod["metadata"]) {
                 None => self.make_pod(set, &pod, ordinal),
                 Some(pod)
@@ -129,7 +137,7 @@ impl Cluster {
             "nodeName": node, "hostname": name, "subdomain": set["spec"]["serviceName"], "volumes": volumes,
         });
         super::cluster::merge(&mut spec, &placement);
-        let pod = json!({
+        let mut pod = json!({
             "metadata": {"name": name, "labels": labels, "ownerReferences": [controller(set)]},
             "spec": spec,
             "status": {
@@ -137,6 +145,10 @@ impl Cluster {
                 "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": START}],
             },
         });
+        if self.has_scheduler {
+            super::cluster::merge(&mut pod["spec"], &json!({"nodeName": null}));
+            pod["status"] = json!({"phase": "Pending"});
+        }
         // If a quota refuses it, the controller tries again.
         let _ = self.create(Kind::find(|kind| kind.resource == "pods").expect("a served kind"), pod);
     }

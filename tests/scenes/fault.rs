@@ -4,7 +4,7 @@ use std::sync::mpsc::Sender;
 
 use serde_json::json;
 
-use super::cluster::ApiError;
+use super::cluster::{ApiError, Cluster};
 use super::request::{ApiRequest, Target};
 use super::server::{Reply, ServerState};
 
@@ -56,6 +56,9 @@ pub(crate) struct PlannedFault {
     pub(crate) kill: Sender<()>,
 }
 
+/// A state of the cluster, and who is notified that the program must be killed in it.
+pub(crate) type KillCondition = (fn(&Cluster) -> bool, Sender<()>);
+
 /// Replaces the normal response.
 pub(crate) enum FaultResponse {
     Response(Reply),
@@ -67,6 +70,11 @@ pub(crate) enum FaultResponse {
 impl ServerState {
     /// Injects the planned fault if it is due at this request.
     pub(crate) fn inject_fault(&mut self, request: &ApiRequest) -> Option<FaultResponse> {
+        if let Some((_, kill)) = self.kill_when.as_ref().filter(|(is_reached, _)| is_reached(&self.cluster)) {
+            // The program may have exited.
+            let _ = kill.send(());
+            return Some(FaultResponse::Hang);
+        }
         let planned = self.fault.as_mut().filter(|_| request.is_change())?;
         if planned.after > 0 {
             planned.after -= 1;

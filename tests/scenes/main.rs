@@ -27,6 +27,7 @@
 mod cluster;
 mod controllers;
 mod discovery;
+mod disks;
 mod exec;
 mod fault;
 mod nodes;
@@ -34,11 +35,15 @@ mod postgres;
 #[expect(dead_code, reason = "the tests of `it` need more of it")]
 #[path = "../it/support/program.rs"]
 mod program;
+#[expect(dead_code, reason = "the tests of the mover need more of it")]
+#[path = "../../src/mover/tests/mover/support/random.rs"]
+mod random;
 #[path = "../live/support/report.rs"]
 mod report;
 mod request;
 mod running;
 mod scene;
+mod scheduler;
 mod server;
 mod volumes;
 
@@ -54,6 +59,7 @@ mod etcd;
 mod interruptions;
 mod kafka;
 mod migrate;
+mod migrate_interference;
 mod mongodb;
 mod nats;
 mod offline;

@@ -1,27 +1,24 @@
-//! Migrations that copy a volume, before the member is interrupted: they can be undone, and a volume that the member uses, or has used, is
-//! not deleted. The numbers are those of docs/migrate-faults.md.
+//! Migrations that copy a volume: what is found before the member stops, and which volumes survive an interruption. The numbers are those of
+//! docs/migrate-faults.md.
 
 use serde_json::{Value, json};
 
-use crate::fault::{Fault, When};
-use crate::postgres::postgres;
+use crate::cluster::Cluster;
+use crate::disks::{MIGRATE, scheduled_scene};
 use crate::running::Output;
 use crate::scene::Scene;
+use crate::scheduler::local_volume;
 
-const MIGRATE: [&str; 5] = ["migrate", "db-2", "--to", "node-1", "--yes"];
+const UNDO: [&str; 4] = ["undo", "db", "--yes", "--take-over"];
 
-const UNDO: [&str; 3] = ["undo", "db", "--yes"];
+const RESUME: [&str; 4] = ["resume", "db", "--yes", "--take-over"];
 
-const PVC: &str = "persistentvolumeclaims/data-db-2";
+const POD: &str = "pods/db-0";
 
-/// The PVC of the new volume.
-const COPY: &str = "kubectl-stateful-data-db-2";
+const WRITER: &str = "pods/kubectl-stateful-db-0-target";
 
-/// Members with local volumes, and a program that can copy these.
-fn local_volume_scene() -> Scene {
-    let mut scene = postgres();
-    scene.install_mover();
-    scene
+fn scene() -> Scene {
+    scheduled_scene(&["data"])
 }
 
 /// The objects that a migration changes, without their versions.
@@ -29,21 +26,82 @@ fn objects(scene: &Scene) -> Vec<Value> {
     let kinds = ["nodes", "persistentvolumeclaims", "persistentvolumes", "pods"];
     let mut all: Vec<Value> =
         scene.cluster(|cluster| kinds.iter().flat_map(|kind| cluster.all(kind)).cloned().collect());
-    for object in &mut all {
-        object["metadata"]["resourceVersion"].take();
-        object["metadata"]["generation"].take();
+    for metadata in all.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {
+        metadata.retain(|key, value| key != "resourceVersion" && key != "generation" && *value != json!({}));
     }
     all
+}
+
+/// The PV of the member.
+fn volume(scene: &Scene) -> String {
+    format!(
+        "persistentvolumes/{}",
+        scene.object("persistentvolumeclaims/data-db-0")["spec"]["volumeName"].as_str().unwrap()
+    )
+}
+
+/// Asserts that the member runs on a node with all its writes.
+#[track_caller]
+fn assert_runs_on(scene: &Scene, node: &str, output: &Output) {
+    assert_eq!(scene.object(POD)["spec"]["nodeName"], node, "{output:?}");
+    scene.cluster(|cluster| {
+        let volumes = cluster.mounted_volumes().expect("a running member");
+        assert_eq!(cluster.disks.data[&volumes[0]].len(), cluster.disks.writes.len(), "{output:?}");
+    });
+}
+
+/// Returns what `migrate --finish` reports about the retained volumes.
+#[track_caller]
+fn retained(scene: &Scene) -> Output {
+    scene.run(&["migrate", "db-0", "--finish", "--dry-run"]).expect_exit(0)
+}
+
+fn remove_taints_and_cordons(scene: &Scene) {
+    for node in ["nodes/node-1", "nodes/node-4"] {
+        scene.patch(node, json!({"spec": {"taints": null, "unschedulable": null}}));
+    }
+}
+
+/// Lets the member write, and then drains its node.
+fn run_and_drain(scene: &Scene, node: &str) {
+    scene.cluster(Cluster::write);
+    scene.patch(&format!("nodes/{node}"), json!({"spec": {"unschedulable": true}}));
+    scene.cluster(|cluster| cluster.remove(POD));
+}
+
+fn has_copied_last_changes(cluster: &Cluster) -> bool {
+    cluster.disks.final_passes > 0 && cluster.find(WRITER).is_none()
+}
+
+fn is_swapped(cluster: &Cluster) -> bool {
+    cluster
+        .volume_of("data-db-0")
+        .is_some_and(|volume| volume["metadata"]["labels"]["kubectl-stateful.io/swapped"].is_string())
+}
+
+fn is_on_target(cluster: &Cluster) -> bool {
+    cluster.find(POD).is_some_and(|pod| pod["spec"]["nodeName"] == "node-4")
+}
+
+/// Runs a migration that stops before the eviction, and proves that its undo leaves nothing behind.
+#[track_caller]
+fn assert_found_in_time(scene: &Scene, message: &str) {
+    let before = objects(scene);
+    let output = scene.run(&MIGRATE).expect_exit(5);
+    assert!(output.contains(message), "{output:?}");
+    scene.run(&UNDO).expect_exit(0);
+    assert_eq!(objects(scene), before);
 }
 
 /// Row 6.
 #[test]
 fn provisioner_that_does_not_respond_is_named() {
-    let scene = local_volume_scene();
+    let scene = scene();
     let before = objects(&scene);
+    scene.cluster(|cluster| cluster.has_scheduler = false);
     let running = scene.start(&MIGRATE);
     running
-        .wait_for_text("rancher.io/local-path is provisioning the volume of pvc/kubectl-stateful-data-db-2 on node-1");
+        .wait_for_text("rancher.io/local-path is provisioning the volume of pvc/kubectl-stateful-data-db-0 on node-4");
     running.interrupt().expect_exit(130);
     scene.run(&UNDO).expect_exit(0);
     assert_eq!(objects(&scene), before);
@@ -52,72 +110,226 @@ fn provisioner_that_does_not_respond_is_named() {
 /// Row 8.
 #[test]
 fn refused_copy_pod_is_reported_with_the_reason() {
-    let scene = local_volume_scene();
-    let before = objects(&scene);
+    let scene = scene();
     scene.cluster(|cluster| cluster.max_pods = 3);
-    let output = scene.run(&MIGRATE).expect_exit(5);
-    let quota = "is forbidden: exceeded quota: few-pods, requested: pods=1, used: pods=3, limited: pods=3";
-    assert!(output.contains(quota), "{output:?}");
+    assert_found_in_time(&scene, "is forbidden: exceeded quota: few-pods");
+}
+
+/// Row 39.
+#[test]
+fn requests_that_a_webhook_denies_are_found_before_the_eviction() {
+    let scene = scene();
+    scene.deny(|request| request.method == "DELETE" && request.path.ends_with("/data-db-0"));
+    assert_found_in_time(&scene, "must delete pvc/data-db-0 while db-0 is down, and the API server refuses that");
+    scene.deny(|request| request.body["metadata"]["name"] == "db-0" && request.body["kind"] == "Pod");
+    assert_found_in_time(&scene, "must have pod/db-0 created again");
+    scene.deny(|request| request.method == "PATCH" && request.path.ends_with("/pods/db-0"));
+    assert_found_in_time(&scene, "must add a toleration to pod/db-0");
+}
+
+/// Row 40.
+#[test]
+fn static_volume_with_data_of_others_is_refused_and_returned_unchanged() {
+    let scene = scene();
+    scene.add("persistentvolumes", local_volume("billing", "node-4", "Delete"));
+    scene.cluster(|cluster| cluster.disks.data.insert("billing".to_owned(), vec![7]));
+    assert_found_in_time(&scene, "pv/billing, the new volume of data-db-0, is not empty: it contains /ledger");
+    assert_eq!(scene.cluster(|cluster| cluster.disks.data["billing"].clone()), [7]);
+}
+
+/// Row 41.
+#[test]
+fn undo_erases_the_copy_on_a_static_volume_and_makes_it_available_again() {
+    let scene = scene();
+    scene.add("persistentvolumes", local_volume("disk", "node-4", "Retain"));
+    let before = objects(&scene);
+    scene.kill_when(&MIGRATE, |cluster| cluster.disks.data.get("disk").is_some_and(|data| !data.is_empty()));
     scene.run(&UNDO).expect_exit(0);
-    assert_eq!(objects(&scene), before);
+    assert_eq!((objects(&scene), scene.cluster(|cluster| cluster.disks.data["disk"].len())), (before, 0));
 }
 
-/// The old volume of the member.
-fn old_volume(scene: &Scene) -> String {
-    format!("persistentvolumes/{}", scene.object(PVC)["spec"]["volumeName"].as_str().unwrap())
-}
-
-fn policy(scene: &Scene, volume: &str) -> Value {
-    scene.object(volume)["spec"]["persistentVolumeReclaimPolicy"].clone()
-}
-
-/// Kills a migration as soon as the cluster is in a state.
-#[track_caller]
-fn kill_when(is_reached: impl Fn(&Scene) -> bool) -> Scene {
-    let killed = |change| {
-        let scene = local_volume_scene();
-        scene.run_with_fault(&MIGRATE, change, Fault::Killed(When::BeforeResponse));
-        scene
-    };
-    (0..20).map(killed).find(is_reached).expect("this state")
-}
-
-/// Asserts that a volume is kept until `migrate --finish`.
-#[track_caller]
-fn assert_retained(scene: &Scene, volume: &str, output: &Output) {
-    assert_eq!(policy(scene, volume), "Retain", "{output:?}");
-    let labels = &scene.object(volume)["metadata"]["labels"];
-    assert_eq!(labels["kubectl-stateful.io/retained-for"], "shop.db-2", "{output:?}");
-}
-
+/// Row 42.
 #[test]
-fn undo_retains_the_old_volume_if_the_member_no_longer_uses_it() {
-    let scene = kill_when(|scene| policy(scene, &old_volume(scene)) == "Retain");
-    let old = old_volume(&scene);
-    // With the policy Delete, the provisioner would delete the volume now.
-    scene.cluster(|cluster| cluster.remove(PVC));
+fn pvc_outside_the_templates_that_is_pinned_to_the_old_node_is_refused() {
+    let scene = scene();
+    let mount = json!([{"name": "backup", "persistentVolumeClaim": {"claimName": "backup"}}]);
+    scene.add("persistentvolumeclaims", json!({"metadata": {"name": "backup"}, "spec": {}}));
+    scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"volumes": mount}}}}));
+    scene.cluster(|cluster| cluster.remove(POD));
+    let output = scene.run(&MIGRATE).expect_exit(4);
+    assert!(output.contains("of pvc/backup, which is pinned to"), "{output:?}");
+}
+
+/// Row 43.
+#[test]
+fn pvc_that_was_expanded_during_the_copy_is_not_shrunk() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| cluster.find(WRITER).is_some());
+    scene.patch("persistentvolumeclaims/data-db-0", json!({"spec": {"resources": {"requests": {"storage": "20Gi"}}}}));
+    let output = scene.run(&RESUME).expect_exit(5);
+    assert!(output.contains("pvc/data-db-0 was expanded to 20"), "{output:?}");
+    assert_runs_on(&scene, "node-1", &output);
+}
+
+/// Row 44.
+#[test]
+fn reader_gets_the_selinux_level_of_the_member() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| cluster.find("pods/kubectl-stateful-db-0-source").is_some());
+    let reader = scene.object("pods/kubectl-stateful-db-0-source");
+    assert_eq!(reader["spec"]["securityContext"]["seLinuxOptions"]["level"], "s0:c12,c34");
+}
+
+/// Row 45.
+#[test]
+fn cordon_of_another_user_during_the_copy_survives_the_undo() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| cluster.find(WRITER).is_some());
+    scene.patch("nodes/node-1", json!({"spec": {"unschedulable": true}}));
+    scene.kill_when(&RESUME, has_copied_last_changes);
     let output = scene.run(&UNDO).expect_exit(0);
-    assert_retained(&scene, &old, &output);
+    assert_runs_on(&scene, "node-1", &output);
+    assert_eq!(scene.object("nodes/node-1")["spec"]["unschedulable"], true);
 }
 
+/// Row 46.
 #[test]
-fn undo_retains_a_new_volume_that_the_member_has_used() {
-    let scene = kill_when(|scene| scene.names("persistentvolumeclaims").contains(&COPY.to_owned()));
-    let run = &scene.object(&format!("persistentvolumeclaims/{COPY}"))["metadata"]["labels"]["kubectl-stateful.io/run"];
-    let claim = json!({"metadata": {"name": "data-db-2"}}).to_string();
-    let volume = json!({
-        "metadata": {
-            "name": "new", "labels": {"kubectl-stateful.io/run": run}, "annotations": {"kubectl-stateful.io/claim": claim},
-        },
-        "spec": {
-            "claimRef": {"namespace": "shop", "name": "data-db-2", "uid": "earlier"},
-            "persistentVolumeReclaimPolicy": "Retain",
-        },
-        "status": {"phase": "Released"},
+fn pod_that_waits_for_capacity_does_not_take_the_place_of_the_member() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| cluster.find(WRITER).is_some());
+    let container = json!({"name": "main", "resources": {"requests": {"cpu": "1"}}});
+    scene.add("pods", json!({"metadata": {"name": "greedy"}, "spec": {"containers": [container]}}));
+    let output = scene.run(&RESUME).expect_exit(0);
+    assert_runs_on(&scene, "node-4", &output);
+    assert!(retained(&scene).contains("on node-1) has the data of db-0 from before its migration"));
+}
+
+/// Row 47.
+#[test]
+fn member_that_cannot_be_scheduled_returns_to_its_old_volume_at_the_deadline() {
+    let scene = scene();
+    scene.kill_when(&[&MIGRATE[..], &["--max-downtime", "14s"]].concat(), is_swapped);
+    scene.patch("nodes/node-4", json!({"spec": {"unschedulable": true}}));
+    let output = scene.run(&RESUME).expect_exit(5);
+    assert!(output.contains("the limit of --max-downtime") && output.contains("all steps were undone"), "{output:?}");
+    assert_runs_on(&scene, "node-1", &output);
+}
+
+/// Row 36.
+#[test]
+fn resume_repeats_the_final_pass() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, has_copied_last_changes);
+    remove_taints_and_cordons(&scene);
+    run_and_drain(&scene, "node-1");
+    let output = scene.run(&RESUME).expect_exit(0);
+    assert_runs_on(&scene, "node-4", &output);
+}
+
+/// Row 37.
+#[test]
+fn undo_needs_an_override_and_retains_a_new_volume_that_the_member_has_used() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, is_on_target);
+    let new = volume(&scene);
+    run_and_drain(&scene, "node-4");
+    let refused = scene.run(&UNDO).expect_exit(4);
+    assert!(refused.contains("db-0 may have written data on node-4"), "{refused:?}");
+    scene.run(&[&UNDO[..], &["--allow", "old-volume"]].concat()).expect_exit(0);
+    assert_eq!(
+        (&scene.object(POD)["spec"]["nodeName"], &scene.object(&new)["status"]["phase"]),
+        (&json!("node-1"), &json!("Released"))
+    );
+    assert!(retained(&scene).contains("on node-4) has data of db-0 that its current volume may lack"));
+}
+
+/// Row 48.
+#[test]
+fn member_returns_to_its_old_volume_if_the_target_fails_before_it_has_started() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, is_swapped);
+    scene.cluster(|cluster| cluster.set_power("node-4", false));
+    scene.run(&[&RESUME[..], &["--timeout", "3s"]].concat()).expect_exit(5);
+    scene.cluster(|cluster| cluster.update_conditions("node-4"));
+    assert!(scene.run(&UNDO).expect_exit(4).contains("--allow old-volume"));
+    let undo = scene.start(&[&UNDO[..], &["--allow", "old-volume"]].concat());
+    undo.wait_for_text("if that machine is off, run `kubectl taint node node-4 node.kubernetes.io/out-of-service");
+    // As the pod garbage collector does then.
+    scene.cluster(|cluster| cluster.delete(POD, &Value::Null, 0)).unwrap();
+    assert_runs_on(&scene, "node-1", &undo.wait().expect_exit(0));
+}
+
+/// Row 38.
+#[test]
+fn deleted_pvc_gets_its_volume_again() {
+    for (command, node) in [(RESUME, "node-4"), (UNDO, "node-1")] {
+        let scene = scene();
+        scene.kill_when(&MIGRATE, has_copied_last_changes);
+        scene.cluster(|cluster| {
+            ["persistentvolumeclaims/data-db-0", POD].into_iter().for_each(|object| cluster.remove(object))
+        });
+        assert_runs_on(&scene, node, &scene.run(&command).expect_exit(0));
+    }
+}
+
+/// Row 49.
+#[test]
+fn user_decides_about_a_member_that_has_started_empty() {
+    let scene = scene();
+    let old = volume(&scene);
+    scene.kill_when(&MIGRATE, has_copied_last_changes);
+    for object in ["pods/kubectl-stateful-db-0-source", "persistentvolumeclaims/data-db-0", POD] {
+        scene.cluster(|cluster| cluster.remove(object));
+    }
+    remove_taints_and_cordons(&scene);
+    let empty = volume(&scene);
+    assert!(scene.run(&UNDO).expect_exit(4).contains("another user has replaced pvc/data-db-0"));
+    scene.run(&[&UNDO[..], &["--allow", "current-volume"]].concat()).expect_exit(0);
+    assert_eq!(
+        (volume(&scene), &scene.object(&old)["spec"]["persistentVolumeReclaimPolicy"]),
+        (empty, &json!("Retain"))
+    );
+    assert!(retained(&scene).contains("on node-1) has data of db-0 that its current volume may lack"));
+}
+
+/// Row 23.
+#[test]
+fn read_error_keeps_the_copy_and_names_both_volumes() {
+    let scene = scene();
+    let old = volume(&scene).replace("persistentvolumes", "pv");
+    scene.cluster(|cluster| cluster.disks.is_failing = true);
+    let output = scene.run(&MIGRATE).expect_exit(5);
+    let message = format!(
+        "{old} on node-1 has a read error (cannot read base/1: I/O error); the data that was copied so far is kept on pv/"
+    );
+    assert!(output.contains(&message), "{output:?}");
+    assert_runs_on(&scene, "node-1", &output);
+    assert!(retained(&scene).contains("on node-4) has a copy of the data of db-0, whose own volume had a read error"));
+}
+
+/// Row 50.
+#[test]
+fn volume_of_a_run_with_the_same_id_in_another_namespace_is_not_used() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, has_copied_last_changes);
+    let name = scene.cluster(|cluster| {
+        cluster.names("persistentvolumes", |one| one["metadata"]["labels"]["kubectl-stateful.io/run"].is_string())
     });
-    scene.add("persistentvolumes", volume);
-    let output = scene.run(&UNDO).expect_exit(0);
-    assert_retained(&scene, "persistentvolumes/new", &output);
-    assert!(!scene.names("persistentvolumeclaims").contains(&COPY.to_owned()), "{output:?}");
-    assert_eq!(policy(&scene, &old_volume(&scene)), "Delete", "the member uses it");
+    let mut twin = scene.object(&format!("persistentvolumes/{}", name[0]));
+    twin["metadata"]["name"] = json!("twin");
+    twin["spec"]["claimRef"] = json!({"namespace": "other", "name": "data-db-0", "uid": "theirs"});
+    scene.add("persistentvolumes", twin);
+    let before = scene.object("persistentvolumes/twin");
+    assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
+    assert_eq!(scene.object("persistentvolumes/twin"), before);
+}
+
+/// Row 51.
+#[test]
+fn migration_ends_although_the_old_node_was_deleted_after_the_swap() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, is_on_target);
+    scene.cluster(|cluster| cluster.remove("nodes/node-1"));
+    assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
+    assert_eq!(scene.object(&volume(&scene))["spec"]["persistentVolumeReclaimPolicy"], "Delete");
 }

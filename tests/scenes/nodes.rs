@@ -41,7 +41,7 @@ impl Cluster {
         let mut condition = ready(if is_on { "True" } else { "Unknown" });
         condition["reason"] = json!(if is_on { "KubeletReady" } else { "NodeStatusUnknown" });
         self.change(&format!("nodes/{node}"), json!({"status": {"conditions": [condition]}}));
-        for pod in self.names("pods", |pod| pod["spec"]["nodeName"] == node) {
+        for pod in self.names("pods", |pod| pod["spec"]["nodeName"] == node && pod["status"]["phase"] != "Pending") {
             let condition = ready(if is_on { "True" } else { "False" });
             self.change(&format!("pods/{pod}"), json!({"status": {"conditions": [condition]}}));
         }

@@ -43,10 +43,12 @@ impl Scene {
             cluster: Cluster::new(namespace),
             exec: Box::new(|_, _| None),
             forbidden: BTreeSet::new(),
+            denies: None,
             requests: Vec::new(),
             permissions: BTreeSet::new(),
             unexpected: Vec::new(),
             fault: None,
+            kill_when: None,
             is_frozen: false,
         }));
         let server = Server::start(&state, 0);
@@ -100,6 +102,11 @@ impl Scene {
         self.state().forbidden.insert(permission.to_owned());
     }
 
+    /// Adds an admission webhook that denies some requests.
+    pub(crate) fn deny(&self, denies: fn(&ApiRequest) -> bool) {
+        self.state().denies = Some(denies);
+    }
+
     /// Returns the current state of an object.
     #[track_caller]
     pub(crate) fn object(&self, object: &str) -> Value {
@@ -140,8 +147,8 @@ impl Scene {
         (mover[18], mover[32], mover[54], mover[56], mover[64]) = (machine, 64, 56, 1, 1);
         self.home.file(&format!("own/kubectl-stateful-mover-linux-{ARCHITECTURE}"), mover);
         // A file that this process itself has written can be busy.
-        let mut copy = self.home.command("cp");
-        copy.args([PROGRAM, "own"]);
+        let mut copy = self.home.command("sh");
+        copy.args(["-c", r#"ln "$0" own 2>/dev/null || cp "$0" own"#, PROGRAM]);
         self.finish(copy, &mpsc::channel().1).expect_exit(0);
         self.program = self.home.path("own/kubectl-stateful");
     }
@@ -204,11 +211,28 @@ impl Scene {
     /// Runs the program with a fault at one of its changes, counted from 0, including those of its journal and lock.
     #[track_caller]
     pub(crate) fn run_with_fault(&self, args: &[&str], change: usize, fault: Fault) -> Output {
+        let (output, has_happened) = self.try_with_fault(args, change, fault);
+        assert!(has_happened, "it made fewer changes: {output:?}");
+        output
+    }
+
+    /// Like [`Self::run_with_fault`], and returns whether the program made that many changes.
+    #[track_caller]
+    pub(crate) fn try_with_fault(&self, args: &[&str], change: usize, fault: Fault) -> (Output, bool) {
         let (kill, killed) = mpsc::channel();
         self.state().fault = Some(PlannedFault { after: change, fault, kill });
         let output = self.finish(self.program(args), &killed);
-        assert!(self.state().fault.is_none(), "it made fewer changes: {output:?}");
-        output
+        (output, self.state().fault.take().is_none())
+    }
+
+    /// Kills the program right after the request that brings the cluster into a state.
+    #[track_caller]
+    pub(crate) fn kill_when(&self, args: &[&str], is_reached: fn(&Cluster) -> bool) {
+        let (kill, killed) = mpsc::channel();
+        self.state().kill_when = Some((is_reached, kill));
+        let output = self.finish(self.program(args), &killed);
+        assert!(output.code.is_none(), "the state was not reached: {output:?}");
+        self.state().kill_when = None;
     }
 
     /// Copies the cluster, for a program on another machine.

@@ -21,7 +21,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use super::cluster::{ApiError, Cluster};
 use super::discovery;
 use super::exec::{Answer, Call, PROTOCOL, respond, restore_command, unreachable};
-use super::fault::{FaultResponse, PlannedFault};
+use super::fault::{FaultResponse, KillCondition, PlannedFault};
 use super::request::{ApiRequest, Permission, Target};
 
 type Exec = Box<dyn FnMut(&mut Cluster, &Call) -> Option<Answer> + Send>;
@@ -32,6 +32,8 @@ pub(crate) struct ServerState {
     pub(crate) exec: Exec,
     /// Permissions that the user does not have: `create configmaps`.
     pub(crate) forbidden: BTreeSet<String>,
+    /// The requests that an admission webhook denies.
+    pub(crate) denies: Option<fn(&ApiRequest) -> bool>,
     /// All requests so far.
     pub(crate) requests: Vec<ApiRequest>,
     /// The permissions that these requests required, and those that the program checked.
@@ -39,6 +41,7 @@ pub(crate) struct ServerState {
     /// Unexpected requests and commands. They fail the test.
     pub(crate) unexpected: Vec<String>,
     pub(crate) fault: Option<PlannedFault>,
+    pub(crate) kill_when: Option<KillCondition>,
     /// Whether requests wait.
     pub(crate) is_frozen: bool,
 }
@@ -181,6 +184,7 @@ impl ServerState {
     pub(crate) fn answer(&mut self, request: &ApiRequest) -> Option<Result<Value, ApiError>> {
         self.requests.push(request.clone());
         self.cluster.reconcile();
+        self.cluster.write();
         match request.path.as_str() {
             "/apis/authentication.k8s.io/v1/selfsubjectreviews" => {
                 return Some(Ok(json!({"status": {"userInfo": {"username": "alice"}}})));
@@ -206,6 +210,9 @@ impl ServerState {
                 self.cluster.namespace
             );
             return Some(Err(ApiError::new(403, "Forbidden", message)));
+        }
+        if self.denies.as_ref().is_some_and(|denies| denies(request)) {
+            return Some(Err(ApiError::new(400, "", "admission webhook \"policy.example.com\" denied the request")));
         }
         if !request.is_dry_run() {
             return serve_object(&mut self.cluster, request, &target);
@@ -256,7 +263,10 @@ fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) ->
         (&Method::GET, "" | "exec") => get_object(cluster, &path).cloned(),
         (&Method::PATCH, "") => cluster.patch(&path, &request.patch()?),
         (&Method::DELETE, "")
-            if resource == "persistentvolumeclaims" && !request.is_dry_run() && cluster.is_mounted(name) =>
+            if resource == "persistentvolumeclaims"
+                && !request.is_dry_run()
+                && !cluster.has_scheduler
+                && cluster.is_mounted(name) =>
         {
             return None;
         }

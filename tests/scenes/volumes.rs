@@ -32,6 +32,7 @@ impl Cluster {
             "persistentVolumeReclaimPolicy": "Delete",
             "claimRef": {"kind": "PersistentVolumeClaim", "name": name, "namespace": self.namespace, "uid": uid},
         });
+        let metadata = json!({"name": volume, "annotations": {"pv.kubernetes.io/provisioned-by": DRIVER}});
         if requested["storageClassName"] == "local-path" {
             let is_node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [node]});
             spec["nodeAffinity"] = json!({"required": {"nodeSelectorTerms": [{"matchExpressions": [is_node]}]}});
@@ -39,10 +40,7 @@ impl Cluster {
         } else {
             spec["csi"] = json!({"driver": DRIVER, "volumeHandle": volume});
         }
-        self.make(
-            "persistentvolumes",
-            json!({"metadata": {"name": volume}, "spec": spec, "status": {"phase": "Bound"}}),
-        );
+        self.make("persistentvolumes", json!({"metadata": metadata, "spec": spec, "status": {"phase": "Bound"}}));
         self.change(&path, json!({"spec": {"volumeName": volume}}));
     }
 
@@ -83,6 +81,7 @@ impl Cluster {
 
     /// Whether a pod mounts a PVC, which delays the deletion of the PVC.
     pub(crate) fn is_mounted(&self, pvc: &str) -> bool {
-        self.all("pods").into_iter().flat_map(pvcs_of).any(|mounted| mounted == pvc)
+        let scheduled = self.all("pods").into_iter().filter(|pod| !pod["spec"]["nodeName"].is_null());
+        scheduled.flat_map(pvcs_of).any(|mounted| mounted == pvc)
     }
 }

@@ -9,11 +9,11 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::RelocationContext;
 use super::pods::{Side, VOLUMES_DIR, WORK_DIR};
-use crate::cluster::{Address, Cluster, ClusterError};
+use super::{FinalCopy, RelocationContext};
+use crate::cluster::{Cluster, ClusterError, Stopwatch};
 use crate::model::{Answer, PodName, Probe};
-use crate::phrase::bytes;
+use crate::phrase::{bytes, list};
 use crate::plan::{Measure, RelocatedClaim};
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
 use kubectl_stateful_mover::key::KeyPair;
@@ -86,29 +86,25 @@ impl VolumeCopy<'_> {
     /// If copying fails, or the data changes faster than it is copied.
     pub(crate) async fn copy_live(&self) -> Result<(), CopyError> {
         self.install_movers().await?;
-        for relocated in &self.context.relocation.claims {
-            self.require_empty(relocated).await?;
-        }
         let max_downtime = Duration::from_secs(self.context.relocation.max_downtime_seconds);
         let mut durations: Vec<Duration> = Vec::new();
         loop {
             let started = Instant::now();
             let pass = durations.len() + 1;
             for relocated in &self.context.relocation.claims {
-                let description = format!("pass {pass}");
-                self.run_session(relocated, Session { description: &description, ..Session::LIVE }).await?;
-            }
-            durations.push(started.elapsed());
-            for relocated in &self.context.relocation.claims {
-                match self
-                    .run_session(relocated, Session { work: "verify", description: "verifying", ..Session::LIVE })
-                    .await
-                {
+                // From the second pass on, the work is that of the final pass, so that its duration is known.
+                let verify = if pass > 1 { self.extent() } else { Extent::Unverified };
+                let description = &format!("pass {pass}");
+                let sent = self.run_session(relocated, Session { verify, description, ..Session::LIVE }).await;
+                self.keep_copy_if_unreadable(relocated, sent).await?;
+                let session = Session { work: "verify", description: "verifying", verify, ..Session::LIVE };
+                match self.run_session(relocated, session).await {
                     // The next pass copies the differences.
                     Ok(_) | Err(SessionError::Mover(FaultKind::Mismatch, _)) => {}
                     Err(failed) => return Err(failed.into()),
                 }
             }
+            durations.push(started.elapsed());
             let Some(last) = durations.last().filter(|_| pass > 1) else { continue };
             let predicted = *last * 2 + FIXED_DOWNTIME;
             if predicted <= max_downtime {
@@ -133,72 +129,71 @@ impl VolumeCopy<'_> {
     /// Copies the remaining changes after the member has stopped, and verifies them.
     ///
     /// # Errors
-    /// If copying fails, something still writes to the volume, or it exceeds the maximum downtime.
-    pub(crate) async fn copy_final(&self) -> Result<(), CopyError> {
-        let max_downtime = Duration::from_secs(self.context.relocation.max_downtime_seconds);
-        let work = async {
-            if let Err(error) = self.install_movers().await {
-                // A deleted copy pod is not recreated now, so retrying would only keep the member down.
-                tokio::try_join!(self.address_of(Side::Reader), self.address_of(Side::Writer))?;
-                return Err(error);
-            }
-            let Err(failed) = self.last_pass().await else { return Ok(()) };
-            if matches!(failed, SessionError::Mover(FaultKind::Io, _)) {
-                self.cluster.retain_copies(&self.context).await?;
-            }
-            Err(failed.into())
-        };
-        tokio::time::timeout(max_downtime, work).await.unwrap_or_else(|_| {
-            let seconds = max_downtime.as_secs();
-            Err(CopyError::Refused(format!(
-                "copying the remaining changes takes longer than {seconds} s (--max-downtime)"
-            )))
-        })
-    }
-
-    async fn last_pass(&self) -> Result<(), SessionError> {
-        let last = Session { pass: PassKind::Final, description: "final pass", ..Session::LIVE };
+    /// If copying fails, or something still writes to a volume.
+    pub(crate) async fn copy_final(&self) -> Result<FinalCopy, CopyError> {
+        let started = Stopwatch::start();
+        self.install_movers().await?;
+        let session =
+            Session { pass: PassKind::Final, verify: self.extent(), description: "final pass", ..Session::LIVE };
+        let mut fingerprints = Vec::new();
         for relocated in &self.context.relocation.claims {
-            self.run_session(relocated, last).await?;
-            if self.context.relocation.verify_all {
-                let all = Session { work: "verify", verify: Extent::Full, description: "verifying everything", ..last };
-                self.run_session(relocated, all).await?;
+            let sent = self.run_session(relocated, session).await;
+            fingerprints.push((relocated, self.keep_copy_if_unreadable(relocated, sent).await?.fingerprint));
+        }
+        // Each pass has watched only its own volume.
+        fingerprints.pop();
+        for (relocated, fingerprint) in fingerprints {
+            if self.fingerprint(relocated).await?.is_none_or(|now| Some(now) != fingerprint) {
+                let why = format!("pvc/{} has changed since its final pass", relocated.claim.name);
+                return Err(SessionError::Mover(FaultKind::Changing, why).into());
             }
         }
-        Ok(())
+        Ok(self.cluster.record_final_copy(&self.context, started).await?)
     }
 
-    /// Refuses a new volume with files that this run did not copy: the first pass would delete them.
-    async fn require_empty(&self, relocated: &RelocatedClaim) -> Result<(), CopyError> {
-        if self.cluster.has_copy_started(&self.context, relocated).await? {
-            return Ok(());
-        }
-        let [_, writer] = &self.programs;
+    fn extent(&self) -> Extent {
+        if self.context.relocation.verify_all { Extent::Full } else { Extent::Unverified }
+    }
+
+    /// If the disk of an old volume fails, the copy may be the better one of the two.
+    async fn keep_copy_if_unreadable(
+        &self,
+        relocated: &RelocatedClaim,
+        sent: Result<Outcome, SessionError>,
+    ) -> Result<Outcome, CopyError> {
+        let Err(SessionError::Mover(FaultKind::Unreadable, why)) = sent else { return Ok(sent?) };
+        let (relocation, copies) = (self.context.relocation, self.cluster.retain_copies(&self.context).await?);
+        Err(CopyError::Refused(format!(
+            "pv/{} on {} has a read error ({why}); the data that was copied so far is kept on {} on {}",
+            relocated.volume.name,
+            relocation.source.node.name,
+            list(&copies),
+            relocation.target.node.name
+        )))
+    }
+
+    /// Lists an old volume, and returns its fingerprint.
+    async fn fingerprint(&self, relocated: &RelocatedClaim) -> Result<Option<String>, SessionError> {
+        let [reader, _] = &self.programs;
         let root = PathBuf::from(format!("{VOLUMES_DIR}/{}", relocated.template));
-        let request = ManifestRequest { version: VERSION.to_owned(), root, digest: false };
-        let mut files = None;
-        let listing = self.run(Side::Writer, writer, "manifest", &request, |event| {
-            if let Event::Manifest { contents, .. } = event {
-                files = Some(contents.sockets + contents.inodes.saturating_sub(contents.directories));
+        let request = ManifestRequest { version: VERSION.to_owned(), root };
+        let mut found = None;
+        let on_event = |event: &Event| {
+            if let Event::Manifest { fingerprint, .. } = event {
+                found = Some(fingerprint.clone());
             }
-        });
-        listing.await?;
-        match files {
-            Some(0) => Ok(self.cluster.mark_copy_started(&self.context, relocated).await?),
-            Some(files) => Err(CopyError::Refused(format!(
-                "the new volume of {} is not empty: it has {files} files, which copying would delete",
-                relocated.claim.name
-            ))),
-            None => Err(CopyError::Retryable(format!("the new volume of {} cannot be listed", relocated.claim.name))),
-        }
+        };
+        self.run(Side::Reader, reader, "manifest", &request, on_event).await?;
+        Ok(found)
     }
 
     async fn install_movers(&self) -> Result<(), CopyError> {
         for (side, program) in [Side::Reader, Side::Writer].into_iter().zip(&self.programs) {
             let (pod, file) = (PodName(side.pod(self.context.relocation)), mover_path(program));
             let namespace = &self.context.workload.namespace;
+            let stop_and_test = format!("{}; test -x {file}", stop_movers_script(WORK_DIR));
             if let Answer::Ended { exit_code: 0, .. } =
-                self.cluster.exec(namespace, &pod, &self.shell(&stop_and_test_script(&file)), INSTALL_TIMEOUT).await
+                self.cluster.exec(namespace, &pod, &self.shell(&stop_and_test), INSTALL_TIMEOUT).await
             {
                 continue;
             }
@@ -331,7 +326,7 @@ impl VolumeCopy<'_> {
 
     async fn address_of(&self, side: Side) -> Result<IpAddr, SessionError> {
         let name = side.pod(self.context.relocation);
-        let address = Address::new("/api/v1", &self.context.workload.namespace, "pods", Some(&name));
+        let address = self.context.pod_address(Some(&name));
         let pod = self.cluster.read_object(&address).await.map_err(SessionError::Cluster)?;
         let ip = pod.pointer("/status/podIP").and_then(Value::as_str).and_then(|ip| ip.parse().ok());
         ip.ok_or_else(|| SessionError::Lost(format!("{name} has no IP address")))
@@ -372,10 +367,10 @@ impl VolumeCopy<'_> {
     }
 }
 
-/// Succeeds if the mover is installed. It first kills the mover of a client that has died, which keeps the volume locked.
-fn stop_and_test_script(file: &str) -> String {
+/// Kills the movers that were started from a directory: that of a client that has died still writes, and keeps the volume locked.
+pub(super) fn stop_movers_script(directory: &str) -> String {
     format!(
-        "for p in /proc/[0-9]*; do if [ $p/exe -ef {file} ]; then kill -KILL ${{p#/proc/}}; fi; done; test -x {file}"
+        "for p in /proc/[0-9]*; do for m in {directory}/mover-*; do if [ $p/exe -ef $m ]; then kill -KILL ${{p#/proc/}}; fi; done; done"
     )
 }
 
@@ -411,6 +406,7 @@ impl From<SessionError> for CopyError {
                 | FaultKind::NoSpace
                 | FaultKind::Permission
                 | FaultKind::Unsupported
+                | FaultKind::Unreadable
                 | FaultKind::Mismatch,
                 why,
             ) => Self::Refused(why),

@@ -3,9 +3,13 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::cluster::pod_template::{self, COMMON_FIELDS, pick, security_context};
+use super::nodes::{taint_key, toleration};
+use super::text;
+use crate::analyze::POD_NAME_LABEL;
+use crate::cluster::pod_template::{self, COMMON_FIELDS, elements, pick, security_context};
 use crate::model::HELPER_LABEL;
 use crate::plan::{Relocation, RunId};
+use crate::wire::parse_bytes;
 
 /// The directory for the mover and its index.
 pub(super) const WORK_DIR: &str = "/kubectl-stateful/work";
@@ -19,6 +23,12 @@ const CAPABILITIES: &[&str] = &["CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "MK
 /// Fields of the pod template that the scheduler evaluates.
 const SCHEDULING_FIELDS: &[&str] =
     &["affinity", "nodeSelector", "tolerations", "topologySpreadConstraints", "schedulerName"];
+
+/// Idles until SIGTERM: the mover is started with exec.
+const IDLE: [&str; 3] = ["sh", "-c", "trap 'exit 0' TERM; read -r line"];
+
+/// The memory that the reader requests, in bytes.
+const READER_MEMORY: u64 = 64 << 20;
 
 /// A side of the copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,77 +49,177 @@ impl Side {
     }
 }
 
-/// Makes the manifest of one of the two pods from the StatefulSet as the server returns it.
-pub(super) fn manifest(set: &Value, relocation: &Relocation, run: &RunId, side: Side) -> Result<Value, String> {
-    let template = &set["spec"]["template"]["spec"];
-    let database = pod_template::container(template, relocation.container.as_str())?;
-    let mut spec = pick(template, COMMON_FIELDS);
-    match side {
-        Side::Reader => {
-            spec.insert("nodeName".to_owned(), json!(relocation.source.node.name));
-            spec.insert("tolerations".to_owned(), json!([{"operator": "Exists"}]));
-        }
-        Side::Writer => {
-            spec.extend(pick(template, SCHEDULING_FIELDS));
-            pin_to_node(&mut spec, &relocation.target.node.name);
-        }
-    }
-    let (pod_context, context) = security_contexts(template, database, side);
-    spec.insert("securityContext".to_owned(), pod_context);
-    let volumes = relocation.claims.iter().map(|one| {
-        let claim = if side == Side::Reader { one.claim.name.clone() } else { one.copy_claim_name() };
-        json!({"name": one.template, "persistentVolumeClaim": {"claimName": claim}})
-    });
-    spec.insert("containers".to_owned(), json!([container(database, relocation, side, &context)]));
-    let work = json!({"name": "kubectl-stateful", "emptyDir": {}});
-    spec.insert("volumes".to_owned(), json!(volumes.chain([work]).collect::<Vec<_>>()));
-    spec.insert("restartPolicy".to_owned(), json!("Never"));
-    spec.insert("automountServiceAccountToken".to_owned(), json!(false));
-    spec.insert("enableServiceLinks".to_owned(), json!(false));
-    spec.insert("terminationGracePeriodSeconds".to_owned(), json!(1));
-    Ok(json!({
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {
-            "name": side.pod(relocation),
-            "labels": {HELPER_LABEL: run.0, "app.kubernetes.io/managed-by": "kubectl-stateful"},
-            "annotations": {
-                "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
-                "karpenter.sh/do-not-disrupt": "true",
-                "linkerd.io/inject": "disabled",
-                "sidecar.istio.io/inject": "false",
-            },
-            "ownerReferences": [{
-                "apiVersion": "apps/v1", "kind": "StatefulSet",
-                "name": set.pointer("/metadata/name"), "uid": set.pointer("/metadata/uid"),
-            }],
-        },
-        "spec": spec,
-    }))
+/// How the reader avoids that the kubelet gives the files of the running member another `SELinux` label.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Relabelling {
+    /// The member does not run, or has no `SELinux` level of its own.
+    Harmless,
+    /// The reader gets the level of the member: `s0:c12,c34`.
+    ToLevel(String),
+    /// The level is unknown. A read-only volume source is never relabelled, but not every CSI driver can add such a mount.
+    Forbidden,
 }
 
-/// The only container of the pod.
-fn container(database: &Value, relocation: &Relocation, side: Side, context: &Value) -> Value {
-    let mounts = relocation.claims.iter().map(|one| {
-        json!({"name": one.template, "mountPath": format!("{VOLUMES_DIR}/{}", one.template), "readOnly": side == Side::Reader})
-    });
-    let work = json!({"name": "kubectl-stateful", "mountPath": WORK_DIR});
-    let resources = match side {
-        Side::Reader => json!({"requests": {"cpu": "10m", "memory": "64Mi"}}),
-        Side::Writer => database.get("resources").cloned().unwrap_or_else(|| json!({})),
-    };
-    let image = relocation.image.as_ref().map_or_else(|| database["image"].clone(), |image| json!(image));
-    json!({
-        "name": relocation.container,
-        "image": image,
-        "imagePullPolicy": database.get("imagePullPolicy"),
-        // Idle until SIGTERM: the mover is started with exec.
-        "command": ["sh", "-c", "trap 'exit 0' TERM; read -r line"],
-        "stdin": true,
-        "securityContext": context,
-        "resources": resources,
-        "volumeMounts": mounts.chain([work]).collect::<Vec<_>>(),
-    })
+impl Relabelling {
+    /// Decides by the security context of the member's process: `system_u:system_r:container_t:s0:c12,c34`.
+    pub(super) fn of_context(context: &str) -> Self {
+        let Some(level) = context.trim_end_matches(['\0', '\n']).splitn(4, ':').nth(3) else { return Self::Harmless };
+        let is_category = |word: &str| word.strip_prefix('c').is_some_and(|number| number.parse::<u16>().is_ok());
+        let is_valid =
+            level == "s0" || level.strip_prefix("s0:").is_some_and(|categories| categories.split(',').all(is_category));
+        if is_valid { Self::ToLevel(level.to_owned()) } else { Self::Forbidden }
+    }
+}
+
+/// Everything that the copy pods are made from.
+pub(super) struct Blueprint<'a> {
+    /// The StatefulSet as the server returns it.
+    pub(super) set: &'a Value,
+    /// The pod of the member. Unlike the template it has passed admission, which adds sidecars and default resources, and may forbid host ports.
+    pub(super) member: Option<&'a Value>,
+    pub(super) relocation: &'a Relocation,
+    pub(super) run: &'a RunId,
+    pub(super) relabelling: Relabelling,
+}
+
+impl Blueprint<'_> {
+    /// Makes the manifest of one of the two pods.
+    pub(super) fn manifest(&self, side: Side) -> Result<Value, String> {
+        let Self { set, relocation, run, .. } = self;
+        let template = &set["spec"]["template"]["spec"];
+        let database = pod_template::container(template, relocation.container.as_str())?;
+        let (mut pod_context, context) = security_contexts(template, database, side);
+        if let Relabelling::ToLevel(level) = &self.relabelling {
+            pod_context["seLinuxOptions"] = json!({"level": level});
+        }
+        let idle = json!({
+            "name": relocation.container,
+            "image": relocation.image.as_ref().map_or_else(|| database["image"].clone(), |image| json!(image)),
+            "imagePullPolicy": database.get("imagePullPolicy"),
+            "command": IDLE,
+            "stdin": true,
+            "securityContext": context,
+        });
+        let mut spec = if side == Side::Reader { self.reader_spec(idle)? } else { self.writer_spec(&idle)? };
+        let (volumes, mounts) = self.volumes(side);
+        spec.extend(pick(template, COMMON_FIELDS));
+        let mut spec = Value::Object(spec);
+        spec["securityContext"] = pod_context;
+        spec["containers"][0]["volumeMounts"] = json!(mounts);
+        spec["volumes"] = json!(volumes);
+        spec["restartPolicy"] = json!("Never");
+        spec["automountServiceAccountToken"] = json!(false);
+        spec["enableServiceLinks"] = json!(false);
+        spec["terminationGracePeriodSeconds"] = json!(1);
+        Ok(json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": {
+                "name": side.pod(relocation),
+                "labels": {HELPER_LABEL: run.0, "app.kubernetes.io/managed-by": "kubectl-stateful"},
+                "annotations": {
+                    "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
+                    "karpenter.sh/do-not-disrupt": "true",
+                    "linkerd.io/inject": "disabled",
+                    "sidecar.istio.io/inject": "false",
+                },
+                "ownerReferences": [{
+                    "apiVersion": "apps/v1", "kind": "StatefulSet",
+                    "name": set.pointer("/metadata/name"), "uid": set.pointer("/metadata/uid"),
+                }],
+            },
+            "spec": spec,
+        }))
+    }
+
+    /// The specification with the resources that the member needs.
+    fn member_spec(&self) -> &Value {
+        &self.member.unwrap_or(&self.set["spec"]["template"])["spec"]
+    }
+
+    /// The volumes of a pod, and their mounts.
+    fn volumes(&self, side: Side) -> (Vec<Value>, Vec<Value>) {
+        let claims = self.relocation.claims.iter().map(|one| {
+            let claim = if side == Side::Reader { one.claim.name.clone() } else { one.copy_claim_name() };
+            let source = json!({"claimName": claim, "readOnly": self.relabelling == Relabelling::Forbidden});
+            let path = format!("{VOLUMES_DIR}/{}", one.template);
+            (
+                json!({"name": one.template, "persistentVolumeClaim": source}),
+                json!({"name": one.template, "mountPath": path, "readOnly": side == Side::Reader}),
+            )
+        });
+        let work = (
+            json!({"name": "kubectl-stateful", "emptyDir": {}}),
+            json!({"name": "kubectl-stateful", "mountPath": WORK_DIR}),
+        );
+        claims.chain([work]).unzip()
+    }
+
+    /// With a memory limit, reading the volume evicts only the reader's own page cache, not that of the member. The limits of the member
+    /// are known to satisfy quotas and `LimitRanges`.
+    fn reader_spec(&self, mut container: Value) -> Result<Map<String, Value>, String> {
+        let database = pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
+        let mut limits = pick(&database["resources"]["limits"], &["cpu"]);
+        // The index needs 16 bytes for 128 KiB, in up to four copies; a million files need 500 MB.
+        let needed = (1 << 30) + self.relocation.claims.iter().map(|one| one.bytes >> 11).max().unwrap_or_default();
+        let memory = parse_bytes(text(database, "/resources/limits/memory"))
+            .map_or(needed, |limit| limit.clamp(READER_MEMORY, needed));
+        limits.insert("memory".to_owned(), json!(memory.to_string()));
+        container["resources"] =
+            json!({"requests": {"cpu": "10m", "memory": READER_MEMORY.to_string()}, "limits": limits});
+        Ok(Map::from_iter([
+            ("nodeName".to_owned(), json!(self.relocation.source.node.name)),
+            ("tolerations".to_owned(), json!([{"operator": "Exists"}])),
+            ("containers".to_owned(), json!([container])),
+        ]))
+    }
+
+    /// The writer has the scheduling rules of the member, and an idle container for each of its containers that needs resources or ports.
+    fn writer_spec(&self, idle: &Value) -> Result<Map<String, Value>, String> {
+        let member = self.member_spec();
+        let mut spec = pick(&self.set["spec"]["template"]["spec"], SCHEDULING_FIELDS);
+        spec.extend(pick(member, &["resources"]));
+        let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
+        *tolerations = elements(tolerations).cloned().chain([toleration(&taint_key(self.run))]).collect();
+        pin_to_node(&mut spec, &self.relocation.target.node.name);
+        ignore_in_anti_affinity(&mut spec, self.relocation.member.as_str());
+        let stand_in = |original: &Value| {
+            let ports = elements(&original["ports"])
+                .filter(|port| self.member.is_some() && port["hostPort"].as_u64() > Some(0));
+            let mut container = idle.clone();
+            container["name"] = original["name"].clone();
+            container["resources"] = json!(pick(&original["resources"], &["requests", "limits"]));
+            container["ports"] =
+                ports.map(|port| json!(pick(port, &["containerPort", "hostIP", "hostPort", "protocol"]))).collect();
+            container
+        };
+        let needs_capacity = |container: &Value| container["resources"] != json!({}) || container["ports"] != json!([]);
+        let database = pod_template::container(member, self.relocation.container.as_str())?;
+        let (sidecars, init): (Vec<_>, Vec<_>) =
+            elements(&member["initContainers"]).partition(|one| one["restartPolicy"] == "Always");
+        let others = elements(&member["containers"]).filter(|one| one["name"] != database["name"]).chain(sidecars);
+        let containers = std::iter::once(stand_in(database)).chain(others.map(stand_in).filter(needs_capacity));
+        spec.insert("containers".to_owned(), containers.collect());
+        let exits = |mut container: Value| {
+            container["command"] = json!(["sh", "-c", ":"]);
+            container
+        };
+        spec.insert(
+            "initContainers".to_owned(),
+            init.into_iter().map(stand_in).filter(needs_capacity).map(exits).collect(),
+        );
+        Ok(spec)
+    }
+}
+
+/// The member still runs while the writer is scheduled, and must not keep it out of its own zone.
+fn ignore_in_anti_affinity(spec: &mut Map<String, Value>, member: &str) {
+    let path = "/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution";
+    let terms = spec.get_mut("affinity").and_then(|affinity| affinity.pointer_mut(path)?.as_array_mut());
+    for selector in terms.into_iter().flatten().filter_map(|term| term.get_mut("labelSelector")) {
+        let other_pods = json!({"key": POD_NAME_LABEL, "operator": "NotIn", "values": [member]});
+        selector["matchExpressions"] = elements(&selector["matchExpressions"]).cloned().chain([other_pods]).collect();
+    }
 }
 
 /// Restricts the pod to one node, in addition to the rules of the template. `spec.nodeName` would not do: no volume is provisioned for a
@@ -158,91 +268,4 @@ fn security_contexts(template: &Value, database: &Value, side: Side) -> (Value, 
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::plan::{ObjectRef, RelocatedClaim, RelocationNode};
-
-    fn relocation() -> Relocation {
-        let object_ref = |name: &str| ObjectRef { name: name.to_owned(), uid: format!("{name}-uid").into() };
-        let node = |name: &str| RelocationNode { node: object_ref(name), architecture: "amd64".to_owned() };
-        Relocation {
-            member: "db-2".into(),
-            source: node("n1"),
-            target: node("n2"),
-            container: "postgres".into(),
-            image: None,
-            claims: vec![RelocatedClaim {
-                template: "data".to_owned(),
-                claim: object_ref("data-db-2"),
-                volume: object_ref("pv-1"),
-                policy: "Delete".to_owned(),
-                bytes: 1 << 30,
-            }],
-            max_downtime_seconds: 60,
-            bytes_per_second: None,
-            verify_all: false,
-            empty: false,
-        }
-    }
-
-    fn build_manifest(template: &Value, side: Side) -> Value {
-        let set = json!({"metadata": {"name": "db", "uid": "u"}, "spec": {"template": {"spec": template}}});
-        manifest(&set, &relocation(), &RunId("20261121-093015-001".to_owned()), side).expect("a pod")
-    }
-
-    #[test]
-    fn the_writer_has_the_scheduling_rules_of_the_member_and_one_possible_node() {
-        let template = json!({
-            "nodeSelector": {"disk": "ssd"},
-            "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [
-                {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]}}},
-            "containers": [{"name": "postgres", "image": "postgres:17", "resources": {"requests": {"cpu": "2"}}}],
-        });
-        let spec = &build_manifest(&template, Side::Writer)["spec"];
-        assert_eq!(spec["nodeSelector"], json!({"disk": "ssd"}));
-        let terms = &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
-        let term = &terms["nodeSelectorTerms"][0];
-        assert_eq!(term["matchExpressions"][0]["key"], "zone");
-        assert_eq!(term["matchFields"], json!([{"key": "metadata.name", "operator": "In", "values": ["n2"]}]));
-        assert_eq!(spec["containers"][0]["resources"], json!({"requests": {"cpu": "2"}}));
-        assert_eq!(spec["volumes"][0]["persistentVolumeClaim"]["claimName"], "kubectl-stateful-data-db-2");
-        assert!(spec.get("nodeName").is_none(), "the scheduler must choose the node");
-    }
-
-    #[test]
-    fn copy_pods_have_no_privileges_of_the_pod_template() {
-        for side in [Side::Reader, Side::Writer] {
-            pod_template::assert_unprivileged(&build_manifest(&pod_template::privileged_template(), side));
-        }
-    }
-
-    #[test]
-    fn the_reader_does_not_change_the_volume_of_the_member() {
-        let template = json!({
-            "securityContext": {"fsGroup": 999, "runAsUser": 999},
-            "containers": [{"name": "postgres", "image": "postgres:17"}],
-        });
-        let pod = build_manifest(&template, Side::Reader);
-        let spec = &pod["spec"];
-        assert_eq!(spec["securityContext"], json!({"runAsUser": 999}), "fsGroup would change the group of every file");
-        assert_eq!(spec["containers"][0]["volumeMounts"][0]["readOnly"], json!(true));
-        assert_eq!(
-            (&spec["nodeName"], &spec["containers"][0]["securityContext"]["runAsUser"]),
-            (&json!("n1"), &json!(0))
-        );
-        assert_eq!(pod["metadata"]["labels"].as_object().map(Map::len), Some(2), "no labels of the StatefulSet");
-    }
-
-    #[test]
-    fn the_copy_runs_as_the_user_of_the_member_if_root_is_not_allowed() {
-        let template = json!({
-            "securityContext": {"fsGroup": 999, "runAsUser": 999, "runAsNonRoot": true},
-            "containers": [{"name": "postgres", "image": "postgres:17"}],
-        });
-        let reader = &build_manifest(&template, Side::Reader)["spec"]["securityContext"];
-        assert_eq!((&reader["fsGroup"], &reader["supplementalGroups"]), (&Value::Null, &json!([999])));
-        let spec = &build_manifest(&template, Side::Writer)["spec"];
-        assert_eq!(spec["securityContext"]["fsGroup"], json!(999), "without it the new volume is not writable");
-        assert_eq!(spec["containers"][0]["securityContext"], json!({}));
-    }
-}
+mod tests;

@@ -4,190 +4,211 @@
 
 use serde_json::{Value, json};
 
-use super::volumes::{CLAIM_ANNOTATION, COPIED_ANNOTATION, SELECTED_NODE, saved_claim_manifest, text, volume_address};
-use super::{RelocationContext, StageProgress};
-use crate::cluster::{Address, Cluster, ClusterError};
-use crate::model::{HELPER_LABEL, RETAINED_LABEL, retained_for};
+use super::pods::Side;
+use super::volumes::{
+    BOUND_BY_CONTROLLER, CLAIM_ANNOTATION, COPIED_ANNOTATION, SELECTED_NODE, STATIC_ANNOTATION, deleted_error,
+    has_provisioner, is_reserved, replacement_claim, volume_address,
+};
+use super::{RelocationContext, StageProgress, annotation, label, text};
+use crate::cluster::{Address, Cluster, ClusterError, RequestMode};
+use crate::model::{HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SWAPPED_LABEL, retained_for};
 use crate::plan::{ObjectRef, RelocatedClaim};
 
-impl Cluster {
-    /// Sets the reclaim policy of a PV, if it has the planned uid.
-    pub(super) async fn set_reclaim_policy(&self, volume: &ObjectRef, policy: &str) -> Result<(), ClusterError> {
-        let found = self.read_same_object(&volume_address(&volume.name), volume).await?;
-        self.patch_reclaim_policy(&found, policy).await
-    }
+/// The patch that removes all marks of this program from a PV, and sets its reclaim policy.
+fn without_marks(policy: &str) -> Value {
+    json!({
+        "metadata": {
+            "labels": {HELPER_LABEL: null, SWAPPED_LABEL: null, RETAINED_LABEL: null, RETAINED_DATA_LABEL: null},
+            "annotations": {CLAIM_ANNOTATION: null, COPIED_ANNOTATION: null, STATIC_ANNOTATION: null},
+        },
+        "spec": {"persistentVolumeReclaimPolicy": policy},
+    })
+}
 
+impl Cluster {
     /// Sets the reclaim policy of a PV, if it has not changed since it was read.
     pub(super) async fn patch_reclaim_policy(&self, volume: &Value, policy: &str) -> Result<(), ClusterError> {
-        if text(volume, "/spec/persistentVolumeReclaimPolicy") == policy {
+        if volume["spec"]["persistentVolumeReclaimPolicy"] == policy {
             return Ok(());
         }
-        let patch = json!({
-            "metadata": {"resourceVersion": volume.pointer("/metadata/resourceVersion")},
-            "spec": {"persistentVolumeReclaimPolicy": policy},
-        });
-        self.patch_object(&volume_address(text(volume, "/metadata/name")), &patch).await.map(|_| ())
+        self.patch_volume(volume, json!({"spec": {"persistentVolumeReclaimPolicy": policy}})).await.map(|_| ())
     }
 
-    /// Restores the reclaim policy of the old PV, if the member uses it. Otherwise it is retained: no PVC protects its data.
-    pub(super) async fn unprotect(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-    ) -> Result<(), ClusterError> {
-        let volume = self.read_same_object(&volume_address(&relocated.volume.name), &relocated.volume).await?;
-        if self.is_in_use(context, relocated, &volume).await? {
-            return self.patch_reclaim_policy(&volume, &relocated.policy).await;
-        }
-        self.retain(context, &volume).await
-    }
-
-    /// Whether a PV is bound to the member's current PVC.
-    async fn is_in_use(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-        volume: &Value,
-    ) -> Result<bool, ClusterError> {
-        let Some(claim) = self.read_claim(context, &relocated.claim.name).await? else { return Ok(false) };
-        let not_terminating = claim.pointer("/metadata/deletionTimestamp").is_none();
-        let refers_to_claim = text(volume, "/spec/claimRef/uid") == text(&claim, "/metadata/uid");
-        Ok(not_terminating && refers_to_claim && text(volume, "/status/phase") == "Bound")
-    }
-
-    /// Keeps a PV that the member no longer uses, until `migrate --finish`. It no longer belongs to this run.
-    async fn retain(&self, context: &RelocationContext<'_>, volume: &Value) -> Result<(), ClusterError> {
-        let patch = json!({
-            "metadata": {
-                "resourceVersion": volume.pointer("/metadata/resourceVersion"),
-                "labels": {RETAINED_LABEL: retained_label(context), HELPER_LABEL: null},
-                "annotations": {CLAIM_ANNOTATION: null, COPIED_ANNOTATION: null},
-            },
-            "spec": {"persistentVolumeReclaimPolicy": "Retain"},
-        });
-        self.patch_object(&volume_address(text(volume, "/metadata/name")), &patch).await.map(|_| ())
-    }
-
-    /// Labels the new volumes so that an undo retains them, because the old ones cannot be read completely.
-    pub(super) async fn retain_copies(&self, context: &RelocationContext<'_>) -> Result<(), ClusterError> {
+    /// Protects the old volumes from deletion, and records their PVCs on them, so that an undo can create these again.
+    pub(super) async fn protect(&self, context: &RelocationContext<'_>) -> Result<(), ClusterError> {
         for relocated in &context.relocation.claims {
-            self.patch_new_volume(context, relocated, json!({"labels": {RETAINED_LABEL: retained_label(context)}}))
-                .await?;
+            let name = &relocated.volume.name;
+            let volume = self.old_volume(relocated).await?.ok_or_else(|| deleted_error(&format!("pv/{name}")))?;
+            let manifest = replacement_claim(&self.old_claim(context, relocated).await?, Some(name)).to_string();
+            // The volume may have the marks of an earlier rebuild, or have been bound again after it was retained.
+            let mut patch = without_marks("Retain");
+            patch["metadata"]["annotations"][CLAIM_ANNOTATION] = json!(manifest);
+            self.patch_volume(&volume, patch).await?;
         }
         Ok(())
     }
 
-    /// Gives the new volume the reclaim policy of the old one, and labels the old one as retained.
-    pub(super) async fn finalize(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-    ) -> Result<(), ClusterError> {
-        let address = Self::claim_address(context, Some(&relocated.claim.name));
-        let claim = self.read_object(&address).await?;
-        let target = &context.relocation.target.node.name;
-        let patch = json!({"metadata": {
-            "uid": claim.pointer("/metadata/uid"), "annotations": {SELECTED_NODE: target},
-        }});
-        self.patch_object(&address, &patch).await?;
-        let old = volume_address(&relocated.volume.name);
-        let patch =
-            json!({"metadata": {"uid": relocated.volume.uid, "labels": {RETAINED_LABEL: retained_label(context)}}});
-        self.patch_object(&old, &patch).await?;
-        let Some(volume) = self.new_volume(context, relocated).await? else { return Ok(()) };
-        if !self.is_in_use(context, relocated, &volume).await? {
-            return Err(ClusterError::Conflict(format!(
-                "pvc/{} is no longer bound to its new volume",
-                relocated.claim.name
-            )));
-        }
-        let mut patch = json!({
-            "metadata": {
-                "resourceVersion": volume.pointer("/metadata/resourceVersion"), "labels": {RETAINED_LABEL: null},
-            },
-            "spec": {"persistentVolumeReclaimPolicy": relocated.policy},
-        });
-        // After a rebuild, `undo` can still return to the old volume while that is kept, and needs these to find the new one.
-        if !context.relocation.empty {
-            patch["metadata"]["labels"][HELPER_LABEL] = Value::Null;
-            patch["metadata"]["annotations"] = json!({CLAIM_ANNOTATION: null, COPIED_ANNOTATION: null});
-        }
-        self.patch_object(&volume_address(text(&volume, "/metadata/name")), &patch).await.map(|_| ())
-    }
-
-    /// Deletes the PVC with which the new volume was created, and the volume with it. The volume is retained if the member has used it, or if it
-    /// does not use its old one now: the new one may then have the only copy of its data.
-    pub(super) async fn discard(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-    ) -> Result<StageProgress, ClusterError> {
-        let copy = self.read_claim(context, &relocated.copy_claim_name()).await?;
-        if let Some(copy) = &copy {
-            context.require_owned(copy, &relocated.copy_claim_name())?;
-        }
-        let Some(volume) = self.new_volume(context, relocated).await? else {
-            let Some(copy) = copy else { return Ok(StageProgress::Done) };
-            self.delete_object(
-                &Self::claim_address(context, Some(&relocated.copy_claim_name())),
-                text(&copy, "/metadata/uid"),
-            )
-            .await?;
-            return Ok(StageProgress::Waiting(format!("pvc/{} is terminating", relocated.copy_claim_name())));
-        };
-        let name = text(&volume, "/metadata/name");
-        let reference = &volume["spec"]["claimRef"];
-        let was_used = reference["name"] == relocated.claim.name && reference.get("uid").is_some();
-        let old = self
-            .read_volume(&relocated.volume.name)
-            .await?
-            .filter(|old| text(old, "/metadata/uid") == relocated.volume.uid.as_str());
-        let old_in_use = if let Some(old) = &old { self.is_in_use(context, relocated, old).await? } else { false };
-        let marked_retained = volume["metadata"]["labels"].get(RETAINED_LABEL).is_some();
-        if was_used || !old_in_use || marked_retained {
-            self.retain(context, &volume).await?;
-            return Ok(StageProgress::Waiting(format!("pv/{name} is retained")));
-        }
-        let deletes = text(&volume, "/spec/persistentVolumeReclaimPolicy") == "Delete";
-        let terminating = volume.pointer("/metadata/deletionTimestamp").is_some()
-            || (deletes && text(&volume, "/status/phase") == "Released");
-        let Some(copy) = copy else {
-            if terminating {
-                return Ok(StageProgress::Waiting(format!("pv/{name} is terminating")));
+    /// Restores the reclaim policy of the old volumes that the member uses. The others are retained: no PVC protects their data.
+    pub(super) async fn unprotect(&self, context: &RelocationContext<'_>) -> Result<(), ClusterError> {
+        for relocated in &context.relocation.claims {
+            let Some(volume) = self.old_volume(relocated).await? else { continue };
+            if self.is_in_use(context, relocated, &volume).await? {
+                self.patch_volume(&volume, without_marks(&relocated.policy)).await?;
+            } else if is_reserved(&volume) {
+                // The member runs with a terminating PVC, and its next one gets this volume.
+                self.patch_volume(&volume, without_marks("Retain")).await?;
+            } else {
+                self.retain(context, &volume, RetainedData::Unique).await?;
             }
-            // The provisioner deletes the data only after the PVC of the volume was deleted: create one for that.
-            self.bind_to_claim(context, &volume, &relocated.copy_claim_name()).await?;
-            let mut claim = saved_claim_manifest(&volume);
-            claim["metadata"] = json!({
-                "name": relocated.copy_claim_name(),
-                "labels": {HELPER_LABEL: context.run.0, "app.kubernetes.io/managed-by": "kubectl-stateful"},
-            });
-            self.create_object(&Self::claim_address(context, None), &claim).await?;
-            return Ok(StageProgress::Waiting(format!(
-                "pv/{name} is not bound to pvc/{} yet",
-                relocated.copy_claim_name()
-            )));
-        };
-        if volume["spec"]["claimRef"]["uid"] != copy["metadata"]["uid"] || text(&volume, "/status/phase") != "Bound" {
-            return Ok(StageProgress::Waiting(format!(
-                "pv/{name} is not bound to pvc/{} yet",
-                relocated.copy_claim_name()
-            )));
         }
-        if !deletes {
-            let uid = text(&volume, "/metadata/uid").to_owned().into();
-            self.set_reclaim_policy(&ObjectRef { name: name.to_owned(), uid }, "Delete").await?;
-        }
-        self.delete_object(
-            &Self::claim_address(context, Some(&relocated.copy_claim_name())),
-            text(&copy, "/metadata/uid"),
-        )
-        .await?;
-        Ok(StageProgress::Waiting(format!("pv/{name} is terminating")))
+        Ok(())
     }
 
-    /// Deletes an unused volume and its data, through its provisioner. If the node of the volume no longer exists, the provisioner may
-    /// never finish, so the PV object is deleted as well.
+    /// Keeps a PV that the member no longer uses, until `migrate --finish`. It no longer belongs to this run.
+    pub(super) async fn retain(
+        &self,
+        context: &RelocationContext<'_>,
+        volume: &Value,
+        data: RetainedData,
+    ) -> Result<(), ClusterError> {
+        let mut patch = retained_labels(context, data);
+        patch["metadata"]["labels"][HELPER_LABEL] = Value::Null;
+        patch["metadata"]["labels"][SWAPPED_LABEL] = Value::Null;
+        patch["spec"] = json!({"persistentVolumeReclaimPolicy": "Retain"});
+        if is_reserved(volume) {
+            patch["spec"]["claimRef"] = json!({"uid": "released"});
+        }
+        self.patch_volume(volume, patch).await.map(|_| ())
+    }
+
+    /// Labels the new volumes so that an undo retains them, because an old one cannot be read completely. Returns their names.
+    pub(super) async fn retain_copies(&self, context: &RelocationContext<'_>) -> Result<Vec<String>, ClusterError> {
+        let mut names = Vec::new();
+        for volume in self.new_volumes(context).await? {
+            self.patch_volume(&volume, retained_labels(context, RetainedData::Rescued)).await?;
+            names.push(format!("pv/{}", text(&volume, "/metadata/name")));
+        }
+        Ok(names)
+    }
+
+    /// Gives the new volumes the reclaim policy of the old ones, and labels the old ones as retained.
+    pub(super) async fn finalize(&self, context: &RelocationContext<'_>) -> Result<(), ClusterError> {
+        for relocated in &context.relocation.claims {
+            if let Some(old) = self.old_volume(relocated).await? {
+                self.retain(context, &old, RetainedData::Superseded).await?;
+            }
+            let Some(volume) = self.new_volume(context, relocated).await? else { continue };
+            let mut policy = "Retain";
+            if self.is_in_use(context, relocated, &volume).await? {
+                policy = annotation(&volume, STATIC_ANNOTATION).unwrap_or(&relocated.policy);
+                let patch = json!({"metadata": {
+                    "uid": volume["spec"]["claimRef"]["uid"], "annotations": {SELECTED_NODE: context.relocation.target.node.name},
+                }});
+                self.patch_object(&context.claim_address(Some(&relocated.claim.name)), &patch).await?;
+            }
+            // After a rebuild, `undo` can still return to the old volume while that is kept, and needs the marks to find the new one.
+            if context.relocation.empty {
+                self.patch_reclaim_policy(&volume, policy).await?;
+            } else {
+                self.patch_volume(&volume, without_marks(policy)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the copy pods and the temporary PVCs, and disposes of the new volumes.
+    pub(super) async fn discard(&self, context: &RelocationContext<'_>) -> Result<StageProgress, ClusterError> {
+        let target = &context.relocation.target;
+        self.set_relocation_taint(context, target, false, RequestMode::Apply).await?;
+        self.force_delete_copy_pod(context, Side::Reader).await?;
+        // Nothing can be deleted on a node that is down, and the undo must not wait for it.
+        let is_target_ready = self.is_node_ready(&target.node.name).await?;
+        for relocated in &context.relocation.claims {
+            let Some(volume) = self.adopt_new_volume(context, relocated).await? else { continue };
+            let is_static_copy =
+                [STATIC_ANNOTATION, COPIED_ANNOTATION].iter().all(|key| annotation(&volume, key).is_some());
+            if is_static_copy && is_target_ready && self.reason_to_retain(context, relocated, &volume).await?.is_none()
+            {
+                complete!(self.erase_copy(context, relocated, &volume));
+            }
+        }
+        if !is_target_ready {
+            self.force_delete_copy_pod(context, Side::Writer).await?;
+        }
+        complete!(self.delete_writer(context));
+        for relocated in &context.relocation.claims {
+            let Some(volume) = self.new_volume(context, relocated).await? else { continue };
+            let has_copy = annotation(&volume, COPIED_ANNOTATION).is_some();
+            match (annotation(&volume, STATIC_ANNOTATION), self.reason_to_retain(context, relocated, &volume).await?) {
+                (Some(policy), _) if !has_copy => self.return_static_volume(&volume, policy).await?,
+                (_, Some(data)) => self.retain(context, &volume, data).await?,
+                (None, None) if is_target_ready && volume["status"]["phase"] != "Failed" => {
+                    return self.delete_copy(&volume).await;
+                }
+                (_, None) => self.retain(context, &volume, RetainedData::Copy).await?,
+            }
+        }
+        Ok(StageProgress::Done)
+    }
+
+    /// Finds the new volume, even if the run stopped before it was labelled: a static PV must not be reclaimed with the temporary PVC.
+    async fn adopt_new_volume(
+        &self,
+        context: &RelocationContext<'_>,
+        relocated: &RelocatedClaim,
+    ) -> Result<Option<Value>, ClusterError> {
+        if let Some(volume) = self.new_volume(context, relocated).await? {
+            return Ok(Some(volume));
+        }
+        if self.copy_claim(context, relocated).await?.is_none_or(|claim| claim["status"]["phase"] != "Bound") {
+            return Ok(None);
+        }
+        self.protect_new_volume(context, relocated, &json!({"metadata": {"name": relocated.claim.name}}))
+            .await
+            .map(Some)
+    }
+
+    /// Returns what a new volume may have that the volume of the member lacks.
+    async fn reason_to_retain(
+        &self,
+        context: &RelocationContext<'_>,
+        relocated: &RelocatedClaim,
+        volume: &Value,
+    ) -> Result<Option<RetainedData>, ClusterError> {
+        if label(volume, SWAPPED_LABEL).is_some() {
+            return Ok(Some(RetainedData::Unique));
+        }
+        if label(volume, RETAINED_LABEL).is_some() {
+            return Ok(Some(RetainedData::Rescued));
+        }
+        let is_old_in_use = match self.old_volume(relocated).await? {
+            Some(old) => self.is_in_use(context, relocated, &old).await?,
+            None => false,
+        };
+        Ok((!is_old_in_use).then_some(RetainedData::Unique))
+    }
+
+    /// Makes a PV that existed before the run available again, as it was.
+    async fn return_static_volume(&self, volume: &Value, policy: &str) -> Result<(), ClusterError> {
+        // One patch: with the policy `Delete`, a PV that still refers to its deleted PVC would be erased.
+        let mut patch = without_marks(policy);
+        patch["metadata"]["annotations"][BOUND_BY_CONTROLLER] = Value::Null;
+        patch["spec"]["claimRef"] = Value::Null;
+        self.patch_volume(volume, patch).await.map(|_| ())
+    }
+
+    /// Lets the provisioner delete a copy that has no PVC.
+    async fn delete_copy(&self, volume: &Value) -> Result<StageProgress, ClusterError> {
+        if is_reserved(volume) {
+            self.release(volume).await?;
+        } else {
+            self.patch_reclaim_policy(volume, "Delete").await?;
+        }
+        Ok(StageProgress::Waiting(format!("pv/{} is being deleted", text(volume, "/metadata/name"))))
+    }
+
+    /// Deletes an unused volume and its data, through its provisioner. If it has none, or its node no longer exists (`orphaned`), only the PV
+    /// object can be deleted.
     ///
     /// # Errors
     /// If the volume is in use, or another PV refers to the same data.
@@ -209,8 +230,10 @@ impl Cluster {
             let name = text(duplicate, "/metadata/name");
             return Err(ClusterError::Conflict(format!("pv/{} is kept: pv/{name} has the same data", volume_ref.name)));
         }
-        self.set_reclaim_policy(volume_ref, "Delete").await?;
-        if orphaned {
+        if has_provisioner(&volume) {
+            self.patch_reclaim_policy(&volume, "Delete").await?;
+        }
+        if orphaned || !has_provisioner(&volume) {
             self.delete_object(&volume_address(&volume_ref.name), volume_ref.uid.as_str()).await
         } else {
             Ok(())
@@ -218,9 +241,10 @@ impl Cluster {
     }
 }
 
-/// The label value of the volumes that are retained for the member.
-fn retained_label(context: &RelocationContext<'_>) -> String {
-    retained_for(&context.workload.namespace, &context.relocation.member)
+/// The patch that labels a PV as retained for the member.
+fn retained_labels(context: &RelocationContext<'_>, data: RetainedData) -> Value {
+    let member = retained_for(&context.workload.namespace, &context.relocation.member);
+    json!({"metadata": {"labels": {RETAINED_LABEL: member, RETAINED_DATA_LABEL: data.word()}}})
 }
 
 /// Identifies the data of a volume: PVs with the same value share it.

@@ -1,23 +1,30 @@
-//! Moves PVCs from their old volumes (PVs) to new ones, and back.
-//!
-//! A bound PVC cannot be bound to another PV: it is deleted and recreated with the name of the new PV. The PV refers to the PVC
-//! beforehand, so the binding is right even if the StatefulSet controller creates the PVC first.
+//! The old and the new volumes of a migration, and the temporary PVCs that provision the new ones.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::{RelocationContext, StageProgress};
+use super::{RelocationContext, annotation, is_terminating, label, text};
+use crate::cluster::pod_template::pick;
 use crate::cluster::{Address, Cluster, ClusterError};
-use crate::model::{HELPER_LABEL, RETAINED_LABEL};
+use crate::model::{HELPER_LABEL, PROVISIONED_BY};
+use crate::phrase::bytes;
 use crate::plan::RelocatedClaim;
+use crate::wire::parse_bytes;
 
-/// The annotation of a new PV with the manifest of the PVC that it is for.
+/// The annotation of an old or a new PV with the manifest of the member's PVC for it.
 pub(super) const CLAIM_ANNOTATION: &str = "kubectl-stateful.io/claim";
 
-/// The annotation of a new PV to which this program has begun to copy.
+/// The annotation of a new PV that was found empty: all data on it is from this run.
 pub(super) const COPIED_ANNOTATION: &str = "kubectl-stateful.io/copied";
 
+/// The annotation of a new PV that existed before the run, with its own reclaim policy.
+pub(super) const STATIC_ANNOTATION: &str = "kubectl-stateful.io/static-reclaim-policy";
+
+/// The fields of a PVC that its replacement gets.
+const CLAIM_FIELDS: &[&str] =
+    &["accessModes", "resources", "selector", "storageClassName", "volumeMode", "volumeAttributesClassName"];
+
 /// The annotation of a PV that lets its controller clear the reference to the PVC.
-const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
+pub(super) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 
 /// The annotation of a PVC with the node that was selected for its volume.
 pub(super) const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
@@ -34,73 +41,56 @@ const BINDING_ANNOTATIONS: &[&str] = &[
     "volume.beta.kubernetes.io/storage-provisioner",
 ];
 
-pub(super) fn text<'v>(object: &'v Value, path: &str) -> &'v str {
-    object.pointer(path).and_then(Value::as_str).unwrap_or_default()
-}
-
 pub(super) fn volume_address(name: &str) -> Address {
     Address::cluster_scoped("persistentvolumes", Some(name))
 }
 
 impl Cluster {
-    pub(super) fn claim_address(context: &RelocationContext<'_>, name: Option<&str>) -> Address {
-        Address::new("/api/v1", &context.workload.namespace, "persistentvolumeclaims", name)
-    }
-
     pub(super) async fn read_claim(
         &self,
         context: &RelocationContext<'_>,
         name: &str,
     ) -> Result<Option<Value>, ClusterError> {
-        self.read_optional(&Self::claim_address(context, Some(name))).await
+        self.read_optional(&context.claim_address(Some(name))).await
     }
 
     pub(super) async fn read_volume(&self, name: &str) -> Result<Option<Value>, ClusterError> {
         self.read_optional(&volume_address(name)).await
     }
 
-    /// Whether this program has begun to copy to the new volume.
-    pub(super) async fn has_copy_started(
+    /// Changes a PV, if it has not changed since it was read.
+    pub(super) async fn patch_volume(&self, volume: &Value, mut patch: Value) -> Result<Value, ClusterError> {
+        patch["metadata"]["resourceVersion"] = volume["metadata"]["resourceVersion"].clone();
+        self.patch_object(&volume_address(text(volume, "/metadata/name")), &patch).await
+    }
+
+    /// Reads the PVC that the member had when the plan was made.
+    pub(super) async fn old_claim(
         &self,
         context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
-    ) -> Result<bool, ClusterError> {
-        let volume = self.new_volume(context, relocated).await?;
-        Ok(volume.is_some_and(|volume| volume["metadata"]["annotations"].get(COPIED_ANNOTATION).is_some()))
+    ) -> Result<Value, ClusterError> {
+        let found = self.read_claim(context, &relocated.claim.name).await?;
+        let planned = found.filter(|claim| claim["metadata"]["uid"] == relocated.claim.uid.as_str());
+        planned.ok_or_else(|| deleted_error(&format!("pvc/{}", relocated.claim.name)))
     }
 
-    /// Records that this program copies to the new volume from now on.
-    pub(super) async fn mark_copy_started(
+    /// Reads the old volume; `None` if it was deleted.
+    pub(super) async fn old_volume(&self, relocated: &RelocatedClaim) -> Result<Option<Value>, ClusterError> {
+        let found = self.read_volume(&relocated.volume.name).await?;
+        Ok(found.filter(|volume| volume["metadata"]["uid"] == relocated.volume.uid.as_str()))
+    }
+
+    /// Reads the PVC of a new volume.
+    pub(super) async fn copy_claim(
         &self,
         context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
-    ) -> Result<(), ClusterError> {
-        self.patch_new_volume(context, relocated, json!({"annotations": {COPIED_ANNOTATION: "true"}})).await
-    }
-
-    /// Changes the labels or annotations of a new volume.
-    pub(super) async fn patch_new_volume(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-        mut metadata: Value,
-    ) -> Result<(), ClusterError> {
-        let missing = || deleted_error(&format!("the new volume of {}", relocated.claim.name));
-        let volume = self.new_volume(context, relocated).await?.ok_or_else(missing)?;
-        metadata["uid"] = volume["metadata"]["uid"].clone();
-        let address = volume_address(text(&volume, "/metadata/name"));
-        self.patch_object(&address, &json!({"metadata": metadata})).await.map(|_| ())
-    }
-
-    /// Whether all PVCs of the member are still bound to the old volumes.
-    pub(crate) async fn has_old_claims(&self, context: &RelocationContext<'_>) -> Result<bool, ClusterError> {
-        for relocated in &context.relocation.claims {
-            let claim = self.read_claim(context, &relocated.claim.name).await?;
-            if claim.is_none_or(|claim| text(&claim, "/metadata/uid") != relocated.claim.uid.as_str()) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+    ) -> Result<Option<Value>, ClusterError> {
+        let name = relocated.copy_claim_name();
+        let claim = self.read_claim(context, &name).await?;
+        claim.iter().try_for_each(|claim| context.require_owned(claim, &name))?;
+        Ok(claim)
     }
 
     /// Creates the PVC for the new volume, unless it exists. If that PVC was deleted, the volume gets another one: nothing is copied
@@ -109,63 +99,74 @@ impl Cluster {
         &self,
         context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
+        old: &Value,
     ) -> Result<Option<String>, ClusterError> {
-        let old =
-            self.read_same_object(&Self::claim_address(context, Some(&relocated.claim.name)), &relocated.claim).await?;
-        if let Some(found) = self.read_claim(context, &relocated.copy_claim_name()).await? {
-            context.require_owned(&found, &relocated.copy_claim_name())?;
+        let requested = parse_bytes(text(old, "/spec/resources/requests/storage"));
+        if let Some(requested) = requested.filter(|requested| *requested > relocated.bytes) {
+            return Err(ClusterError::Conflict(format!(
+                "pvc/{} was expanded to {}, and its new volume has {}: run `undo`, then start a new migration",
+                relocated.claim.name,
+                bytes(requested),
+                bytes(relocated.bytes)
+            )));
+        }
+        if let Some(found) = self.copy_claim(context, relocated).await? {
             return Ok(provisioning_status(&found));
         }
-        let mut spec = Map::new();
-        for field in ["accessModes", "selector", "storageClassName", "volumeMode", "volumeAttributesClassName"] {
-            spec.extend(old["spec"].get(field).map(|value| (field.to_owned(), value.clone())));
-        }
-        spec.insert("resources".to_owned(), json!({"requests": {"storage": quantity(relocated.bytes)}}));
+        // Provisioners and admission policies may depend on the labels and annotations.
+        let mut claim = replacement_claim(old, None);
+        claim["metadata"]["name"] = json!(relocated.copy_claim_name());
+        claim["metadata"]["labels"][HELPER_LABEL] = json!(context.run);
+        claim["spec"]["resources"] = json!({"requests": {"storage": quantity(relocated.bytes)}});
         if let Some(volume) = self.new_volume(context, relocated).await? {
             self.bind_to_claim(context, &volume, &relocated.copy_claim_name()).await?;
-            spec.insert("volumeName".to_owned(), volume["metadata"]["name"].clone());
+            claim["spec"]["volumeName"] = volume["metadata"]["name"].clone();
         }
-        let claim = json!({
-            "apiVersion": "v1",
-            "kind": "PersistentVolumeClaim",
-            "metadata": {
-                "name": relocated.copy_claim_name(),
-                "labels": {HELPER_LABEL: context.run.0, "app.kubernetes.io/managed-by": "kubectl-stateful"},
-            },
-            "spec": spec,
-        });
-        self.create_object(&Self::claim_address(context, None), &claim).await.map(|_| None)
+        self.create_object(&context.claim_address(None), &claim).await.map(|_| None)
     }
 
-    /// Protects the new volume from deletion, and records on it which PVC it is for.
+    /// Protects the new volume from deletion, records on it which PVC it is for, and returns it. `old` is the member's PVC.
     pub(super) async fn protect_new_volume(
         &self,
         context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
-    ) -> Result<(), ClusterError> {
-        let copy = self
-            .read_claim(context, &relocated.copy_claim_name())
-            .await?
-            .ok_or_else(|| deleted_error(&relocated.copy_claim_name()))?;
-        let name = text(&copy, "/spec/volumeName").to_owned();
-        let volume = self.read_volume(&name).await?.ok_or_else(|| deleted_error(&name))?;
-        if text(&volume, "/spec/claimRef/uid") != text(&copy, "/metadata/uid") {
+        old: &Value,
+    ) -> Result<Value, ClusterError> {
+        let copy =
+            self.copy_claim(context, relocated).await?.ok_or_else(|| deleted_error(&relocated.copy_claim_name()))?;
+        let name = text(&copy, "/spec/volumeName");
+        let volume = self.read_volume(name).await?.ok_or_else(|| deleted_error(name))?;
+        if volume["spec"]["claimRef"]["uid"] != copy["metadata"]["uid"] {
             return Err(ClusterError::Conflict(format!(
                 "pv/{name} is not bound to pvc/{}",
                 relocated.copy_claim_name()
             )));
         }
-        let old =
-            self.read_same_object(&Self::claim_address(context, Some(&relocated.claim.name)), &relocated.claim).await?;
-        let patch = json!({
-            "metadata": {
-                "resourceVersion": volume.pointer("/metadata/resourceVersion"),
-                "labels": {HELPER_LABEL: context.run.0},
-                "annotations": {CLAIM_ANNOTATION: replacement_claim(&old, &name).to_string()},
-            },
+        let manifest = replacement_claim(old, Some(name)).to_string();
+        let policy = &volume["spec"]["persistentVolumeReclaimPolicy"];
+        let is_known = label(&volume, HELPER_LABEL) == Some(&context.run.0);
+        if is_known && policy == "Retain" && annotation(&volume, CLAIM_ANNOTATION) == Some(&manifest) {
+            return Ok(volume);
+        }
+        let mut patch = json!({
+            "metadata": {"labels": {HELPER_LABEL: context.run}, "annotations": {CLAIM_ANNOTATION: manifest}},
             "spec": {"persistentVolumeReclaimPolicy": "Retain"},
         });
-        self.patch_object(&volume_address(&name), &patch).await.map(|_| ())
+        // A provisioner creates a PV with its reference to the PVC. Kubernetes sets that reference only in a PV that existed before.
+        if !is_known && (annotation(&volume, BOUND_BY_CONTROLLER).is_some() || !has_provisioner(&volume)) {
+            patch["metadata"]["annotations"][STATIC_ANNOTATION] = policy.clone();
+        }
+        self.patch_volume(&volume, patch).await
+    }
+
+    /// Finds the new volumes of all PVCs, in their order.
+    pub(super) async fn new_volumes(&self, context: &RelocationContext<'_>) -> Result<Vec<Value>, ClusterError> {
+        let mut volumes = Vec::new();
+        for relocated in &context.relocation.claims {
+            let missing = || deleted_error(&format!("the new volume of {}", relocated.claim.name));
+            volumes.push(self.new_volume(context, relocated).await?.ok_or_else(missing)?);
+        }
+        Ok(volumes)
     }
 
     /// Finds the new volume for a PVC; `None` if it does not exist yet.
@@ -194,35 +195,6 @@ impl Cluster {
         Ok(first)
     }
 
-    /// Deletes the PVC with which the new volume was created, and reserves the volume for the PVC of the member.
-    pub(super) async fn reserve(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-    ) -> Result<StageProgress, ClusterError> {
-        let volume = self
-            .new_volume(context, relocated)
-            .await?
-            .ok_or_else(|| deleted_error(&format!("the new volume of {}", relocated.claim.name)))?;
-        if text(&volume, "/spec/persistentVolumeReclaimPolicy") != "Retain" {
-            let name = text(&volume, "/metadata/name");
-            return Err(ClusterError::Conflict(format!(
-                "pv/{name} would be deleted with its PVC: its reclaim policy is not Retain"
-            )));
-        }
-        if let Some(copy) = self.read_claim(context, &relocated.copy_claim_name()).await? {
-            context.require_owned(&copy, &relocated.copy_claim_name())?;
-            self.delete_object(
-                &Self::claim_address(context, Some(&relocated.copy_claim_name())),
-                text(&copy, "/metadata/uid"),
-            )
-            .await?;
-            return Ok(StageProgress::Waiting(format!("pvc/{} is terminating", relocated.copy_claim_name())));
-        }
-        self.bind_to_claim(context, &volume, &relocated.claim.name).await?;
-        Ok(StageProgress::Done)
-    }
-
     /// Pre-binds a PV to a PVC that will be created, in one patch: the PV is never available to other PVCs.
     pub(super) async fn bind_to_claim(
         &self,
@@ -230,124 +202,36 @@ impl Cluster {
         volume: &Value,
         claim: &str,
     ) -> Result<(), ClusterError> {
-        let reference = &volume["spec"]["claimRef"];
-        if reference["name"] == claim && reference.get("uid").is_none() {
+        if is_reserved(volume) && volume["spec"]["claimRef"]["name"] == claim {
             return Ok(());
         }
-        let patch = json!({
-            "metadata": {
-                "resourceVersion": volume.pointer("/metadata/resourceVersion"),
-                "annotations": {BOUND_BY_CONTROLLER: null},
-            },
-            "spec": {"claimRef": {
-                "apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": context.workload.namespace, "name": claim,
-                "uid": null, "resourceVersion": null,
-            }},
-        });
-        self.patch_object(&volume_address(text(volume, "/metadata/name")), &patch).await.map(|_| ())
+        self.patch_volume(volume, reservation(context, claim)).await.map(|_| ())
     }
 
-    /// Binds a PVC to its new volume.
-    pub(super) async fn swap(
+    /// Ends the reservation of a PV, so that no new PVC gets its data. It becomes `Released`.
+    pub(super) async fn release(&self, volume: &Value) -> Result<(), ClusterError> {
+        self.patch_volume(volume, json!({"spec": {"claimRef": {"uid": "released"}}})).await.map(|_| ())
+    }
+
+    /// Whether a PV is bound to the member's current PVC.
+    pub(super) async fn is_in_use(
         &self,
         context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
-    ) -> Result<StageProgress, ClusterError> {
-        let volume = self
-            .new_volume(context, relocated)
-            .await?
-            .ok_or_else(|| deleted_error(&format!("the new volume of {}", relocated.claim.name)))?;
-        let desired = saved_claim_manifest(&volume);
-        let is_old = |claim: &Value| text(claim, "/metadata/uid") == relocated.claim.uid.as_str();
-        self.rebind_claim(context, &relocated.claim.name, &volume, desired, is_old).await
-    }
-
-    /// Binds a PVC to its old volume again.
-    pub(super) async fn swap_back(
-        &self,
-        context: &RelocationContext<'_>,
-        relocated: &RelocatedClaim,
-    ) -> Result<StageProgress, ClusterError> {
-        let old = self.read_same_object(&volume_address(&relocated.volume.name), &relocated.volume).await?;
-        let new = self
-            .new_volume(context, relocated)
-            .await?
-            .ok_or_else(|| deleted_error(&format!("the new volume of {}", relocated.claim.name)))?;
-        let mut desired = saved_claim_manifest(&new);
-        desired["spec"]["volumeName"] = json!(relocated.volume.name);
-        if let Some(claim) = self.read_claim(context, &relocated.claim.name).await?
-            && text(&claim, "/metadata/uid") == relocated.claim.uid.as_str()
-            && claim.pointer("/metadata/deletionTimestamp").is_none()
-        {
-            return Ok(StageProgress::Done);
-        }
-        let is_new = |claim: &Value| claim["spec"]["volumeName"] == new["metadata"]["name"];
-        let done = self.rebind_claim(context, &relocated.claim.name, &old, desired, is_new).await?;
-        if done == StageProgress::Done && old["metadata"]["labels"].get(RETAINED_LABEL).is_some() {
-            let patch = json!({"metadata": {"uid": relocated.volume.uid, "labels": {RETAINED_LABEL: null}}});
-            self.patch_object(&volume_address(&relocated.volume.name), &patch).await?;
-        }
-        Ok(done)
-    }
-
-    /// Replaces the PVC of this name by one that is bound to this volume. An existing PVC is deleted only if `may_delete` allows it: a PVC
-    /// created by another user may have the only copy of its data.
-    async fn rebind_claim(
-        &self,
-        context: &RelocationContext<'_>,
-        name: &str,
         volume: &Value,
-        desired: Value,
-        may_delete: impl Fn(&Value) -> bool,
-    ) -> Result<StageProgress, ClusterError> {
-        let own = text(volume, "/metadata/name");
-        let address = Self::claim_address(context, Some(name));
-        let Some(claim) = self.read_claim(context, name).await? else {
-            self.bind_to_claim(context, volume, name).await?;
-            return match self.create_object(&Self::claim_address(context, None), &desired).await {
-                // The StatefulSet controller creates the PVCs of pending pods and may be faster.
-                Ok(_) | Err(ClusterError::Conflict(_)) => {
-                    Ok(StageProgress::Waiting(format!("pvc/{name} is not bound yet")))
-                }
-                Err(error) => Err(error),
-            };
-        };
-        if claim.pointer("/metadata/deletionTimestamp").is_some() {
-            return Ok(StageProgress::Waiting(format!("the old pvc/{name} is terminating")));
-        }
-        let (bound_volume, uid) = (text(&claim, "/spec/volumeName"), text(&claim, "/metadata/uid"));
-        if bound_volume.is_empty() {
-            let patch = json!({
-                "metadata": {"resourceVersion": claim.pointer("/metadata/resourceVersion")},
-                "spec": {"volumeName": own},
-            });
-            self.patch_object(&address, &patch).await?;
-            return Ok(StageProgress::Waiting(format!("pvc/{name} is not bound yet")));
-        }
-        if bound_volume != own {
-            if !may_delete(&claim) {
-                let message =
-                    format!("pvc/{name} is not the planned one and uses pv/{bound_volume}: it is not changed");
-                return Err(ClusterError::Conflict(message));
-            }
-            // With another reclaim policy, the volume would be deleted with its PVC.
-            if let Some(bound) = self.read_volume(bound_volume).await? {
-                self.patch_reclaim_policy(&bound, "Retain").await?;
-            }
-            self.bind_to_claim(context, volume, name).await?;
-            let version = text(&claim, "/metadata/resourceVersion").to_owned();
-            self.delete_version(&address, uid, &version).await?;
-            return Ok(StageProgress::Waiting(format!("the old pvc/{name} is terminating")));
-        }
-        if text(&claim, "/status/phase") != "Bound" {
-            return Ok(StageProgress::Waiting(format!("pvc/{name} is not bound yet")));
-        }
-        self.copy_claim_metadata(&address, &claim, &desired).await?;
-        Ok(StageProgress::Done)
+    ) -> Result<bool, ClusterError> {
+        let Some(claim) = self.read_claim(context, &relocated.claim.name).await? else { return Ok(false) };
+        let refers_to_claim = volume["spec"]["claimRef"]["uid"] == claim["metadata"]["uid"];
+        Ok(!is_terminating(&claim) && refers_to_claim && volume["status"]["phase"] == "Bound")
     }
 
     /// Copies labels and annotations of the old PVC to one that the StatefulSet controller created.
-    async fn copy_claim_metadata(&self, address: &Address, claim: &Value, desired: &Value) -> Result<(), ClusterError> {
+    pub(super) async fn copy_claim_metadata(
+        &self,
+        address: &Address,
+        claim: &Value,
+        desired: &Value,
+    ) -> Result<(), ClusterError> {
         let lacks = |map: &str| {
             let (current, desired) = (&claim["metadata"][map], desired["metadata"][map].as_object());
             desired.is_some_and(|desired| desired.iter().any(|(key, value)| current.get(key) != Some(value)))
@@ -364,10 +248,30 @@ impl Cluster {
     }
 }
 
+/// The patch that reserves a PV for the next PVC of a name.
+pub(super) fn reservation(context: &RelocationContext<'_>, claim: &str) -> Value {
+    json!({
+        "metadata": {"annotations": {BOUND_BY_CONTROLLER: null}},
+        "spec": {"claimRef": {
+            "apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": context.workload.namespace, "name": claim,
+            "uid": null, "resourceVersion": null,
+        }},
+    })
+}
+
+/// Whether a PV waits for a PVC of a certain name.
+pub(super) fn is_reserved(volume: &Value) -> bool {
+    volume["spec"]["claimRef"].is_object() && text(volume, "/spec/claimRef/uid").is_empty()
+}
+
+/// Whether a provisioner deletes the data of a PV with the policy `Delete`. Otherwise the PV becomes `Failed`.
+pub(super) fn has_provisioner(volume: &Value) -> bool {
+    annotation(volume, PROVISIONED_BY).is_some()
+}
+
 /// Names the provisioner and the node of a pending volume.
 fn provisioning_status(claim: &Value) -> Option<String> {
-    let annotation = |key: &str| claim["metadata"]["annotations"].get(key).and_then(Value::as_str);
-    let (node, provisioner) = (annotation(SELECTED_NODE)?, annotation(PROVISIONER)?);
+    let (node, provisioner) = (annotation(claim, SELECTED_NODE)?, annotation(claim, PROVISIONER)?);
     let is_pending = text(claim, "/status/phase") == "Pending";
     is_pending
         .then(|| format!("{provisioner} is provisioning the volume of pvc/{} on {node}", text(claim, "/metadata/name")))
@@ -384,23 +288,19 @@ pub(super) fn deleted_error(what: &str) -> ClusterError {
     ClusterError::NotFound(format!("{what} was deleted by another user or controller"))
 }
 
-/// The manifest of the PVC that a new volume is for.
+/// The manifest of the PVC that a volume is for.
 pub(super) fn saved_claim_manifest(volume: &Value) -> Value {
-    let note = volume.pointer("/metadata/annotations").and_then(|notes| notes.get(CLAIM_ANNOTATION)?.as_str());
-    note.and_then(|note| serde_json::from_str(note).ok()).unwrap_or_default()
+    annotation(volume, CLAIM_ANNOTATION).and_then(|manifest| serde_json::from_str(manifest).ok()).unwrap_or_default()
 }
 
-/// The manifest of the new PVC: that of the old one, without its binding. The StatefulSet controller adds the owner references.
-fn replacement_claim(old: &Value, volume: &str) -> Value {
+/// The manifest of a new PVC: that of the old one, without its binding. The StatefulSet controller adds the owner references.
+pub(super) fn replacement_claim(old: &Value, volume: Option<&str>) -> Value {
     let mut annotations = old.pointer("/metadata/annotations").and_then(Value::as_object).cloned().unwrap_or_default();
     annotations.retain(|key, _| {
         !BINDING_ANNOTATIONS.contains(&key.as_str()) && key != "kubectl.kubernetes.io/last-applied-configuration"
     });
-    let mut spec = Map::new();
-    for field in ["accessModes", "resources", "storageClassName", "volumeMode", "volumeAttributesClassName"] {
-        spec.extend(old["spec"].get(field).map(|value| (field.to_owned(), value.clone())));
-    }
-    spec.insert("volumeName".to_owned(), json!(volume));
+    let mut spec = pick(&old["spec"], CLAIM_FIELDS);
+    spec.extend(volume.map(|name| ("volumeName".to_owned(), json!(name))));
     json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
@@ -441,16 +341,18 @@ mod tests {
             "spec": {
                 "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
                 "storageClassName": "local-path", "volumeMode": "Filesystem", "volumeName": "pv-1",
+                "selector": {"matchLabels": {"role": "db"}},
             },
         });
         assert_eq!(
-            replacement_claim(&old, "pv-2"),
+            replacement_claim(&old, Some("pv-2")),
             json!({
                 "apiVersion": "v1", "kind": "PersistentVolumeClaim",
                 "metadata": {"name": "data-db-2", "labels": {"app": "db"}, "annotations": {"team": "payments"}},
                 "spec": {
                     "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}},
                     "storageClassName": "local-path", "volumeMode": "Filesystem", "volumeName": "pv-2",
+                    "selector": {"matchLabels": {"role": "db"}},
                 },
             })
         );

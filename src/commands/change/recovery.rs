@@ -8,7 +8,8 @@ use crate::journal::Journals;
 use crate::model::{PodName, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
-    Check, Consent, Goal, JournalEvent, OUTDATED_DATA_LOSS, Plan, Progress, RequiredReads, Run, Step, WorkloadRef,
+    CURRENT_VOLUME, Check, Confirmation, Consent, Goal, JournalEvent, NEW_VOLUME, OLD_VOLUME, OUTDATED_DATA_LOSS, Plan,
+    Progress, Relocation, RequiredReads, Run, Stage, Step, WorkloadRef,
 };
 use crate::planner::{self, OUT_OF_SCOPE, UNKNOWN_ROLE};
 use crate::view::{Screen, plan};
@@ -73,6 +74,10 @@ impl Change<'_> {
         check_roles().await?;
         self.check_permissions(&run.plan, journals).await?;
         ui.print_stderr(&draw(&ui.stderr_screen()));
+        let volumes = allowed.iter().filter(|word| [CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME].contains(&word.as_str()));
+        if volumes.clone().any(|word| word != CURRENT_VOLUME) {
+            ui.warn("if the member uses another volume, it is evicted and restarts without the data on it; that volume is retained");
+        }
         let consent = self.consent(&run.plan, "continue the run")?;
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
@@ -80,6 +85,7 @@ impl Change<'_> {
         }
         let mut plan = run.plan.clone();
         plan.overrides.extend(allows_unknown_role.then(|| planner::ROLES_CONFIRMED.to_owned()));
+        plan.overrides.extend(volumes.cloned());
         let approved = plan.approve(consent);
         let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
         let result = self.run_steps(&approved, journal, journals).await;
@@ -98,6 +104,7 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         let mut undo = self.plan_undo(run);
         undo.overrides.extend(allowed);
+        undo.confirmations.extend(old_volume_confirmation(&undo));
         if self.applies_changes() {
             self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
         }
@@ -152,24 +159,28 @@ impl Change<'_> {
     ) -> Result<Option<Refusal>, Failure> {
         let id = &run.plan.id;
         let refuse = |why: String, hint: Option<String>| Ok(Some(Refusal { why, hint }));
-        let allows = |check: &str| undo.overrides.iter().any(|word| word == check);
-        if let Some(why) = run.irreversible_reason() {
+        // The target node may have failed before the member has started there.
+        let can_return = run.is_unfinished() && undo.stage(Stage::SwapBack).is_some();
+        let is_overridden = can_return && (undo.allows(OLD_VOLUME) || undo.allows(CURRENT_VOLUME));
+        if let Some(why) = run.irreversible_reason().filter(|_| !is_overridden) {
             let WorkloadRef { name, namespace, .. } = &journals.workload;
             let message = format!("run {id} is past its point of no return");
             // Text from a journal is never a hint.
             let Goal::Promote { from: Some(from), failover: false, .. } = &run.plan.goal else {
-                return refuse(format!("{message}: {why}"), None);
+                let hint =
+                    format!("to start it with its older data on its old node, override with --allow {OLD_VOLUME}");
+                return refuse(format!("{message}: {why}"), can_return.then_some(hint));
             };
             let command = kubectl("stateful promote {} --to {} -n {}", &[name, from, namespace]);
             return refuse(message, Some(format!("once it has finished, switch back with `{command}`")));
         }
         let effects: Vec<_> = undo.steps.iter().map(|step| &step.effect).collect();
-        if !allows(OUT_OF_SCOPE)
+        if !undo.allows(OUT_OF_SCOPE)
             && let Some(why) = self.scope_refusal(undo, &effects, run, journals).await?
         {
             return refuse(why, Some(scope_hint()));
         }
-        if let Some(member) = run.rebuilt_with_unknown_role().filter(|_| !allows("old-volume")) {
+        if let Some(member) = run.rebuilt_with_unknown_role().filter(|_| !undo.allows(OLD_VOLUME)) {
             return refuse(
                 format!(
                     "the role of {member} was unknown when it was rebuilt: on its old volume, it may start as a second primary"
@@ -177,7 +188,7 @@ impl Change<'_> {
                 Some("if it was a replica, override with --allow old-volume".to_owned()),
             );
         }
-        if let Some(why) = run.stale_primary_risk().filter(|_| !allows("stale-data")) {
+        if let Some(why) = run.stale_primary_risk().filter(|_| !undo.allows("stale-data")) {
             return refuse(
                 why.to_owned(),
                 Some("to discard the newer data of the replicas, override with --allow stale-data".to_owned()),
@@ -199,7 +210,7 @@ impl Change<'_> {
                 None,
             );
         }
-        if undo.steps.is_empty() || allows(UNKNOWN_ROLE) {
+        if undo.steps.is_empty() || undo.allows(UNKNOWN_ROLE) {
             Ok(None)
         } else {
             self.role_refusal(undo, run, find_writer).await
@@ -296,6 +307,15 @@ impl Change<'_> {
     }
 }
 
+/// The confirmation of an undo that may leave writes behind on another volume.
+fn old_volume_confirmation(undo: &Plan) -> Option<Confirmation> {
+    let (_, Relocation { member, .. }) =
+        undo.stage(Stage::SwapBack).filter(|(_, copy)| !copy.empty && undo.allows(OLD_VOLUME))?;
+    let statement =
+        format!("{member} is evicted if it runs, and restarts without the data that it has written to other volumes");
+    Some(Confirmation { statement, word: member.to_string() })
+}
+
 /// Ends a run without executing anything. It takes the lock, which stops any other process that is still executing the run.
 async fn close(run: &Run, event: JournalEvent, journals: &Journals<'_>) -> Result<(), Failure> {
     journals.reopen(run, event).await.map_err(|error| journal_failure(&error))?.close().await;
@@ -308,9 +328,8 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
     match stop {
         StopReason::Failed { step, .. } if matches!(run.plan.goal, Goal::Migrate { .. }) => {
             let is_down = run.plan.write_pause.is_some_and(|pause| (pause.first..pause.last).contains(step));
-            is_down
-                && run.irreversible_reason().is_none()
-                && run.plan.steps.get(*step).is_some_and(|step| !step.undo.is_final())
+            // During the swap, the first check of the undo refuses if the member may have started on its new volumes.
+            is_down && run.irreversible_reason().is_none()
         }
         StopReason::Failed { .. } | StopReason::Interrupted { .. } if run.is_before_fencing() => true,
         StopReason::Failed { step, .. } if run.plan.steps.get(*step).is_some_and(measures_data_loss) => true,

@@ -1,8 +1,8 @@
 //! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs are bound to the new volumes.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, cordon, evict, pod_stop_seconds,
-    reattach_notes, restart_notes, stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, evict, reattach_notes, restart_notes,
+    stays_cordoned_note,
 };
 use crate::model::{Node, NodeName};
 use crate::phrase::{bytes, kubectl};
@@ -33,9 +33,8 @@ pub(super) fn plan_copy(
     MoveSteps {
         to: Some(target.name()),
         summary: format!(
-            "only {} goes down, for its restart and the copy of the last changes; if that copy takes \
-         longer than {} s, the migration is undone",
-            member.row.pod, request.max_downtime_seconds
+            "only {} goes down, for its restart and the copy of the last changes; if it is not scheduled on {} within {} s, the migration is undone",
+            member.row.pod, target.meta.name, request.max_downtime_seconds
         ),
         notes: notes(situation, member, &relocation),
         confirmations: Vec::new(),
@@ -122,36 +121,21 @@ fn steps(
     steps.push(stage_step(Stage::Copy, relocation, no_undo(undone_by_discard()), COPY_TIMEOUT));
     steps.append(&mut maintenance.before);
     // Cordon only after the copy: a pod that restarts during the copy must be able to return to its node.
-    if !member.node.unschedulable {
-        steps.push(cordon(member, maintenance.rejoined_when.clone()));
-    }
-    steps.push(stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode), API_STAGE_TIMEOUT));
+    steps.extend(block_node_steps(relocation, maintenance.rejoined_when.clone()));
     let first = steps.len();
     let undo_note = "the StatefulSet recreates the pod on the old volume once the node is schedulable";
-    let mut evict = evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note);
-    if member.node.unschedulable {
-        evict.undo = Undo::by(
-            relocate(Stage::AllowReturn, relocation),
-            AppliedWhen::Idempotent,
-            maintenance.rejoined_when.clone(),
-        );
-    }
-    steps.push(evict);
-    steps.push(stage_step(
-        Stage::Finish,
-        relocation,
-        no_undo(undone_by_discard()),
-        Timeout::seconds(pod_stop_seconds(situation)),
-    ));
-    steps.push(stage_step(Stage::Reserve, relocation, no_undo(undone_by_discard()), API_STAGE_TIMEOUT));
-    steps.push(swap_step(relocation));
-    // If the swap is resumed, the member may already run on its new volumes.
-    let target = NodeName(relocation.target.node.name.clone());
-    let is_down =
-        |allowed_node| Check::NotScheduled { member: relocation.member.clone(), terminating: None, allowed_node };
+    steps.push(evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note));
+    let limit = Timeout::seconds(request.max_downtime_seconds);
     let has_stopped = Check::Evicted { pod: relocation.member.clone(), node: member.node.name(), stopped: true };
-    for (step, check) in steps[first + 1..].iter_mut().zip([has_stopped, is_down(None), is_down(Some(target))]) {
-        step.requires = vec![check, Check::Replicas { are: situation.workload.replicas }];
+    let is_down = Check::NotScheduled { member: relocation.member.clone(), terminating: None };
+    // The swap reads the pod itself, between its requests. If it is resumed, the member may already run on its new volumes.
+    for (mut step, check) in [
+        (stage_step(Stage::Finish, relocation, no_undo(undone_by_discard()), limit), Some(has_stopped)),
+        (stage_step(Stage::Reserve, relocation, no_undo(undone_by_discard()), limit), Some(is_down)),
+        (swap_step(relocation, limit), None),
+    ] {
+        step.requires = check.into_iter().chain([Check::Replicas { are: situation.workload.replicas }]).collect();
+        steps.push(step);
     }
     steps.push(stage_step(
         Stage::UnblockNode,
@@ -169,7 +153,16 @@ fn steps(
     let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
     let after = maintenance.into_steps_after(&mut wait_ready);
     steps.extend(std::iter::once(wait_ready).chain(after));
-    (steps, WritePause { first, last, ..WritePause::default() })
+    (steps, WritePause { first, last, limit: Some(limit), ..WritePause::default() })
+}
+
+/// Keeps new pods of the member off its old node. The undo waits for `rejoined_when`.
+pub(super) fn block_node_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> [Step; 2] {
+    let undo_by = |stage, ensures| Undo::by(relocate(stage, relocation), AppliedWhen::Idempotent, ensures);
+    [
+        stage_step(Stage::Cordon, relocation, undo_by(Stage::AllowReturn, rejoined_when), START_TIMEOUT),
+        stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode, Vec::new()), PREPARE_TIMEOUT),
+    ]
 }
 
 pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
@@ -190,10 +183,10 @@ pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, time
 }
 
 /// Binds the PVCs to the new volumes. This is the point of no return: once the member is scheduled on the target node, it may write there.
-fn swap_step(relocation: &Relocation) -> Step {
+fn swap_step(relocation: &Relocation, timeout: Timeout) -> Step {
     let (member, target) = (&relocation.member, &relocation.target.node.name);
     let why = format!("migrate {member} back with `migrate`, because its new data exists only on {target}");
-    let mut step = stage_step(Stage::Swap, relocation, Undo::NotNeeded { why: String::new() }, START_TIMEOUT);
+    let mut step = stage_step(Stage::Swap, relocation, Undo::NotNeeded { why: String::new() }, timeout);
     step.ensures.push(Check::ScheduledOn {
         pod: member.clone(),
         to: NodeName(target.clone()),

@@ -4,8 +4,8 @@ use jiff::Timestamp;
 
 use super::MemberVolumes;
 use crate::analyze::pinned_node;
-use crate::model::{Node, NodeName, PodName, Resource, Volume};
-use crate::phrase::{bytes, kubectl};
+use crate::model::{Claim, Node, NodeName, PodName, Resource, RetainedData, Volume};
+use crate::phrase::{bytes, duration, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, When,
 };
@@ -50,6 +50,20 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
         let rule = "the member must be ready with its new volumes";
         objections.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), rule));
     }
+    let claims = situation.pod(member).map(|pod| pod.claims.as_slice()).unwrap_or_default();
+    let is_used = |claim: &&Claim| {
+        claim.meta.namespace == situation.workload.meta.namespace
+            && claims.iter().any(|(_, name)| name.0 == claim.meta.name)
+    };
+    for claim in situation.snapshot.claims.iter().filter(is_used).filter(|claim| claim.meta.deleting.is_some()) {
+        let rule = "the member must keep its current volumes";
+        objections.push(Objection::new(
+            "claim",
+            ObjectionKind::Permanent,
+            format!("pvc/{} is terminating", claim.meta.name),
+            rule,
+        ));
+    }
     for volume in retained.iter().filter(|volume| volume.phase != "Released") {
         let measured = format!("pv/{} is {}", volume.meta.name, volume.phase);
         objections.push(Objection::new(
@@ -64,21 +78,30 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     }
     let untaint_steps = tainted.iter().map(|node| remove_taint_step(node, member));
     let steps = retained.iter().map(|volume| delete_volume_step(situation, member, volume));
-    let note = |volume: &&Volume| {
-        let (name, size) = (&volume.meta.name, volume.capacity_bytes.map(bytes).unwrap_or_default());
-        match deleted_node(situation, volume) {
-            None => format!("pv/{name} ({size}) is deleted with the old data of {member}"),
-            Some(node) => format!(
-                "node/{node} no longer exists: the data of pv/{name} ({size}) is not erased from the node's disk"
-            ),
-        }
-    };
     let goal = Goal::Finish { pod: member.clone() };
     Ok(Plan {
-        notes: retained.iter().map(note).collect(),
+        notes: retained.iter().flat_map(|volume| notes(situation, member, volume)).collect(),
         steps: untaint_steps.chain(steps).collect(),
         ..situation.plan(id, now, goal, &[])
     })
+}
+
+/// What is on a volume, how old it is, and what happens to it.
+fn notes(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Vec<String> {
+    let (name, size) = (&volume.meta.name, volume.capacity_bytes.map(bytes).unwrap_or_default());
+    let place = pinned_node(situation.snapshot, volume).map(|node| format!(" on {node}")).unwrap_or_default();
+    let age = volume.phase_since.map_or_else(
+        || "it is unknown since when it is unused".to_owned(),
+        |since| {
+            format!("it has been unused for {}", duration(situation.snapshot.taken_at.duration_since(since).as_secs()))
+        },
+    );
+    let contents = format!("pv/{name} ({size}{place}) has {}; {age}", RetainedData::of(volume).describe(member));
+    let not_erased = deleted_node(situation, volume)
+        .map(|node| format!("node/{node} no longer exists"))
+        .or(volume.is_static.then(|| format!("pv/{name} has no provisioner")))
+        .map(|why| format!("{why}: the data of pv/{name} is not erased from its disk"));
+    std::iter::once(contents).chain(not_erased).collect()
 }
 
 fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Step {
@@ -89,7 +112,10 @@ fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volu
     Step {
         when: When::Always,
         requires: situation.node_of(member).map(is_ready).into_iter().collect(),
-        effect: Effect::DeleteVolume { volume: volume_ref, orphaned: deleted_node(situation, volume).is_some() },
+        effect: Effect::DeleteVolume {
+            volume: volume_ref,
+            orphaned: volume.is_static || deleted_node(situation, volume).is_some(),
+        },
         applied_when: AppliedWhen::Idempotent,
         ensures: vec![gone],
         undo: Undo::Impossible { why: format!("the data on pv/{} is deleted", volume.meta.name) },

@@ -1,10 +1,10 @@
-//! Approximates the scheduler: finds the nodes that could run a member with its reattached volumes.
+//! Approximates the scheduler: finds the nodes that could run a member with the volumes that are not copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{MemberVolume, MemberVolumes, target};
 use crate::analyze::volume_nodes_hint;
-use crate::model::{CsiDriver, Node, NodeName, Pod, PodName};
+use crate::model::{Claim, CsiDriver, Node, NodeName, Pod, PodName};
 use crate::phrase::few;
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
@@ -83,7 +83,7 @@ fn is_source(member: &MemberVolumes<'_>, node: &Node) -> bool {
 }
 
 /// The reasons why a node cannot run the member.
-fn rejection_reasons(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
+pub(super) fn rejection_reasons(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
     let scheduling = &situation.workload.template.scheduling;
     let mut reasons = Vec::new();
     if !node.is_ready() {
@@ -128,13 +128,23 @@ fn anti_affinity_conflict(situation: &Situation<'_>, member: &MemberVolumes<'_>,
     })
 }
 
-/// The reasons why the reattached volumes cannot be used on a node.
-pub(super) fn volume_conflicts(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
-    let affinity_conflict = |volume: &MemberVolume<'_>| {
-        let nodes = volume_nodes_hint(volume.volume, node)?;
-        Some(format!("cannot use pv/{}, which is pinned to {nodes}", volume.volume.meta.name))
+/// The reasons why the volumes that are not copied cannot be used on a node. The pod may have PVCs besides those of the templates.
+fn volume_conflicts(situation: &Situation<'_>, member: &MemberVolumes<'_>, node: &Node) -> Vec<String> {
+    let pod_claims = situation.pod(&member.row.pod).map(|pod| pod.claims.as_slice()).unwrap_or_default();
+    let affinity_conflict = |claim: &Claim| {
+        let volume = situation.snapshot.volumes.iter().find(|volume| Some(volume.name()) == claim.volume)?;
+        let nodes = volume_nodes_hint(volume, node)?;
+        Some(format!("cannot use pv/{} of pvc/{}, which is pinned to {nodes}", volume.meta.name, claim.meta.name))
     };
-    let mut reasons: Vec<String> = member.reattached().filter_map(affinity_conflict).collect();
+    let is_kept = |claim: &&Claim| match member.volumes.iter().find(|volume| volume.claim.meta.uid == claim.meta.uid) {
+        Some(volume) => volume.pinned_to.is_none(),
+        None => {
+            claim.meta.namespace == situation.workload.meta.namespace
+                && pod_claims.iter().any(|(_, name)| name.0 == claim.meta.name)
+        }
+    };
+    let mut reasons: Vec<String> =
+        situation.snapshot.claims.iter().filter(is_kept).filter_map(affinity_conflict).collect();
     let drivers: BTreeSet<&str> =
         member.reattached().filter_map(|member_volume| driver(situation, member, member_volume)).collect();
     reasons.extend(drivers.into_iter().filter_map(|driver| driver_conflict(situation, member, node, driver)));

@@ -11,6 +11,7 @@ mod out_of_service;
 mod reattach;
 mod reattached;
 mod rebuild;
+mod recovery;
 mod strategy;
 mod target;
 #[cfg(test)]
@@ -33,6 +34,8 @@ use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;
 pub(super) use objections::recheck;
 pub(super) use reattached::is_reattached;
+pub(super) use recovery::are_new_volumes_unused;
+pub use recovery::migration_state;
 pub use strategy::Strategy;
 pub(super) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};
@@ -60,7 +63,7 @@ pub struct Migrate {
     pub allowed: Vec<String>,
     /// Whether the user can be asked to type the confirmations of the plan.
     pub interactive: bool,
-    /// The maximum downtime for copying the last changes, in seconds.
+    /// The longest time from the eviction until the member is scheduled on its new node, in seconds.
     pub max_downtime_seconds: u64,
     /// How long to retry an eviction that a PDB refuses.
     pub evict_timeout: Option<Timeout>,

@@ -1,9 +1,9 @@
 //! Reasons not to migrate a member: its StatefulSet, other controllers, its volumes, its role.
 
-use super::{Destination, MemberVolumes, claims, fit, rebuild, target, unreachable};
+use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
 use crate::analyze::report::{PodState, Safe};
 use crate::model::{Code, EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
-use crate::plan::{Goal, Objection, ObjectionKind, Plan};
+use crate::plan::{Goal, Objection, ObjectionKind, Plan, Stage};
 use crate::planner::Situation;
 use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout, without_overridden};
 
@@ -79,6 +79,15 @@ pub(in crate::planner) fn recheck(
         Ok(member) => member,
         Err(objection) => return vec![objection],
     };
+    if plan.stage(Stage::BlockNode).is_some() && !recovery::has_taint(member.node, plan) {
+        let measured = format!("another user has removed the taint from node/{}", member.node.meta.name);
+        return vec![Objection::new(
+            "taint",
+            ObjectionKind::Permanent,
+            measured,
+            "the member must not start there again",
+        )];
+    }
     match (target::choose(situation, &member, to), to) {
         (Ok(Destination::Node(_)), None) => {
             let measured = format!("volumes of {pod_name} are now pinned to its node");

@@ -1,9 +1,9 @@
 //! Plans a rebuild: the member starts with empty volumes on another node, and resyncs from the other members.
 
-use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, build_relocation, relocate, stage_step};
+use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, relocate, stage_step};
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
 use super::{
-    MemberVolumes, Migrate, MoveSteps, all_healthy, cordon, evict, pod_stop_seconds, restart_notes, stays_cordoned_note,
+    MemberVolumes, Migrate, MoveSteps, all_healthy, evict, pod_stop_seconds, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Code, Node, NodeName};
 use crate::phrase::{kubectl, list};
@@ -46,11 +46,12 @@ pub(super) fn plan_rebuild(
     if adds_taint {
         steps.push(add_taint_step(situation, member, Some(target.name())));
     } else if !node_off {
-        steps.extend(block_node_steps(situation, member, &relocation));
+        steps.extend(block_node_steps(&relocation, all_healthy(situation, member)));
     }
     let first = steps.len();
     if !node_off {
-        steps.push(evict_step(situation, member, &relocation, request));
+        let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
+        steps.push(evict(situation, member, Some(target.name()), request, undo_note));
     }
     steps.extend([reserve_step(situation, member, &relocation), swap_step(situation, member, &relocation)]);
     // If the node is off, the member is already down: the rebuild adds no downtime.
@@ -80,34 +81,7 @@ fn summary(member: &MemberVolumes<'_>, target: &Node, node_off: bool) -> String 
     format!("only {pod_name} goes down: it stops, starts empty on {target}, and resyncs from the other members")
 }
 
-/// Keeps new pods of the member off its old node.
-fn block_node_steps(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Vec<Step> {
-    let mut steps = Vec::new();
-    if !member.node.unschedulable {
-        steps.push(cordon(member, all_healthy(situation, member)));
-    }
-    steps.push(stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode, relocation), API_STAGE_TIMEOUT));
-    steps
-}
-
-/// Evicts the member's pod.
-fn evict_step(
-    situation: &Situation<'_>,
-    member: &MemberVolumes<'_>,
-    relocation: &Relocation,
-    request: &Migrate,
-) -> Step {
-    let to = Some(NodeName(relocation.target.node.name.clone()));
-    let mut evict =
-        evict(situation, member, to, request, "the StatefulSet recreates the pod once the node is schedulable");
-    if member.node.unschedulable {
-        evict.undo =
-            Undo::by(relocate(Stage::AllowReturn, relocation), AppliedWhen::Idempotent, all_healthy(situation, member));
-    }
-    evict
-}
-
-/// Reserves the empty volumes for the member's PVCs, once its pod is deleted.
+/// Reserves the target node for the member, once its pod is deleted.
 fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Step {
     let timeout = Timeout::seconds(pod_stop_seconds(situation) + POD_GC_SECONDS);
     let mut step =
@@ -117,10 +91,7 @@ fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocatio
         // The eviction stops the current pod, which may be newer than the plan.
         vec![Check::Evicted { pod: name, node: member.node.name(), stopped: true }]
     } else {
-        vec![
-            Check::PodGone { pod: pod.clone() },
-            Check::NotScheduled { member: name, terminating: Some(pod), allowed_node: None },
-        ]
+        vec![Check::PodGone { pod: pod.clone() }, Check::NotScheduled { member: name, terminating: Some(pod) }]
     };
     step.requires.push(Check::Replicas { are: situation.workload.replicas });
     step

@@ -1,9 +1,8 @@
 //! The target node of a migration, and whether the member can leave its node.
 
 use super::{Destination, MemberVolumes, fit};
-use crate::analyze::accepts_pods;
 use crate::analyze::report::Row;
-use crate::model::{Node, NodeName};
+use crate::model::{Node, NodeName, RELOCATION_TAINT};
 use crate::phrase::{agree, kubectl, list};
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
@@ -41,46 +40,22 @@ pub(super) fn choose<'a>(
         let here = |row: &&Row| row.node.as_ref().is_some_and(|name| name.0 == node.meta.name);
         situation.report.rows.iter().filter(here).count()
     };
-    let is_schedulable = |node: &&Node| node.meta.uid != member.node.meta.uid && accepts_pods(node);
-    let eligible =
-        nodes.iter().filter(is_schedulable).filter(|node| fit::volume_conflicts(situation, member, node).is_empty());
-    eligible.min_by_key(|node| (members(node), node.meta.name.clone())).map(Destination::Node).ok_or_else(|| {
-        if nodes.iter().any(|node| is_schedulable(&node)) {
-            return fit::rejected_nodes(situation, member);
-        }
-        let measured = format!("no node except {} is schedulable", member.node.meta.name);
-        vec![Objection::new(
-            "target",
-            ObjectionKind::Permanent,
-            measured,
-            "the target must be another node, ready and not cordoned",
-        )]
-    })
+    let eligible = fit::candidates(situation, member).into_iter();
+    let emptiest = eligible.min_by_key(|node| (members(node), node.meta.name.clone()));
+    emptiest.map(Destination::Node).ok_or_else(|| fit::rejected_nodes(situation, member))
 }
 
 /// Reasons not to copy volumes to a node.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
-    let name = &target.meta.name;
-    let mut objections = Vec::new();
     if target.meta.uid == member.node.meta.uid {
-        objections.push(already_on_node(member));
-    } else if !accepts_pods(target) {
-        let why = if target.is_ready() { "is unschedulable" } else { "is NotReady" };
-        objections.push(
-            Objection::new(
-                "target",
-                ObjectionKind::Permanent,
-                format!("node/{name} {why}"),
-                "the target must be ready and schedulable",
-            )
-            .hint(format!("`{}` shows why", kubectl("describe node {}", &[&name]))),
-        );
-    } else {
-        objections.extend(
-            fit::volume_conflicts(situation, member, target).iter().map(|why| fit::unsuitable_nodes(name, why)),
-        );
+        return vec![already_on_node(member)];
     }
-    objections
+    let objection = |why: String| {
+        // Another migration has reserved the node for some seconds.
+        let kind = if why.contains(RELOCATION_TAINT) { ObjectionKind::Transient } else { ObjectionKind::Permanent };
+        Objection { kind, ..fit::unsuitable_nodes(&target.meta.name, &why) }
+    };
+    fit::rejection_reasons(situation, member, target).into_iter().map(objection).collect()
 }
 
 /// Refuses the member's current node as the target.

@@ -76,6 +76,7 @@ pub(super) fn assemble_plan(
         unreachable,
         confirmations: failed_primary.map(failover::confirmations).unwrap_or_default(),
         write_pause: failed_primary.is_none().then_some(WritePause {
+            limit: None,
             first,
             last,
             batch_from,

@@ -46,7 +46,7 @@ fn describe_undo(step: &Step) -> Vec<String> {
 #[test]
 fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     let plan = plan_migration(cluster(|_| ()));
-    let all: Vec<_> = "Protect Prepare Copy disable cordon BlockNode \
+    let all: Vec<_> = "Protect Prepare Copy disable Cordon BlockNode \
         evict Finish Reserve Swap UnblockNode Finalize wait enable"
         .split(' ')
         .collect();
@@ -70,7 +70,7 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
 #[test]
 fn allocation_is_enabled_again_if_nothing_is_copied() {
     let plan = plan_migration(network(|_| ()));
-    assert_eq!(stages(&plan), ["disable", "cordon", "evict", "wait", "enable"]);
+    assert_eq!(stages(&plan), ["disable", "Cordon", "evict", "wait", "enable"]);
     assert_eq!(describe_checks(&plan.steps[3].ensures), ["spec.replicas is 3", "db-2 has rejoined the cluster"]);
     let last = describe_checks(&plan.steps[4].ensures);
     assert_eq!(

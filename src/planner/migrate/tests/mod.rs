@@ -13,8 +13,8 @@ use crate::model::{
     EphemeralKind, EphemeralVolume, NodeName, OwnerReference, PodName, RETAINED_LABEL, Resource, StorageClass, Taint,
     Toleration, UpdateStrategy,
 };
-use crate::plan::{Effect, Goal, JournalEntry, JournalEvent, Plan, Run, RunId, Stage, Undo, Verdict};
-use crate::planner::{Refusal, Situation, judge, undo};
+use crate::plan::{Effect, Plan, RunId, Undo};
+use crate::planner::{Refusal, Situation};
 
 /// A healthy cluster whose nodes could run each other's members.
 fn cluster(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
@@ -81,7 +81,7 @@ fn stages(plan: &Plan) -> Vec<String> {
 fn a_replica_goes_to_the_node_with_the_fewest_members() {
     let plan = plan_migration(&cluster(|_| ()), "db-2", &default_request()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
-    let all: Vec<_> = "Protect Prepare Copy cordon BlockNode \
+    let all: Vec<_> = "Protect Prepare Copy Cordon BlockNode \
         evict Finish Reserve Swap UnblockNode Finalize wait"
         .split(' ')
         .collect();
@@ -113,16 +113,6 @@ fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
     let refusal =
         plan_migration(&unhealthy(|cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))), "db-2", &allowed);
     assert_eq!(refusal.unwrap_err().objections[0].code, "pdb", "all other checks still apply");
-}
-
-#[test]
-fn a_node_that_was_cordoned_before_still_accepts_the_member_on_undo() {
-    let plan =
-        plan_migration(&cluster(|cluster| cluster.node(2).unschedulable = true), "db-2", &default_request()).unwrap();
-    assert!(!stages(&plan).contains(&"cordon".to_owned()));
-    let evict = plan.steps.iter().find(|step| matches!(step.effect, Effect::Evict { .. })).unwrap();
-    let Undo::Reverse(back) = &evict.undo else { panic!("{:?}", evict.undo) };
-    assert!(matches!(back.effect, Effect::Relocate { stage: Stage::AllowReturn, .. }));
 }
 
 #[test]
@@ -207,12 +197,12 @@ fn a_target_node_that_cannot_run_the_member_is_refused() {
     };
     assert_eq!(to("node-3", |_| ()), "target: db-2 is already on node-3");
     assert_eq!(to("node-9", |_| ()), "target: node/node-9 does not exist");
-    assert_eq!(to("node-2", |cluster| cluster.node(1).unschedulable = true), "target: node/node-2 is unschedulable");
+    assert_eq!(to("node-2", |cluster| cluster.node(1).unschedulable = true), "target: node-2: cordoned");
     let tainted = |cluster: &mut TestCluster| {
         let taint = Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() };
         cluster.node(1).taints = vec![taint];
     };
-    assert_eq!(to("node-2", tainted), "target: node/node-2 is unschedulable");
+    assert_eq!(to("node-2", tainted), "target: node-2: taint gpu (NoSchedule)");
 }
 
 #[test]
@@ -245,6 +235,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
     let kept = |cluster: &mut TestCluster| {
         let mut volume = mk_volume("pv-old", "data-db-2", "node-1");
         "Released".clone_into(&mut volume.phase);
+        volume.phase_since = Some(cluster.snapshot.taken_at - jiff::SignedDuration::from_hours(3));
         volume.meta.labels.insert(RETAINED_LABEL.to_owned(), "shop.db-2".to_owned());
         cluster.snapshot.volumes.push(volume);
     };
@@ -255,6 +246,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
     let plan = end(&cluster(kept), "db-2").unwrap();
     assert_eq!(plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
     assert!(matches!(plan.steps[0].undo, Undo::Impossible { .. }));
+    assert!(plan.notes[0].ends_with("its current volume may lack; it has been unused for 3h"), "{:?}", plan.notes);
     let orphaned = cluster(|cluster| {
         kept(cluster);
         cluster.snapshot.nodes.retain(|node| node.meta.name != "node-1");
@@ -262,10 +254,10 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
     let plan = end(&orphaned, "db-2").unwrap();
     assert_eq!(
         plan.steps[0].effect.to_string(),
-        "delete pv/pv-old (its node no longer exists)",
+        "delete pv/pv-old (only the object, not its data)",
         "no provisioner could delete its data"
     );
-    assert!(plan.notes[0].starts_with("node/node-1 no longer exists"), "{:?}", plan.notes);
+    assert!(plan.notes[1].starts_with("node/node-1 no longer exists"), "{:?}", plan.notes);
     assert_eq!(end(&cluster(kept), "db-1").unwrap_err().objections[0].code, "nothing");
     let used = cluster(|cluster| {
         kept(cluster);
@@ -277,29 +269,6 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         cluster.not_ready(2);
     });
     assert_eq!(end(&unhealthy, "db-2").unwrap_err().objections[0].code, "notReady");
-}
-
-#[test]
-fn once_scheduled_with_its_new_volumes_a_member_can_be_resumed_but_not_undone() {
-    let mut cluster = cluster(|_| ());
-    let (plan, now) =
-        (plan_migration(&cluster, "db-2", &default_request()).expect("a plan"), cluster.snapshot.taken_at);
-    let Goal::Migrate { to, .. } = plan.goal.clone() else { panic!("{:?}", plan.goal) };
-    let swaps = |effect: &Effect| matches!(effect, Effect::Relocate { stage: Stage::Swap, .. });
-    let swap = plan.steps.iter().position(|step| swaps(&step.effect)).expect("a swap");
-    let entry = |what| JournalEntry { at: now, author: String::new(), event: what };
-    let entries = vec![entry(JournalEvent::Opened), entry(JournalEvent::Began { step: swap })];
-    let back = undo(&Run { plan: plan.clone(), entries }, RunId("20261121-093016-001".to_owned()), now);
-    let mut is_allowed = |node: Option<NodeName>| {
-        let pods = &mut cluster.snapshot.pods;
-        let pod = pods.iter_mut().find(|pod| pod.meta.name == "db-2").expect("db-2");
-        (pod.meta.uid, pod.node) = ("another".into(), node);
-        [&plan.steps[swap].requires, &back.steps[0].requires]
-            .map(|checks| judge(checks, &plan, &cluster.snapshot) == Verdict::Holds)
-    };
-    assert_eq!(is_allowed(None), [true, true]);
-    assert_eq!(is_allowed(to), [true, false]);
-    assert_eq!(is_allowed(Some("node-9".into())), [false, false]);
 }
 
 #[test]

@@ -231,7 +231,9 @@ fn every_reason_against_a_node_counts() {
     assert_eq!(reason(&|_| ()), "");
     assert_eq!(
         reason(&|cluster| cluster.volume(2).node_terms = vec![zone(&["b", "c"])]),
-        format!("target: node-4: cannot use pv/pv-2, which is pinned to nodes with {ZONE_LABEL} In b or c")
+        format!(
+            "target: node-4: cannot use pv/pv-2 of pvc/data-db-2, which is pinned to nodes with {ZONE_LABEL} In b or c"
+        )
     );
     assert_eq!(reason(&|cluster| cluster.volume(2).node_terms = vec![zone(&["a"])]), "");
     assert_eq!(
@@ -344,7 +346,7 @@ fn the_target_of_a_copy_can_use_the_reattached_volumes() {
     let plan =
         plan_migration(&mixed(|cluster| zone(cluster, "pv-2", &["b", "c"])), "db-2", &default_request()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-2", "not to node-4, which has fewer members");
-    let kept = format!("cannot use pv/pv-2, which is pinned to nodes with {ZONE_LABEL} In c");
+    let kept = format!("cannot use pv/pv-2 of pvc/data-db-2, which is pinned to nodes with {ZONE_LABEL} In c");
     let nowhere = mixed(|cluster| zone(cluster, "pv-2", &["c"]));
     assert_eq!(refusal_reasons(&nowhere, &default_request()), [format!("target: node-1, node-2 and node-4: {kept}")]);
     assert_eq!(refusal_reasons(&nowhere, &to("node-4")), [format!("target: node-4: {kept}")]);

@@ -29,7 +29,7 @@ fn refusal_reasons(cluster: &TestCluster, member: &str) -> Vec<String> {
 #[test]
 fn a_replica_starts_empty_on_another_node() {
     let plan = plan_migration(&cluster(|_| ()));
-    let all = ["Protect", "Prepare", "cordon", "BlockNode", "evict", "Reserve", "Swap", "UnblockNode", "Finalize"];
+    let all = ["Protect", "Prepare", "Cordon", "BlockNode", "evict", "Reserve", "Swap", "UnblockNode", "Finalize"];
     assert_eq!(stages(&plan), all);
     assert_eq!(plan.goal.to_string(), "rebuild db-2 node-3 -> node-4");
     let pause = plan.write_pause.expect("a pause");
@@ -104,7 +104,7 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     let run = Run { entries: (0..plan.steps.len()).map(done).collect(), plan };
     assert_eq!(run.irreversible_reason(), None);
     let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
-    assert_eq!(stages(&back), ["SwapBack", "UnblockNode", "uncordon", "Discard", "Unprotect"]);
+    assert_eq!(stages(&back), ["SwapBack", "UnblockNode", "AllowReturn", "Discard", "Unprotect"]);
     let description = back.steps[0].effect.to_string();
     assert_eq!(description, "evict db-2, and bind data-db-2 to its old volume on node-3 again");
     let needs: Vec<String> = back.steps[0].requires.iter().map(ToString::to_string).collect();

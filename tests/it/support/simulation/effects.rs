@@ -172,6 +172,7 @@ impl World {
         let (old, new) = (uid(&relocation.claims[0].volume), self.new_volume.unwrap_or_default());
         let has_old_claim = self.has_claim(&relocation.claims[0].claim);
         let (node, target) = (self.pods.get(&member).and_then(|pod| pod.node), number(&relocation.target.node.name));
+        let is_swapped = self.volumes.get(&new).is_some_and(|volume| volume.swapped.is_some());
         match stage {
             Stage::Protect => self.volume(old)?.has_retain_policy = true,
             Stage::Unprotect if self.uses(member, old) => self.volume(old)?.has_retain_policy = false,
@@ -180,10 +181,7 @@ impl World {
                 require(has_old_claim, "the PVC was recreated").and_then(|()| self.prepare(member, target))?;
             }
             Stage::Copy | Stage::Finish => {
-                if stage == Stage::Copy {
-                    self.relocate(Stage::Prepare, relocation, process)?;
-                }
-                require(self.mounted_claim.is_some(), "the copy pods do not exist")?;
+                self.relocate(Stage::Prepare, relocation, process)?;
                 let data = self.volume(old)?.data.clone();
                 self.volume(new)?.data = data;
                 process.final_copy_done = stage == Stage::Finish;
@@ -191,35 +189,60 @@ impl World {
             Stage::BlockNode | Stage::UnblockNode => {
                 self.taint(source, &format!("{RELOCATION_TAINT}one"), stage == Stage::BlockNode);
             }
-            Stage::AllowReturn => {
-                self.relocate(Stage::UnblockNode, relocation, process)?;
-                let is_scheduled = member >= self.replicas || node.is_some() && !self.pod(member).is_terminating;
-                self.node(source).is_cordoned = is_scheduled;
-                return if is_scheduled { Ok(()) } else { retry("the member is not scheduled yet") };
-            }
-            Stage::Reserve | Stage::Swap if has_old_claim && !process.final_copy_done => {
-                refuse("the copy may be stale: run `undo`")?;
+            Stage::Cordon if self.node(source).is_cordoned => {}
+            Stage::Cordon => (self.node(source).is_cordoned, self.changed_cordon) = (true, Some(true)),
+            Stage::AllowReturn => return self.allow_return(member, source),
+            Stage::Reserve | Stage::Swap if !is_swapped && node.is_some() => refuse("the member is scheduled")?,
+            Stage::Reserve | Stage::Swap if !is_swapped && !process.final_copy_done => {
+                return Err(SendError::CopyOutdated("the run was interrupted".to_owned()));
             }
             Stage::Reserve | Stage::Discard if self.mounted_claim.take().is_some() => retry("pods are terminating")?,
-            Stage::Reserve => {
-                self.delete_claim(COPY_CLAIM)?;
-                self.volume(new)?.claim = (member, None);
-            }
+            Stage::Reserve => self.delete_claim(COPY_CLAIM)?,
             Stage::Swap if node == Some(target) => {}
-            Stage::Swap | Stage::SwapBack if node.is_some() => refuse("the member is scheduled")?,
-            Stage::Swap => {
-                self.rebind(member, new, |_| has_old_claim)?;
-                self.pods.remove(&member);
+            Stage::SwapBack if self.uses(member, old) => {}
+            Stage::Swap | Stage::SwapBack
+                if node.is_some() && !self.claims.get(&member).is_some_and(|claim| claim.is_terminating) =>
+            {
+                refuse("the member is scheduled")?
             }
-            Stage::SwapBack if has_old_claim && self.uses(member, old) => {}
-            Stage::SwapBack => self.rebind(member, old, |claim| claim.volume == Some(new))?,
+            Stage::Swap => {
+                if !is_swapped {
+                    self.relocate(Stage::Reserve, relocation, process)?;
+                    let pod = self.pods.get(&member).map_or(0, |pod| pod.uid);
+                    self.volume(new)?.swapped = Some((process.plan.id.to_string(), pod));
+                }
+                self.rebind(member, new, |_| has_old_claim)?;
+            }
+            Stage::SwapBack => {
+                if let Some((_, uid @ None)) = self.volumes.get_mut(&new).map(|volume| &mut volume.claim) {
+                    *uid = Some(0);
+                }
+                self.rebind(member, old, |claim| claim.volume == Some(new))?;
+            }
             Stage::Discard => self.discard(member, old, new)?,
             Stage::Finalize => {
                 self.volume(old)?.retained_for = Some(member);
                 if self.volumes.contains_key(&new) {
                     require(self.uses(member, new), "the PVC is no longer bound to its new volume")?;
-                    (self.volume(new)?.has_retain_policy, self.new_volume) = (false, None);
+                    (self.volume(new)?.has_retain_policy, self.volume(new)?.swapped, self.new_volume) =
+                        (false, None, None);
                 }
+                self.changed_cordon = None;
+            }
+        }
+        Ok(())
+    }
+
+    fn allow_return(&mut self, member: u32, source: &ObjectRef) -> Sent {
+        let is_scheduled = member >= self.replicas
+            || self.pods.get(&member).is_some_and(|pod| pod.node.is_some() && !pod.is_terminating);
+        match self.changed_cordon.take() {
+            Some(true) => self.node(source).is_cordoned = false,
+            Some(false) if is_scheduled => self.node(source).is_cordoned = true,
+            None if is_scheduled || !self.node(source).is_cordoned => {}
+            Some(false) | None => {
+                (self.node(source).is_cordoned, self.changed_cordon) = (false, Some(false));
+                return retry("the member is not scheduled yet");
             }
         }
         Ok(())
@@ -232,7 +255,8 @@ impl World {
 
     fn retain(&mut self, id: u32, member: u32) -> Sent {
         self.new_volume.take_if(|new| *new == id);
-        self.volume(id).map(|volume| (volume.has_retain_policy, volume.retained_for) = (true, Some(member)))
+        self.volume(id)
+            .map(|volume| (volume.has_retain_policy, volume.retained_for, volume.swapped) = (true, Some(member), None))
     }
 
     fn delete_claim(&mut self, key: u32) -> Sent {
@@ -243,11 +267,16 @@ impl World {
 
     fn prepare(&mut self, member: u32, target: u32) -> Sent {
         if self.mounted_claim.replace(member).is_none() {
-            self.create_claim(COPY_CLAIM, None);
-            self.provision(COPY_CLAIM, target);
+            if self.new_volume.is_none() {
+                self.create_claim(COPY_CLAIM, None);
+                self.provision(COPY_CLAIM, target);
+            }
             return retry("the copy pods are starting");
         }
-        self.new_volume = self.claims[&COPY_CLAIM].volume;
+        match self.new_volume {
+            Some(new) => self.rebind(COPY_CLAIM, new, |_| false)?,
+            None => self.new_volume = self.claims[&COPY_CLAIM].volume,
+        }
         self.volume(self.new_volume.unwrap_or_default()).map(|volume| volume.has_retain_policy = true)
     }
 
@@ -274,7 +303,7 @@ impl World {
 
     fn discard(&mut self, member: u32, old: u32, new: u32) -> Sent {
         let Some(volume) = self.volumes.get(&new) else { return self.delete_claim(COPY_CLAIM) };
-        if volume.claim.0 == member && volume.claim.1.is_some() || !self.uses(member, old) {
+        if volume.swapped.is_some() || !self.uses(member, old) {
             self.retain(new, member)?;
         } else if volume.has_retain_policy {
             self.rebind(COPY_CLAIM, new, |_| false)?;

@@ -7,7 +7,7 @@ use kubectl_stateful::model::{
     AddressList, AddressListKind, Answer, Claim, ClaimReference, ClaimTemplate, Condition, ContainerSpec,
     ContainerState, Endpoint, HELPER_LABEL, Heartbeat, Meta, Node, NodeTerm, OUT_OF_SERVICE_LABELS,
     OUT_OF_SERVICE_TAINT, OwnerReference, Phase, Pod, PodTemplate, ProbeOutput, RETAINED_LABEL, REVISION_LABEL,
-    Requirement, Selector, Service, Snapshot, StorageClass, Taint, Volume, Workload, WorkloadStatus,
+    Requirement, SWAPPED_LABEL, Selector, Service, Snapshot, StorageClass, Taint, Volume, Workload, WorkloadStatus,
 };
 use kubectl_stateful::plan::RequiredReads;
 
@@ -147,6 +147,9 @@ impl World {
     fn read_volume(&self, id: u32, volume: &world::Volume) -> Volume {
         let mut meta = meta(&format!("pv-{id}"), id, &[]);
         meta.labels.extend(volume.retained_for.map(|member| (RETAINED_LABEL.into(), format!("shop.db-{member}"))));
+        if let Some((run, pod)) = &volume.swapped {
+            meta.labels.extend(labels(&[(HELPER_LABEL, run), (SWAPPED_LABEL, &format!("uid-{pod}"))]));
+        }
         let on = |node| Requirement { key: HOSTNAME_LABEL.into(), operator: "In".into(), values: vec![node] };
         let term = |node| NodeTerm { labels: vec![on(format!("node-{node}"))], fields: Vec::new() };
         let (name, uid) = (format!("data-db-{}", volume.claim.0), format!("uid-{}", volume.claim.1.unwrap_or(0)));

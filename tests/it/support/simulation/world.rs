@@ -40,6 +40,8 @@ pub(super) struct Volume {
     pub(super) has_retain_policy: bool,
     /// The member whose `migrate --finish` deletes it.
     pub(super) retained_for: Option<u32>,
+    /// The run that has swapped it in, and the UID of the pod that was pending then.
+    pub(super) swapped: Option<(String, u32)>,
     pub(super) data: Option<Data>,
 }
 
@@ -72,6 +74,8 @@ pub(crate) struct World {
     /// The member whose PVC is mounted by a helper pod or a copy pod.
     pub(super) mounted_claim: Option<u32>,
     /// The PV with the label of a migration.
+    /// How a migration has changed the cordon of its source node.
+    pub(super) changed_cordon: Option<bool>,
     pub(super) new_volume: Option<u32>,
     pub(super) out_of_service_for: String,
     pub(crate) writer: Writer,

@@ -1,0 +1,80 @@
+//! The mover: copies a volume from one pod to another, repeatedly while it is in use and once more after its writers stopped.
+//!
+//! It is a separate program, `kubectl-stateful-mover`, static and Linux only. The plugin copies it into two pods and drives
+//! it: one line of JSON on stdin ([`request`]), lines of JSON on stdout ([`event`]). docs/mover.md describes the protocol.
+//!
+//! ```text
+//! source pod                                       target pod
+//! send -> pass -> walk -> copy  ==TLS 1.3, keys==> receive -> session -> reconcile -> apply -> settle
+//!             `-> index (block hashes sent, verified or not)        `-> check (reads the target back)
+//! ```
+//!
+//! The plugin uses only [`request`], [`event`], [`key`] and [`program`], on every platform. Nothing else is linked into it.
+
+#![cfg_attr(
+    target_os = "linux",
+    expect(clippy::wildcard_enum_match_arm, reason = "every unexpected message is refused")
+)]
+
+pub mod event;
+pub mod hex;
+pub mod key;
+pub mod program;
+pub mod request;
+
+#[cfg(target_os = "linux")]
+mod apply;
+#[cfg(target_os = "linux")]
+mod attribute;
+#[cfg(target_os = "linux")]
+mod block;
+#[cfg(target_os = "linux")]
+mod channel;
+#[cfg(target_os = "linux")]
+mod check;
+#[cfg(target_os = "linux")]
+mod clock;
+#[cfg(target_os = "linux")]
+pub mod command;
+#[cfg(target_os = "linux")]
+mod copy;
+#[cfg(target_os = "linux")]
+mod entry;
+#[cfg(target_os = "linux")]
+mod fault;
+#[cfg(target_os = "linux")]
+mod frame;
+#[cfg(target_os = "linux")]
+mod free_space;
+#[cfg(target_os = "linux")]
+mod hashes;
+#[cfg(target_os = "linux")]
+mod index;
+#[cfg(target_os = "linux")]
+mod listing;
+#[cfg(target_os = "linux")]
+mod manifest;
+#[cfg(target_os = "linux")]
+mod metadata;
+#[cfg(target_os = "linux")]
+mod pass;
+#[cfg(target_os = "linux")]
+mod progress;
+#[cfg(target_os = "linux")]
+mod receive;
+#[cfg(target_os = "linux")]
+mod reconcile;
+#[cfg(target_os = "linux")]
+mod root;
+#[cfg(target_os = "linux")]
+mod session;
+#[cfg(target_os = "linux")]
+mod settle;
+#[cfg(target_os = "linux")]
+mod throttle;
+#[cfg(target_os = "linux")]
+mod tls;
+#[cfg(target_os = "linux")]
+mod verify;
+#[cfg(target_os = "linux")]
+mod walk;

@@ -1,0 +1,154 @@
+//! Lists a volume, sorted by path: a directory comes before its contents.
+
+use std::collections::HashMap;
+use std::os::fd::OwnedFd;
+
+use rustix::fs::{Dir, FileType, Statx};
+use rustix::io::Errno;
+
+use super::attribute;
+use super::clock::Time;
+use super::entry::{Entry, Kind, Metadata};
+use super::event::FaultKind;
+use super::fault::{DisplayPath, Fault};
+use super::root::{Root, file_type, stat};
+
+/// Part of the file system, not of the data.
+const LOST_AND_FOUND: &[u8] = b"lost+found";
+
+/// How to handle an entry that disappears while it is listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OnVanished {
+    /// The volume is in use.
+    Allowed,
+    /// An error: all writers should be stopped.
+    Fault,
+}
+
+/// An entry with the metadata that only its own file system uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ScannedEntry {
+    pub(super) entry: Entry,
+    pub(super) inode: u64,
+    pub(super) changed: Time,
+    /// The number of hard links.
+    pub(super) names: u32,
+    /// The allocated space in bytes.
+    pub(super) allocated: u64,
+}
+
+impl ScannedEntry {
+    /// Returns the values of which at least one changes with every write.
+    pub(super) fn version(&self) -> (&[u8], &Kind, u64, Time, u32) {
+        (&self.entry.path, &self.entry.kind, self.inode, self.changed, self.names)
+    }
+}
+
+/// Lists a volume.
+pub(super) fn walk(root: &Root, vanishing: OnVanished) -> Result<Vec<ScannedEntry>, Fault> {
+    let root_entry = scan_entry(root.fd(), b".", &[]).map_err(|errno| Fault::at("read the metadata of", b"", errno))?;
+    let mut scanned = vec![root_entry];
+    let mut pending = vec![Vec::new()];
+    while let Some(path) = pending.pop() {
+        match read_directory(root, &path) {
+            Ok((directory, names)) => {
+                for name in names {
+                    let full = if path.is_empty() { name.clone() } else { [&path, b"/".as_slice(), &name].concat() };
+                    visit_entry(root, &directory, &name, full, vanishing, &mut scanned, &mut pending)?;
+                }
+            }
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) if vanishing == OnVanished::Allowed => {}
+            Err(Errno::NOENT) => return Err(vanished_error(&path)),
+            Err(errno) => return Err(Fault::at("list", &path, errno)),
+        }
+    }
+    scanned.sort_unstable_by(|one, other| one.entry.path.cmp(&other.entry.path));
+    Ok(scanned)
+}
+
+fn vanished_error(path: &[u8]) -> Fault {
+    Fault::new(FaultKind::Changing, format!("{} was deleted although all writers should be stopped", DisplayPath(path)))
+}
+
+fn read_directory(root: &Root, path: &[u8]) -> Result<(std::sync::Arc<OwnedFd>, Vec<Vec<u8>>), Errno> {
+    let directory = root.directory(path)?;
+    let mut names = Vec::new();
+    for entry in Dir::read_from(&directory)? {
+        let entry = entry?;
+        let name = entry.file_name().to_bytes();
+        if name != b"." && name != b".." {
+            names.push(name.to_vec());
+        }
+    }
+    Ok((directory, names))
+}
+
+fn visit_entry(
+    root: &Root,
+    directory: &OwnedFd,
+    name: &[u8],
+    path: Vec<u8>,
+    vanishing: OnVanished,
+    scanned: &mut Vec<ScannedEntry>,
+    pending: &mut Vec<Vec<u8>>,
+) -> Result<(), Fault> {
+    let found = match stat(directory, name) {
+        Err(Errno::NOENT) if vanishing == OnVanished::Allowed => return Ok(()),
+        Err(Errno::NOENT) => return Err(vanished_error(&path)),
+        found => found.map_err(|errno| Fault::at("read the metadata of", &path, errno))?,
+    };
+    if !root.is_same_mount(&found) {
+        let message =
+            format!("{} is a mount point: other file systems inside the volume are not copied", DisplayPath(&path));
+        return Err(Fault::new(FaultKind::Unsupported, message));
+    }
+    if path == LOST_AND_FOUND && file_type(&found) == FileType::Directory {
+        return Ok(());
+    }
+    match entry_from_stat(directory, name, &path, &found) {
+        Ok(one) => {
+            if one.entry.kind == Kind::Directory {
+                pending.push(path);
+            }
+            scanned.push(one);
+            Ok(())
+        }
+        Err(Errno::NOENT) if vanishing == OnVanished::Allowed => Ok(()),
+        Err(errno) => Err(Fault::at("read the attributes of", &path, errno)),
+    }
+}
+
+/// Reads one directory entry.
+pub(super) fn scan_entry(directory: &OwnedFd, name: &[u8], path: &[u8]) -> Result<ScannedEntry, Errno> {
+    entry_from_stat(directory, name, path, &stat(directory, name)?)
+}
+
+fn entry_from_stat(directory: &OwnedFd, name: &[u8], path: &[u8], found: &Statx) -> Result<ScannedEntry, Errno> {
+    let is_link = file_type(found) == FileType::Symlink;
+    let target = if is_link { rustix::fs::readlinkat(directory, name, Vec::new())?.into_bytes() } else { Vec::new() };
+    let kind = Kind::of(found, target).ok_or(Errno::OPNOTSUPP)?;
+    let metadata = Metadata::of(found, attribute::read(directory, name)?);
+    Ok(ScannedEntry {
+        entry: Entry { path: path.to_vec(), kind, metadata },
+        inode: found.stx_ino,
+        changed: Time { seconds: found.stx_ctime.tv_sec, nanoseconds: found.stx_ctime.tv_nsec },
+        names: found.stx_nlink,
+        // `st_blocks` counts units of 512 bytes on every file system.
+        allocated: found.stx_blocks.saturating_mul(512),
+    })
+}
+
+/// Makes every additional name of a file refer to its first one.
+pub(super) fn resolve_hard_links(scanned: &mut [ScannedEntry]) {
+    let mut first: HashMap<u64, u32> = HashMap::new();
+    for (at, one) in (0_u32..).zip(scanned) {
+        if let Kind::File { first_link, .. } = &mut one.entry.kind
+            && one.names > 1
+        {
+            match first.get(&one.inode) {
+                Some(of) => *first_link = Some(*of),
+                None => _ = first.insert(one.inode, at),
+            }
+        }
+    }
+}

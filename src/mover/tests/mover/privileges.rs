@@ -1,0 +1,298 @@
+//! Full disks, files of other users, mount points. These tests need root and are skipped without it.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use kubectl_stateful_mover::event::{Event, FaultKind};
+use kubectl_stateful_mover::request::{Extent, PassKind};
+
+use crate::support::compare::{allocated, assert_equal};
+use crate::support::pair::{Pair, User};
+use crate::support::random::Random;
+use crate::support::tree::Tree;
+
+/// User ID of `nobody` on most systems.
+const NOBODY: u32 = 65_534;
+
+fn is_root(test: &str) -> bool {
+    let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        eprintln!("skipped: {test} needs root");
+    }
+    is_root
+}
+
+fn run(program: &str, arguments: &[&str]) {
+    let output = Command::new(program).args(arguments).output().unwrap();
+    assert!(output.status.success(), "{program} {arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+/// A file system in an image file, unmounted when the value is dropped.
+struct Disk {
+    place: tempfile::TempDir,
+}
+
+impl Disk {
+    fn new(megabytes: u64, options: &[&str]) -> Self {
+        let place = tempfile::TempDir::new().unwrap();
+        let (image, mounted) = (place.path().join("image"), place.path().join("mounted"));
+        fs::File::create(&image).unwrap().set_len(megabytes << 20).unwrap();
+        fs::create_dir(&mounted).unwrap();
+        let image = image.to_str().unwrap();
+        run("mkfs.ext4", &[&["-q", "-F", "-m", "0"], options, &[image]].concat());
+        run("mount", &["-o", "loop", image, mounted.to_str().unwrap()]);
+        Self { place }
+    }
+
+    /// A file system whose file times and holes the mover does not rely on.
+    fn in_memory() -> Self {
+        let disk = Self { place: tempfile::TempDir::new().unwrap() };
+        run("mount", &["--mkdir", "-t", "tmpfs", "tmpfs", disk.path().to_str().unwrap()]);
+        disk
+    }
+
+    fn path(&self) -> PathBuf {
+        self.place.path().join("mounted")
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        run("umount", &[self.path().to_str().unwrap()]);
+    }
+}
+
+#[test]
+fn a_target_that_is_too_small_is_refused_before_any_write() {
+    if !is_root("a target that is too small") {
+        return;
+    }
+    let disk = Disk::new(16, &[]);
+    let mut pair = Pair::new();
+    pair.target = disk.path();
+    fs::write(pair.source.join("a"), Random::new(41).bytes(24 << 20)).unwrap();
+    let (kind, message) = pair.live().unwrap_err();
+    assert_eq!(kind, FaultKind::NoSpace, "{message}");
+    assert!(!pair.target.join("a").exists());
+    assert!(pair.target.join("lost+found").exists());
+    fs::remove_file(pair.source.join("a")).unwrap();
+    pair.last().unwrap();
+    assert!(pair.target.join("lost+found").exists());
+    // Empty files need inodes, too.
+    let few = Disk::new(16, &["-N", "64"]);
+    pair.target = few.path();
+    (0..100).for_each(|number| fs::write(pair.source.join(number.to_string()), b"").unwrap());
+    let (kind, message) = pair.live().unwrap_err();
+    assert!(kind == FaultKind::NoSpace && message.contains("inodes"), "{message}");
+}
+
+#[test]
+fn a_disk_that_fills_up_fails_the_copy_and_it_continues_with_free_space() {
+    if !is_root("a disk that fills up") {
+        return;
+    }
+    let disk = Disk::new(64, &[]);
+    let mut pair = Pair::new();
+    pair.target = disk.path().join("volume");
+    fs::create_dir(&pair.target).unwrap();
+    fs::write(pair.source.join("a"), Random::new(42).bytes(20 << 20)).unwrap();
+    pair.bytes_per_second = Some(20 << 20);
+    let (receiver, sender) = pair.start("send", PassKind::Live, Extent::Unverified);
+    std::thread::sleep(std::time::Duration::from_millis(300));
+    let filler = disk.path().join("filler");
+    let written = fs::write(&filler, vec![1; 60 << 20]);
+    assert!(written.is_err(), "the disk is larger than it should be");
+    let ended = sender.end();
+    assert!(matches!(ended, Some(Event::Failed { kind: FaultKind::NoSpace, .. })), "{ended:?}");
+    assert!(matches!(receiver.end(), Some(Event::Failed { kind: FaultKind::NoSpace, .. })));
+    fs::remove_file(filler).unwrap();
+    pair.bytes_per_second = None;
+    // The kernel frees the blocks of a deleted file with a delay.
+    let mended = (0..100).find_map(|_| match pair.last() {
+        Err((FaultKind::NoSpace, _)) => {
+            std::thread::sleep(std::time::Duration::from_millis(100));
+            None
+        }
+        ended => Some(ended),
+    });
+    mended.expect("free space within 10 s").unwrap();
+    assert_equal(&pair.source, &pair.target, "after space was freed");
+}
+
+#[test]
+fn another_file_system_inside_the_volume_is_refused() {
+    if !is_root("a mount point") {
+        return;
+    }
+    let pair = Pair::new();
+    let inner = pair.source.join("inner");
+    fs::create_dir(&inner).unwrap();
+    run("mount", &["-t", "tmpfs", "none", inner.to_str().unwrap()]);
+    let refused = pair.live();
+    run("umount", &[inner.to_str().unwrap()]);
+    let (kind, message) = refused.unwrap_err();
+    assert_eq!(kind, FaultKind::Unsupported, "{message}");
+    pair.last().unwrap();
+}
+
+/// Changes the owner of both volumes to an unprivileged user who also runs the movers.
+fn unprivileged(pair: &mut Pair) {
+    let place = pair.index.parent().unwrap();
+    for path in [place, &pair.source, &pair.target] {
+        std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY)).unwrap();
+    }
+    let program = place.join("mover");
+    // Copied by another process: a test that starts a program at this moment would inherit a descriptor open for writing, and the copy
+    // could not be executed.
+    run("cp", &[env!("CARGO_BIN_EXE_kubectl-stateful-mover"), program.to_str().unwrap()]);
+    pair.user = Some(User { id: NOBODY, program });
+}
+
+fn give(path: &Path) {
+    run("chown", &["-hR", &format!("{NOBODY}:{NOBODY}"), path.to_str().unwrap()]);
+}
+
+#[test]
+fn without_root_files_of_one_owner_are_copied_whatever_their_modes() {
+    if !is_root("another user") {
+        return;
+    }
+    let mut pair = Pair::new();
+    unprivileged(&mut pair);
+    fs::create_dir(pair.source.join("closed")).unwrap();
+    fs::write(pair.source.join("closed/read-only"), Random::new(43).bytes(300_000)).unwrap();
+    fs::hard_link(pair.source.join("closed/read-only"), pair.source.join("linked")).unwrap();
+    fs::set_permissions(pair.source.join("linked"), fs::Permissions::from_mode(0o400)).unwrap();
+    fs::set_permissions(pair.source.join("closed"), fs::Permissions::from_mode(0o500)).unwrap();
+    give(&pair.source);
+    pair.live().unwrap();
+    assert_equal(&pair.source, &pair.target, "first pass");
+    fs::write(pair.source.join("closed/read-only"), b"changed").unwrap();
+    fs::write(pair.source.join("closed/new"), b"new").unwrap();
+    give(&pair.source);
+    pair.last().unwrap();
+    assert_equal(&pair.source, &pair.target, "last pass");
+}
+
+#[test]
+fn without_root_the_root_directory_of_a_volume_may_belong_to_root() {
+    if !is_root("a volume of root's") {
+        return;
+    }
+    let mut pair = Pair::new();
+    unprivileged(&mut pair);
+    let volumes = [pair.source.clone(), pair.target.clone()];
+    let roots = |path: &Path, group: u32| {
+        std::os::unix::fs::chown(path, Some(0), Some(group)).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o2775)).unwrap();
+    };
+    for volume in &volumes {
+        roots(volume, NOBODY);
+    }
+    let own = |name: &str, content: &[u8]| {
+        fs::write(pair.source.join(name), content).unwrap();
+        give(&pair.source.join(name));
+    };
+    own("data", b"first");
+    pair.live().unwrap();
+    own("data", b"second");
+    own("more", b"new");
+    pair.last().unwrap();
+    // Only root can set the times of the volume's root directory.
+    run("touch", &["-r", volumes[0].to_str().unwrap(), volumes[1].to_str().unwrap()]);
+    assert_equal(&pair.source, &pair.target, "last pass");
+    roots(&pair.target, NOBODY - 1);
+    let (kind, message) = pair.live().unwrap_err();
+    assert_eq!((kind, message.contains(". belongs to owner 0")), (FaultKind::Permission, true), "{message}");
+}
+
+#[test]
+fn a_file_that_cannot_be_read_or_given_away_fails_the_pass() {
+    if !is_root("a file of another user") {
+        return;
+    }
+    let mut pair = Pair::new();
+    unprivileged(&mut pair);
+    fs::write(pair.source.join("of-root"), b"secret").unwrap();
+    let (kind, message) = pair.live().unwrap_err();
+    assert_eq!(kind, FaultKind::Permission, "{message}");
+    assert!(message.contains("of-root belongs to owner 0"), "{message}");
+    give(&pair.source);
+    fs::set_permissions(pair.source.join("of-root"), fs::Permissions::from_mode(0o000)).unwrap();
+    let (kind, message) = pair.live().unwrap_err();
+    assert_eq!((kind, message.contains("cannot read of-root")), (FaultKind::Permission, true), "{message}");
+    fs::create_dir(pair.source.join("closed")).unwrap();
+    give(&pair.source);
+    fs::set_permissions(pair.source.join("of-root"), fs::Permissions::from_mode(0o600)).unwrap();
+    fs::set_permissions(pair.source.join("closed"), fs::Permissions::from_mode(0o000)).unwrap();
+    let (kind, message) = pair.live().unwrap_err();
+    assert_eq!((kind, message.contains("cannot list closed")), (FaultKind::Permission, true), "{message}");
+}
+
+#[test]
+fn a_target_that_cannot_store_the_times_is_found_before_the_final_pass() {
+    if !is_root("a target with small inodes") {
+        return;
+    }
+    let disk = Disk::new(16, &["-I", "128"]);
+    let mut pair = Pair::new();
+    pair.target = disk.path();
+    let time = std::time::UNIX_EPOCH + std::time::Duration::new(1_000_000, 5);
+    fs::File::create(pair.source.join("a")).unwrap().set_modified(time).unwrap();
+    pair.live().unwrap();
+    let (kind, message) = pair.live().unwrap_err();
+    assert!(kind == FaultKind::Mismatch && message.contains("a: modification time"), "{message}");
+}
+
+#[test]
+fn holes_are_found_by_reading_on_other_file_systems() {
+    if !is_root("tmpfs") {
+        return;
+    }
+    let disk = Disk::in_memory();
+    let mut pair = Pair::new();
+    pair.source = disk.path();
+    // The file system reports these zeros as data.
+    fs::write(pair.source.join("a"), [vec![0; 1 << 20], vec![1; 1000]].concat()).unwrap();
+    assert_eq!(pair.last().unwrap().bytes_sent, 1000);
+    assert!(allocated(&pair.target.join("a")) < 1 << 20);
+    assert_eq!(fs::read(pair.target.join("a")).unwrap(), fs::read(pair.source.join("a")).unwrap());
+}
+
+#[test]
+fn a_failing_source_disk_is_reported_as_unreadable() {
+    if !is_root("a failing disk") {
+        return;
+    }
+    let disk = Disk::new(64, &["-O", "^has_journal"]);
+    let mut pair = Pair::new();
+    pair.source = disk.path();
+    fs::write(pair.source.join("table"), Random::new(43).bytes(40 << 20)).unwrap();
+    pair.live().unwrap();
+    let table = fs::File::open(pair.source.join("table")).unwrap();
+    rustix::fs::fadvise(table, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+    let device = Command::new("findmnt").args(["-no", "SOURCE"]).arg(disk.path()).output().unwrap().stdout;
+    fs::File::options().write(true).open(disk.place.path().join("image")).unwrap().set_len(24 << 20).unwrap();
+    run("losetup", &["--set-capacity", String::from_utf8(device).unwrap().trim()]);
+    let (kind, message) = pair.last_with_full_verification().unwrap_err();
+    assert!(kind == FaultKind::Unreadable && message.contains("cannot read table"), "{kind:?}: {message}");
+}
+
+#[test]
+fn a_large_random_tree_is_copied_between_two_disks() {
+    if !is_root("two disks") {
+        return;
+    }
+    let (from, to) = (Disk::new(256, &[]), Disk::new(256, &[]));
+    let mut pair = Pair::new();
+    (pair.source, pair.target) = (from.path(), to.path());
+    let mut random = Random::new(44);
+    let mut tree = Tree::new(&pair.source);
+    tree.grow(&mut random, 300);
+    pair.live().unwrap();
+    tree.change(&mut random, 100);
+    pair.last().unwrap();
+    assert_equal(&pair.source, &pair.target, "two disks");
+}

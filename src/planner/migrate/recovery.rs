@@ -1,0 +1,163 @@
+//! Whether an interrupted copy can still be undone or resumed.
+
+use crate::model::{
+    Claim, HELPER_LABEL, Node, Pod, RELOCATION_TAINT, Resource, RunState, SWAPPED_LABEL, Snapshot, Volume,
+};
+use crate::plan::{
+    CURRENT_VOLUME, Goal, JournalEvent, NEW_VOLUME, OLD_VOLUME, ObjectRef, Plan, Progress, RelocatedClaim, Relocation,
+    Run, Stage, Verdict,
+};
+
+/// The volumes on which a migrated member may have its newest data.
+enum NewestData<'a> {
+    Old,
+    New,
+    /// Another user has replaced this PVC.
+    Replaced(&'a Claim),
+}
+
+/// The objects of a migration.
+struct Objects<'a> {
+    snapshot: &'a Snapshot,
+    plan: &'a Plan,
+    relocation: &'a Relocation,
+}
+
+impl<'a> Objects<'a> {
+    fn claim(&self, relocated: &RelocatedClaim) -> Option<&'a Claim> {
+        let namespace = &self.plan.workload.namespace;
+        self.snapshot
+            .claims
+            .iter()
+            .find(|claim| claim.meta.namespace == *namespace && claim.meta.name == relocated.claim.name)
+    }
+
+    /// The new volumes on which the member was allowed to start.
+    fn swapped_volumes(&self) -> impl Iterator<Item = &'a Volume> {
+        let run = if let Goal::Undo { of } = &self.plan.goal { of } else { &self.plan.id };
+        self.snapshot.volumes.iter().filter(move |volume| {
+            let is_for_member = volume.claim.as_ref().is_some_and(|claim| {
+                claim.namespace == self.plan.workload.namespace
+                    && self.relocation.claims.iter().any(|one| one.claim.name == claim.name.0)
+            });
+            is_for_member
+                && volume.meta.labels.get(HELPER_LABEL) == Some(&run.0)
+                && volume.meta.labels.contains_key(SWAPPED_LABEL)
+        })
+    }
+
+    fn pod(&self) -> Option<&'a Pod> {
+        let namespace = &self.plan.workload.namespace;
+        self.snapshot.pods.iter().find(|pod| pod.meta.namespace == *namespace && pod.name() == self.relocation.member)
+    }
+
+    fn ready_node(&self, node: &ObjectRef) -> Option<&'a Node> {
+        self.snapshot.nodes.iter().find(|one| one.meta.uid == node.uid && one.is_ready())
+    }
+
+    /// A missing or a pending pod alone proves nothing: the member may have run, and been deleted or scaled away since.
+    fn newest_data(&self) -> NewestData<'a> {
+        let mut has_old_volume = false;
+        for relocated in &self.relocation.claims {
+            let Some((claim, volume)) = self.claim(relocated).and_then(|claim| Some((claim, claim.volume.as_ref()?)))
+            else {
+                continue;
+            };
+            if volume.as_str() == relocated.volume.name {
+                has_old_volume = true;
+            } else if self.swapped_volumes().all(|new| new.name() != *volume) {
+                return NewestData::Replaced(claim);
+            }
+        }
+        let is_off_target =
+            |pod: &&Pod| pod.node.as_ref().is_none_or(|node| node.0 != self.relocation.target.node.name);
+        let waiting_pod = self.pod().filter(is_off_target).map(|pod| pod.meta.uid.as_str());
+        let is_unused = |volume: &Volume| volume.meta.labels.get(SWAPPED_LABEL).map(String::as_str) == waiting_pod;
+        // With one volume on each node, no pod can be scheduled.
+        if has_old_volume || self.swapped_volumes().all(is_unused) { NewestData::Old } else { NewestData::New }
+    }
+}
+
+/// Whether the old volumes of a migrated member still have its newest data, or the undo overrides that.
+pub(in crate::planner) fn are_new_volumes_unused(snapshot: &Snapshot, plan: &Plan, relocation: &Relocation) -> Verdict {
+    if let Some(gap) =
+        [Resource::Pods, Resource::Claims, Resource::Volumes].into_iter().find_map(|resource| snapshot.gap(resource))
+    {
+        return Verdict::unknown(gap.to_string());
+    }
+    let (member, source) = (&relocation.member, &relocation.source.node.name);
+    let back = format!("`undo --allow {OLD_VOLUME}` starts it with its older data on {source}");
+    match (Objects { snapshot, plan, relocation }).newest_data() {
+        _ if plan.allows(OLD_VOLUME) => Verdict::Holds,
+        NewestData::Old => Verdict::Holds,
+        NewestData::Replaced(_) if plan.allows(CURRENT_VOLUME) => Verdict::Holds,
+        NewestData::New => Verdict::broken(format!(
+            "{member} may have written data on {} that its old volumes lack; `resume` keeps that data, {back}",
+            relocation.target.node.name
+        )),
+        NewestData::Replaced(claim) => Verdict::broken(format!(
+            "another user has replaced pvc/{}, and {member} may have started without its data; {back}, `undo --allow {CURRENT_VOLUME}` \
+             keeps the current volume",
+            claim.meta.name
+        )),
+    }
+}
+
+/// Decides how an interrupted copy leads to a running member with its newest data; `None` for other runs.
+#[must_use]
+pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
+    if let Some((_, relocation)) = run.plan.stage(Stage::SwapBack) {
+        let is_replaced =
+            matches!(Objects { snapshot, plan: &run.plan, relocation }.newest_data(), NewestData::Replaced(_));
+        let is_decided = run.plan.allows(OLD_VOLUME) || run.plan.allows(CURRENT_VOLUME);
+        return (is_replaced && !is_decided)
+            .then_some(RunState::NeedsOverride { command: "resume", check: OLD_VOLUME });
+    }
+    let (swap, relocation) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| !relocation.empty)?;
+    let objects = Objects { snapshot, plan: &run.plan, relocation };
+    let is_swapped = objects.swapped_volumes().next().is_some();
+    let is_finalizing =
+        run.plan.stage(Stage::Finalize).is_some_and(|(step, _)| run.progress(step) != Progress::Waiting);
+    Some(match objects.newest_data() {
+        // The last stage removes the labels by which the new volumes are known.
+        NewestData::Replaced(claim)
+            if is_finalizing
+                && !objects
+                    .swapped_volumes()
+                    .any(|new| new.claim.as_ref().is_some_and(|one| one.name == claim.name())) =>
+        {
+            RunState::NeedsResume
+        }
+        NewestData::Replaced(_) if is_swapped => RunState::NeedsOverride { command: "resume", check: NEW_VOLUME },
+        NewestData::Replaced(_) => RunState::NeedsOverride { command: "undo", check: OLD_VOLUME },
+        NewestData::Old if run.progress(swap) != Progress::Done && !can_continue(run, &objects, is_swapped) => {
+            RunState::NeedsUndo
+        }
+        NewestData::Old | NewestData::New => RunState::NeedsResume,
+    })
+}
+
+/// Whether a node has the taint of a migration.
+pub(super) fn has_taint(node: &Node, plan: &Plan) -> bool {
+    node.taints.iter().any(|taint| taint.key.strip_prefix(RELOCATION_TAINT) == Some(&plan.id.0))
+}
+
+/// Whether nothing is known to prevent the rest of a copy.
+fn can_continue(run: &Run, objects: &Objects<'_>, is_swapped: bool) -> bool {
+    let relocation = objects.relocation;
+    let was_evicted = run.plan.write_pause.is_some_and(|pause| run.progress(pause.first) != Progress::Waiting);
+    let is_running = objects.pod().is_some_and(|pod| pod.node.is_some() && pod.meta.deleting.is_none());
+    let has_claims = relocation.claims.iter().all(|relocated| {
+        objects
+            .claim(relocated)
+            .is_some_and(|claim| claim.meta.uid == relocated.claim.uid && claim.meta.deleting.is_none())
+    });
+    let has_failed = run.entries.last().is_some_and(|entry| matches!(entry.event, JournalEvent::Failed { .. }));
+    let is_target_usable = objects.ready_node(&relocation.target.node).is_some_and(|node| !node.unschedulable);
+    let is_blocked = run.plan.stage(Stage::BlockNode).is_some_and(|(step, _)| run.progress(step) == Progress::Done);
+    let is_source_usable = objects
+        .ready_node(&relocation.source.node)
+        .is_some_and(|node| !is_blocked || !is_running || has_taint(node, &run.plan));
+    let can_copy = has_claims && is_source_usable && !(was_evicted && is_running);
+    !has_failed && is_target_usable && (is_swapped || can_copy)
+}
