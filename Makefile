@@ -40,6 +40,7 @@ bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 
 	tests/bench/scaling
 	tests/bench/promote
 	tests/bench/migrate
+	tests/bench/mover
 
 dist: ## the release archive of this machine's platform and the krew manifest, in dist
 	@scripts/dist

@@ -152,7 +152,10 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             findings.add_merged(if is_replaced {
                 finding.why("without the taint, the evicted primary would start as a second one: re-clone it first")
             } else {
-                finding.next(kubectl("taint nodes {} {}-", &[&node, &taint.key]))
+                // The findings of the two nodes of a run are merged, and have one command.
+                let tainted = context.index.nodes().filter(|other| other.taints.contains(taint));
+                let commands = tainted.map(|node| kubectl("taint nodes {} {}-", &[&node.meta.name, &taint.key]));
+                finding.next(commands.collect::<Vec<_>>().join(" && "))
             });
         }
     }

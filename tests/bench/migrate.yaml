@@ -24,6 +24,7 @@ spec:
           if [ ! -e full ]; then
             n=0
             while [ $n -lt $FILES ]; do n=$((n + 1)); dd if=/dev/urandom of=f$n bs=1M count=16 2>/dev/null; done
+            truncate -s @SPARSE@G sparse
             sync
             : >full
           fi

@@ -107,7 +107,7 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     db.kubectl(UNCORDON);
     db.kill_at("migrate redis-2", "unmount the new volume: done");
     db.run("undo redis --abandon");
-    assert_eq!(db.follow_suggestions(&["run-leftover", "volume-node-cordoned"]), 4, "two taints, cordon and PV");
+    assert_eq!(db.follow_suggestions(&["run-leftover", "volume-node-cordoned"]), 3, "taints, cordon and PV");
     db.assert_healthy("migration abandoned before the swap, suggested commands");
     db.run("migrate redis-2 --finish");
     assert!(!codes(&db.report()).iter().any(|code| code.starts_with("volume-re")), "{}", short(&db.report()));

@@ -4,10 +4,11 @@ use std::io::{Read, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::{CommandResult, Namespace, command, eventually, print_screen, run, truncate};
+use super::{CommandResult, Namespace, WAIT_TIMEOUT, command, eventually, print_screen, run, truncate};
 
 /// A running command, and its output so far.
 pub(crate) struct Running {
@@ -66,12 +67,20 @@ impl Running {
     /// Waits for this output. Returns false if the change was refused: on a busy machine a member may be not ready for a moment.
     #[track_caller]
     pub(crate) fn prints(&mut self, words: &str) -> bool {
-        eventually(words, || match (self.output().contains(words), self.child.try_wait().expect("a child")) {
-            (true, _) => Ok(true),
-            (false, Some(status)) if status.code() == Some(4) => Ok(false),
-            (false, Some(_)) => panic!("ended without \"{words}\": {}", self.output()),
-            (false, None) => Err(self.output()),
-        })
+        // Tests interrupt a run at a message, so this must notice it at once.
+        let began = Instant::now();
+        while began.elapsed() < WAIT_TIMEOUT
+            && !self.output().contains(words)
+            && self.child.try_wait().expect("a child").is_none()
+        {
+            thread::sleep(Duration::from_millis(10));
+        }
+        let code = self.child.try_wait().expect("a child").map(|status| status.code());
+        if code.is_some() {
+            self.listeners.drain(..).for_each(|listener| listener.join().expect("a listener"));
+        }
+        assert!(self.output().contains(words) || code == Some(Some(4)), "no \"{words}\": {}", self.output());
+        self.output().contains(words)
     }
 
     /// Types a line and Enter.

@@ -109,10 +109,21 @@ fn new_primary<'p>(check: &EngineCheck, probed_pods: &'p [ProbedPod<'_>]) -> Res
 /// A privileged session can write to the old primary in spite of the fence.
 fn has_no_errant_transactions(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>]) -> Verdict {
     let (pod, primary) = (check.param("pod"), check.param("primary"));
-    match new_primary(check, probed_pods).map(|new_primary| errant_transactions(new_primary, server)) {
-        Err(why) => Verdict::unknown(why),
-        Ok(None) => Verdict::Holds,
-        Ok(Some(gtids)) => Verdict::broken(format!(
+    let new_primary = match new_primary(check, probed_pods) {
+        Ok(found)
+            if server
+                .executed_gtids()
+                .zip(found.executed_gtids())
+                .is_some_and(|(own, other)| own.difference(&other).is_some()) =>
+        {
+            found
+        }
+        Ok(_) => return Verdict::unknown(format!("the GTIDs of {pod} and {primary} cannot be compared")),
+        Err(why) => return Verdict::unknown(why),
+    };
+    match errant_transactions(new_primary, server) {
+        None => Verdict::Holds,
+        Some(gtids) => Verdict::broken(format!(
             "{pod} has ACCEPTED WRITES that {primary} does not have, up to {gtids}: stop the client, and copy them from the binary log of {pod}"
         )),
     }

@@ -38,6 +38,7 @@ fn promotion_with_siblings(siblings: &[&str], outputs: &[ProbeOutput], old_prima
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
+        service: None,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
@@ -304,6 +305,17 @@ fn judge_rejoin(code: &str, pod: &str, primary: &str, outputs: &[ProbeOutput]) -
     let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
     let check = EngineCheck::new(code, &[("pod", pod), ("primary", primary)], "");
     MYSQL.judge(&check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
+}
+
+#[test]
+fn gtids_that_cannot_be_read_do_not_prove_that_the_old_primary_has_accepted_no_writes() {
+    let with = |gtids: &str| {
+        let old_primary =
+            probe_stdout("db-0", probe::ID, &recorded("mysql/9.7.4/healthy-db-0.txt").replace(ALL, gtids));
+        judge_rejoin("no-errant", "db-0", "db-1", &[old_primary, answer(MY, "healthy", "db-1")])
+    };
+    assert_eq!(with(ALL), Verdict::Holds);
+    assert!(matches!(with("garbled:x"), Verdict::Unknown { .. }));
 }
 
 #[test]
