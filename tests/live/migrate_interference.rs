@@ -82,7 +82,8 @@ impl Case<'_> {
     fn suggestion(&self) -> Option<Vec<String>> {
         let report = self.of.namespace.report("web", &[]);
         let finding = report["findings"].as_array()?.iter().find(|finding| finding["code"] == "unfinished-run")?;
-        let words = finding["next"].as_str().expect("a command").split(' ').skip(2).take_while(|word| *word != "-n");
+        let words =
+            finding["next"].as_str().unwrap_or("no command").split(' ').skip(2).take_while(|word| *word != "-n");
         Some(words.chain(["--yes"]).map(str::to_owned).collect())
     }
 

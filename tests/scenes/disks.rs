@@ -110,7 +110,9 @@ pub(crate) fn scheduled_scene(templates: &[&str]) -> Scene {
     scene.install_mover();
     scene.cluster(|cluster| {
         cluster.has_scheduler = true;
-        ["node-2", "node-3", "node-4"].into_iter().for_each(|node| cluster.make_node(node));
+        for node in ["node-2", "node-3", "node-4"] {
+            cluster.make_node(node);
+        }
     });
     let class = json!({"metadata": {"name": "local-path"}, "provisioner": "rancher.io/local-path", "volumeBindingMode": "WaitForFirstConsumer"});
     scene.add("storageclasses", class);

@@ -265,9 +265,9 @@ fn deleted_pvc_gets_its_volume_again() {
     for (command, node) in [(RESUME, "node-4"), (UNDO, "node-1")] {
         let scene = scene();
         scene.kill_when(&MIGRATE, has_copied_last_changes);
-        scene.cluster(|cluster| {
-            ["persistentvolumeclaims/data-db-0", POD].into_iter().for_each(|object| cluster.remove(object))
-        });
+        for object in ["persistentvolumeclaims/data-db-0", POD] {
+            scene.cluster(|cluster| cluster.remove(object));
+        }
         assert_runs_on(&scene, node, &scene.run(&command).expect_exit(0));
     }
 }

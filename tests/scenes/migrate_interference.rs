@@ -108,6 +108,7 @@ struct Case {
 }
 
 impl Drop for Case {
+    #[expect(clippy::print_stderr, reason = "the output of a failed test")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("{}", self.history.join("\n"));
@@ -149,7 +150,7 @@ impl Case {
     fn suggestion(&self) -> Option<Vec<String>> {
         let status = self.scene.status("db");
         let finding = status["findings"].as_array()?.iter().find(|finding| finding["code"] == "unfinished-run")?;
-        let words = finding["next"].as_str().expect("a command").split(' ').skip(2);
+        let words = finding["next"].as_str().unwrap_or("no command").split(' ').skip(2);
         Some(words.take_while(|word| *word != "-n").map(str::to_owned).chain(["--yes".to_owned()]).collect())
     }
 
@@ -183,9 +184,8 @@ impl Case {
                 "the member does not run"
             );
             // A loss may show only when the member restarts.
-            [Interference::RemoveTaintsAndCordons, Interference::DeletePod]
-                .into_iter()
-                .for_each(|one| one.apply(cluster));
+            Interference::RemoveTaintsAndCordons.apply(cluster);
+            Interference::DeletePod.apply(cluster);
             let mounted = cluster.mounted_volumes().expect("a member that restarts");
             let disks = &cluster.disks;
             let contents = |volume: &String| BTreeSet::from_iter(&disks.data[volume]);
@@ -232,7 +232,7 @@ fn the_member_runs_with_every_write_after_any_interruption() {
             scope.spawn(|| {
                 std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed))
                     .take_while(|seed| *seed < end)
-                    .for_each(run_case)
+                    .for_each(run_case);
             });
         }
     });
