@@ -117,6 +117,7 @@ const OVERRIDES: &[&str] = &[
     "autoscaler",
     ALLOW_DOWNTIME,
     ALLOW_EMPTY_PRIMARY,
+    "finalizer",
     "host-path",
     "node-off",
     "not-ready",

@@ -24,7 +24,7 @@ pub enum RetainedData {
     Superseded,
     /// A copy that the member has never used.
     Copy,
-    /// A copy of a volume that had a read error.
+    /// A copy of a volume that had a read error, or whose node was down.
     Rescued,
     /// Data that the current volume of the member may lack.
     Unique,
@@ -58,7 +58,7 @@ impl RetainedData {
         match self {
             Self::Superseded => format!("the data of {member} from before its migration"),
             Self::Copy => format!("an unused copy of the data of {member}"),
-            Self::Rescued => format!("a copy of the data of {member}, whose own volume had a read error"),
+            Self::Rescued => format!("a copy of the data of {member}, whose own volume could not be read"),
             Self::Unique => format!("data of {member} that its current volume may lack"),
         }
     }

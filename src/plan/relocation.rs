@@ -126,6 +126,8 @@ pub enum Stage {
     Swap,
     /// Binds the PVCs to the old volumes, unless they are.
     SwapBack,
+    /// Waits until the member is ready on its new volumes. Until then, all PVs keep the reclaim policy `Retain`.
+    AwaitMember,
     /// Sets the original reclaim policy on the new PVs. The old PVs are kept.
     Finalize,
 }
@@ -172,6 +174,7 @@ impl Stage {
             Self::Reserve => format!("taint node/{target} to reserve it for {member}, and unmount the new {volume}"),
             Self::Swap => format!("bind {names} to the new {volume} on {target}"),
             Self::SwapBack => format!("bind {names} to {old} on {source}, unless already bound"),
+            Self::AwaitMember => format!("wait for {member} to be ready on {target}"),
             Self::Finalize => format!("keep the old {volume} on {source}, no longer in use"),
         }
     }

@@ -3,7 +3,7 @@
 //! They hold while one step follows the other. After a `resume`, a long wait or a suspend, anybody may have changed the cluster.
 
 use crate::model::PodName;
-use crate::plan::{Check, Effect, EngineCheck, Goal, Plan, Step};
+use crate::plan::{Check, Effect, EngineCheck, Goal, NEW_VOLUME, Plan, Step};
 
 /// Returns the checks that must still hold before the step at `index`, in addition to its own `requires`.
 #[must_use]
@@ -58,8 +58,8 @@ fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {
             // Check the replicas now, so that a long copy is not wasted on a run that a later step would stop.
             let mut later = plan.steps.iter().skip(index).flat_map(|step| &step.requires);
             let replicas = later.find(|check| matches!(check, Check::Replicas { .. })).cloned();
-            let is_before_swap = plan.point_of_no_return().is_some_and(|swap| index <= swap);
-            earlier.iter().filter(|_| is_before_swap).filter_map(evicted_primary_not_replaced).chain(replicas).collect()
+            let may_restart = plan.point_of_no_return().is_some_and(|swap| index <= swap) || plan.allows(NEW_VOLUME);
+            earlier.iter().filter(|_| may_restart).filter_map(evicted_primary_not_replaced).chain(replicas).collect()
         }
         Goal::Promote { from: None, to, .. } => vec![no_second_primary(plan, to, None)],
         // Their steps have all conditions in `requires`.

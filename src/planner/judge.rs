@@ -7,7 +7,9 @@ use crate::model::{
     AddressList, Claim, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource,
     Snapshot,
 };
-use crate::plan::{Check, Effect, Measure, ObjectRef, Objection, ObjectionKind, Plan, RunId, Verdict};
+use crate::plan::{
+    Check, Effect, Measure, NEW_VOLUME, OLD_VOLUME, ObjectRef, Objection, ObjectionKind, Plan, RunId, Verdict,
+};
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
 #[must_use]
@@ -79,7 +81,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Primary { pod } => is_primary(situation, pod),
         Check::NoPrimaryExcept { unless_managed: true, .. } if !situation.has_manual_roles() => Verdict::Holds,
         Check::NoPrimaryExcept { pods, .. } => has_no_primary_except(situation, pods),
-        Check::NotReplaced { pod } => is_not_replaced(situation, pod),
+        Check::NotReplaced { pod } => is_not_replaced(situation, plan, pod),
         Check::OtherRolesKnown { pods } => are_other_roles_known(situation, pods),
         Check::Ready { ordinals } => are_ready(situation, *ordinals),
         Check::Exist { pods } => pods_exist(situation, pods),
@@ -398,8 +400,10 @@ fn has_no_primary_except(situation: &Situation<'_>, pods: &[PodName]) -> Verdict
     other.map_or(Verdict::Holds, |member| Verdict::broken(format!("{} is the primary now", member.pod)))
 }
 
-fn is_not_replaced(situation: &Situation<'_>, pod: &PodName) -> Verdict {
-    if situation.topology.member(pod).is_some_and(|member| member.role.value().is_some()) {
+pub(super) fn is_not_replaced(situation: &Situation<'_>, plan: &Plan, pod: &PodName) -> Verdict {
+    // With another volume, the member gets the role that is stored there.
+    let keeps_volume = !plan.allows(OLD_VOLUME) && !plan.allows(NEW_VOLUME);
+    if keeps_volume && situation.topology.member(pod).is_some_and(|member| member.role.value().is_some()) {
         return Verdict::Holds;
     }
     let verdict = has_no_primary_except(situation, std::slice::from_ref(pod));

@@ -55,6 +55,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("events", "scheduled events do not run on the new primary, and may still run on the old one"),
     ("few-masters", "the Redis Cluster has too few masters left for automatic failover"),
     ("filters", "the new primary or its replicas do not have the data that replication filters exclude"),
+    ("finalizer", "the member is down until another controller has removed its finalizer from the PVC"),
     ("free-space", "the remaining members may have too little disk space for the data of the removed member"),
     ("empty-primary", "the primary may start or have started empty, and the other members resync from it"),
     ("gitops", "GitOps or Helm may revert the change: Git or the chart still has the old value"),

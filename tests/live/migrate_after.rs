@@ -89,7 +89,7 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
         of.namespace.patch("pvc/logs-web-0", &patch);
     };
     set_finalizers(r#", "example.com/held""#);
-    let begun = of.begin("the old pvc/logs-web-0 is terminating", &[]);
+    let begun = of.begin("the old pvc/logs-web-0 is terminating", &["--allow", "finalizer"]);
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
     eventually("the other PVC has its new volume", || {

@@ -60,7 +60,7 @@ fn the_target_fails_before_the_member_starts(of: &Move<'_>) {
         "pvc/logs-web-0",
         r#"{"metadata": {"finalizers": ["kubernetes.io/pvc-protection", "example.com/held"]}}"#,
     );
-    let mut begun = of.begin("the old pvc/logs-web-0 is terminating", &[]);
+    let mut begun = of.begin("the old pvc/logs-web-0 is terminating", &["--allow", "finalizer"]);
     let dead = of.target.kill();
     of.namespace.patch("pvc/logs-web-0", r#"{"metadata": {"finalizers": null}}"#);
     begun.wait_for_output(&format!("web-0 is starting on {}", of.target.name));

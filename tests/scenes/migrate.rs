@@ -304,7 +304,7 @@ fn read_error_keeps_the_copy_and_names_both_volumes() {
     );
     assert!(output.contains(&message), "{output:?}");
     assert_runs_on(&scene, "node-1", &output);
-    assert!(retained(&scene).contains("on node-4) has a copy of the data of db-0, whose own volume had a read error"));
+    assert!(retained(&scene).contains("on node-4) has a copy of the data of db-0, whose own volume could not be read"));
 }
 
 /// Row 50.
@@ -332,4 +332,36 @@ fn migration_ends_although_the_old_node_was_deleted_after_the_swap() {
     scene.cluster(|cluster| cluster.remove("nodes/node-1"));
     assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
     assert_eq!(scene.object(&volume(&scene))["spec"]["persistentVolumeReclaimPolicy"], "Delete");
+}
+
+/// Row 53.
+#[test]
+fn undo_retains_the_copy_if_the_source_node_is_down() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| cluster.disks.data.values().filter(|data| !data.is_empty()).count() == 2);
+    scene.cluster(|cluster| {
+        cluster.set_power("node-1", false);
+        cluster.update_conditions("node-1");
+    });
+    scene.run(&UNDO).expect_exit(0);
+    assert!(scene.run(&["status", "db"]).contains("a copy of the data of db-0, whose own volume could not be read"));
+}
+
+/// Row 49.
+#[test]
+fn new_volume_survives_its_pvc_until_the_member_is_ready() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| {
+        cluster
+            .all("configmaps")
+            .iter()
+            .any(|journal| journal["data"]["entries"].to_string().contains(r#"began\":{\"step\":10}"#))
+    });
+    let new = volume(&scene);
+    for object in ["persistentvolumeclaims/data-db-0", POD] {
+        scene.cluster(|cluster| cluster.remove(object));
+    }
+    assert!(scene.run(&RESUME).expect_exit(5).contains("another user has replaced pvc/data-db-0"));
+    scene.run(&[&RESUME[..], &["--allow", "new-volume"]].concat()).expect_exit(0);
+    assert_eq!(volume(&scene), new);
 }

@@ -27,7 +27,7 @@ use swap::Direction;
 pub(crate) use swap::FinalCopy;
 
 use super::{Address, Cluster, ClusterError, RequestMode};
-use crate::model::HELPER_LABEL;
+use crate::model::{HELPER_LABEL, RetainedData};
 use crate::plan::{Relocation, RunId, Stage, WorkloadRef};
 
 /// A migration and the run that it belongs to.
@@ -127,9 +127,14 @@ impl Cluster {
                 complete!(self.admit_member(context));
             }
             Stage::SwapBack => {}
-            Stage::Finalize => {
+            Stage::AwaitMember => {
                 // Another user may have deleted a PVC while the run was interrupted.
                 complete!(self.rebind_claims(context, Direction::ToNew));
+                self.retain_old_volumes(context, RetainedData::Unique).await?;
+            }
+            Stage::Finalize => {
+                complete!(self.rebind_claims(context, Direction::ToNew));
+                self.retain_old_volumes(context, RetainedData::Superseded).await?;
                 self.finalize(context).await?;
                 self.keep_cordon(context).await?;
             }

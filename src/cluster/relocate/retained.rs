@@ -91,12 +91,23 @@ impl Cluster {
         Ok(names)
     }
 
-    /// Gives the new volumes the reclaim policy of the old ones, and labels the old ones as retained.
-    pub(super) async fn finalize(&self, context: &RelocationContext<'_>) -> Result<(), ClusterError> {
+    /// Labels the old volumes as retained.
+    pub(super) async fn retain_old_volumes(
+        &self,
+        context: &RelocationContext<'_>,
+        data: RetainedData,
+    ) -> Result<(), ClusterError> {
         for relocated in &context.relocation.claims {
             if let Some(old) = self.old_volume(relocated).await? {
-                self.retain(context, &old, RetainedData::Superseded).await?;
+                self.retain(context, &old, data).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Gives the new volumes the reclaim policy of the old ones.
+    pub(super) async fn finalize(&self, context: &RelocationContext<'_>) -> Result<(), ClusterError> {
+        for relocated in &context.relocation.claims {
             let Some(volume) = self.new_volume(context, relocated).await? else { continue };
             let mut policy = "Retain";
             if self.is_in_use(context, relocated, &volume).await? {
@@ -178,7 +189,8 @@ impl Cluster {
         if label(volume, SWAPPED_LABEL).is_some() {
             return Ok(Some(RetainedData::Unique));
         }
-        if label(volume, RETAINED_LABEL).is_some() {
+        // A PV stays `Bound` when its node fails.
+        if label(volume, RETAINED_LABEL).is_some() || !self.is_node_ready(&context.relocation.source.node.name).await? {
             return Ok(Some(RetainedData::Rescued));
         }
         let is_old_in_use = match self.old_volume(relocated).await? {

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::pods::Side;
 use super::volumes::{CLAIM_ANNOTATION, deleted_error, is_reserved, reservation, saved_claim_manifest};
 use super::{RelocationContext, StageProgress, annotation, is_terminating, label, node_of, text};
+use crate::cluster::pod_template::elements;
 use crate::cluster::{Cluster, ClusterError, RequestMode, Stopwatch};
 use crate::model::{OUT_OF_SERVICE_TAINT, RetainedData, SWAPPED_LABEL};
 use crate::phrase::kubectl;
@@ -192,6 +193,12 @@ impl Cluster {
         };
         let (keep, check) = if direction == Direction::ToNew { ("undo", NEW_VOLUME) } else { ("resume", OLD_VOLUME) };
         let is_overridden = context.allows(check);
+        if !is_own && current == relocated.volume.name {
+            let member = &context.relocation.member;
+            return Err(ClusterError::Conflict(format!(
+                "{member} is back on its old volume, and may have written data there: complete the undo with `undo --allow {OLD_VOLUME}`"
+            )));
+        }
         if !is_own && !is_overridden {
             return Err(ClusterError::Conflict(format!(
                 "another user has replaced pvc/{}: it has pv/{current} now, and the data of {} is on pv/{}; `resume --allow {check}` \
@@ -250,7 +257,8 @@ impl Cluster {
             self.patch_object(&address, &patch).await?;
             return Ok(unbound);
         }
-        Ok(Some(format!("the old pvc/{name} is terminating")))
+        let finalizers: Vec<&str> = elements(&claim["metadata"]["finalizers"]).filter_map(Value::as_str).collect();
+        Ok(Some(format!("the old pvc/{name} is terminating (finalizers: {})", finalizers.join(", "))))
     }
 
     /// Keeps a volume from being deleted with its PVC. Later stages label the two volumes of the run.

@@ -2,8 +2,12 @@
 
 use super::{MemberVolume, MemberVolumes};
 use crate::model::{ClaimReference, HELPER_LABEL, Volume};
+use crate::phrase::list;
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
+
+/// The finalizer that Kubernetes removes once no pod uses a PVC.
+const PVC_PROTECTION: &str = "kubernetes.io/pvc-protection";
 
 /// Reasons not to migrate a PVC.
 pub(super) fn objections(
@@ -79,6 +83,14 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
             format!("pvc/{name} has condition {}", condition.kind),
             "the PVC must not be resizing",
         ));
+    }
+    let finalizers: Vec<&String> = claim.meta.finalizers.iter().filter(|one| *one != PVC_PROTECTION).collect();
+    if !finalizers.is_empty() {
+        let rule = "the PVC is deleted and created again, and the member is down until its finalizers are removed";
+        objections.push(
+            permanent_objection("finalizer", format!("pvc/{name} has the finalizer {}", list(&finalizers)), rule)
+                .allow("finalizer"),
+        );
     }
     let template = situation.workload.claim_templates.iter().find(|template| template.name == volume.template);
     if template.is_some_and(|template| template.has_source) {

@@ -128,31 +128,29 @@ fn steps(
     let limit = Timeout::seconds(request.max_downtime_seconds);
     let has_stopped = Check::Evicted { pod: relocation.member.clone(), node: member.node.name(), stopped: true };
     let is_down = Check::NotScheduled { member: relocation.member.clone(), terminating: None };
-    // The swap reads the pod itself, between its requests. If it is resumed, the member may already run on its new volumes.
-    for (mut step, check) in [
-        (stage_step(Stage::Finish, relocation, no_undo(undone_by_discard()), limit), Some(has_stopped)),
-        (stage_step(Stage::Reserve, relocation, no_undo(undone_by_discard()), limit), Some(is_down)),
-        (swap_step(relocation, limit), None),
-    ] {
-        step.requires = check.into_iter().chain([Check::Replicas { are: situation.workload.replicas }]).collect();
-        steps.push(step);
+    for (stage, check) in [(Stage::Finish, has_stopped), (Stage::Reserve, is_down)] {
+        let requires = vec![check, Check::Replicas { are: situation.workload.replicas }];
+        steps.push(Step { requires, ..stage_step(stage, relocation, no_undo(undone_by_discard()), limit) });
     }
+    // The swap reads the pod itself, between its requests. It may be the only way out, so it needs no more than the ordinal.
+    let exists = Check::MinReplicas { are: member.row.ordinal.saturating_sub(situation.workload.first_ordinal) + 1 };
+    steps.push(Step { requires: vec![exists], ..swap_step(relocation, limit) });
     steps.push(stage_step(
         Stage::UnblockNode,
         relocation,
         no_undo("the taint is temporary".to_owned()),
         API_STAGE_TIMEOUT,
     ));
+    let last = steps.len();
+    let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
+    let after = maintenance.into_steps_after(&mut wait_ready);
+    steps.extend(std::iter::once(wait_ready).chain(after));
     steps.push(stage_step(
         Stage::Finalize,
         relocation,
         no_undo("the old volume is kept".to_owned()),
         API_STAGE_TIMEOUT,
     ));
-    let last = steps.len();
-    let mut wait_ready = wait_ready_step(situation, member, relocation, &maintenance.healthy_when);
-    let after = maintenance.into_steps_after(&mut wait_ready);
-    steps.extend(std::iter::once(wait_ready).chain(after));
     (steps, WritePause { first, last, limit: Some(limit), ..WritePause::default() })
 }
 
@@ -214,7 +212,7 @@ fn wait_ready_step(
     Step {
         when: When::Always,
         requires: Vec::new(),
-        effect: Effect::Wait { description: format!("wait for {pod_name} to be ready on {to}") },
+        effect: relocate(Stage::AwaitMember, relocation),
         applied_when: AppliedWhen::Idempotent,
         ensures: reattached.into_iter().chain([moved]).chain(healthy_when.iter().cloned()).collect(),
         undo: Undo::NotNeeded { why: format!("{pod_name} stays on {to}") },

@@ -13,7 +13,7 @@ use crate::model::{
     EphemeralKind, EphemeralVolume, NodeName, OwnerReference, PodName, RETAINED_LABEL, Resource, StorageClass, Taint,
     Toleration, UpdateStrategy,
 };
-use crate::plan::{Effect, Plan, RunId, Undo};
+use crate::plan::{Effect, Plan, RunId, Undo, Verdict};
 use crate::planner::{Refusal, Situation};
 
 /// A healthy cluster whose nodes could run each other's members.
@@ -82,17 +82,17 @@ fn a_replica_goes_to_the_node_with_the_fewest_members() {
     let plan = plan_migration(&cluster(|_| ()), "db-2", &default_request()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
     let all: Vec<_> = "Protect Prepare Copy Cordon BlockNode \
-        evict Finish Reserve Swap UnblockNode Finalize wait"
+        evict Finish Reserve Swap UnblockNode AwaitMember Finalize"
         .split(' ')
         .collect();
     assert_eq!(stages(&plan), all);
     let pause = plan.write_pause.unwrap();
-    assert_eq!((all[pause.first], all[pause.last]), ("evict", "wait"), "the member is down for these");
+    assert_eq!((all[pause.first], all[pause.last]), ("evict", "AwaitMember"), "the member is down for these");
     let last = plan.steps.iter().position(|step| matches!(step.undo, Undo::PointOfNoReturn { .. })).unwrap();
     assert_eq!(all[last], "Swap", "everything before it can be undone");
     let ensured = |at: usize| plan.steps[at].ensures.iter().map(ToString::to_string).collect::<Vec<_>>();
     assert_eq!(ensured(last), ["db-2 is scheduled on node-4"], "it may write there from now on, ready or not");
-    assert_eq!(ensured(11), ["db-2 is ready on node-4", "3 pods are ready", "db-2 receives WAL"]);
+    assert_eq!(ensured(10), ["db-2 is ready on node-4", "3 pods are ready", "db-2 receives WAL"]);
 }
 
 #[test]
@@ -129,7 +129,8 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
 
 #[test]
 fn each_reason_to_refuse_has_its_code() {
-    let cases: [(&str, Change); 21] = [
+    let cases: [(&str, Change); 22] = [
+        ("finalizer", |cluster| cluster.claim(2).meta.finalizers.push("example.com/backup".to_owned())),
         ("block", |cluster| cluster.claim(2).volume_mode = "Block".to_owned()),
         ("accessMode", |cluster| cluster.claim(2).access_modes = vec!["ReadWriteOncePod".to_owned()]),
         ("resize", |cluster| {
@@ -278,4 +279,16 @@ fn a_cordon_does_not_hide_that_the_other_replica_may_be_behind() {
         cluster.member(1).lag = None;
     });
     assert_eq!(reasons, ["unsafe"]);
+}
+
+#[test]
+fn a_former_primary_does_not_return_to_its_volume_if_another_member_is_the_primary() {
+    let cluster = cluster(|_| ());
+    let mut plan = plan_migration(&cluster, "db-2", &default_request()).unwrap();
+    let verdict = |plan: &Plan| crate::planner::judge::is_not_replaced(&situation(&cluster), plan, &"db-2".into());
+    assert_eq!(verdict(&plan), Verdict::Holds, "it runs as a replica, and keeps its volume");
+    for check in ["old-volume", "new-volume"] {
+        plan.overrides = vec![check.to_owned()];
+        assert_eq!(verdict(&plan), Verdict::broken("db-0 is the primary now: db-2 would start as a second primary"));
+    }
 }

@@ -203,7 +203,7 @@ impl World {
             Stage::Swap | Stage::SwapBack
                 if node.is_some() && !self.claims.get(&member).is_some_and(|claim| claim.is_terminating) =>
             {
-                refuse("the member is scheduled")?
+                refuse("the member is scheduled")?;
             }
             Stage::Swap => {
                 if !is_swapped {
@@ -220,6 +220,7 @@ impl World {
                 self.rebind(member, old, |claim| claim.volume == Some(new))?;
             }
             Stage::Discard => self.discard(member, old, new)?,
+            Stage::AwaitMember => self.volume(old)?.retained_for = Some(member),
             Stage::Finalize => {
                 self.volume(old)?.retained_for = Some(member);
                 if self.volumes.contains_key(&new) {
