@@ -215,8 +215,6 @@ pub struct PromotionRequest<'a> {
     pub path: SwitchoverPath,
     /// Whether pods of this revision have restarted as replicas before.
     pub restart_is_safe: bool,
-    /// The Service through which clients write, if the plan redirects one.
-    pub service: Option<String>,
     /// The host through which to test a write at the end, if requested.
     pub verify_host: Option<String>,
     /// The current restart back-off of the old primary's container, in seconds.

@@ -196,7 +196,6 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
         OldPrimary::Failed(failed) => plan_failover_routing(situation, &failed.pod, &engine_request.candidate),
     };
     let direct = engine_request.candidate.host.clone().unwrap_or_else(|| to.to_string());
-    engine_request.service.clone_from(&clients.service);
     engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
     let promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
     let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
@@ -241,7 +240,6 @@ fn promotion_request<'a>(
         restart_is_safe: is_safe_restart_recorded(situation),
         replace_pod: restart_backoff.value().and_then(|seconds| replace_pod(situation, &from, *seconds)),
         restart_backoff,
-        service: None,
         verify_host: None,
     })
 }

@@ -23,7 +23,7 @@ const MESSAGES: [&str; 10] = [
     "5/12",
     "evict pod/web-0: done",
     "verify the copy: done",
-    "target is terminating",
+    "8/12",
     "new volumes: done",
     "the old pvc/",
     "is not scheduled on",

@@ -153,7 +153,6 @@ impl StatefulSet {
             path,
             unreachable: Vec::new(),
             restart_is_safe: true,
-            service: None,
             verify_host: Some(self.fixture.host(to)),
             restart_backoff: Known::Value(0),
             replace_pod: None,

@@ -213,7 +213,7 @@ impl Cluster {
             .is_some_and(|pod| pod["status"]["phase"] == "Running" && !is_terminating(&pod)))
     }
 
-    /// Deletes a copy pod without waiting for its kubelet. The reader changes nothing, and a writer is deleted so only if its copy is not used.
+    /// Deletes a copy pod without waiting for its kubelet.
     pub(super) async fn force_delete_copy_pod(
         &self,
         context: &RelocationContext<'_>,

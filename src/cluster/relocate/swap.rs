@@ -95,6 +95,8 @@ impl Cluster {
             self.patch_reclaim_policy(&volume, "Retain").await?;
         }
         self.set_relocation_taint(context, &context.relocation.target, true, RequestMode::Apply).await?;
+        // It is idle, and its data is on the disk: waiting for its kubelet would only add to the downtime.
+        self.force_delete_copy_pod(context, Side::Writer).await?;
         self.delete_writer(context).await
     }
 

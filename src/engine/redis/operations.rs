@@ -11,8 +11,7 @@ operations! {
     RESET_SENTINEL = "redis.reset-sentinel" (Text) => |args| sentinel(include_str!("reset-sentinel.sh"), args);
     TEST_CONNECTION = "redis.test-connection" (Host, Number) => |args| server(include_str!("promotion/test-connection.sh"), args);
     REWRITE_CONFIG = "redis.rewrite-config" () => |args| server(include_str!("promotion/rewrite-config.sh"), args);
-    SWITCHOVER = "redis.switchover" (Host, Number, Number, Host, Optional(&Host))
-        => |args| server(include_str!("promotion/switchover.sh"), args);
+    SWITCHOVER = "redis.switchover" (Host, Number, Number, Host) => |args| server(include_str!("promotion/switchover.sh"), args);
     CANCEL_SWITCHOVER = "redis.cancel-switchover" () => |args| server(include_str!("promotion/cancel-switchover.sh"), args);
     CHANGE_MASTER = "redis.change-master" (Host, Number) => |args| server(include_str!("promotion/change-master.sh"), args);
     DISCONNECT_CLIENTS = "redis.disconnect-clients" ()

@@ -38,7 +38,6 @@ fn promotion_with_siblings(siblings: &[&str], outputs: &[ProbeOutput], old_prima
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
-        service: None,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
@@ -181,15 +180,7 @@ fn a_failover_notes_the_semi_synchronous_replication_of_the_new_primary() {
 
 #[test]
 fn checks_of_a_switchover_are_judged_from_the_members_answers() {
-    let judge = |code, pod, scene: &str| {
-        let pods = pods();
-        let pods: Vec<&Pod> = pods.iter().collect();
-        let outputs = NAMES.map(|name| answer(MY, scene, name));
-        let outputs: Vec<&ProbeOutput> = outputs.iter().collect();
-        let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
-        let check = EngineCheck::new(code, &[("pod", pod), ("primary", "db-0")], "");
-        MYSQL.judge(&check, &ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology })
-    };
+    let judge = |code, pod, scene: &str| judge_rejoin(code, pod, "db-0", &NAMES.map(|name| answer(MY, scene, name)));
     assert_eq!(judge("primary", "db-0", "healthy"), Verdict::Holds);
     assert!(matches!(judge("primary", "db-1", "healthy"), Verdict::NotYet { .. }));
     assert_eq!(judge("fenced", "db-1", "healthy"), Verdict::Holds);

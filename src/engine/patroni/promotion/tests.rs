@@ -60,7 +60,6 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], to: &str, old_pr
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
-        service: None,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,

@@ -95,7 +95,6 @@ impl Scene {
             path,
             unreachable: Vec::new(),
             restart_is_safe: false,
-            service: None,
             verify_host: Some("db-rw".to_owned()),
             restart_backoff,
             replace_pod: None,

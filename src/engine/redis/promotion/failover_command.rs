@@ -50,7 +50,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
     }
     let (from, to) = (switchover.from, &switchover.request.candidate);
     let port = address.1.clone();
-    let mut promote = switch_master(from, to, &address, switchover.request.service.as_deref().unwrap_or_default());
+    let mut promote = switch_master(from, to, &address);
     promote.requires.push(replicates_from(to, from));
     promote.ensures.push(has_data(to, &switchover.candidate));
     Promotion {
@@ -97,11 +97,11 @@ pub(super) fn test_config_rewrite(member: &MemberServer) -> Step {
 }
 
 /// Makes the master switch roles with the candidate.
-fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String, String), service: &str) -> Step {
+fn switch_master(from: &MemberServer, to: &MemberServer, (host, port): &(String, String)) -> Step {
     let description = format!("switch the master from {} to {} (FAILOVER)", name(from), name(to));
     let effect = from.command(
         description,
-        operations::SWITCHOVER.with(&[host, port, FAILOVER_TIMEOUT_MS, to.host.as_deref().unwrap_or(host), service]),
+        operations::SWITCHOVER.with(&[host, port, FAILOVER_TIMEOUT_MS, to.host.as_deref().unwrap_or(host)]),
     );
     let reversal = Reversal {
         effect: from.poll(format!("keep {} as the master", name(from)), operations::CANCEL_SWITCHOVER.with(&[])),

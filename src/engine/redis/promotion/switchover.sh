@@ -5,16 +5,13 @@ case $(replication_info) in
   *"master_host:$2"* | *"master_host:$5"*) ok ;;
   *) failed "this server is not a master" ;;
 esac
-# kube-proxy applies the change of the Service $6 up to a second late, and clients that reconnect until then come back here. This
-# server still accepts writes during the wait.
-wait_for_service() (
-  with_timeout='timeout 1' deadline=$(($(date +%s) + 3))
-  while [ "$(date +%s)" -lt "$deadline" ]; do
-    case $(replication_info -h "$1") in *role:master*) sleep 0.01 ;; *) return ;; esac
-  done
-)
-if [ -n "$6" ] && [ -n "$with_timeout" ]; then wait_for_service "$6" 2>/dev/null; fi
 expect_ok FAILOVER TO "$2" "$3" TIMEOUT "$4"
+# Writes pause until the candidate has acknowledged the last one, which a replica does once a second unless it is asked. The request has no
+# reply, and if it fails, the pause is only longer.
+for _ in 1 2 3 4 5; do
+  printf 'REPLCONF GETACK *\r\n' | cli -h "$2" -p "$3" --pipe --pipe-timeout 1 || break
+  sleep 0.02
+done </dev/null >/dev/null 2>&1 3>&- &
 host=$2 candidate_port=$3 name=$5 is_saved=
 # Waits at most $1 s for the end of the failover, with pauses of $2 s.
 wait_for_end() {

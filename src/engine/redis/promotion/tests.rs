@@ -42,7 +42,6 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], from: (&str, Old
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
-        service: None,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,

@@ -47,16 +47,16 @@ fn describe_undo(step: &Step) -> Vec<String> {
 fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
     let plan = plan_migration(cluster(|_| ()));
     let all: Vec<_> = "Protect Prepare Copy disable Cordon BlockNode \
-        evict Finish Reserve Swap UnblockNode Finalize wait enable"
+        evict Finish Reserve Swap UnblockNode AwaitMember enable Finalize"
         .split(' ')
         .collect();
     assert_eq!(stages(&plan), all);
     let pause = plan.write_pause.expect("a pause");
-    assert_eq!((pause.first, pause.last), (6, 12), "it rejoins before its pod is ready");
+    assert_eq!((pause.first, pause.last), (6, 11), "it rejoins before its pod is ready");
     let is_member = ["db-2 has rejoined the cluster"];
-    assert_eq!(describe_checks(&plan.steps[12].ensures), is_member);
+    assert_eq!(describe_checks(&plan.steps[11].ensures), is_member);
     assert_eq!(
-        describe_checks(&plan.steps[13].ensures),
+        describe_checks(&plan.steps[12].ensures),
         ["allocation of replicas is enabled", "cluster health is green", "db-2 is ready on node-4", "3 pods are ready"]
     );
     // The undo in its order: the member returns to its node, rejoins, and then the setting is restored.
@@ -70,7 +70,7 @@ fn allocation_is_enabled_again_before_the_plan_waits_for_ready_pods() {
 #[test]
 fn allocation_is_enabled_again_if_nothing_is_copied() {
     let plan = plan_migration(network(|_| ()));
-    assert_eq!(stages(&plan), ["disable", "Cordon", "evict", "wait", "enable"]);
+    assert_eq!(stages(&plan), ["disable", "cordon", "evict", "wait", "enable"]);
     assert_eq!(describe_checks(&plan.steps[3].ensures), ["spec.replicas is 3", "db-2 has rejoined the cluster"]);
     let last = describe_checks(&plan.steps[4].ensures);
     assert_eq!(

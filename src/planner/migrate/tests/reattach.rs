@@ -329,7 +329,7 @@ fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
     let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
     assert_eq!(relocation.claims.iter().map(|one| one.claim.name.as_str()).collect::<Vec<_>>(), ["data-db-2"]);
     assert_eq!(relocation.claims[0].bytes, 20 * GIB);
-    let wait = plan.steps.last().expect("a wait");
+    let wait = plan.steps.iter().nth_back(1).expect("a wait");
     let Check::Reattached { to, volumes, .. } = &wait.ensures[0] else { panic!("{:?}", wait.ensures) };
     assert_eq!((to.as_ref().map(NodeName::as_str), volumes[0].name.as_str()), (Some("node-4"), "pv-2"));
     assert!(matches!(wait.ensures[1], Check::RunsOn { .. }));
@@ -346,7 +346,7 @@ fn the_target_of_a_copy_can_use_the_reattached_volumes() {
     let plan =
         plan_migration(&mixed(|cluster| zone(cluster, "pv-2", &["b", "c"])), "db-2", &default_request()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-2", "not to node-4, which has fewer members");
-    let kept = format!("cannot use pv/pv-2 of pvc/data-db-2, which is pinned to nodes with {ZONE_LABEL} In c");
+    let kept = format!("cannot use pv/pv-2 of pvc/log-db-2, which is pinned to nodes with {ZONE_LABEL} In c");
     let nowhere = mixed(|cluster| zone(cluster, "pv-2", &["c"]));
     assert_eq!(refusal_reasons(&nowhere, &default_request()), [format!("target: node-1, node-2 and node-4: {kept}")]);
     assert_eq!(refusal_reasons(&nowhere, &to("node-4")), [format!("target: node-4: {kept}")]);
