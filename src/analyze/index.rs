@@ -195,6 +195,11 @@ impl<'a> Index<'a> {
         lookup(&self.volumes_of, namespace, claim)
     }
 
+    /// All PVs.
+    pub(super) fn all_volumes(&self) -> &'a [Volume] {
+        &self.snapshot.volumes
+    }
+
     /// The PVs that migrations in a namespace have retained.
     pub(super) fn retained_volumes(&self, namespace: &str) -> &[&'a Volume] {
         self.retained.get(namespace).map_or(&[], Vec::as_slice)

@@ -21,8 +21,12 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         let finding = |severity, code, predicate| ObjectFinding::new(severity, code, Kind::Set, name, predicate);
         let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
         let stopped = |verb: &str| {
-            finding(Severity::Warning, Code::UnfinishedRun, unfinished.clone())
-                .why(format!("no other change can start before `resume` or `undo`; changes still in effect: {changes}"))
+            let (severity, blocked) = match member_kept_down(context) {
+                Some(member) => (Severity::Critical, format!("{member} stays down until")),
+                None => (Severity::Warning, "no other change can start before".to_owned()),
+            };
+            finding(severity, Code::UnfinishedRun, unfinished.clone())
+                .why(format!("{blocked} `resume` or `undo`; changes still in effect: {changes}"))
                 .next(context.command("stateful {} {}", &[&verb, &name]))
         };
         findings.add_merged(match run.state {
@@ -58,6 +62,19 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         find_copies(context, is_replaced, findings);
         find_stale_volumes(context, findings);
     }
+}
+
+/// A member that is not scheduled while a migration of its StatefulSet has tainted a node.
+fn member_kept_down<'c>(context: &'c SetContext<'_>) -> Option<&'c PodName> {
+    context.index.nodes().flat_map(|node| &node.taints).find(|taint| is_relocation_taint(context, taint))?;
+    let is_down =
+        |ordinal: &&OrdinalContext<'_>| ordinal.pod.is_none_or(|pod| pod.node.is_none() || pod.meta.deleting.is_some());
+    context.desired_ordinals().find(is_down).map(|ordinal| &ordinal.name)
+}
+
+fn is_relocation_taint(context: &SetContext<'_>, taint: &Taint) -> bool {
+    let meta = &context.workload.meta;
+    taint.key.starts_with(RELOCATION_TAINT) && taint.value == relocation_taint_value(&meta.namespace, &meta.name)
 }
 
 /// With `OrderedReady`, no pod is recreated while a lower ordinal is fenced, and the fence stays until the new primary responds.
@@ -142,10 +159,8 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             .next(context.command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, &run])),
         );
     }
-    let value = relocation_taint_value(&context.workload.meta.namespace, &context.workload.meta.name);
-    let is_own = |taint: &&Taint| taint.key.starts_with(RELOCATION_TAINT) && taint.value == value;
     for node in context.index.nodes() {
-        for taint in node.taints.iter().filter(is_own) {
+        for taint in node.taints.iter().filter(|taint| is_relocation_taint(context, taint)) {
             let node = node.meta.name.as_str();
             let predicate = "accepts no pods: an abandoned migration has tainted it";
             let finding = ObjectFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);

@@ -43,7 +43,7 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
     for volume in context.index.retained_volumes(context.namespace()).iter().filter(|volume| volume.phase == "Released")
     {
         let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else { continue };
-        let data = RetainedData::of(volume);
+        let data = RetainedData::of(volume, context.index.all_volumes());
         let predicate = format!("is retained{}: it has {}", size_clause(volume), data.describe(&pod));
         let why = match data {
             RetainedData::Superseded | RetainedData::Copy => "it occupies storage and is no longer used",

@@ -33,8 +33,8 @@ pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
 pub use storage::{
-    Claim, ClaimReference, NodeTerm, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SWAPPED_LABEL,
-    StorageClass, Volume, VolumeUsage, copy_claim_name, retained_for,
+    Claim, ClaimReference, NodeTerm, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData,
+    SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, Volume, VolumeUsage, copy_claim_name, retained_for,
 };
 pub use topology::{Lag, Member, MemberBlocker, Recognised, Role, Sessions, Slot, SyncRule, SyncState, Topology};
 pub use unreachable::{Heartbeat, StrandedPod};

@@ -13,6 +13,9 @@ pub const RETAINED_LABEL: &str = "kubectl-stateful.io/retained-for";
 /// The label of a retained PV with the kind of its data: [`RetainedData::word`].
 pub const RETAINED_DATA_LABEL: &str = "kubectl-stateful.io/retained-data";
 
+/// The label of a retained PV with the uid of the PV that has replaced it.
+pub const SUCCESSOR_LABEL: &str = "kubectl-stateful.io/successor";
+
 /// The label of a new PV that has replaced the old one of a member, who may start on it from then on. Its value is the uid of the member's pod
 /// at that time: as long as that pod is pending, the member has not started.
 pub const SWAPPED_LABEL: &str = "kubectl-stateful.io/swapped";
@@ -42,14 +45,24 @@ impl RetainedData {
         }
     }
 
-    /// Reads the label of a PV. Unknown data may be unique.
+    /// Reads the labels of a PV. Its data is superseded only while its successor among `volumes` is in use, or superseded itself. Unknown
+    /// data may be unique.
     #[must_use]
-    pub fn of(volume: &Volume) -> Self {
-        let word = volume.meta.labels.get(RETAINED_DATA_LABEL).map(String::as_str);
-        [Self::Superseded, Self::Copy, Self::Rescued]
-            .into_iter()
-            .find(|data| Some(data.word()) == word)
-            .unwrap_or(Self::Unique)
+    pub fn of(volume: &Volume, volumes: &[Volume]) -> Self {
+        let labelled = |volume: &Volume| {
+            let word = volume.meta.labels.get(RETAINED_DATA_LABEL).map(String::as_str);
+            [Self::Superseded, Self::Copy, Self::Rescued]
+                .into_iter()
+                .find(|data| Some(data.word()) == word)
+                .unwrap_or(Self::Unique)
+        };
+        let successor = |volume: &&Volume| {
+            let uid = volume.meta.labels.get(SUCCESSOR_LABEL).filter(|_| labelled(volume) == Self::Superseded)?;
+            volumes.iter().find(|one| one.meta.uid.as_str() == uid)
+        };
+        let mut successors = std::iter::successors(successor(&volume), successor).take(volumes.len());
+        let is_orphaned = labelled(volume) == Self::Superseded && !successors.any(|one| one.phase == "Bound");
+        if is_orphaned { Self::Unique } else { labelled(volume) }
     }
 
     /// Describes the data, as the object of a sentence.

@@ -162,7 +162,7 @@ impl Stage {
             Self::UnblockNode => format!("remove the taints from node/{source} and node/{target}"),
             Self::Cordon => format!("cordon node/{source}"),
             Self::AllowReturn => {
-                format!("uncordon node/{source}; a cordon of another user is restored once {member} is scheduled")
+                format!("uncordon node/{source} (if another user has cordoned it, only until {member} is scheduled)")
             }
             Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),
             Self::Swap if relocation.empty => {

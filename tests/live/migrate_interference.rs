@@ -26,7 +26,7 @@ const MESSAGES: [&str; 10] = [
     "8/12",
     "new volumes: done",
     "the old pvc/",
-    "is not scheduled on",
+    "web-0 is not scheduled on",
     "10/12",
 ];
 

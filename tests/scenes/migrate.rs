@@ -220,6 +220,11 @@ fn member_that_cannot_be_scheduled_returns_to_its_old_volume_at_the_deadline() {
 fn resume_repeats_the_final_pass() {
     let scene = scene();
     scene.kill_when(&MIGRATE, has_copied_last_changes);
+    for lease in scene.names("leases") {
+        scene.cluster(|cluster| cluster.remove(&format!("leases/{lease}")));
+    }
+    let first = &scene.status("db")["findings"][0];
+    assert!(first["why"].as_str().unwrap().starts_with("db-0 stays down until `resume` or `undo`"), "{first}");
     remove_taints_and_cordons(&scene);
     run_and_drain(&scene, "node-1");
     let output = scene.run(&RESUME).expect_exit(0);
@@ -364,4 +369,34 @@ fn new_volume_survives_its_pvc_until_the_member_is_ready() {
     assert!(scene.run(&RESUME).expect_exit(5).contains("another user has replaced pvc/data-db-0"));
     scene.run(&[&RESUME[..], &["--allow", "new-volume"]].concat()).expect_exit(0);
     assert_eq!(volume(&scene), new);
+}
+
+/// Row 54.
+#[test]
+fn run_is_not_abandoned_while_its_pvc_is_terminating() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| {
+        cluster.find("persistentvolumeclaims/data-db-0").is_some_and(crate::cluster::is_terminating)
+    });
+    let refused = scene.run(&[&UNDO[..], &["--abandon"]].concat()).expect_exit(4);
+    assert!(refused.contains("pvc/data-db-0 is terminating, so db-0 could start with an empty volume"), "{refused:?}");
+    assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
+}
+
+#[test]
+fn old_volume_is_not_called_superseded_once_the_new_one_is_deleted() {
+    let scene = scene();
+    scene.run(&MIGRATE).expect_exit(0);
+    for object in ["persistentvolumeclaims/data-db-0", POD] {
+        scene.cluster(|cluster| cluster.remove(object));
+    }
+    assert!(retained(&scene).contains("on node-1) has data of db-0 that its current volume may lack"));
+}
+
+#[test]
+fn copy_pod_of_an_abandoned_run_is_named_and_does_not_block_the_undo() {
+    let scene = scene();
+    let metadata = json!({"name": "kubectl-stateful-db-0-source", "labels": {"kubectl-stateful.io/run": "earlier"}});
+    scene.cluster(|cluster| cluster.make("pods", json!({"metadata": metadata, "spec": {"nodeName": "node-1"}})));
+    assert_found_in_time(&scene, "delete it with `kubectl delete pod/kubectl-stateful-db-0-source -n shop`");
 }

@@ -28,6 +28,7 @@ pub(crate) use swap::FinalCopy;
 
 use super::{Address, Cluster, ClusterError, RequestMode};
 use crate::model::{HELPER_LABEL, RetainedData};
+use crate::phrase::kubectl;
 use crate::plan::{Relocation, RunId, Stage, WorkloadRef};
 
 /// A migration and the run that it belongs to.
@@ -50,13 +51,20 @@ pub(crate) struct RelocationContext<'a> {
 impl RelocationContext<'_> {
     /// Refuses an object that has the name of a temporary object, but was not created by this run.
     fn require_owned(&self, object: &Value, name: &str) -> Result<(), ClusterError> {
-        let owning_run = label(object, HELPER_LABEL);
-        if owning_run == Some(self.run.0.as_str()) {
+        if self.owns(object) {
             return Ok(());
         }
-        let ownership = owning_run
-            .map_or_else(|| "was not created by this program".to_owned(), |run| format!("belongs to run {run}"));
-        Err(ClusterError::Conflict(format!("{name} exists and {ownership}: it is not changed")))
+        Err(ClusterError::Conflict(match label(object, HELPER_LABEL) {
+            None => format!("{name} exists and was not created by this program: it is not changed"),
+            Some(run) => format!(
+                "{name} belongs to run {run}; if that run was abandoned, delete it with `{}`",
+                kubectl("delete {} -n {}", &[&name, &self.workload.namespace])
+            ),
+        }))
+    }
+
+    fn owns(&self, object: &Value) -> bool {
+        label(object, HELPER_LABEL) == Some(&self.run.0)
     }
 
     fn allows(&self, word: &str) -> bool {

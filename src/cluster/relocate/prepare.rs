@@ -67,7 +67,7 @@ impl Cluster {
         side: Side,
     ) -> Result<Option<String>, ClusterError> {
         let name = side.pod(context.relocation);
-        let Some(pod) = self.copy_pod(context, side).await? else {
+        let Some(pod) = self.read_optional(&context.pod_address(Some(&name))).await? else {
             let (set, member) = (self.read_statefulset(context.workload).await?, self.member_pod(context).await?);
             let relabelling = self.relabelling(context, member.as_ref().filter(|_| side == Side::Reader)).await;
             let blueprint = Blueprint {
@@ -81,6 +81,7 @@ impl Cluster {
                 .await?;
             return Ok(Some(format!("{name} is starting")));
         };
+        context.require_owned(&pod, &format!("pod/{name}"))?;
         let state =
             |path: &str| pod.pointer(&format!("/status/containerStatuses/0/state/{path}")).and_then(Value::as_str);
         match text(&pod, "/status/phase") {
@@ -201,8 +202,7 @@ impl Cluster {
     async fn copy_pod(&self, context: &RelocationContext<'_>, side: Side) -> Result<Option<Value>, ClusterError> {
         let name = side.pod(context.relocation);
         let pod = self.read_optional(&context.pod_address(Some(&name))).await?;
-        pod.iter().try_for_each(|pod| context.require_owned(pod, &name))?;
-        Ok(pod)
+        Ok(pod.filter(|pod| context.owns(pod)))
     }
 
     /// Whether a copy pod runs and is not terminating.

@@ -11,14 +11,16 @@ use super::volumes::{
 };
 use super::{RelocationContext, StageProgress, annotation, label, text};
 use crate::cluster::{Address, Cluster, ClusterError, RequestMode};
-use crate::model::{HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SWAPPED_LABEL, retained_for};
+use crate::model::{
+    HELPER_LABEL, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, retained_for,
+};
 use crate::plan::{ObjectRef, RelocatedClaim};
 
 /// The patch that removes all marks of this program from a PV, and sets its reclaim policy.
 fn without_marks(policy: &str) -> Value {
     json!({
         "metadata": {
-            "labels": {HELPER_LABEL: null, SWAPPED_LABEL: null, RETAINED_LABEL: null, RETAINED_DATA_LABEL: null},
+            "labels": {HELPER_LABEL: null, SWAPPED_LABEL: null, RETAINED_LABEL: null, RETAINED_DATA_LABEL: null, SUCCESSOR_LABEL: null},
             "annotations": {CLAIM_ANNOTATION: null, COPIED_ANNOTATION: null, STATIC_ANNOTATION: null},
         },
         "spec": {"persistentVolumeReclaimPolicy": policy},
@@ -109,6 +111,10 @@ impl Cluster {
     pub(super) async fn finalize(&self, context: &RelocationContext<'_>) -> Result<(), ClusterError> {
         for relocated in &context.relocation.claims {
             let Some(volume) = self.new_volume(context, relocated).await? else { continue };
+            if let Some(old) = self.old_volume(relocated).await? {
+                self.patch_volume(&old, json!({"metadata": {"labels": {SUCCESSOR_LABEL: volume["metadata"]["uid"]}}}))
+                    .await?;
+            }
             let mut policy = "Retain";
             if self.is_in_use(context, relocated, &volume).await? {
                 policy = annotation(&volume, STATIC_ANNOTATION).unwrap_or(&relocated.policy);

@@ -87,10 +87,7 @@ impl Cluster {
         context: &RelocationContext<'_>,
         relocated: &RelocatedClaim,
     ) -> Result<Option<Value>, ClusterError> {
-        let name = relocated.copy_claim_name();
-        let claim = self.read_claim(context, &name).await?;
-        claim.iter().try_for_each(|claim| context.require_owned(claim, &name))?;
-        Ok(claim)
+        Ok(self.read_claim(context, &relocated.copy_claim_name()).await?.filter(|claim| context.owns(claim)))
     }
 
     /// Creates the PVC for the new volume, unless it exists. If that PVC was deleted, the volume gets another one: nothing is copied
@@ -110,7 +107,8 @@ impl Cluster {
                 bytes(relocated.bytes)
             )));
         }
-        if let Some(found) = self.copy_claim(context, relocated).await? {
+        if let Some(found) = self.read_claim(context, &relocated.copy_claim_name()).await? {
+            context.require_owned(&found, &format!("pvc/{}", relocated.copy_claim_name()))?;
             return Ok(provisioning_status(&found));
         }
         // Provisioners and admission policies may depend on the labels and annotations.

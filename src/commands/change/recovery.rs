@@ -261,6 +261,7 @@ impl Change<'_> {
             return Ok(());
         }
         self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+        self.require_no_terminating_claim(run, journals).await?;
         self.consent(&run.plan, "abandon the remaining steps")?;
         close(run, JournalEvent::Abandoned, journals).await?;
         ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
@@ -279,6 +280,28 @@ impl Change<'_> {
             kubectl("stateful status {} -n {}", &[&workload.name, &workload.namespace])
         ));
         Ok(())
+    }
+
+    /// Refuses to abandon a migration in the middle of its swap: no command could bind the volumes afterwards.
+    async fn require_no_terminating_claim(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let swap = run.plan.stage(Stage::Swap).or(run.plan.stage(Stage::SwapBack));
+        let Some((_, relocation)) = swap.filter(|(step, _)| run.progress(*step) == Progress::Began) else {
+            return Ok(());
+        };
+        let reads = RequiredReads { claims: true, ..RequiredReads::default() };
+        let snapshot = Box::pin(LiveCluster::new(self.cluster, &run.plan, self.context.now).observe(reads)).await?;
+        let mut claims = snapshot.claims.iter().filter(|claim| claim.meta.deleting.is_some());
+        let Some(claim) = claims.find(|claim| relocation.claims.iter().any(|one| one.claim.name == claim.meta.name))
+        else {
+            return Ok(());
+        };
+        let why = format!(
+            "pvc/{} is terminating, so {} could start with an empty volume",
+            claim.meta.name, relocation.member
+        );
+        let (workload, location) = (&journals.workload, journals.location);
+        let failure = Failure::from(Refusal { why, hint: Some(resume_hint(workload, location)) });
+        Err(if run.is_closed() { failure } else { failure.hint(undo_hint(workload, location)) })
     }
 
     /// Undoes a run that has just stopped. The confirmation of the plan also covers this undo.

@@ -9,7 +9,7 @@ use crate::execute::StopReason;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, Journals};
 use crate::phrase;
-use crate::plan::{Event, Goal, JournalEvent, Plan, Run, WorkloadRef};
+use crate::plan::{Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef};
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
 use crate::view::{Screen, event, json, plan, refusal};
@@ -137,6 +137,14 @@ impl Change<'_> {
             return Failure::new(kind, message).hint(hint);
         }
         self.context.ui.print_stderr(&plan::run(run, &self.context.ui.stderr_screen()));
+        if let Some((swap, relocation)) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| !relocation.empty)
+            && run.plan.write_pause.is_some_and(|pause| run.progress(pause.first) == StepProgress::Done)
+            && run.progress(swap) != StepProgress::Done
+        {
+            self.context
+                .ui
+                .warn(&format!("if {} is down, it stays down until you run `resume` or `undo`", relocation.member));
+        }
         with_recovery_hints(Failure::new(kind, message), Some(run), &journals.workload, journals.location)
     }
 

@@ -237,5 +237,14 @@ fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Rel
         )
     });
     let reattached = reattach_notes(situation, member);
-    copied.chain(reattached).chain([stays_cordoned_note(member)]).chain(restart_notes(situation, member)).collect()
+    let target = &relocation.target.node.name;
+    let neighbours = situation.report.rows.iter().filter(|row| row.node.as_ref().is_some_and(|node| node.0 == *target));
+    let shared =
+        neighbours.map(|row| format!("{} runs on {target} too: a failure of that node takes both down", row.pod));
+    copied
+        .chain(reattached)
+        .chain(shared)
+        .chain([stays_cordoned_note(member)])
+        .chain(restart_notes(situation, member))
+        .collect()
 }

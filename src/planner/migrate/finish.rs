@@ -80,14 +80,15 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     let steps = retained.iter().map(|volume| delete_volume_step(situation, member, volume));
     let goal = Goal::Finish { pod: member.clone() };
     Ok(Plan {
-        notes: retained.iter().flat_map(|volume| notes(situation, member, volume)).collect(),
+        notes: retained.iter().filter_map(|volume| not_erased_note(situation, volume)).collect(),
+        interim_notes: retained.iter().map(|volume| contents_note(situation, member, volume)).collect(),
         steps: untaint_steps.chain(steps).collect(),
         ..situation.plan(id, now, goal, &[])
     })
 }
 
-/// What is on a volume, how old it is, and what happens to it.
-fn notes(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Vec<String> {
+/// What is on a volume, and how old it is.
+fn contents_note(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> String {
     let (name, size) = (&volume.meta.name, volume.capacity_bytes.map(bytes).unwrap_or_default());
     let place = pinned_node(situation.snapshot, volume).map(|node| format!(" on {node}")).unwrap_or_default();
     let age = volume.phase_since.map_or_else(
@@ -96,12 +97,17 @@ fn notes(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Vec<St
             format!("it has been unused for {}", duration(situation.snapshot.taken_at.duration_since(since).as_secs()))
         },
     );
-    let contents = format!("pv/{name} ({size}{place}) has {}; {age}", RetainedData::of(volume).describe(member));
-    let not_erased = deleted_node(situation, volume)
-        .map(|node| format!("node/{node} no longer exists"))
-        .or(volume.is_static.then(|| format!("pv/{name} has no provisioner")))
-        .map(|why| format!("{why}: the data of pv/{name} is not erased from its disk"));
-    std::iter::once(contents).chain(not_erased).collect()
+    format!(
+        "pv/{name} ({size}{place}) has {}; {age}",
+        RetainedData::of(volume, &situation.snapshot.volumes).describe(member)
+    )
+}
+
+fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String> {
+    let name = &volume.meta.name;
+    let why = deleted_node(situation, volume).map(|node| format!("node/{node} no longer exists"));
+    let why = why.or(volume.is_static.then(|| format!("pv/{name} has no provisioner")))?;
+    Some(format!("{why}: the data of pv/{name} is not erased from its disk"))
 }
 
 fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Step {

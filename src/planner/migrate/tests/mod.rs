@@ -247,7 +247,11 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
     let plan = end(&cluster(kept), "db-2").unwrap();
     assert_eq!(plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
     assert!(matches!(plan.steps[0].undo, Undo::Impossible { .. }));
-    assert!(plan.notes[0].ends_with("its current volume may lack; it has been unused for 3h"), "{:?}", plan.notes);
+    assert!(
+        plan.interim_notes[0].ends_with("its current volume may lack; it has been unused for 3h"),
+        "{:?}",
+        plan.notes
+    );
     let orphaned = cluster(|cluster| {
         kept(cluster);
         cluster.snapshot.nodes.retain(|node| node.meta.name != "node-1");
@@ -258,7 +262,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         "delete pv/pv-old (only the object, not its data)",
         "no provisioner could delete its data"
     );
-    assert!(plan.notes[1].starts_with("node/node-1 no longer exists"), "{:?}", plan.notes);
+    assert!(plan.notes[0].starts_with("node/node-1 no longer exists"), "{:?}", plan.notes);
     assert_eq!(end(&cluster(kept), "db-1").unwrap_err().objections[0].code, "nothing");
     let used = cluster(|cluster| {
         kept(cluster);
