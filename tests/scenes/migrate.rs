@@ -137,6 +137,19 @@ fn static_volume_with_data_of_others_is_refused_and_returned_unchanged() {
     assert_eq!(scene.cluster(|cluster| cluster.disks.data["billing"].clone()), [7]);
 }
 
+/// Row 40.
+#[test]
+fn undo_does_not_delete_a_provisioned_volume_that_was_not_empty() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| cluster.volume_of("kubectl-stateful-data-db-0").is_some());
+    let claim = scene.object("persistentvolumeclaims/kubectl-stateful-data-db-0");
+    let name = claim["spec"]["volumeName"].as_str().unwrap();
+    scene.cluster(|cluster| cluster.disks.data.insert(name.to_owned(), vec![7]));
+    assert!(scene.run(&RESUME).expect_exit(5).contains("is not empty"));
+    scene.run(&UNDO).expect_exit(0);
+    assert!(retained(&scene).contains(&format!("pv/{name} (10Gi on node-4) has data")));
+}
+
 /// Row 41.
 #[test]
 fn undo_erases_the_copy_on_a_static_volume_and_makes_it_available_again() {

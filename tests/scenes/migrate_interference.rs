@@ -13,8 +13,8 @@ use crate::random::Random;
 use crate::running::Output;
 use crate::scene::Scene;
 
-/// The number of cases, unless `KUBECTL_STATEFUL_SEEDS` names others: `make test` runs `0..200`.
-const CASES: u64 = 24;
+/// The number of cases, unless `KUBECTL_STATEFUL_SEEDS` names others: `make test` adds `12..200`.
+const CASES: u64 = 12;
 
 /// How many cases run at the same time: they mostly wait.
 const PARALLEL: usize = 24;

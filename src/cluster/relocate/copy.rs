@@ -110,7 +110,11 @@ impl VolumeCopy<'_> {
             if predicted <= max_downtime {
                 return Ok(());
             }
+            // Files that were written shortly before the first pass are read again for a while, even if nothing changes.
+            let before_last_two: Duration = durations.iter().rev().skip(2).sum();
+            let is_settled = before_last_two.as_secs() >= WRITE_SECONDS.into() || max_downtime <= FIXED_DOWNTIME;
             if let [.., first, second, third] = durations.as_slice()
+                && is_settled
                 && third.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
                 && second.as_secs_f64() > first.as_secs_f64() * CONVERGENCE_RATIO
             {

@@ -165,10 +165,11 @@ impl Cluster {
                 self.patch_volume(volume, json!({"metadata": {"annotations": {COPIED_ANNOTATION: "true"}}})).await?;
                 Ok(StageProgress::Done)
             }
-            Answer::Ended { exit_code: 0, stdout, .. } => Err(ClusterError::Conflict(format!(
-                "{name} is not empty: it contains {}",
-                few(&stdout.lines().collect::<Vec<_>>())
-            ))),
+            Answer::Ended { exit_code: 0, stdout, .. } => {
+                self.retain_foreign_data(context, volume).await?;
+                let entries = few(&stdout.lines().collect::<Vec<_>>());
+                Err(ClusterError::Conflict(format!("{name} is not empty: it contains {entries}")))
+            }
             Answer::Ended { stderr, .. } => {
                 Err(ClusterError::Conflict(format!("{name} cannot be listed: {}", stderr.trim())))
             }

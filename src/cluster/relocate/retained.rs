@@ -83,6 +83,15 @@ impl Cluster {
         self.patch_volume(volume, patch).await.map(|_| ())
     }
 
+    /// Labels a new volume so that an undo does not delete the files that it had before the run.
+    pub(super) async fn retain_foreign_data(
+        &self,
+        context: &RelocationContext<'_>,
+        volume: &Value,
+    ) -> Result<(), ClusterError> {
+        self.patch_volume(volume, retained_labels(context, RetainedData::Unique)).await.map(|_| ())
+    }
+
     /// Labels the new volumes so that an undo retains them, because an old one cannot be read completely. Returns their names.
     pub(super) async fn retain_copies(&self, context: &RelocationContext<'_>) -> Result<Vec<String>, ClusterError> {
         let mut names = Vec::new();
@@ -192,7 +201,13 @@ impl Cluster {
         relocated: &RelocatedClaim,
         volume: &Value,
     ) -> Result<Option<RetainedData>, ClusterError> {
-        if label(volume, SWAPPED_LABEL).is_some() {
+        if label(volume, SWAPPED_LABEL).is_some()
+            || label(volume, RETAINED_DATA_LABEL) == Some(RetainedData::Unique.word())
+        {
+            return Ok(Some(RetainedData::Unique));
+        }
+        // Some provisioners name the directory after the PVC, so it may be that of a PV that an earlier run has retained.
+        if self.volume_with_same_data(volume).await?.is_some() {
             return Ok(Some(RetainedData::Unique));
         }
         // A PV stays `Bound` when its node fails.
@@ -225,6 +240,15 @@ impl Cluster {
         Ok(StageProgress::Waiting(format!("pv/{} is being deleted", text(volume, "/metadata/name"))))
     }
 
+    /// Names another PV that refers to the data of this one.
+    async fn volume_with_same_data(&self, volume: &Value) -> Result<Option<String>, ClusterError> {
+        let all = self.list_all(&Address::cluster_scoped("persistentvolumes", None)).await?;
+        let data = storage_identity(volume);
+        let other =
+            all.iter().find(|pv| pv["metadata"]["uid"] != volume["metadata"]["uid"] && storage_identity(pv) == data);
+        Ok(other.map(|other| text(other, "/metadata/name").to_owned()))
+    }
+
     /// Deletes an unused volume and its data, through its provisioner. If it has none, or its node no longer exists (`orphaned`), only the PV
     /// object can be deleted.
     ///
@@ -239,13 +263,7 @@ impl Cluster {
         if text(&volume, "/status/phase") != "Released" {
             return Err(ClusterError::Conflict(format!("pv/{} is no longer Released", volume_ref.name)));
         }
-        let others = self.list_all(&Address::cluster_scoped("persistentvolumes", None)).await?;
-        let data = storage_identity(&volume);
-        let duplicate = others
-            .iter()
-            .find(|pv| text(pv, "/metadata/uid") != volume_ref.uid.as_str() && storage_identity(pv) == data);
-        if let Some(duplicate) = duplicate {
-            let name = text(duplicate, "/metadata/name");
+        if let Some(name) = self.volume_with_same_data(&volume).await? {
             return Err(ClusterError::Conflict(format!("pv/{} is kept: pv/{name} has the same data", volume_ref.name)));
         }
         if has_provisioner(&volume) {

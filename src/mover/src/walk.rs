@@ -138,17 +138,42 @@ fn entry_from_stat(directory: &OwnedFd, name: &[u8], path: &[u8], found: &Statx)
     })
 }
 
-/// Makes every additional name of a file refer to its first one.
+/// Makes every additional name of a file refer to its first one, with the same size and metadata: the file may have been written between
+/// the visits of its names.
 pub(super) fn resolve_hard_links(scanned: &mut [ScannedEntry]) {
-    let mut first: HashMap<u64, u32> = HashMap::new();
-    for (at, one) in (0_u32..).zip(scanned) {
-        if let Kind::File { first_link, .. } = &mut one.entry.kind
-            && one.names > 1
+    let mut first: HashMap<u64, (u32, u64, Metadata)> = HashMap::new();
+    for (at, ScannedEntry { entry, inode, names, .. }) in (0_u32..).zip(scanned) {
+        if let Kind::File { size, .. } = entry.kind
+            && *names > 1
         {
-            match first.get(&one.inode) {
-                Some(of) => *first_link = Some(*of),
-                None => _ = first.insert(one.inode, at),
-            }
+            let (of, size, metadata) = first.entry(*inode).or_insert_with(|| (at, size, entry.metadata.clone()));
+            entry.kind = Kind::File { size: *size, first_link: (*of != at).then_some(*of) };
+            entry.metadata.clone_from(metadata);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_names_of_a_file_get_the_size_of_the_first_one() {
+        let mut scanned = [5, 9].map(|size| ScannedEntry {
+            entry: Entry {
+                path: Vec::new(),
+                kind: Kind::File { size, first_link: None },
+                metadata: Metadata::default(),
+            },
+            inode: 1,
+            changed: Time::default(),
+            names: 2,
+            allocated: 0,
+        });
+        resolve_hard_links(&mut scanned);
+        assert_eq!(
+            scanned.map(|one| one.entry.kind),
+            [None, Some(0)].map(|first_link| Kind::File { size: 5, first_link })
+        );
     }
 }
