@@ -378,7 +378,7 @@ fn the_target_fails(of: &Move<'_>) {
 
 /// Row 17: the server does not stop when it is terminated.
 fn the_member_does_not_stop(of: &Move<'_>) {
-    let begun = of.begin("6/12 evict pod/db-2: done", &[]);
+    let begun = of.begin("6/12 evict pod/db-2: done", &["--max-downtime", "180s"]);
     let frozen = freeze(of.namespace, "db-2", |name, _| name == "postgres");
     let ended = begun.end();
     thaw(&frozen);
@@ -392,7 +392,7 @@ fn the_member_does_not_stop(of: &Move<'_>) {
 
 /// Row 18: the source node fails while the member stops.
 fn the_source_fails(of: &Move<'_>) {
-    let begun = of.begin("pod/db-2 is terminating", &[]);
+    let begun = of.begin("pod/db-2 is terminating", &["--max-downtime", "180s"]);
     let dead = of.source.kill();
     of.source.until_down();
     begun.signal("-INT");
