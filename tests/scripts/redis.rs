@@ -201,6 +201,12 @@ fn sentinel_without_quorum_fails_over_on_request() {
     let mut set = start_with_data(&WITH_SENTINEL);
     for ordinal in 0..3 {
         assert_eq!(redis_cli(&set, ordinal, "-p 26379 SENTINEL SET mymaster quorum 4"), "OK");
+        // A sentinel discovers replicas every 10 s, and only through the master.
+        let knows_replicas = |_| {
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            redis_cli(&set, ordinal, "-p 26379 SENTINEL MASTER mymaster").contains("num-slaves\n2")
+        };
+        assert!((0..300).any(knows_replicas), "the sentinel of node-{ordinal} has not found both replicas");
     }
     fail_master(&set);
     let promotion = set.plan_failover(0, 1);
