@@ -14,8 +14,8 @@ use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::engine;
 use crate::model::{ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
 use crate::plan::{
-    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Measure, ObjectRef, Operation, Plan, Process, Relocation,
-    RequiredReads, RunId, Stage, Timeout,
+    Effect, EndpointTarget, HELPER_INPUT, HelperPod, Measure, ObjectRef, Operation, Plan, Process, Relocation,
+    RequiredReads, Stage, Timeout,
 };
 use crate::planner;
 
@@ -248,10 +248,9 @@ impl<'a> LiveCluster<'a> {
         let final_copy = self.final_copy.borrow().clone();
         let context = RelocationContext {
             workload: &self.plan.workload,
-            run: self.original_run_id(),
+            run: self.plan.original_run(),
+            plan: self.plan,
             relocation,
-            is_undo: matches!(self.plan.goal, Goal::Undo { .. }),
-            overrides: &self.plan.overrides,
             final_copy: final_copy.as_ref(),
         };
         match Box::pin(self.cluster.relocate(context, stage)).await? {
@@ -278,11 +277,6 @@ impl<'a> LiveCluster<'a> {
             CopyError::Refused(why) => SendError::Refused(why),
             CopyError::Retryable(why) => SendError::OutcomeUnknown(why),
         })
-    }
-
-    /// The run ID in the names of temporary objects. An undo uses the ID of the original run.
-    fn original_run_id(&self) -> &RunId {
-        if let Goal::Undo { of } = &self.plan.goal { of } else { &self.plan.id }
     }
 
     /// Starts `waiter` and `trigger`, and sends `preceding` once `waiter` is ready. `trigger` proceeds only if all those effects were

@@ -128,13 +128,13 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         planned: last_attempt,
         down_since: None,
     };
-    let (mut index, mut is_repeating) = (0, false);
+    let (mut index, mut is_repeating, outdated_copy) = (0, false, outdated_live_copy(run));
     while let Some(step) = approved.plan().steps.get(index) {
         let batch = batch_starting_at(run, index);
         let next = batch.as_ref().map_or(index, |batch| *batch.end()) + 1;
         let outcome = match (batch, run.progress(index)) {
             (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
-            (None, Progress::Done) if !is_repeating => Ok(Next::Following),
+            (None, Progress::Done) if !is_repeating && Some(index) != outdated_copy => Ok(Next::Following),
             (None, progress) => execution.run_step(index, step, &progress).await,
         };
         match outcome {
@@ -145,6 +145,12 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
     }
     let last = approved.plan().steps.len();
     execution.write(last, vec![JournalEvent::Finished]).await
+}
+
+/// The copy of a member that has kept running while its migration was interrupted: the changes since then may not fit into the downtime.
+fn outdated_live_copy(run: &Run) -> Option<usize> {
+    let is_evicted = run.progress(run.plan.write_pause?.first) != Progress::Waiting;
+    run.plan.stage(Stage::Copy).map(|(step, _)| step).filter(|_| !is_evicted)
 }
 
 /// The batch that starts at this step. `None` if any of its steps has started: they then resume one by one.
@@ -188,7 +194,7 @@ enum Applied {
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     async fn run_step(&mut self, index: usize, step: &Step, progress: &Progress) -> Result<Next, StopReason> {
         let started = Instant::now();
-        if self.downtime_limit(index).is_some() {
+        if self.plan.write_pause.is_some_and(|pause| pause.limit.is_some() && pause.first < index) {
             self.down_since.get_or_insert_with(Stopwatch::start);
         }
         self.wait_reason.clear();

@@ -159,12 +159,20 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         Err(StopReason::Failed { step, why: format!("{why} ({expired})") })
     }
 
+    /// After the point of no return, the limit of the downtime is only reported.
+    fn overdue_note(&self, index: usize) -> Option<String> {
+        let limit = self.plan.write_pause.filter(|_| self.is_in_write_pause(index))?.limit?.duration();
+        let note =
+            format!("; down for more than {} s (--max-downtime), but an undo could lose writes now", limit.as_secs());
+        self.down_since.filter(|since| since.elapsed() >= limit).map(|_| note)
+    }
+
     /// Reports the wait and pauses, unless a timeout has expired.
     pub(super) async fn wait(&mut self, wait: &Wait, pause: Duration) -> Result<(), StopReason> {
         self.stop_if_timed_out(wait)?;
         let (step, why) = (wait.step, &wait.why);
         self.wait_reason.clone_from(why);
-        (self.options.report)(wait.event(why.clone()));
+        (self.options.report)(wait.event(why.clone() + &self.overdue_note(step).unwrap_or_default()));
         self.pause(step, pause).await
     }
 

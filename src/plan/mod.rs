@@ -259,6 +259,12 @@ impl Plan {
         })
     }
 
+    /// The run that has created the temporary objects: for an undo, the run that it reverts.
+    #[must_use]
+    pub fn original_run(&self) -> &RunId {
+        if let Goal::Undo { of } = &self.goal { of } else { &self.id }
+    }
+
     /// Whether it has an override.
     #[must_use]
     pub fn allows(&self, check: &str) -> bool {

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, Permission};
-use crate::model::{ContainerName, PodName, copy_claim_name};
+use super::{ObjectRef, Permission, RunId};
+use crate::model::{ContainerName, PodName, RELOCATION_TAINT, copy_claim_name};
 
 /// The override of `undo` that returns a member to its old volumes, although it may have newer data on others.
 pub const OLD_VOLUME: &str = "old-volume";
@@ -41,6 +41,14 @@ pub struct Relocation {
     /// Whether nothing is copied: the new volumes are empty, and the member resyncs from the others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub empty: bool,
+}
+
+impl RunId {
+    /// The key of the taints with which this run migrates a member.
+    #[must_use]
+    pub fn relocation_taint(&self) -> String {
+        format!("{RELOCATION_TAINT}{self}")
+    }
 }
 
 /// A node and its architecture, which decides which binary runs there.

@@ -41,6 +41,15 @@ spec:
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 64Mi}}}
 ";
 
+/// It refuses the CPU request of the reader.
+const LIMIT_RANGE: &str = "
+apiVersion: v1
+kind: LimitRange
+metadata: {name: minimum}
+spec:
+  limits: [{type: Container, min: {cpu: 20m}, defaultRequest: {cpu: 20m}}]
+";
+
 fn exec(namespace: &Namespace, script: &str) -> String {
     namespace.exec("web-0", &["sh", "-ec", script]).ok()
 }
@@ -86,6 +95,7 @@ fn a_member_without_privileges_can_be_migrated_repeatedly_with_all_volumes() {
     let _roles = namespace.restrict_to(&["copy", "copy-cluster"]);
     let label = "pod-security.kubernetes.io/enforce=restricted";
     run("kubectl", &["label", "namespace", &namespace.name, label]).ok();
+    namespace.apply(LIMIT_RANGE);
     namespace.apply(SET);
     let report = namespace.until_ready("web", 3);
     let first = Node::new(&node_of(&report, "web-0"));

@@ -413,3 +413,24 @@ fn copy_pod_of_an_abandoned_run_is_named_and_does_not_block_the_undo() {
     scene.cluster(|cluster| cluster.make("pods", json!({"metadata": metadata, "spec": {"nodeName": "node-1"}})));
     assert_found_in_time(&scene, "delete it with `kubectl delete pod/kubectl-stateful-db-0-source -n shop`");
 }
+
+/// Row 55.
+#[test]
+fn resume_copies_the_changes_of_a_running_member_before_it_is_evicted() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, |cluster| cluster.find("nodes/node-1").unwrap()["spec"]["unschedulable"] == true);
+    let output = scene.run(&RESUME).expect_exit(0);
+    assert!(output.contains("while db-0 runs: done"), "{output:?}");
+    assert_runs_on(&scene, "node-4", &output);
+}
+
+/// Row 56.
+#[test]
+fn downtime_beyond_the_limit_is_reported_after_the_point_of_no_return() {
+    let scene = scene();
+    scene.kill_when(&[&MIGRATE[..], &["--max-downtime", "11s"]].concat(), is_on_target);
+    scene.patch(POD, json!({"status": {"conditions": [{"type": "Ready", "status": "False"}]}}));
+    let running = scene.start(&RESUME);
+    running.wait_for_text("down for more than 11 s (--max-downtime), but an undo could lose writes now");
+    running.interrupt().expect_exit(130);
+}

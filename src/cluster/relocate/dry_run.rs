@@ -4,7 +4,6 @@
 
 use serde_json::{Value, json};
 
-use super::nodes::taint_key;
 use super::volumes::{reservation, saved_claim_manifest, volume_address};
 use super::{RelocationContext, text};
 use crate::cluster::pod_template::elements;
@@ -44,7 +43,7 @@ impl Cluster {
         let tainted = self.set_relocation_taint(context, &relocation.target, true, DryRun).await;
         accepted(format!("taint node/{}", relocation.target.node.name), tainted)?;
         if let Some(pod) = self.member_pod(context).await? {
-            let added = self.add_tolerations(context, &pod, &[&taint_key(context.run)], DryRun).await;
+            let added = self.add_tolerations(context, &pod, &[&context.run.relocation_taint()], DryRun).await;
             accepted(format!("add a toleration to pod/{member}"), added.map(|_| ()))?;
         }
         let pod = member_manifest(&self.read_statefulset(context.workload).await?, member.as_str());

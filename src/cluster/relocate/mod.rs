@@ -29,21 +29,19 @@ pub(crate) use swap::FinalCopy;
 use super::{Address, Cluster, ClusterError, RequestMode};
 use crate::model::{HELPER_LABEL, RetainedData};
 use crate::phrase::kubectl;
-use crate::plan::{Relocation, RunId, Stage, WorkloadRef};
+use crate::plan::{Plan, Relocation, RunId, Stage, WorkloadRef};
 
 /// A migration and the run that it belongs to.
 #[derive(Clone, Copy)]
 pub(crate) struct RelocationContext<'a> {
     /// The StatefulSet.
     pub(crate) workload: &'a WorkloadRef,
-    /// The run.
+    /// The run that has created the temporary objects.
     pub(crate) run: &'a RunId,
+    /// The plan of that run, or of its undo.
+    pub(crate) plan: &'a Plan,
     /// The member, its nodes and its volumes.
     pub(crate) relocation: &'a Relocation,
-    /// Whether the run is being undone.
-    pub(crate) is_undo: bool,
-    /// The overrides of the run, or of its undo.
-    pub(crate) overrides: &'a [String],
     /// The final pass that this process has made.
     pub(crate) final_copy: Option<&'a FinalCopy>,
 }
@@ -67,8 +65,8 @@ impl RelocationContext<'_> {
         label(object, HELPER_LABEL) == Some(&self.run.0)
     }
 
-    fn allows(&self, word: &str) -> bool {
-        self.overrides.iter().any(|allowed| allowed == word)
+    fn is_undo(&self) -> bool {
+        *self.run != self.plan.id
     }
 
     fn pod_address(&self, name: Option<&str>) -> Address {
@@ -102,7 +100,7 @@ impl Cluster {
         stage: Stage,
     ) -> Result<StageProgress, ClusterError> {
         let (context, relocation) = (&context, context.relocation);
-        if context.is_undo {
+        if context.is_undo() {
             // Before every stage: another user may have deleted a PVC while the undo was interrupted.
             complete!(self.rebind_claims(context, Direction::ToOld));
         }

@@ -10,18 +10,13 @@ use crate::cluster::pod_template::elements;
 use crate::cluster::taints::is_ready;
 use crate::cluster::{Address, Cluster, ClusterError, RequestMode};
 use crate::model::{RELOCATION_TAINT, relocation_taint_value};
-use crate::plan::{RelocationNode, RunId};
+use crate::plan::RelocationNode;
 
 /// The annotation of a node that a run has cordoned, with that run.
 const CORDONED_BY: &str = "kubectl-stateful.io/cordoned-by";
 
 /// The annotation of a node that another user has cordoned, while a run has uncordoned it for the return of its member.
 const UNCORDONED_BY: &str = "kubectl-stateful.io/uncordoned-by";
-
-/// The key of the taints of a run.
-pub(super) fn taint_key(run: &RunId) -> String {
-    format!("{RELOCATION_TAINT}{run}")
-}
 
 /// The toleration of a migration's taint.
 pub(super) fn toleration(key: &str) -> Value {
@@ -53,7 +48,7 @@ impl Cluster {
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
         let value = relocation_taint_value(&context.workload.namespace, context.workload.name.as_str());
-        self.set_taint(&node.node, (&taint_key(context.run), &value), add, mode).await
+        self.set_taint(&node.node, (&context.run.relocation_taint(), &value), add, mode).await
     }
 
     /// Changes the cordon of the source node together with the annotations that record who changed it.

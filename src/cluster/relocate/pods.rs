@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::nodes::{taint_key, toleration};
+use super::nodes::toleration;
 use super::text;
 use crate::analyze::POD_NAME_LABEL;
 use crate::cluster::pod_template::{self, COMMON_FIELDS, elements, pick, security_context};
@@ -137,6 +137,12 @@ impl Blueprint<'_> {
         &self.member.unwrap_or(&self.set["spec"]["template"])["spec"]
     }
 
+    /// The requests and limits of the database container, which its namespace has admitted.
+    pub(super) fn member_resources(&self) -> Result<Value, String> {
+        let database = pod_template::container(self.member_spec(), self.relocation.container.as_str())?;
+        Ok(json!(pick(&database["resources"], &["requests", "limits"])))
+    }
+
     /// The volumes of a pod, and their mounts.
     fn volumes(&self, side: Side) -> (Vec<Value>, Vec<Value>) {
         let claims = self.relocation.claims.iter().map(|one| {
@@ -180,7 +186,7 @@ impl Blueprint<'_> {
         let mut spec = pick(&self.set["spec"]["template"]["spec"], SCHEDULING_FIELDS);
         spec.extend(pick(member, &["resources"]));
         let tolerations = spec.entry("tolerations").or_insert_with(|| json!([]));
-        *tolerations = elements(tolerations).cloned().chain([toleration(&taint_key(self.run))]).collect();
+        *tolerations = elements(tolerations).cloned().chain([toleration(&self.run.relocation_taint())]).collect();
         pin_to_node(&mut spec, &self.relocation.target.node.name);
         ignore_in_anti_affinity(&mut spec, self.relocation.member.as_str());
         let stand_in = |original: &Value| {

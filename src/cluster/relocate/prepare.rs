@@ -27,6 +27,11 @@ for f in * .[!.]* ..?*; do if [ "$f" != lost+found ] && {{ [ -e "$f" ] || [ -L "
     )
 }
 
+/// Whether a `LimitRange` has refused small requests, by the messages of its admission plugin.
+fn is_below_limit_range(error: &str) -> bool {
+    error.contains("minimum") && error.contains("usage per") || error.contains("max limit to request ratio")
+}
+
 impl Cluster {
     /// Creates the new volumes and the copy pods. Done when the pods run, and the new volumes are protected from deletion and have only
     /// data of this run.
@@ -77,8 +82,15 @@ impl Cluster {
                 run: context.run,
                 relabelling,
             };
-            self.create_object(&context.pod_address(None), &blueprint.manifest(side).map_err(ClusterError::Malformed)?)
-                .await?;
+            let mut manifest = blueprint.manifest(side).map_err(ClusterError::Malformed)?;
+            match self.create_object(&context.pod_address(None), &manifest).await {
+                Err(error) if side == Side::Reader && is_below_limit_range(&error.to_string()) => {
+                    manifest["spec"]["containers"][0]["resources"] =
+                        blueprint.member_resources().map_err(ClusterError::Malformed)?;
+                    self.create_object(&context.pod_address(None), &manifest).await?
+                }
+                created => created?,
+            };
             return Ok(Some(format!("{name} is starting")));
         };
         context.require_owned(&pod, &format!("pod/{name}"))?;

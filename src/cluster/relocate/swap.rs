@@ -118,7 +118,10 @@ impl Cluster {
                     .await?;
             }
             complete!(self.require_current_copy(context));
-            uid_of(self.member_pod(context).await?.as_ref()).to_owned()
+            match context.final_copy {
+                Some(copy) => copy.pod.clone(),
+                None => uid_of(self.member_pod(context).await?.as_ref()).to_owned(),
+            }
         };
         for (relocated, volume) in context.relocation.claims.iter().zip(&volumes) {
             if label(volume, SWAPPED_LABEL).is_none() {
@@ -183,7 +186,7 @@ impl Cluster {
                 Direction::ToOld => current == relocated.volume.name,
             };
         let binding = match (direction, old, new) {
-            _ if !is_own && context.is_undo && context.allows(CURRENT_VOLUME) => return Ok(None),
+            _ if !is_own && context.is_undo() && context.plan.allows(CURRENT_VOLUME) => return Ok(None),
             // The migration of this PVC is complete.
             (Direction::ToNew, _, None) => return Ok(None),
             // The run has not changed this volume, or its undo is complete.
@@ -194,7 +197,7 @@ impl Cluster {
             }
         };
         let (keep, check) = if direction == Direction::ToNew { ("undo", NEW_VOLUME) } else { ("resume", OLD_VOLUME) };
-        let is_overridden = context.allows(check);
+        let is_overridden = context.plan.allows(check);
         if !is_own && current == relocated.volume.name {
             let member = &context.relocation.member;
             return Err(ClusterError::Conflict(format!(

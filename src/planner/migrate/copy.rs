@@ -112,11 +112,10 @@ fn steps(
 ) -> (Vec<Step>, WritePause) {
     let undone_by_discard = || "the undo of an earlier step deletes the copy".to_owned();
     let no_undo = |why: String| Undo::NotNeeded { why };
-    let undo_by = |stage| Undo::by(relocate(stage, relocation), AppliedWhen::Idempotent, Vec::new());
     let mut maintenance = MaintenanceSteps::of(situation, member);
     let mut steps = vec![
-        stage_step(Stage::Protect, relocation, undo_by(Stage::Unprotect), API_STAGE_TIMEOUT),
-        stage_step(Stage::Prepare, relocation, undo_by(Stage::Discard), PREPARE_TIMEOUT),
+        stage_step(Stage::Protect, relocation, undo_by(Stage::Unprotect, relocation), API_STAGE_TIMEOUT),
+        stage_step(Stage::Prepare, relocation, undo_by(Stage::Discard, relocation), PREPARE_TIMEOUT),
     ];
     steps.push(stage_step(Stage::Copy, relocation, no_undo(undone_by_discard()), COPY_TIMEOUT));
     steps.append(&mut maintenance.before);
@@ -156,14 +155,18 @@ fn steps(
 
 /// Keeps new pods of the member off its old node. The undo waits for `rejoined_when`.
 pub(super) fn block_node_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> [Step; 2] {
-    let undo_by = |stage, ensures| Undo::by(relocate(stage, relocation), AppliedWhen::Idempotent, ensures);
+    let allow_return = Undo::by(relocate(Stage::AllowReturn, relocation), AppliedWhen::Idempotent, rejoined_when);
     [
-        stage_step(Stage::Cordon, relocation, undo_by(Stage::AllowReturn, rejoined_when), START_TIMEOUT),
-        stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode, Vec::new()), PREPARE_TIMEOUT),
+        stage_step(Stage::Cordon, relocation, allow_return, START_TIMEOUT),
+        stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode, relocation), PREPARE_TIMEOUT),
     ]
 }
 
-pub(super) fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
+pub(super) fn undo_by(stage: Stage, relocation: &Relocation) -> Undo {
+    Undo::by(relocate(stage, relocation), AppliedWhen::Idempotent, Vec::new())
+}
+
+fn relocate(stage: Stage, relocation: &Relocation) -> Effect {
     Effect::Relocate { stage, relocation: Box::new(relocation.clone()) }
 }
 

@@ -1,13 +1,13 @@
 //! Plans a rebuild: the member starts with empty volumes on another node, and resyncs from the other members.
 
-use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, relocate, stage_step};
+use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, stage_step, undo_by};
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
 use super::{
     MemberVolumes, Migrate, MoveSteps, all_healthy, evict, pod_stop_seconds, restart_notes, stays_cordoned_note,
 };
 use crate::model::{Code, Node, NodeName};
 use crate::phrase::{kubectl, list};
-use crate::plan::{AppliedWhen, Check, Objection, ObjectionKind, Relocation, Stage, Step, Timeout, Undo, WritePause};
+use crate::plan::{Check, Objection, ObjectionKind, Relocation, Stage, Step, Timeout, Undo, WritePause};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
 
@@ -112,10 +112,6 @@ fn swap_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: 
     step.ensures
         .extend(situation.with_answers(|answers| situation.engine.resynced_when(answers, &member.row.pod)).ok());
     step
-}
-
-fn undo_by(stage: Stage, relocation: &Relocation) -> Undo {
-    Undo::by(relocate(stage, relocation), AppliedWhen::Idempotent, Vec::new())
 }
 
 fn no_undo(why: &str) -> Undo {

@@ -1,11 +1,9 @@
 //! Whether an interrupted copy can still be undone or resumed.
 
-use crate::model::{
-    Claim, HELPER_LABEL, Node, Pod, RELOCATION_TAINT, Resource, RunState, SWAPPED_LABEL, Snapshot, Volume,
-};
+use crate::model::{Claim, HELPER_LABEL, Node, Pod, Resource, RunState, SWAPPED_LABEL, Snapshot, Volume};
 use crate::plan::{
-    CURRENT_VOLUME, Goal, JournalEvent, NEW_VOLUME, OLD_VOLUME, ObjectRef, Plan, Progress, RelocatedClaim, Relocation,
-    Run, Stage, Verdict,
+    CURRENT_VOLUME, JournalEvent, NEW_VOLUME, OLD_VOLUME, ObjectRef, Plan, Progress, RelocatedClaim, Relocation, Run,
+    Stage, Verdict,
 };
 
 /// The volumes on which a migrated member may have its newest data.
@@ -34,7 +32,7 @@ impl<'a> Objects<'a> {
 
     /// The new volumes on which the member was allowed to start.
     fn swapped_volumes(&self) -> impl Iterator<Item = &'a Volume> {
-        let run = if let Goal::Undo { of } = &self.plan.goal { of } else { &self.plan.id };
+        let run = self.plan.original_run();
         self.snapshot.volumes.iter().filter(move |volume| {
             let is_for_member = volume.claim.as_ref().is_some_and(|claim| {
                 claim.namespace == self.plan.workload.namespace
@@ -86,7 +84,7 @@ pub(in crate::planner) fn are_new_volumes_unused(snapshot: &Snapshot, plan: &Pla
         return Verdict::unknown(gap.to_string());
     }
     let (member, source) = (&relocation.member, &relocation.source.node.name);
-    let back = format!("`undo --allow {OLD_VOLUME}` starts it with its older data on {source}");
+    let back = format!("`undo --allow {OLD_VOLUME}` restarts {member} with the older data on {source}");
     match (Objects { snapshot, plan, relocation }).newest_data() {
         _ if plan.allows(OLD_VOLUME) => Verdict::Holds,
         NewestData::Old => Verdict::Holds,
@@ -139,7 +137,7 @@ pub fn migration_state(run: &Run, snapshot: &Snapshot) -> Option<RunState> {
 
 /// Whether a node has the taint of a migration.
 pub(super) fn has_taint(node: &Node, plan: &Plan) -> bool {
-    node.taints.iter().any(|taint| taint.key.strip_prefix(RELOCATION_TAINT) == Some(&plan.id.0))
+    node.taints.iter().any(|taint| taint.key == plan.id.relocation_taint())
 }
 
 /// Whether nothing is known to prevent the rest of a copy.
