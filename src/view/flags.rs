@@ -22,9 +22,12 @@ impl CommandFlags {
         Self { connection: words.collect(), plugin }
     }
 
-    /// Adds them to a command of kubectl. Other text is returned unchanged, and so is the mere name of a subcommand: `kubectl apply`.
+    /// Adds them to a command of kubectl, or to each of several. Other text is returned unchanged, and so is the mere name of a subcommand: `kubectl apply`.
     #[must_use]
     pub fn add_to_command(&self, command: &str) -> String {
+        if let Some((first, rest)) = command.split_once(" && kubectl ") {
+            return format!("{} && {}", self.add_to_command(first), self.add_to_command(&format!("kubectl {rest}")));
+        }
         let Some((verb, _)) = command.strip_prefix("kubectl ").and_then(|rest| rest.split_once(' ')) else {
             return command.to_owned();
         };
@@ -64,6 +67,15 @@ mod tests {
         assert_eq!(
             flags.add_to_text("run `kubectl exec db-0 -- ls`, not `kubectl apply`; then `kubectl stateful resume db`"),
             r"run `kubectl exec db-0 --context 'it'\''s prod' -- ls`, not `kubectl apply`; then `kubectl stateful resume db --context 'it'\''s prod' --journal-namespace ops`"
+        );
+    }
+
+    #[test]
+    fn each_of_several_commands_gets_the_context() {
+        let flags = CommandFlags::new([("--context", "prod")].into_iter(), None);
+        assert_eq!(
+            flags.add_to_command("kubectl taint nodes a k- && kubectl taint nodes b k-"),
+            "kubectl taint nodes a k- --context prod && kubectl taint nodes b k- --context prod"
         );
     }
 }
