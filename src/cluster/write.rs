@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::list::json_items;
 use super::{Cluster, ClusterError, JSON};
-use crate::model::Namespace;
+use crate::model::{Namespace, WRITES_ANNOTATION};
 use crate::plan::{ObjectRef, Permission, WorkloadRef};
 
 /// The field manager, as recorded in `managedFields`.
@@ -62,6 +62,32 @@ struct MapEntry<'a> {
     key: &'a str,
     from: Option<&'a str>,
     to: Option<&'a str>,
+}
+
+impl MapEntry<'_> {
+    /// The patch for this version of the object; `None` if it has the new value already.
+    fn patch(&self, address: &Address, object: &Value) -> Result<Option<Value>, ClusterError> {
+        let [outer, inner] = self.path;
+        let found = object.get(outer).and_then(|outer| outer.get(inner)?.get(self.key)?.as_str());
+        if found == self.to {
+            return Ok(None);
+        }
+        if found != self.from {
+            let quote =
+                |value: Option<&str>| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\""));
+            return Err(ClusterError::Conflict(format!(
+                "{} of {}/{} is {}, not {}: another user or controller changed it",
+                self.key,
+                address.resource,
+                object["metadata"]["name"].as_str().unwrap_or_default(),
+                quote(found),
+                quote(self.from)
+            )));
+        }
+        let mut patch = json!({"metadata": {"resourceVersion": object.pointer("/metadata/resourceVersion")}});
+        patch[outer][inner] = json!({self.key: self.to});
+        Ok(Some(patch))
+    }
 }
 
 impl Cluster {
@@ -162,7 +188,9 @@ impl Cluster {
         let set = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
         let member = object["spec"]["selector"][key].as_str().filter(|found| set(found) == set(from));
         let entry = MapEntry { path: ["spec", "selector"], key, from: member.or(Some(from)), to: Some(to) };
-        self.change_map_entry(&address, &object, &entry, mode).await
+        let Some(mut patch) = entry.patch(&address, &object)? else { return Ok(()) };
+        patch["metadata"]["annotations"] = json!({WRITES_ANNOTATION: "true"});
+        self.patch_with_mode(&address, &patch, mode).await.map(|_| ())
     }
 
     /// Changes a label of a pod, if the pod has the planned uid and the label the planned value.
@@ -229,25 +257,7 @@ impl Cluster {
         entry: &MapEntry<'_>,
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
-        let [outer, inner] = entry.path;
-        let found = object.get(outer).and_then(|outer| outer.get(inner)?.get(entry.key)?.as_str());
-        if found == entry.to {
-            return Ok(());
-        }
-        if found != entry.from {
-            let quote =
-                |value: Option<&str>| value.map_or_else(|| "not set".to_owned(), |value| format!("\"{value}\""));
-            return Err(ClusterError::Conflict(format!(
-                "{} of {}/{} is {}, not {}: another user or controller changed it",
-                entry.key,
-                address.resource,
-                object["metadata"]["name"].as_str().unwrap_or_default(),
-                quote(found),
-                quote(entry.from)
-            )));
-        }
-        let mut patch = json!({"metadata": {"resourceVersion": object.pointer("/metadata/resourceVersion")}});
-        patch[outer][inner] = json!({entry.key: entry.to});
+        let Some(patch) = entry.patch(address, object)? else { return Ok(()) };
         self.patch_with_mode(address, &patch, mode).await.map(|_| ())
     }
 

@@ -91,6 +91,7 @@ const OVERRIDES: &[&str] = &[
     "node-off",
     "out-of-scope",
     "primary-running",
+    "resync",
     "role-reset",
     "unknown-role",
     "unlogged",

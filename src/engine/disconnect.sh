@@ -1,11 +1,13 @@
-# Calls `disconnect`, which ends the sessions of clients and prints their number, until it has found none for a second; at most for 5 s.
-# kube-proxy needs about a second to apply a changed Service, and connection pools reconnect at once.
+# Calls `disconnect`, which ends the sessions of clients and prints their number, until no client has connected for $1 s; at most for
+# $2 s. kube-proxy needs a second or more to apply a changed Service, and connection pools reconnect at once.
 disconnect_repeatedly() {
-  rounds=20 quiet_rounds=0
-  while [ "$rounds" -gt 0 ] && [ "$quiet_rounds" -lt 4 ]; do
-    sleep 0.25
+  deadline=$(($(date +%s) + $2)) quiet_rounds=0
+  while [ "$(date +%s)" -le "$deadline" ] && [ "$quiet_rounds" -lt $(($1 * 4)) ]; do
     sessions=$(disconnect)
-    if [ "$sessions" = 0 ]; then quiet_rounds=$((quiet_rounds + 1)); else quiet_rounds=0; fi
-    rounds=$((rounds - 1))
+    before=$(accepted_connections)
+    sleep 0.25
+    if [ "$sessions" = 0 ] && [ "$(accepted_connections)" = "$before" ]; then quiet_rounds=$((quiet_rounds + 1)); else quiet_rounds=0; fi
   done
 }
+# The number of TCP connections that this pod has accepted. A client that disconnects after an error is in no list of sessions.
+accepted_connections() { grep '^Tcp: [0-9]' /proc/net/snmp | cut -d ' ' -f 7; }

@@ -6,6 +6,18 @@
 #   unknown [REASON]  it is unknown what was changed, as after a script that ends without a result
 set -eu
 exec 3>&1 >&2
+# Marks this script and its programs for `kill_earlier_scripts`.
+exec 9</dev/full
+# A script outlives its timeout and its client. One that has hung must not continue after its undo.
+kill_earlier_scripts() {
+  exec 9<&-
+  has_killed=
+  for process in /proc/[0-9]*; do
+    # shellcheck disable=SC3013 # dash, bash and BusyBox have it
+    if [ "$process/fd/9" -ef /dev/full ] && kill -KILL "${process#/proc/}"; then has_killed=yes; fi
+  done
+  if [ -n "$has_killed" ]; then again "ending an earlier command"; fi
+}
 result() {
   printf '%s' "$*" | tr '\n' ' ' >&3
   echo >&3

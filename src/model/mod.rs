@@ -28,7 +28,7 @@ pub use node::{
     relocation_taint_value,
 };
 pub use pod::{ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
-pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service};
+pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION};
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};

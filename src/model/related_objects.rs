@@ -43,6 +43,9 @@ pub struct Autoscaler {
     pub max_replicas: i32,
 }
 
+/// The annotation of a Service whose selector must follow the primary. A promotion sets it, so that a reverted selector is found.
+pub const WRITES_ANNOTATION: &str = "kubectl-stateful.io/selects-primary";
+
 /// A Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Service {

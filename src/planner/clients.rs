@@ -168,6 +168,9 @@ pub(super) fn repair_routing(
             .steps
             .extend(role_labels(situation, from, to).into_iter().flat_map(|key| swap_label_steps(key, from, to)));
     }
+    if clients.steps.is_empty() {
+        clients.steps.extend(lost_role_labels(situation, to));
+    }
     for step in abandoned.map(|plan| routing_of(plan, &primary.name())).unwrap_or_default() {
         let changes_selector = matches!(&step.effect, Effect::Label { key, .. } if is_in_selector(situation, key));
         if !changes_selector
@@ -177,6 +180,26 @@ pub(super) fn repair_routing(
         }
     }
     clients
+}
+
+/// The steps that give the primary the role labels that its Services select. A new pod has only the labels of its template.
+fn lost_role_labels(situation: &Situation<'_>, primary: &Pod) -> Vec<Step> {
+    let (snapshot, namespace) = (situation.snapshot, &primary.meta.namespace);
+    let pods = || snapshot.pods.iter().filter(|pod| pod.meta.namespace == *namespace);
+    let services = snapshot.services.iter().filter(|service| {
+        service.meta.namespace == *namespace && !pods().any(|pod| selects_labels(service, &pod.meta.labels))
+    });
+    let only_missing_label = |service: &Service| {
+        let mut missing = service.selector.iter().filter(|(key, value)| primary.meta.labels.get(*key) != Some(value));
+        let (key, value) = missing.next().filter(|_| missing.next().is_none() && service.selector.len() > 1)?;
+        (is_primary_label(key, value) && !is_in_selector(situation, key)).then(|| (key.clone(), value.clone()))
+    };
+    let labels: BTreeSet<_> = services.filter_map(only_missing_label).collect();
+    let label = |(key, value): (String, String)| {
+        let from = primary.meta.labels.get(&key).cloned();
+        routing_step(&Effect::Label { pod: ObjectRef::of(&primary.meta), key, from, to: Some(value) })
+    };
+    labels.into_iter().filter(|_| situation.has_manual_roles()).filter_map(label).collect()
 }
 
 /// The steps that direct the clients of a promotion to its old or its new primary. Only its plan shows that a Service with any name is

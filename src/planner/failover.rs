@@ -2,7 +2,9 @@
 
 mod failed_primary;
 
-pub(super) use self::failed_primary::{check_unreachable, find_failed_primary, unreachable_note, unreachable_replicas};
+pub(super) use self::failed_primary::{
+    check_sources, check_unreachable, find_failed_primary, unreachable_note, unreachable_replicas,
+};
 use self::failed_primary::{locate_failed_primary, unresponsive};
 use super::Situation;
 use super::objections::{node_off_confirmation, node_off_unconfirmed};

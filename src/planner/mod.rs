@@ -78,6 +78,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("pdb", "a PDB can no longer be satisfied"),
     ("primary-running", "the failed primary may still accept writes, and the last ones are lost when it is stopped"),
     ("quorum", "the remaining members may lose their quorum if one more fails"),
+    ("resync", "a replica resyncs from the new primary, and loses the data that exists only on it"),
     ("role-reset", "a new pod may start with the old role of its member, and newer data may be lost"),
     ("sentinels", "the remaining sentinels may be unable to elect a new master"),
     ("stale-data", "the old primary restarts with older data than its replicas, which resync from it"),

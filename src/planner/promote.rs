@@ -373,7 +373,10 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         (Ok(_), _) => {}
     }
     match from.ok().filter(|_| request.failover.is_some()) {
-        Some(failed) => found.extend(failover::check_unreachable(situation, &failed)),
+        Some(failed) => {
+            found.extend(failover::check_unreachable(situation, &failed));
+            found.extend(failover::check_sources(situation, &failed));
+        }
         None => found.extend(check_roles_known(situation, &[])),
     }
     found

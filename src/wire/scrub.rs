@@ -11,6 +11,7 @@ const ANNOTATIONS: &[&str] = &[
     "kubectl-stateful.io/engine",
     "kubectl-stateful.io/keeps-role",
     "kubectl-stateful.io/restarts-as-replica",
+    "kubectl-stateful.io/selects-primary",
     "meta.helm.sh/release-name",
     crate::model::PROVISIONED_BY,
     "storageclass.kubernetes.io/is-default-class",

@@ -190,6 +190,11 @@ def mysql(args):
     yield Method("statements of orchestrator", servers, graceful_takeover)
 
 
+def mariadb(args):
+    servers = StatefulSet(args.current, "mariadb", "maria", "mysql", "maria-rw")
+    yield dataclasses.replace(list(promotions(args, "", servers, [0]))[1], baseline=None)
+
+
 def redis(args):
     servers = StatefulSet(args.current, "redis-sentinel", "node", "sentinel")
 
@@ -234,7 +239,7 @@ def show(engine, methods, runs):
 
 
 def main():
-    engines = {engine.__name__: engine for engine in [postgres, mysql, redis]}
+    engines = {engine.__name__: engine for engine in [postgres, mysql, mariadb, redis]}
     parser = argparse.ArgumentParser()
     parser.add_argument("engines", nargs="*", default=list(engines))
     parser.add_argument("--current", required=True, help="the plugin")

@@ -244,3 +244,79 @@ fn a_mysql_primary_without_a_pod_can_be_replaced() {
     let output = dry_run(&scene, &["--failover", "--allow", "primary-running"]).expect_exit(0);
     assert!(output.contains("failover from db-0 to db-1"), "{output:?}");
 }
+
+/// Answers as the standbys of a failed db-0, after `change` has modified the state of db-2.
+fn failover_with_sibling(change: fn(&mut Value)) -> Scene {
+    let scene = postgres();
+    scene.exec(move |_, call| match postgres_answer(call, &[0]) {
+        Some(answer) if call.ordinal() == 2 && answer.stdout.starts_with("{") => {
+            let mut state = serde_json::from_str(&answer.stdout).unwrap();
+            change(&mut state);
+            prints(state.to_string())
+        }
+        answer => answer,
+    });
+    scene
+}
+
+#[test]
+fn a_failover_is_refused_if_the_primary_may_have_been_scaled_away() {
+    let scene = failover_with_sibling(|state| state["primary_host"] = json!("db-3.db"));
+    let refused = dry_run(&scene, &["--failover"]).expect_exit(4);
+    assert!(refused.contains("db-2 replicates from db-3.db, which is not a member"), "{refused:?}");
+    dry_run(&failover_with_sibling(|state| state["primary_host"] = json!("db-rw.shop")), &["--failover"])
+        .expect_exit(0);
+}
+
+#[test]
+fn a_failover_is_refused_while_a_restarted_standby_may_have_more_wal_than_it_reports() {
+    let scene =
+        failover_with_sibling(|state| (state["receive_lsn"], state["replay_idle"]) = (Value::Null, json!(false)));
+    let refused = dry_run(&scene, &["--failover"]).expect_exit(4);
+    assert!(refused.contains("WAL position of db-2 is unknown"), "{refused:?}");
+}
+
+fn add_service(scene: &Scene, name: &str, selector: &Value) {
+    scene.add(
+        "services",
+        json!({"metadata": {"name": name}, "spec": {"selector": selector, "ports": [{"port": 5432}]}}),
+    );
+}
+
+#[test]
+fn a_service_of_any_name_is_moved_and_its_reverted_selector_is_found() {
+    let scene = postgres();
+    let pod = |name: &str| json!({"statefulset.kubernetes.io/pod-name": name});
+    scene.cluster(|cluster| cluster.remove("services/db-rw"));
+    add_service(&scene, "orders", &pod("db-0"));
+    add_service(&scene, "users", &pod("users-0"));
+    scene.exec(|_, call| postgres_answer(call, &[]));
+    scene.kill_when(&[&PROMOTE[..], &["--yes"]].concat(), |cluster| {
+        cluster.find("services/orders").unwrap()["spec"]["selector"].to_string().contains("db-1")
+    });
+    let findings = scene.status("db")["findings"].to_string();
+    assert!(findings.contains("service/orders sends writes to db-1, which is a replica"), "{findings}");
+}
+
+#[test]
+fn a_repair_restores_the_role_label_of_a_recreated_primary() {
+    let scene = postgres();
+    add_service(&scene, "orders", &json!({"app": "db", "role": "primary"}));
+    scene.run(&["promote", "db", "--to", "0", "--yes"]).expect_exit(0);
+    assert_eq!(scene.object("pods/db-0")["metadata"]["labels"]["role"], "primary");
+}
+
+/// After restarts, replicas of each other have unrelated replication IDs.
+#[test]
+fn redis_without_a_master_can_be_repaired_by_discarding_the_data_of_the_others() {
+    const REPAIR: [&str; 5] = ["promote", "redis", "--to", "1", "--yes"];
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    let mut masters = Vec::new();
+    scene.exec(move |_, call| {
+        masters.extend(call.argv[2].contains("REPLICAOF NO ONE").then_some(1));
+        prints(redis_state(call, &masters).replace("master_replid:", &format!("master_replid:{}", call.ordinal())))
+    });
+    let refused = scene.run(&REPAIR).expect_exit(4);
+    assert!(refused.contains("redis-0 may have data that redis-1 does not have"), "{refused:?}");
+    scene.run(&[&REPAIR[..], &["--allow", "resync"]].concat()).expect_exit(0);
+}

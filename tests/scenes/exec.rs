@@ -44,7 +44,7 @@ impl Call {
 pub(crate) struct Answer {
     /// The `Status` that the API server sends at the end.
     status: Value,
-    stdout: String,
+    pub(crate) stdout: String,
     stderr: String,
 }
 

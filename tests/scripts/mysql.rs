@@ -205,6 +205,38 @@ fn clients_that_reconnect_to_the_old_primary_cannot_write_and_are_disconnected()
     }
 }
 
+/// The Service has not changed on the node of this client, which disconnects after each error.
+#[test]
+fn mariadb_stays_read_only_for_root_while_short_sessions_keep_coming() {
+    let set = start_with_data(&MARIADB);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    set.run_steps(promotion.before.iter().chain(&promotion.fence).chain(&promotion.promote));
+    let client = "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; while [ $SECONDS -lt 7 ]; do
+        mysql -u root -h maria-0 -e 'INSERT INTO shop.written VALUES (4)' || sleep 0.3; done";
+    let client = set.pods[2].spawn(&["bash", "-c", client].map(str::to_owned), COMMAND_TIMEOUT_SECONDS);
+    set.run_steps(&promotion.after);
+    let refusals = format!("{:?}", client.finish(""));
+    assert!(refusals.contains("READ ONLY transaction") && rows(&set, 0) == "3", "{refusals}");
+}
+
+#[test]
+fn a_promotion_that_hangs_does_not_continue_after_its_undo() {
+    let set = start_with_data(&MARIADB);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let steps = || promotion.before.iter().chain(&promotion.fence);
+    set.run_steps(steps());
+    let Effect::Command { operation, .. } = &promotion.promote[0].effect else { panic!("{:?}", promotion.promote) };
+    let mut hanging = argv(operation);
+    hanging[2] = hanging[2]
+        .replace("\nmake_writable\n", "\nready\nuntil [ -e /tmp/continue ]; do sleep 0.1; done\nmake_writable\n");
+    let mut hanging = set.pods[1].spawn(&hanging, COMMAND_TIMEOUT_SECONDS);
+    assert!(hanging.wait_until_ready());
+    set.undo(steps().chain(&promotion.promote));
+    set.pods[1].sh("touch /tmp/continue");
+    hanging.finish("");
+    assert_eq!(sql(&set, 1, "SELECT @@read_only"), "1");
+}
+
 #[test]
 fn a_write_that_overrides_the_fence_of_mariadb_is_reported() {
     let set = start_with_data(&MARIADB);

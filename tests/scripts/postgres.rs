@@ -285,6 +285,31 @@ fn failover_counts_unreplicated_transactions_and_rewinds_the_old_primary() {
     assert_eq!(rows(&set, 0), "100");
 }
 
+/// After a clean shutdown, `pg_rewind` has nothing to do and copies no configuration.
+#[test]
+fn old_recovery_target_does_not_promote_a_rejoined_primary() {
+    let mut set = start_with_data();
+    sql(&set, 0, "ALTER SYSTEM SET recovery_target_time = '2020-01-01 00:00:00+00'");
+    sql(&set, 0, "ALTER SYSTEM SET recovery_target_action = 'promote'");
+    set.pods[0].stop_server("INT");
+    let promotion = set.plan_failover(0, 1);
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    set.rejoin(0, &rejoin).unwrap();
+    sql(&set, 1, "INSERT INTO written VALUES (101)");
+    set.wait_until_all_replicate_from(1);
+    eventually("the new row", || if rows(&set, 0) == "101" { Ok(()) } else { Err(rows(&set, 0)) });
+}
+
+#[test]
+fn data_loss_is_unknown_if_the_failed_primary_is_on_another_timeline() {
+    let set = start_with_data();
+    sql(&set, 2, "SELECT pg_promote()");
+    fail_primary(&set, 2);
+    set.pods[0].stop_server("INT");
+    let loss = data_loss(&set.promotion(2, 1, set.failed_primary(2), SwitchoverPath::Auto));
+    assert!(format!("{:?}", loss.transactions).contains("it is on timeline 2, the candidate on 1"), "{loss:?}");
+}
+
 #[test]
 fn old_primary_that_cannot_be_rewound_is_recloned() {
     let mut set = start_with_data();

@@ -189,10 +189,15 @@ impl Server {
     /// data directory. MariaDB reads option files in the home directory of its process, which may be the data directory.
     pub(super) fn can_persist_read_only(&self) -> bool {
         if !self.is_mariadb() {
-            return !self.short_version().starts_with("5.");
+            return !self.short_version().starts_with("5.") && !self.ignores_persisted_variables();
         }
         let path = |text: &str| text.trim_end_matches('/').to_owned();
         self.home.as_deref().map(path).is_some_and(|home| self.variable("datadir").map(path) == Some(home))
+    }
+
+    /// Whether `SET PERSIST` has no effect on its next start.
+    pub(super) fn ignores_persisted_variables(&self) -> bool {
+        self.variable("persisted_globals_load") == Some("OFF")
     }
 
     /// Whether it belongs to a Galera cluster.

@@ -201,7 +201,12 @@ impl Server {
 
     /// Returns the end of the server's WAL. On a standby that includes received WAL: it is replayed before a promotion.
     pub(super) fn wal_end(&self) -> Option<Lsn> {
-        if self.in_recovery { self.receive_lsn.max(self.replay_lsn) } else { self.current_lsn }
+        match (self.in_recovery, self.receive_lsn) {
+            (false, _) => self.current_lsn,
+            // After a restart, a standby reports only the WAL that it has replayed so far.
+            (true, None) if self.replay_idle == Some(false) => None,
+            (true, received) => received.max(self.replay_lsn),
+        }
     }
 
     /// Returns the slot that its WAL receiver uses.

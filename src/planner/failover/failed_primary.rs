@@ -6,9 +6,9 @@ use crate::engine::FailedPrimary;
 use crate::model::{Claim, ContainerName, PodName, Resource, is_at};
 use crate::phrase::{kubectl, list};
 use crate::plan::{ObjectRef, Objection, ObjectionKind, Verdict};
-use crate::planner::Situation;
 use crate::planner::clients::no_writes_routed;
 use crate::planner::promote::{Promote, member_server};
+use crate::planner::{Situation, UNKNOWN_ROLE};
 
 /// Finds the failed primary: a member whose role is unknown, while all that respond are replicas.
 pub(in crate::planner) fn find_failed_primary(
@@ -101,6 +101,26 @@ pub(in crate::planner) fn check_unreachable(situation: &Situation<'_>, failed: &
         Objection::new("unreachable", ObjectionKind::Unknown, measured, rule)
             .hint(format!("bring {names} back, or make sure that {names} cannot start as a primary"))
             .allow("unreachable")
+    })
+}
+
+/// Refuses a failover while a replica is configured for a server that is no member: the member that does not respond may be a replica too.
+pub(in crate::planner) fn check_sources(situation: &Situation<'_>, failed: &PodName) -> Option<Objection> {
+    let namespace = &situation.workload.meta.namespace;
+    let is_known = |host: &str| {
+        let ip = |member| situation.pod(member).and_then(|pod| pod.ip.as_deref());
+        let mut members = situation.report.rows.iter().filter(|row| row.wanted);
+        let mut services = situation.snapshot.services.iter().filter(|service| service.meta.namespace == *namespace);
+        members.any(|row| is_at(namespace, row.pod.as_str(), ip(&row.pod), host))
+            || services.any(|service| host.split('.').next() == Some(&service.meta.name))
+    };
+    let mut replicas = situation.topology.members.iter().filter(|_| situation.has_manual_roles());
+    replicas.find_map(|replica| {
+        let host = replica.source.as_deref().filter(|host| !is_known(host))?;
+        let measured = format!("{} replicates from {host}, which is not a member", replica.pod);
+        let rule = format!("that server may be the primary instead of {failed}, and it is not fenced");
+        let hint = "scale up if the primary was scaled away; an IP address may be that of a member's former pod";
+        Some(Objection::new("upstream", ObjectionKind::Permanent, measured, rule).hint(hint).allow(UNKNOWN_ROLE))
     })
 }
 

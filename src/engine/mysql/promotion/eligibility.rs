@@ -22,6 +22,11 @@ pub(super) fn objections(switchover: &Switchover<'_>) -> Vec<Objection> {
     objections.extend(check_versions(&switchover.candidate, members(switchover)));
     objections.extend(check_filters(switchover.from, &switchover.primary));
     objections.extend(check_events(switchover));
+    objections.extend(switchover.primary.ignores_persisted_variables().then(|| {
+        let measured = format!("persisted_globals_load is off on {}", switchover.from.pod.name);
+        permanent_objection("restartsWritable", measured, "the old primary must not restart writable")
+            .allow("role-reset")
+    }));
     objections.extend(semi_sync_settings::objections(switchover));
     objections
 }

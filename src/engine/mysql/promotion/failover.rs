@@ -139,6 +139,8 @@ impl<'a> Failover<'a> {
                 "{version} does not persist read_only, and does not seem to read option files in its data directory \
                  (the home directory of its process on {name})"
             )
+        } else if self.candidate.ignores_persisted_variables() {
+            format!("persisted_globals_load is off on {name}")
         } else {
             format!("{version} does not persist read_only across restarts")
         };

@@ -3,5 +3,5 @@ disconnect() {
   sql -c "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
     WHERE backend_type = 'client backend' AND NOT (usename = current_user AND application_name LIKE 'kubectl-stateful%')"
 }
-disconnect_repeatedly
+disconnect_repeatedly 1 5
 ok

@@ -54,8 +54,8 @@ pub(super) fn measure_data_loss(
     member: &MemberServer,
 ) -> Option<Probe> {
     let candidate = server_state(answers, &candidate.pod.name).ok()?;
-    let wal_end = candidate.wal_end()?;
-    let argv = probe_argv(include_str!("measure-data-loss.sh"), &[&wal_end.to_string()]);
+    let (wal_end, timeline) = (candidate.wal_end()?.to_string(), candidate.timeline()?.to_string());
+    let argv = probe_argv(include_str!("measure-data-loss.sh"), &[&wal_end, &timeline]);
     Some(Probe { id: DATA_LOSS_PROBE, container: member.container.clone(), argv })
 }
 
@@ -336,6 +336,9 @@ pub(super) fn ready_to_promote(check: &EngineCheck, candidate: &Server, answers:
             Err(why) => return Verdict::unknown(format!("{name} does not respond ({why})")),
             Ok(server) if streams_from_non_candidate(&server, pod) => {
                 return Verdict::not_yet(format!("{name} still reports a connection to {from}"));
+            }
+            Ok(server) if server.wal_end().is_none() => {
+                return Verdict::unknown(format!("WAL position of {name} is unknown"));
             }
             Ok(server) if server.wal_end() > Some(wal_end) => {
                 return Verdict::broken(format!("{name} has more WAL than {pod}: promote {name} instead"));

@@ -1,4 +1,5 @@
-# Runs in the container of a server that does not respond: finds the end of its WAL, and counts the commits after $1. Read-only.
+# Runs in the container of a server that does not respond: finds the end of its WAL, and counts the commits after $1 on timeline $2.
+# Read-only.
 set -eu
 export LC_ALL=C
 dir= bin=
@@ -37,6 +38,10 @@ fi
 # Read the timeline from the WAL file names: pg_control is updated only at the next checkpoint.
 newest=$(find "$dir/pg_wal/" -name '[0-9A-F]*' | sed -n 's/.*\/\([0-9A-F]\{8\}\)[0-9A-F]\{16\}$/\1/p' | sort | tail -n 1)
 timeline=$(printf %d "0x${newest:?no WAL found}")
+if [ "$timeline" != "$2" ]; then
+  printf '{"from":"%s","end":null,"commits":0,"said":"it is on timeline %s, the candidate on %s"}\n' "$1" "$timeline" "$2"
+  exit
+fi
 # pg_waldump always ends with an error: the message contains the end-of-WAL LSN.
 log=$("$bin/pg_waldump" -p "$dir/pg_wal" -t "$timeline" -s "$1" 2>&1 |
   sed -n -e 's/.*rmgr: Transaction .*desc: COMMIT.*/commit/p' -e 's/^pg_waldump: *\(error\|fatal\): */message /p' -e 's/^pg_waldump: FATAL: */message /p') || true

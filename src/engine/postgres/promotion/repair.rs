@@ -75,7 +75,6 @@ fn compare_wal(name: &str, candidate: &Server, answers: &ProbeAnswers<'_>) -> Ve
     let compare = |other: &str| match server_state(answers, other) {
         Err(why) => Verdict::unknown(format!("{other} does not respond ({why})")),
         Ok(server) if !server.in_recovery => Verdict::broken(format!("{other} is the primary")),
-        // After a restart, a standby reports only the WAL that it has replayed so far.
         Ok(server) if server.wal_end().is_none() || server.replay_idle != Some(true) => {
             Verdict::not_yet(format!("{other} has not replayed all of its WAL"))
         }

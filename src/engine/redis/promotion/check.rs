@@ -59,12 +59,12 @@ pub(super) fn has_data(member: &MemberServer, server: &Server) -> Check {
     Check::Engine(EngineCheck::new(EngineCheck::HAS_DATA, &params, format!("{pod} has its data")))
 }
 
-/// Builds the check that all members are replicas, and that none is ahead of this one.
-pub(super) fn has_highest_offset(member: &MemberServer) -> Check {
+/// Builds the check that all members are replicas, and that none is ahead of this one, except for those whose data is discarded.
+pub(super) fn has_highest_offset(member: &MemberServer, discarded: &[&str]) -> Check {
     let pod = member.pod.name.as_str();
     Check::Engine(EngineCheck::new(
         "highest-offset",
-        &[("pod", pod)],
+        &[("pod", pod), ("discarded", &discarded.join(" "))],
         format!("no member is a master or ahead of {pod}"),
     ))
 }
@@ -270,9 +270,12 @@ fn judge_has_data(check: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_
     Verdict::broken(format!("{} has restarted, and may have lost data that other members still have", probed.name()))
 }
 
-fn judge_highest_offset(_: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+fn judge_highest_offset(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let is_discarded = |other: &ProbedPod<'_>| check.param("discarded").split(' ').any(|name| name == other.name());
     let compare = |other: &ProbedPod<'_>| match (probed.server(), other.server()) {
-        (Some(candidate), Some(server)) if !other.is_master() && super::repair::contains(candidate, server) => {
+        (Some(candidate), Some(server))
+            if !other.is_master() && (is_discarded(other) || super::repair::contains(candidate, server)) =>
+        {
             Verdict::Holds
         }
         (Some(_), Some(_)) => Verdict::broken(format!("{} is a master or ahead of {}", other.name(), probed.name())),

@@ -15,7 +15,7 @@
 use super::check::{has_data, is_master, is_most_advanced, pod_replicates_from};
 use super::eligibility::{self, permanent_objection, transient_objection};
 use super::failover_command::{
-    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, step, test_config_rewrite, test_connection,
+    COMMAND_TIMEOUT, REPLICATION_TIMEOUT, replicate_from, save_role, step, test_config_rewrite, test_connection,
 };
 use super::{cluster_failover_force, sentinel_failover};
 use crate::engine::redis::operations;
@@ -223,7 +223,10 @@ impl<'a> Failover<'a> {
                     self.failed_primary.pod
                 )
             }),
-            after: members.iter().map(|member| replicate_from(member, to, host, port)).collect(),
+            // A promotion that was interrupted counts as done without it.
+            after: std::iter::once(save_role(to))
+                .chain(members.iter().map(|member| replicate_from(member, to, host, port)))
+                .collect(),
             rejoin,
             demote_on_return,
             ..self.base_promotion()

@@ -34,7 +34,9 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
         let effect = to.command(format!("promote {name} (REPLICAOF NO ONE)"), operations::PROMOTE.with(&[]));
         let undo = Undo::Impossible { why: "switch over with `kubectl stateful promote`".to_owned() };
         let promote = step(effect, AppliedWhen::Observed(is_master(to)), vec![is_master(to)], undo, COMMAND_TIMEOUT);
-        repair.promote.push(Step { requires: vec![has_highest_offset(to)], ..promote });
+        let discarded = replicas.iter().filter(|(_, server)| !contains(master, server));
+        let discarded: Vec<&str> = discarded.map(|(member, _)| member.pod.name.as_str()).collect();
+        repair.promote.push(Step { requires: vec![has_highest_offset(to, &discarded)], ..promote });
     }
     repair.after.extend((needs_promotion || request.has_leftovers).then(|| save_role(to)));
     for (member, server) in &replicas {
@@ -43,14 +45,11 @@ pub(in crate::engine::redis) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             continue;
         }
         if !contains(master, server) {
-            let (replica, host) = (&member.pod.name, to.host.as_deref()?);
+            let replica = &member.pod.name;
             let measured =
                 format!("{replica} may have data that {name} does not have (replication IDs or offsets differ)");
-            let resync = crate::phrase::command("REPLICAOF {} {}", &[&host, &upstream.port]);
-            let hint = format!("promote {replica}, or discard its data: run `{resync}` on it");
-            repair
-                .objections
-                .push(permanent_objection("behind", measured, "a resync replaces all data of a replica").hint(hint));
+            let objection = permanent_objection("behind", measured, "a resync replaces all data of a replica");
+            repair.objections.push(objection.hint(format!("promote {replica}, or discard its data")).allow("resync"));
         }
         repair.after.push(replicate_from(member, to, to.host.as_deref()?, &upstream.port));
     }

@@ -32,6 +32,8 @@ wait_for_end() {
 save_roles() {
   case $info in
     *role:slave*)
+      # First, because the candidate may hang. A failure is reported below.
+      (rewrite_config) 3>/dev/null || true
       cli CLIENT KILL TYPE normal SKIPME yes >/dev/null
       rewrite_config -h "$host" -p "$candidate_port"
       expect_ok REPLICAOF "$name" "$candidate_port" ;;

@@ -267,7 +267,10 @@ fn a_failed_master_is_configured_to_start_as_a_replica() {
     let needs: Vec<String> = planned.promote[0].requires.iter().map(ToString::to_string).collect();
     assert_eq!(needs, ["no replica is connected to redis-0, and none is ahead of redis-1"]);
     assert!(matches!(planned.promote[0].undo, Undo::PointOfNoReturn { .. }));
-    assert_eq!(descriptions(&planned.after), ["make redis-2 replicate from redis-1"]);
+    assert_eq!(
+        descriptions(&planned.after),
+        ["save the new role of redis-1 (CONFIG REWRITE)", "make redis-2 replicate from redis-1"]
+    );
     assert_eq!(
         planned.loss.expect("a failover").bytes,
         Known::unknown("the last replication offset of redis-0 is unknown")
