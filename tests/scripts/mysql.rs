@@ -219,6 +219,22 @@ fn mariadb_stays_read_only_for_root_while_short_sessions_keep_coming() {
     assert!(refusals.contains("READ ONLY transaction") && rows(&set, 0) == "3", "{refusals}");
 }
 
+/// It has got the writable default already, and would keep it.
+#[test]
+fn the_fence_of_mariadb_ends_a_session_that_is_still_logging_in() {
+    let set = start_with_data(&MARIADB);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Safe);
+    let client = ["bash", "-c", "exec 5<>/dev/tcp/maria-0/3306; echo ready; sleep 50"].map(str::to_owned);
+    sql(&set, 0, "SET GLOBAL connect_timeout = 50");
+    let mut client = set.pods[2].spawn(&client, COMMAND_TIMEOUT_SECONDS);
+    assert!(client.wait_until_ready());
+    let logins =
+        || sql(&set, 0, "SELECT count(*) FROM information_schema.processlist WHERE USER = 'unauthenticated user'");
+    eventually("a login", || if logins() == "1" { Ok(()) } else { Err(logins()) });
+    set.run_steps(&promotion.fence[..1]);
+    assert_eq!(logins(), "0");
+}
+
 #[test]
 fn a_promotion_that_hangs_does_not_continue_after_its_undo() {
     let set = start_with_data(&MARIADB);

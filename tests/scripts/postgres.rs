@@ -303,10 +303,9 @@ fn old_recovery_target_does_not_promote_a_rejoined_primary() {
 #[test]
 fn data_loss_is_unknown_if_the_failed_primary_is_on_another_timeline() {
     let set = start_with_data();
-    sql(&set, 2, "SELECT pg_promote()");
-    fail_primary(&set, 2);
-    set.pods[0].stop_server("INT");
-    let loss = data_loss(&set.promotion(2, 1, set.failed_primary(2), SwitchoverPath::Auto));
+    set.pods[0].sh("touch $PGDATA/pg_wal/000000020000000000000009");
+    fail_primary(&set, 0);
+    let loss = data_loss(&set.plan_failover(0, 1));
     assert!(format!("{:?}", loss.transactions).contains("it is on timeline 2, the candidate on 1"), "{loss:?}");
 }
 

@@ -30,13 +30,23 @@ sql() {
   printf '%s\n' "$client_error" >&2
   case $client_error in *'ERROR 2'[0-9][0-9][0-9]' '*) unknown ;; *) failed ;; esac
 }
-# Ends the sessions of clients, and prints their number. Their uncommitted transactions are rolled back.
+# Ends the sessions of clients, also those that are still logging in, and prints their number. Their uncommitted transactions are rolled
+# back. With $1, only the sessions with a lower ID.
 disconnect() {
-  clients=$(sql "SELECT CONCAT('KILL ', ID, ';') FROM information_schema.processlist WHERE ID <> CONNECTION_ID()
-    AND COMMAND NOT IN ('Connect', 'Daemon') AND COMMAND NOT LIKE 'Binlog Dump%'
-    AND USER NOT IN ('system user', 'event_scheduler', 'unauthenticated user', 'mysql.session');")
+  clients=$(sql "SELECT CONCAT('KILL ', ID, ';') FROM information_schema.processlist WHERE ID <> CONNECTION_ID() ${1:+AND ID < $1}
+    AND (COMMAND NOT IN ('Connect', 'Daemon') OR USER = 'unauthenticated user') AND COMMAND <> 'Killed'
+    AND COMMAND NOT LIKE 'Binlog Dump%' AND USER NOT IN ('system user', 'event_scheduler', 'mysql.session');")
   printf '%s\n' "$clients" | run_client --force 2>/dev/null || true # some may have disconnected already
   printf '%s\n' "$clients" | grep -c KILL || true
+}
+# Ends all sessions that exist now, and verifies that. A session keeps the default for transactions that it got when it connected.
+end_earlier_sessions() {
+  first_new=$(sql 'SELECT CONNECTION_ID();')
+  for _ in 1 2 3 4 5; do
+    sessions=$(disconnect "$first_new")
+    if [ "$sessions" = 0 ]; then return; fi
+  done
+  failed "$sessions sessions do not end"
 }
 # Prints a line if new transactions of MariaDB are read-only by default, as after `fence.sh`.
 has_read_only_default() {
@@ -48,7 +58,7 @@ reset_read_only_default() {
   is_fenced=$(has_read_only_default)
   if [ -z "$is_fenced" ]; then return; fi
   sql 'SET GLOBAL TRANSACTION READ WRITE;'
-  disconnect
+  end_earlier_sessions
 }
 # Makes the server writable.
 make_writable() {

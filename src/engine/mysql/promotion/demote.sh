@@ -31,7 +31,7 @@ sql "SET SESSION sql_mode = ''; $change_source = '$host', $port = $source_port$o
 is_fenced=$(has_read_only_default)
 if [ -n "$is_fenced" ]; then
   sql "SET GLOBAL TRANSACTION READ WRITE; $start_replica; SET GLOBAL TRANSACTION READ ONLY;"
-  disconnect
+  end_earlier_sessions
 else
   sql "$start_replica;"
 fi

@@ -5,7 +5,11 @@ if ! (sql "SET SESSION lock_wait_timeout = 10; $set_read_only;"); then
   failed
 fi
 # read_only of MariaDB does not apply to root and other privileged users. A session can override this default.
-if [ "$family" = mariadb ]; then sql 'SET GLOBAL TRANSACTION READ ONLY;'; fi
-disconnect
+if [ "$family" = mariadb ]; then
+  sql 'SET GLOBAL TRANSACTION READ ONLY;'
+  end_earlier_sessions
+else
+  disconnect
+fi
 executed=$(sql "$select_executed;")
 ok "$executed"
