@@ -12,6 +12,38 @@ use crate::model::{
 /// Maximum number of listed ordinals without a pod: `replicas` can be any number.
 const MAX_LISTED_ORDINALS: u32 = 10_000;
 
+/// The StatefulSets of one database; there is at least one.
+pub(super) struct DatabaseContext<'a> {
+    pub(super) sets: Vec<SetContext<'a>>,
+}
+
+impl<'a> DatabaseContext<'a> {
+    pub(super) fn new(index: &'a Index<'a>, sets: &[&'a Workload]) -> Self {
+        Self { sets: sets.iter().map(|set| SetContext::new(index, set)).collect() }
+    }
+
+    pub(super) fn first(&self) -> &SetContext<'a> {
+        &self.sets[0]
+    }
+
+    pub(super) fn ordinals(&self) -> impl Iterator<Item = &OrdinalContext<'a>> {
+        self.sets.iter().flat_map(|set| &set.ordinals)
+    }
+
+    pub(super) fn pods(&self) -> impl Iterator<Item = &'a Pod> {
+        self.sets.iter().flat_map(SetContext::pods)
+    }
+
+    pub(super) fn ordinal_of(&self, pod: &PodName) -> Option<&OrdinalContext<'a>> {
+        self.sets.iter().find_map(|set| set.ordinal_of(pod))
+    }
+
+    /// The sum of `spec.replicas`.
+    pub(super) fn replicas(&self) -> usize {
+        self.sets.iter().map(|set| set.workload.replicas as usize).sum()
+    }
+}
+
 pub(super) struct SetContext<'a> {
     pub(super) index: &'a Index<'a>,
     pub(super) workload: &'a Workload,

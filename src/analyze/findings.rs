@@ -8,6 +8,7 @@ use crate::phrase;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
+    Database,
     Set,
     Pod,
     Claim,
@@ -22,6 +23,7 @@ impl Kind {
     /// The resource name in the finding's `subject`, which scripts read.
     pub(super) fn resource(self) -> &'static str {
         match self {
+            Self::Database => "database",
             Self::Set => "statefulset",
             Self::Pod => "pod",
             Self::Claim => "persistentvolumeclaim",
@@ -36,6 +38,7 @@ impl Kind {
     /// The object's name in a sentence, as kubectl accepts it: `pvc/data-db-0`.
     fn short_name(self) -> &'static str {
         match self {
+            Self::Database => "database",
             Self::Set => "statefulset",
             Self::Pod => "pod",
             Self::Claim => "pvc",
@@ -50,6 +53,7 @@ impl Kind {
     /// The word before the names of several objects.
     fn plural(self) -> &'static str {
         match self {
+            Self::Database => "databases",
             Self::Set => "StatefulSets",
             Self::Pod => "pods",
             Self::Claim => "PVCs",
@@ -172,6 +176,21 @@ impl Findings {
         findings.retain(|finding| reported.insert((finding.code, finding.subject.clone(), finding.message.clone())));
         findings
     }
+}
+
+/// Combines the findings of the StatefulSets of one database: equal ones once, and those that differ only in their StatefulSet as one.
+pub(super) fn of_database<'f>(all: impl Iterator<Item = &'f Finding>) -> Vec<Finding> {
+    let mut findings = Findings::default();
+    for finding in all {
+        let name = finding.subject.strip_prefix("statefulset/").filter(|_| finding.next.is_none());
+        match name.zip(finding.message.strip_prefix(&format!("{} ", finding.subject))) {
+            Some((name, predicate)) => findings.add_merged(
+                ObjectFinding::new(finding.severity, finding.code, Kind::Set, name, predicate).why(&finding.why),
+            ),
+            None => findings.add(finding.clone()),
+        }
+    }
+    findings.finish()
 }
 
 fn sentence(kind: Kind, names: &[String], predicate: &str) -> String {

@@ -13,19 +13,14 @@ use crate::model::{
     ClaimPolicy, Known, Member, PodManagement, PodName, Recognised, Resource, Role, Sessions, Topology, UpdateStrategy,
 };
 
-pub(super) fn head(
-    context: &SetContext<'_>,
-    recognised: Recognised,
-    topology: &Topology,
-    rollout: Rollout,
-    verdict: String,
-) -> Head {
+pub(super) fn head(context: &SetContext<'_>, recognised: Recognised, topology: &Topology, rollout: Rollout) -> Head {
     let workload = context.workload;
     let (update_strategy, partition, max_unavailable) = describe_update_strategy(&workload.update);
     Head {
         namespace: workload.meta.namespace.clone(),
         name: workload.name(),
         uid: workload.meta.uid.clone(),
+        database: workload.database.clone(),
         replicas: workload.replicas,
         ready: u32::try_from(context.desired_ordinals().filter(|ordinal| ordinal.is_ready()).count())
             .unwrap_or(u32::MAX),
@@ -53,7 +48,7 @@ pub(super) fn head(
         classes: classes(context),
         pinned_to_nodes: pinned_to_nodes(context),
         pdbs: pdbs::summaries(context),
-        verdict,
+        verdict: String::new(),
     }
 }
 

@@ -1,13 +1,14 @@
 //! Reads the members' probe output with their engine.
 
 use super::Criteria;
-use super::context::SetContext;
+use super::context::DatabaseContext;
 use crate::engine;
 use crate::model::{Known, Member, Recognised, Resource, Topology};
 
-pub(super) fn read(context: &SetContext<'_>, criteria: &Criteria) -> (Recognised, Topology) {
+pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Recognised, Topology) {
+    let context = database.first();
     let (engine, mut recognised) = engine::recognise(context.workload, criteria.engine.as_deref());
-    let pods: Vec<_> = context.pods().collect();
+    let pods: Vec<_> = database.pods().collect();
     let outputs: Vec<_> = pods.iter().flat_map(|pod| context.index.outputs(pod)).collect();
     let mut topology = engine.read(context.workload, &pods, &outputs);
     if engine::needs_probes(context.workload, &recognised)

@@ -2,9 +2,9 @@
 //!
 //! ```text
 //! Snapshot -> Index       lookups
-//!          -> SetContext  one StatefulSet with its ordinals
-//!          -> Topology    the members, as their engine reports them
-//!          -> Report      rows, headline, orphaned PVCs
+//!          -> SetContext  one StatefulSet with its ordinals; a database has one or more
+//!          -> Topology    the members of the database, as their engine reports them
+//!          -> Report      for each StatefulSet: rows, headline, orphaned PVCs
 //!                         findings: one file per kind of object
 //!                         safety: whether an ordinal is safe to stop
 //! ```
@@ -15,6 +15,7 @@ mod claims;
 mod context;
 mod findings;
 mod gaps;
+mod grouping;
 mod head;
 mod index;
 mod members;
@@ -42,13 +43,14 @@ mod verdict;
 mod volumes;
 mod writes;
 
+pub use grouping::{group_all, group_by_links, group_by_objects};
 pub(crate) use index::selects_labels;
 pub(crate) use owners::gitops_owner;
 pub use owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
-pub(crate) use writes::{POD_NAME_LABEL, is_for_writes, is_primary_label, routes_writes_to};
+pub(crate) use writes::{POD_NAME_LABEL, is_for_writes, is_primary_label};
 
 use crate::model::{Node, Recognised, Snapshot, Topology, Volume, Workload};
-use context::SetContext;
+use context::{DatabaseContext, SetContext};
 use findings::Findings;
 use index::Index;
 use replication::ReplicationState;
@@ -78,14 +80,14 @@ pub(crate) fn volume_nodes_hint(volume: &Volume, node: &Node) -> Option<String> 
     (!is_accessible).then(|| node_access::describe_affinity(volume))
 }
 
-/// Analyses every StatefulSet of the snapshot, in its order.
+/// Analyses every StatefulSet of the snapshot, in the order of their databases.
 #[must_use]
 pub fn analyze(snapshot: &Snapshot, criteria: &Criteria) -> Vec<Report> {
     let analysis = Analysis::new(snapshot, criteria);
-    snapshot.workloads.iter().map(|workload| analysis.report(workload)).collect()
+    snapshot.databases().iter().flat_map(|sets| analysis.database(sets).reports).collect()
 }
 
-/// Analyses the StatefulSets of a snapshot one at a time, so that not all reports are in memory at once.
+/// Analyses the databases of a snapshot one at a time, so that not all reports are in memory at once.
 pub struct Analysis<'a> {
     index: Index<'a>,
     criteria: &'a Criteria,
@@ -98,33 +100,53 @@ impl<'a> Analysis<'a> {
         Self { index: Index::new(snapshot), criteria }
     }
 
-    /// Analyses one StatefulSet of the snapshot.
+    /// Analyses the StatefulSets of one database.
+    ///
+    /// # Panics
+    /// If there are none.
     #[must_use]
-    pub fn report(&self, workload: &Workload) -> Report {
-        self.analyze_workload(workload).report
-    }
-
-    /// Analyses one StatefulSet and returns the members as its engine reports them, too.
-    #[must_use]
-    pub fn analyze_workload(&self, workload: &Workload) -> AnalysedWorkload {
-        let context = SetContext::new(&self.index, workload);
-        let (recognised, topology) = members::read(&context, self.criteria);
-        AnalysedWorkload { report: assemble(&context, recognised, &topology, self.criteria), topology }
+    pub fn database(&self, sets: &[&Workload]) -> AnalysedDatabase {
+        let database = DatabaseContext::new(&self.index, sets);
+        let (recognised, topology) = members::read(&database, self.criteria);
+        let reports = reports(&database, &recognised, &topology, self.criteria);
+        AnalysedDatabase { reports, topology }
     }
 }
 
-/// The report of one StatefulSet, with its members.
+/// The reports of a database, with its members.
 #[derive(Clone, Debug)]
-pub struct AnalysedWorkload {
-    /// The report.
-    pub report: Report,
+pub struct AnalysedDatabase {
+    /// One for each StatefulSet. Each has the findings about the database as a whole.
+    pub reports: Vec<Report>,
     /// The members as the engine reports them.
     pub topology: Topology,
 }
 
-fn assemble(context: &SetContext<'_>, recognised: Recognised, topology: &Topology, criteria: &Criteria) -> Report {
+fn reports(
+    database: &DatabaseContext<'_>,
+    recognised: &Recognised,
+    topology: &Topology,
+    criteria: &Criteria,
+) -> Vec<Report> {
+    let replication = ReplicationState::new(database, topology);
+    let report = |set| assemble(database, set, recognised.clone(), topology, &replication, criteria);
+    let mut reports: Vec<Report> = database.sets.iter().map(report).collect();
+    let verdict = verdict::describe(database, &replication, &reports);
+    for report in &mut reports {
+        report.head.verdict.clone_from(&verdict);
+    }
+    reports
+}
+
+fn assemble<'a>(
+    database: &DatabaseContext<'a>,
+    context: &SetContext<'a>,
+    recognised: Recognised,
+    topology: &Topology,
+    replication: &ReplicationState<'_>,
+    criteria: &Criteria,
+) -> Report {
     let rollout = rollout::of(context);
-    let replication = ReplicationState::new(context, topology);
     let orphaned_claims = ordinals::orphaned_claims(context);
     let mut findings = Findings::default();
     rollout::find_set(context, &mut findings);
@@ -142,17 +164,16 @@ fn assemble(context: &SetContext<'_>, recognised: Recognised, topology: &Topolog
     pdbs::find(context, &mut findings);
     pdbs::find_controllers(context, &mut findings);
     placement::find(context, &mut findings);
-    replication::find(context, topology, &replication, criteria, &mut findings);
+    replication::find(database, topology, replication, criteria, &mut findings);
     replication::find_unresponsive(context, &recognised, topology, &mut findings);
     writes::find(context, topology, &mut findings);
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);
     let data_without_pvc = policies::ephemeral_data(context, &recognised).is_some();
     let safety =
-        SafetyCheck { context, topology, replication: &replication, criteria, rollout: &rollout, data_without_pvc };
+        SafetyCheck { database, context, topology, replication, criteria, rollout: &rollout, data_without_pvc };
     let rows: Vec<_> =
         context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, safety.judge(ordinal))).collect();
-    let verdict = verdict::describe(context, &replication, &rows);
-    let head = head::head(context, recognised, topology, rollout, verdict);
+    let head = head::head(context, recognised, topology, rollout);
     Report { head, rows, orphaned_claims, findings: findings.finish() }
 }

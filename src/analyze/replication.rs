@@ -3,16 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Criteria;
-use super::context::{OrdinalContext, SetContext};
+use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, ObjectFinding};
 use super::names;
 use super::slots;
 use crate::engine;
-use crate::model::{Answer, Code, Known, Member, Node, PodName, Recognised, Resource, Role, Severity, Topology};
+use crate::model::{
+    Answer, Code, DATABASE_ANNOTATION, Known, Member, Node, PodName, Recognised, Resource, Role, Severity, Topology,
+};
 use crate::phrase;
 
 struct ReplicationCheck<'s, 'a> {
-    context: &'s SetContext<'a>,
+    database: &'s DatabaseContext<'a>,
     topology: &'s Topology,
     replication: &'s ReplicationState<'s>,
     max_lag_bytes: u64,
@@ -26,8 +28,8 @@ pub(super) struct ReplicationState<'a> {
 }
 
 impl<'a> ReplicationState<'a> {
-    pub(super) fn new(context: &SetContext<'_>, topology: &'a Topology) -> Self {
-        Self { leadership: leadership(context, topology), diverged: find_diverged(topology) }
+    pub(super) fn new(database: &DatabaseContext<'_>, topology: &'a Topology) -> Self {
+        Self { leadership: leadership(database, topology), diverged: find_diverged(topology) }
     }
 
     /// How a member has diverged from the primary, if it has.
@@ -37,13 +39,13 @@ impl<'a> ReplicationState<'a> {
 }
 
 pub(super) fn find(
-    context: &SetContext<'_>,
+    database: &DatabaseContext<'_>,
     topology: &Topology,
     replication: &ReplicationState<'_>,
     criteria: &Criteria,
     findings: &mut Findings,
 ) {
-    let cluster = ReplicationCheck { context, topology, replication, max_lag_bytes: criteria.max_lag_bytes };
+    let cluster = ReplicationCheck { database, topology, replication, max_lag_bytes: criteria.max_lag_bytes };
     cluster.check_primaries(findings);
     cluster.check_divergence(findings);
     for member in &topology.members {
@@ -84,11 +86,11 @@ pub(super) enum Leadership<'a> {
     NoneKnown(Vec<&'a Member>),
     /// All members are peers; there is no primary.
     Peers,
-    /// All members replicate from a primary outside of this StatefulSet.
+    /// All members replicate from a primary outside of this database.
     External,
 }
 
-fn leadership<'a>(context: &SetContext<'_>, topology: &'a Topology) -> Leadership<'a> {
+fn leadership<'a>(database: &DatabaseContext<'_>, topology: &'a Topology) -> Leadership<'a> {
     if topology.is_peer_cluster() {
         return Leadership::Peers;
     }
@@ -106,7 +108,7 @@ fn leadership<'a>(context: &SetContext<'_>, topology: &'a Topology) -> Leadershi
     if !any_role_known {
         return Leadership::Unknown;
     }
-    let running = |member: &&Member| context.ordinal_of(&member.pod).is_some_and(|ordinal| ordinal.pod.is_some());
+    let running = |member: &&Member| database.ordinal_of(&member.pod).is_some_and(|ordinal| ordinal.pod.is_some());
     let unresponsive: Vec<&Member> =
         topology.members.iter().filter(|member| member.role.value().is_none()).filter(running).collect();
     if unresponsive.is_empty() { Leadership::None } else { Leadership::NoneKnown(unresponsive) }
@@ -138,7 +140,17 @@ fn pod_finding(severity: Severity, code: Code, member: &Member, predicate: Strin
 
 impl ReplicationCheck<'_, '_> {
     fn workload_finding(&self, severity: Severity, code: Code, predicate: String) -> ObjectFinding {
-        ObjectFinding::new(severity, code, Kind::Set, self.context.workload.meta.name.as_str(), predicate)
+        let set = self.database.first().workload;
+        let kind = if set.database.is_some() { Kind::Database } else { Kind::Set };
+        ObjectFinding::new(severity, code, kind, set.database_name(), predicate)
+    }
+
+    /// Separating the StatefulSets silently would hide a split brain.
+    fn with_grouping_hint(&self, why: &str) -> String {
+        self.database.first().workload.database.as_ref().map_or_else(|| why.to_owned(), |database| format!(
+            "{why}; if the StatefulSets of {} are separate databases, give each its own value of the annotation {DATABASE_ANNOTATION}",
+            database.grouped_by
+        ))
     }
 
     fn check_primaries(&self, findings: &mut Findings) {
@@ -151,9 +163,10 @@ impl ReplicationCheck<'_, '_> {
                     .map(|member| format!("{}{}", member.pod, on(member).unwrap_or_default()))
                     .collect();
                 let predicate = format!("has {} primaries: {}", names.len(), phrase::list(&names));
-                findings.add_merged(self.workload_finding(Severity::Critical, Code::TwoPrimaries, predicate).why(
-                    "each accepts writes that the others do not have: first disconnect the clients from all but one",
-                ));
+                let why =
+                    "each accepts writes that the others do not have: first disconnect the clients from all but one";
+                let finding = self.workload_finding(Severity::Critical, Code::TwoPrimaries, predicate);
+                findings.add_merged(finding.why(self.with_grouping_hint(why)));
             }
             Leadership::None => {
                 let members = self.topology.members.len();
@@ -185,13 +198,13 @@ impl ReplicationCheck<'_, '_> {
             "writes may fail"
         };
         let finding = self.workload_finding(severity, Code::NoPrimary, predicate).why(why);
-        let (engine, _) = engine::recognise(self.context.workload, None);
+        let first = self.database.first();
+        let (engine, _) = engine::recognise(first.workload, None);
         let has_candidate = self.topology.members.iter().any(|member| member.role == Known::Value(Role::Replica));
         if any_receiving || !has_candidate || !engine.supports_failover() {
             return finding;
         }
-        finding
-            .next(self.context.command("stateful promote {} --failover --dry-run", &[&self.context.workload.meta.name]))
+        finding.next(first.command("stateful promote {} --failover --dry-run", &[&first.workload.database_name()]))
     }
 
     fn check_divergence(&self, findings: &mut Findings) {
@@ -216,7 +229,7 @@ impl ReplicationCheck<'_, '_> {
             let predicate = format!("has members of {} different clusters", ids.len());
             findings.add_merged(
                 self.workload_finding(Severity::Critical, Code::TimelineDiverged, predicate)
-                    .why("they cannot form one cluster"),
+                    .why(self.with_grouping_hint("they cannot form one cluster")),
             );
         }
     }
@@ -284,7 +297,7 @@ impl ReplicationCheck<'_, '_> {
             );
         }
         let known: BTreeSet<_> = self.topology.members.iter().map(|member| &member.pod).collect();
-        for ordinal in self.context.ordinals.iter().filter(|entry| entry.is_running() && !known.contains(&entry.name)) {
+        for ordinal in self.database.ordinals().filter(|entry| entry.is_running() && !known.contains(&entry.name)) {
             findings.add_merged(
                 ObjectFinding::new(
                     Severity::Warning,

@@ -1,10 +1,12 @@
 //! The result of the analysis of one StatefulSet, ready to be shown or serialised.
 
+use std::borrow::Cow;
+
 use serde::Serialize;
 
 use crate::model::{
-    ClaimName, Finding, Known, Lag, Namespace, NodeName, PodName, Recognised, Role, Sessions, SyncRule, SyncState, Uid,
-    VolumeName, WorkloadName,
+    ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, PodName, Recognised, Role, Sessions, SyncRule,
+    SyncState, Uid, VolumeName, WorkloadName,
 };
 
 /// Everything that `status` shows about one StatefulSet.
@@ -21,6 +23,44 @@ pub struct Report {
     pub findings: Vec<Finding>,
 }
 
+impl Report {
+    /// Combines the reports of the StatefulSets of one database. The head has the name and the counts of the database; its other
+    /// fields about a StatefulSet are those of the first one.
+    ///
+    /// # Panics
+    /// If there is no report.
+    #[must_use]
+    pub fn of_database(reports: &[Self]) -> Cow<'_, Self> {
+        let [first, _, ..] = reports else { return Cow::Borrowed(&reports[0]) };
+        let findings = super::findings::of_database(reports.iter().flat_map(|report| &report.findings));
+        let sum =
+            |count: fn(&Head) -> u32| reports.iter().map(|report| count(&report.head)).fold(0, u32::saturating_add);
+        let head = Head {
+            name: first
+                .head
+                .database
+                .as_ref()
+                .map_or_else(|| first.head.name.clone(), |one| WorkloadName(one.name.clone())),
+            replicas: sum(|head| head.replicas),
+            ready: sum(|head| head.ready),
+            ..first.head.clone()
+        };
+        let rows = reports.iter().flat_map(|report| report.rows.clone()).collect();
+        let orphaned_claims = reports.iter().flat_map(|report| report.orphaned_claims.clone()).collect();
+        Cow::Owned(Self { head, rows, orphaned_claims, findings })
+    }
+}
+
+impl Head {
+    /// The database in a sentence: `database/orders`, or `statefulset/db` if there is no other StatefulSet.
+    #[must_use]
+    pub fn database_display(&self) -> String {
+        self.database
+            .as_ref()
+            .map_or_else(|| format!("statefulset/{}", self.name), |one| format!("database/{}", one.name))
+    }
+}
+
 /// The StatefulSet as a whole.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -31,6 +71,9 @@ pub struct Head {
     pub name: WorkloadName,
     /// The uid.
     pub uid: Uid,
+    /// The database that it shares with other StatefulSets. Then roles, sessions and the verdict are those of the database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub database: Option<Database>,
     /// `spec.replicas`.
     pub replicas: u32,
     /// Ready pods, without those that are being removed.

@@ -107,7 +107,9 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool,
     for node in context.index.nodes() {
         for Taint { key, value, .. } in &node.taints {
             let pod = &PodName(value.clone());
-            if *key != fence_taint(&context.workload.meta.namespace, pod) {
+            if *key != fence_taint(&context.workload.meta.namespace, pod)
+                || context.workload.ordinal_of(value).is_none()
+            {
                 continue;
             }
             let node = node.meta.name.as_str();

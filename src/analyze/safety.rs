@@ -3,7 +3,7 @@
 //! All reasons against it are collected. Unknown facts count as unsafe, but are reported apart: [`Safe::Unknown`].
 
 use super::Criteria;
-use super::context::{OrdinalContext, SetContext};
+use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::node_access::{self, NodeAccess};
 use super::pdbs;
 use super::replication::{Leadership, ReplicationState};
@@ -14,6 +14,8 @@ use crate::phrase;
 
 /// The inputs of the safety checks.
 pub(super) struct SafetyCheck<'s, 'a> {
+    pub(super) database: &'s DatabaseContext<'a>,
+    /// The StatefulSet of the ordinal.
     pub(super) context: &'s SetContext<'a>,
     pub(super) topology: &'s Topology,
     pub(super) replication: &'s ReplicationState<'s>,
@@ -222,13 +224,13 @@ impl SafetyCheck<'_, '_> {
     }
 
     fn count_other_ready(&self, ordinal: &OrdinalContext<'_>) -> usize {
-        self.context.desired_ordinals().filter(|other| other.ordinal != ordinal.ordinal && other.is_ready()).count()
+        self.database.ordinals().filter(|other| other.wanted && other.name != ordinal.name && other.is_ready()).count()
     }
 
     /// Without roles, a quorum of ready pods is required, but does not prove that the member is safe to stop.
     fn check_ready_quorum(&self, ordinal: &OrdinalContext<'_>, why: &str, blockers: &mut Blockers) {
         let remaining = self.count_other_ready(ordinal);
-        let desired = self.context.workload.replicas as usize;
+        let desired = self.database.replicas();
         if remaining == 0 {
             blockers.add_unsafe("lastCopy", "no other member is ready");
         } else if remaining * 2 <= desired {
@@ -262,7 +264,7 @@ impl SafetyCheck<'_, '_> {
     }
 
     fn is_ready(&self, member: &Member) -> bool {
-        self.context.ordinal_of(&member.pod).is_some_and(OrdinalContext::is_ready)
+        self.database.ordinal_of(&member.pod).is_some_and(OrdinalContext::is_ready)
     }
 
     /// Whether another replica is up to date.

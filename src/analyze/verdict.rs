@@ -1,23 +1,28 @@
 //! The verdict of the headline: which pods are safe to stop now.
 
-use super::context::SetContext;
+use super::context::DatabaseContext;
 use super::names;
 use super::replication::{Leadership, ReplicationState};
-use super::report::{Row, Safe};
+use super::report::{Report, Row, Safe};
 use crate::model::Resource;
 
 /// The verdict if no pod is safe to stop.
 const NONE_SAFE: &str = "no pod is safe to stop";
 
 /// Each row is judged with all other members up, so several safe pods mean: one at a time.
-pub(super) fn describe(context: &SetContext<'_>, replication: &ReplicationState<'_>, rows: &[Row]) -> String {
-    if let Some(gap) = context.index.gap(Resource::Pods) {
+pub(super) fn describe(
+    database: &DatabaseContext<'_>,
+    replication: &ReplicationState<'_>,
+    reports: &[Report],
+) -> String {
+    let rows: &Vec<&Row> = &reports.iter().flat_map(|report| &report.rows).collect();
+    if let Some(gap) = database.first().index.gap(Resource::Pods) {
         return format!("pods unknown ({})", gap.why);
     }
     if rows.is_empty() {
-        return if context.workload.replicas == 0 { "scaled to 0".to_owned() } else { NONE_SAFE.to_owned() };
+        return if database.replicas() == 0 { "scaled to 0".to_owned() } else { NONE_SAFE.to_owned() };
     }
-    if context.workload.meta.deleting.is_some() {
+    if database.sets.iter().all(|set| set.workload.meta.deleting.is_some()) {
         return format!("being deleted; {NONE_SAFE}");
     }
     let primaries = match &replication.leadership {
@@ -30,7 +35,7 @@ pub(super) fn describe(context: &SetContext<'_>, replication: &ReplicationState<
     format!("{primaries}{}", safe_pods(rows))
 }
 
-fn safe_pods(rows: &[Row]) -> String {
+fn safe_pods(rows: &[&Row]) -> String {
     let safe: Vec<String> = rows.iter().filter(|row| row.safe == Safe::Yes).map(|row| row.pod.to_string()).collect();
     match safe.as_slice() {
         [] => why_none(rows),
@@ -40,7 +45,7 @@ fn safe_pods(rows: &[Row]) -> String {
 }
 
 /// Why no pod is safe to stop. Rows with unknown facts count only where no row has a known reason.
-fn why_none(rows: &[Row]) -> String {
+fn why_none(rows: &[&Row]) -> String {
     let unknown = rows.iter().find_map(|row| match &row.safe {
         Safe::Unknown(blockers) => blockers.first(),
         Safe::Yes | Safe::No(_) => None,

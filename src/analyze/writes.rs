@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, ObjectFinding};
-use crate::model::{Code, Pod, Role, Service, Severity, Topology, WRITES_ANNOTATION};
+use crate::model::{Code, Role, Service, Severity, Topology, WRITES_ANNOTATION};
 
 /// The label by which a Service can select a single pod.
 pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -80,15 +80,6 @@ pub(crate) fn is_for_writes(service: &Service) -> bool {
     let named = parts.into_iter().any(|word| word == "rw" || PRIMARY_ROLES.contains(&word));
     let annotated = service.meta.annotations.contains_key(WRITES_ANNOTATION);
     by_label || ((named || annotated) && service.selector.contains_key(POD_NAME_LABEL))
-}
-
-/// Whether a Service that selects one pod is meant for writes: by its name, or because it is the only one for this StatefulSet.
-pub(crate) fn routes_writes_to(service: &Service, primary: &Pod, all: &[&Service]) -> bool {
-    let pod_of = |service: &Service| service.selector.get(POD_NAME_LABEL).cloned();
-    let set_of = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
-    let is_sibling = |pod: String| pod != primary.meta.name && set_of(&pod) == set_of(&primary.meta.name);
-    let others = || all.iter().filter_map(|one| pod_of(one)).any(is_sibling);
-    pod_of(service).as_ref() == Some(&primary.meta.name) && (is_for_writes(service) || !others())
 }
 
 /// Whether a label marks the primary.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::list::json_items;
 use super::{Cluster, ClusterError, JSON};
 use crate::model::{Namespace, WRITES_ANNOTATION};
-use crate::plan::{ObjectRef, Permission, WorkloadRef};
+use crate::plan::{ObjectRef, Permission, Plan, WorkloadRef};
 
 /// The field manager, as recorded in `managedFields`.
 const MANAGER: &str = "kubectl-stateful";
@@ -186,7 +186,8 @@ impl Cluster {
         let address = Address::new("/api/v1", namespace, "services", Some(&service.name));
         let object = self.read_same_object(&address, service).await?;
         let set = |pod: &str| pod.rsplit_once('-').map(|(set, _)| set.to_owned());
-        let member = object["spec"]["selector"][key].as_str().filter(|found| set(found) == set(from));
+        let member =
+            object["spec"]["selector"][key].as_str().filter(|found| [set(from), set(to)].contains(&set(found)));
         let entry = MapEntry { path: ["spec", "selector"], key, from: member.or(Some(from)), to: Some(to) };
         let Some(mut patch) = entry.patch(&address, &object)? else { return Ok(()) };
         patch["metadata"]["annotations"] = json!({WRITES_ANNOTATION: "true"});
@@ -295,11 +296,12 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ClusterError::Conflict`] if a pod of this name has another controller, or none.
-    pub(crate) async fn member_uid(&self, workload: &WorkloadRef, name: &str) -> Result<Option<String>, ClusterError> {
+    pub(crate) async fn member_uid(&self, plan: &Plan, name: &str) -> Result<Option<String>, ClusterError> {
+        let workload = &plan.workload;
         let address = Address::new("/api/v1", &workload.namespace, "pods", Some(name));
         let Some(pod) = self.read_optional(&address).await? else { return Ok(None) };
         let mut owners = pod["metadata"]["ownerReferences"].as_array().into_iter().flatten();
-        if !owners.any(|owner| owner["uid"] == workload.uid.as_str()) {
+        if !owners.any(|owner| plan.statefulsets().any(|set| owner["uid"] == set.uid.as_str())) {
             return Err(ClusterError::Conflict(format!("pod/{name} does not belong to statefulset/{}", workload.name)));
         }
         Ok(pod["metadata"]["uid"].as_str().map(str::to_owned))

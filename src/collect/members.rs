@@ -7,11 +7,12 @@ use std::time::Duration;
 use futures_util::stream::{self, StreamExt};
 use tokio::time::Instant;
 
-use super::{Probing, ReadRequest, skipped_gap};
+use super::{Collected, Probing, ReadRequest, skipped_gap};
+use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine;
 use crate::model::{
-    Answer, ContainerName, Gap, Namespace, NodeName, Pod, Probe, ProbeOutput, Resource, Snapshot, Workload,
+    Answer, ContainerName, Gap, Namespace, NodeName, Pod, Probe, ProbeOutput, Resource, Snapshot, Uid, Workload,
     parse_ordinal,
 };
 
@@ -62,14 +63,35 @@ impl SharedTimeout {
 
 /// Queries kubelets for volume usage, and databases for roles, lag and sessions. A query that fails never fails the whole: it becomes a
 /// gap or a failed answer.
-pub async fn probe_members(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot, progress: &dyn Fn(&str)) {
+///
+/// The StatefulSets of pods that the answers name as members are added to the selection, and queried too.
+pub async fn probe_members(
+    cluster: &Cluster,
+    request: &ReadRequest,
+    collected: &mut Collected,
+    progress: &dyn Fn(&str),
+) {
+    let Collected { snapshot, unselected, .. } = collected;
+    let selected: BTreeSet<Uid> = snapshot.workloads.iter().map(|set| set.meta.uid.clone()).collect();
+    probe_selected(cluster, request, snapshot, progress).await;
+    snapshot.workloads.append(unselected);
+    group_by_links(snapshot, &Criteria { max_lag_bytes: 0, engine: request.engine.clone() });
+    *unselected = snapshot.select(|set| selected.contains(&set.meta.uid));
+    let queried: Vec<Workload> = snapshot.workloads.extract_if(.., |set| selected.contains(&set.meta.uid)).collect();
+    if !snapshot.workloads.is_empty() {
+        probe_selected(cluster, request, snapshot, progress).await;
+    }
+    snapshot.workloads.extend(queried);
+    snapshot.sort();
+}
+
+async fn probe_selected(cluster: &Cluster, request: &ReadRequest, snapshot: &mut Snapshot, progress: &dyn Fn(&str)) {
     let queries = pending_probes(snapshot, request);
     let nodes: BTreeSet<NodeName> = members(snapshot).filter_map(|(_, pod)| pod.node.clone()).collect();
     progress(&format!("querying {}", describe_targets(&queries, &nodes)));
     let (usage, probes) = tokio::join!(read_usage(cluster, request, nodes), run_probes(cluster, request, queries));
     snapshot.merge(usage);
     snapshot.merge(probes);
-    snapshot.sort();
 }
 
 /// Reads the volume usage from the kubelets of the members' nodes.

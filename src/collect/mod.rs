@@ -13,9 +13,11 @@ pub use data_loss::measure_data_loss;
 use members::probe_databases;
 pub use members::probe_members;
 
-use crate::analyze::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
+use crate::analyze::{PODS_ONLY_OPERATORS, group_all, group_by_objects, pods_only_operator_hints};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::{Gap, HELPER_LABEL, Namespace, Node, NodeName, Pod, PodName, Resource, Snapshot, WorkloadName};
+use crate::model::{
+    Gap, HELPER_LABEL, Namespace, Node, NodeName, Pod, PodName, Resource, Snapshot, Workload, WorkloadName,
+};
 use crate::plan::RequiredReads;
 use crate::wire::{self, Object};
 
@@ -33,7 +35,7 @@ const MISSING_POD_LOOKUPS: usize = 8;
 pub struct ReadRequest {
     /// The namespaces.
     pub scope: Scope,
-    /// The StatefulSets; empty means all.
+    /// StatefulSets or databases; empty means all. A StatefulSet stands for its whole database.
     pub names: Vec<WorkloadName>,
     /// A label selector for the StatefulSets.
     pub labels: Option<String>,
@@ -83,6 +85,8 @@ pub enum Probing {
 pub struct Collected {
     /// The objects that were read.
     pub snapshot: Snapshot,
+    /// The StatefulSets that are not selected. The answers of the members may show that some belong to their database.
+    unselected: Vec<Workload>,
     /// The objects as JSON, without secrets; only with [`Keep::Objects`].
     pub(crate) objects: Vec<Value>,
 }
@@ -110,13 +114,21 @@ pub async fn read_cluster(
     progress("reading objects from the API server");
     let mut collected = Box::pin(read_objects(cluster, request, keep)).await?;
     collected.snapshot.taken_at = now;
+    collected.snapshot.sort();
+    group_by_objects(&mut collected.snapshot);
+    if let Some(labels) = &request.labels {
+        let filter = Filter { labels: Some(labels), fields: None };
+        let matching = read::<wire::StatefulSet>(cluster, &request.scope, filter, Keep::Nothing).await?.snapshot;
+        let matching: HashSet<_> = matching.workloads.iter().map(|set| &set.meta.uid).collect();
+        collected.unselected = collected.snapshot.select(|set| matching.contains(&set.meta.uid));
+    }
     if lacks_requested_sets(&collected.snapshot, request) {
         read_operator_pods(cluster, request, keep, &mut collected).await?;
     }
-    retain_requested(&mut collected, request)?;
     if !request.hooks {
         collected.snapshot.workloads.iter_mut().for_each(crate::engine::remove_probe_hooks);
     }
+    retain_requested(&mut collected, request)?;
     if needs_events(&collected.snapshot) {
         progress("reading events");
         read_events(cluster, request, keep, &mut collected).await?;
@@ -138,7 +150,7 @@ pub async fn read_cluster(
     Ok(collected)
 }
 
-/// Reads a StatefulSet and only the objects that a waiting step needs, because it reads them again and again.
+/// Reads the StatefulSets of one database and only the objects that a waiting step needs, because it reads them again and again.
 ///
 /// # Errors
 /// If it cannot be read completely. A StatefulSet that does not exist is not an error: the snapshot has none.
@@ -148,15 +160,18 @@ pub async fn read_part(
     reads: RequiredReads,
     now: jiff::Timestamp,
 ) -> Result<Snapshot, ClusterError> {
-    let names: Vec<String> = request.names.iter().map(|name| format!("metadata.name={name}")).collect();
-    let by_name = Filter { labels: None, fields: names.first().map(String::as_str) };
+    let only_name = if let [name] = &request.names[..] { Some(format!("metadata.name={name}")) } else { None };
+    let by_name = Filter { labels: None, fields: only_name.as_deref() };
     let mut snapshot = read::<wire::StatefulSet>(cluster, &request.scope, by_name, Keep::Nothing).await?.snapshot;
     snapshot.taken_at = now;
     require_all_sets(&snapshot)?;
-    let Some(set) = snapshot.workloads.first() else { return Ok(snapshot) };
+    snapshot.workloads.retain(|set| request.names.contains(&set.name()));
+    let labels = match &snapshot.workloads[..] {
+        [] => return Ok(snapshot),
+        [set] => set.selector.labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(","),
+        _ => POD_LABEL.to_owned(),
+    };
     if reads.pods || reads.members {
-        let labels: Vec<String> = set.selector.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let labels = labels.join(",");
         let own = Filter { labels: Some(&labels), fields: None };
         let pods = read::<wire::Pod>(cluster, &request.scope, own, Keep::Nothing).await?;
         snapshot.merge(pods.snapshot);
@@ -185,7 +200,8 @@ pub async fn read_part(
             read::<wire::VolumeAttachment>(cluster, &Scope::All, Filter::default(), Keep::Nothing).await?;
         snapshot.merge(attachments.snapshot);
     }
-    if reads.services {
+    // Members may address each other by Services.
+    if reads.services || reads.members && only_name.is_none() {
         let services = read::<wire::Service>(cluster, &request.scope, Filter::default(), Keep::Nothing).await?;
         snapshot.merge(services.snapshot);
     }
@@ -198,7 +214,19 @@ pub async fn read_part(
         snapshot.merge(probes);
     }
     snapshot.sort();
+    group_all(&mut snapshot);
     Ok(snapshot)
+}
+
+/// Reads the StatefulSets of namespaces without other objects, grouped into databases.
+///
+/// # Errors
+/// If they cannot be read completely.
+pub async fn read_statefulsets(cluster: &Cluster, scope: &Scope) -> Result<Snapshot, ClusterError> {
+    let mut snapshot = read::<wire::StatefulSet>(cluster, scope, Filter::default(), Keep::Nothing).await?.snapshot;
+    snapshot.sort();
+    group_by_objects(&mut snapshot);
+    require_all_sets(&snapshot).map(|()| snapshot)
 }
 
 /// Refuses an incomplete list of StatefulSets: one that is not in it may exist.
@@ -224,11 +252,10 @@ async fn read_nodes_of_overdue(cluster: &Cluster, snapshot: &mut Snapshot) -> Re
 
 async fn read_objects(cluster: &Cluster, request: &ReadRequest, keep: Keep) -> Result<Collected, ClusterError> {
     let scope = &request.scope;
-    let sets = Filter { labels: request.labels.as_deref(), fields: None };
     let pods = Filter { labels: Some(POD_LABEL), fields: None };
     let all = Filter::default();
     let (sets, pods, claims, volumes, classes, nodes, pdbs, autoscalers, services, endpoints) = tokio::join!(
-        read::<wire::StatefulSet>(cluster, scope, sets, keep),
+        read::<wire::StatefulSet>(cluster, scope, all, keep),
         read::<wire::Pod>(cluster, scope, pods, keep),
         read::<wire::Claim>(cluster, scope, all, keep),
         read::<wire::Volume>(cluster, scope, all, keep),
@@ -310,7 +337,7 @@ async fn read<T: Object>(
 
 /// Whether a selected StatefulSet does not exist, or there is none at all.
 fn lacks_requested_sets(snapshot: &Snapshot, request: &ReadRequest) -> bool {
-    let exists = |name: &WorkloadName| snapshot.workloads.iter().any(|set| set.meta.name == name.0);
+    let exists = |name: &WorkloadName| snapshot.workloads.iter().any(|set| set.is_called(name));
     snapshot.workloads.is_empty() || !request.names.iter().all(exists)
 }
 
@@ -329,16 +356,19 @@ async fn read_operator_pods(
     Ok(())
 }
 
-/// Keeps only the selected StatefulSets.
+/// Keeps only the selected databases.
 fn retain_requested(collected: &mut Collected, request: &ReadRequest) -> Result<(), ClusterError> {
     if request.names.is_empty() {
         return Ok(());
     }
-    let sets = &mut collected.snapshot.workloads;
+    let sets = &collected.snapshot.workloads;
     let existing: Vec<String> = sets.iter().map(|set| set.meta.name.clone()).collect();
-    sets.retain(|set| request.names.contains(&set.name()));
-    match request.names.iter().find(|name| !existing.contains(&name.0)) {
-        None => Ok(()),
+    match request.names.iter().find(|name| !sets.iter().any(|set| set.is_called(name))) {
+        None => {
+            let others = collected.snapshot.select(|set| request.names.iter().any(|name| set.is_called(name)));
+            collected.unselected.extend(others);
+            Ok(())
+        }
         Some(missing) => {
             require_all_sets(&collected.snapshot)?;
             Err(ClusterError::NotFound(not_found_message(missing, &request.scope, &existing, &collected.snapshot.pods)))

@@ -124,11 +124,16 @@ impl Change<'_> {
             let built = build_plan().await?;
             return Box::pin(self.show(&built, |screen| plan::plan(&built, screen), dry_run)).await;
         }
-        let journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
+        let mut journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
         // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
         let cluster_unreadable = self.ensure_no_unfinished_run(&journals, None).await?;
         warn_unreadable_journals(&self.context.ui, cluster_unreadable.as_deref());
         let first = build_plan().await?;
+        journals.include(first.statefulsets().cloned());
+        journals.focus(first.workload.clone());
+        if !first.others.is_empty() {
+            self.ensure_no_unfinished_run(&journals, None).await?;
+        }
         self.check_permissions(&first, &journals).await?;
         let mut plan = first;
         let approved = loop {
@@ -260,10 +265,10 @@ impl Change<'_> {
         let Some(open) = found.unfinished().filter(|stored| except.is_none_or(|id| id.0 != stored.id)) else {
             return Ok(found.cluster_unreadable);
         };
-        if let Some(conflict) = journals.lock_conflict(open.location).await {
+        if let Some(conflict) = journals.lock_conflict(open).await {
             return Err(journal_failure(&conflict));
         }
-        let workload = &journals.workload;
+        let workload = &open.workload;
         let local = if open.location == JournalLocation::Local { " (journal on this machine only)" } else { "" };
         let message = format!("run {} of statefulset/{}{local} is unfinished", open.id, workload.name);
         Err(with_recovery_hints(

@@ -64,6 +64,7 @@ impl Context {
         Journals {
             cluster,
             workload,
+            others: Vec::new(),
             location: journal_args.location(),
             namespace: self.namespaces.journal_namespace(),
             author,

@@ -7,10 +7,10 @@ use super::change::{Change, ChangeArgs};
 use super::engine_args::EngineArgs;
 use crate::analyze::Criteria;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Keep, Probing, ReadRequest, probe_members, read_cluster, read_part};
+use crate::collect::{Keep, Probing, ReadRequest, probe_members, read_cluster, read_statefulsets};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{Snapshot, Workload, WorkloadName};
-use crate::plan::{RequiredReads, Timeout};
+use crate::plan::Timeout;
 use crate::planner::Situation;
 
 /// The flags of every command that makes a plan.
@@ -73,7 +73,7 @@ impl PlanInput {
         let report_progress = |message: &str| progress.set(message);
         let now = (context.now)();
         let mut collected = read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await?;
-        probe_members(cluster, &request, &mut collected.snapshot, &report_progress).await;
+        probe_members(cluster, &request, &mut collected, &report_progress).await;
         drop(progress);
         Ok(collected.snapshot)
     }
@@ -87,7 +87,8 @@ impl PlanInput {
         snapshot: &'s Snapshot,
         criteria: &Criteria,
     ) -> Result<Situation<'s>, Failure> {
-        let uid = snapshot.workloads.first().map(|workload| workload.meta.uid.clone()).unwrap_or_default();
+        let named = snapshot.workloads.iter().find(|set| set.meta.name == self.name.0).or(snapshot.workloads.first());
+        let uid = named.map(|workload| workload.meta.uid.clone()).unwrap_or_default();
         Situation::new(snapshot, &uid, self.container.as_deref(), criteria)
             .ok_or_else(|| Failure::new(FailureKind::Usage, format!("statefulset/{} not found", self.name)))
     }
@@ -103,24 +104,33 @@ impl Context {
     }
 }
 
-/// Finds the StatefulSet that has this name now.
+/// Finds the StatefulSet that has this name now. The name of a database with several ones is an error.
 pub(super) async fn find_workload(
     name: &WorkloadName,
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Workload, Failure> {
-    let scope = context.one_namespace(cluster)?;
-    read_workloads(vec![name.clone()], context, cluster).await?.pop().ok_or_else(|| not_found(name, &scope))
+    let mut sets = find_database(name, context, cluster).await?;
+    if sets[0].meta.name != name.0 {
+        let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
+        let message =
+            format!("{} has several StatefulSets: {}", sets[0].database_display(), crate::phrase::list(&names));
+        return Err(Failure::new(FailureKind::Usage, message).hint("specify one of them"));
+    }
+    Ok(sets.swap_remove(0))
 }
 
-/// Reads StatefulSets without related objects; all in the namespace if `names` is empty.
-pub(super) async fn read_workloads(
-    names: Vec<WorkloadName>,
+/// Finds the StatefulSets of the database that has this name, or a StatefulSet of this name. That one is the first.
+pub(super) async fn find_database(
+    name: &WorkloadName,
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<Workload>, Failure> {
-    let request = ReadRequest { names, ..ReadRequest::objects_of(context.one_namespace(cluster)?) };
-    Ok(read_part(cluster, &request, RequiredReads::default(), (context.now)()).await?.workloads)
+    let scope = context.one_namespace(cluster)?;
+    let mut snapshot = read_statefulsets(cluster, &scope).await?;
+    snapshot.select(|set| set.is_called(name));
+    snapshot.workloads.sort_by_key(|set| set.meta.name != name.0);
+    if snapshot.workloads.is_empty() { Err(not_found(name, &scope)) } else { Ok(snapshot.workloads) }
 }
 
 fn not_found(name: &WorkloadName, scope: &Scope) -> Failure {

@@ -6,7 +6,7 @@ use super::Context;
 use super::change::{Change, run_id, scope_hint};
 use super::journal_args::journal_failure;
 use super::namespace_args::parse_single_name;
-use super::plan_input::{PlanArgs, PlanInput, find_workload, to_timeout};
+use super::plan_input::{PlanArgs, PlanInput, to_timeout};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, parse_duration};
@@ -16,7 +16,8 @@ use crate::journal::{Journals, StoredRuns};
 use crate::model::{NodeName, PodName, Snapshot, Workload, parse_ordinal};
 use crate::plan::{Effect, Plan, Step, Timeout, WorkloadRef};
 use crate::planner::{
-    AcceptedLoss, Candidate, OUT_OF_SCOPE, Promote, Refusal, Situation, candidates, measure_data_loss, promote, repair,
+    AcceptedLoss, Candidate, OUT_OF_SCOPE, Promote, Refusal, Situation, candidates, measure_data_loss, promote,
+    promoted_set, repair,
 };
 use crate::{collect, view};
 
@@ -121,9 +122,12 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         change.probe_timeout = Some(Timeout::seconds(input.probe_timeout.as_secs().max(1)));
     }
     let criteria = args.plan.engine.criteria(args.max_lag.0);
-    let workload = find_workload(name, context, &cluster).await?;
-    let requested = args.to.as_deref().map(|word| parse_member(&workload, word)).transpose()?;
-    let journals = context.journals(&cluster, WorkloadRef::of(&workload), &args.plan.change.journal_args).await;
+    let snapshot = input.read(context, &cluster, &criteria).await?;
+    let sets = &snapshot.workloads;
+    let workload = input.situation(&snapshot, &criteria)?.set_of(name.as_str());
+    let requested = args.to.as_deref().map(|word| parse_member(sets, word)).transpose()?;
+    let mut journals = context.journals(&cluster, WorkloadRef::of(workload), &args.plan.change.journal_args).await;
+    journals.include(sets.iter().map(WorkloadRef::of));
     if change.applies_changes() {
         // First of all: the changes of an unfinished run can be the reason why no member is a candidate.
         change.ensure_no_unfinished_run(&journals, None).await?;
@@ -133,7 +137,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         if change.applies_changes() { Err(journal_failure(&error)) } else { Ok(StoredRuns::default()) }
     })?;
     let request = Promote {
-        expected: args.expected_primary.as_deref().map(|word| parse_member(&workload, word)).transpose()?,
+        expected: args.expected_primary.as_deref().map(|word| parse_member(sets, word)).transpose()?,
         last_promoted: runs.last_promoted().cloned(),
         allowed: args.allow.clone(),
         path: match args.wait_for_restart {
@@ -150,7 +154,6 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         step_timeout: args.step_timeout.map(to_timeout),
     };
     let command = PromoteCommand { change: &change, input: &input, criteria: &criteria, request: &request };
-    let snapshot = input.read(context, &cluster, &criteria).await?;
     if let Some(to) = command.member_to_repair(&snapshot, &runs, requested.as_ref())? {
         let changed =
             || Failure::new(FailureKind::Refused, "nothing was changed: the roles have changed; run the command again");
@@ -159,11 +162,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             let plan = command.plan_repair(&snapshot, &runs, &to)?.ok_or_else(changed)?;
             command.check_scope(&plan, &runs, &journals).await.map(|()| plan)
         };
-        return change.plan_and_run(WorkloadRef::of(&workload), build_plan).await;
+        return change.plan_and_run(WorkloadRef::of(workload), build_plan).await;
     }
     let Some(to) = command.choose(&snapshot, requested.as_ref())? else { return Ok(()) };
     let build_plan = async || command.plan(input.read(context, &cluster, &criteria).await?, &to).await;
-    change.plan_and_run(WorkloadRef::of(&workload), build_plan).await
+    change.plan_and_run(WorkloadRef::of(workload), build_plan).await
 }
 
 /// The best candidate on another node, for a primary that is migrated off its node.
@@ -201,17 +204,19 @@ fn default_switchover(from: &PodName) -> Promote {
 }
 
 /// Parses the name or the ordinal of a member.
-fn parse_member(workload: &Workload, word: &str) -> Result<PodName, Failure> {
-    if let Some(ordinal) = parse_ordinal(word) {
-        return Ok(workload.pod_name(ordinal));
-    }
+fn parse_member(sets: &[Workload], word: &str) -> Result<PodName, Failure> {
     let word = word.strip_prefix("pod/").unwrap_or(word);
-    workload.ordinal_of(word).map(|_| PodName(word.to_owned())).ok_or_else(|| {
-        Failure::new(FailureKind::Usage, format!("{word} is not a pod of {}", workload.display())).hint(format!(
-            "pass the name of a pod, such as {}, or an ordinal",
-            workload.pod_name(workload.first_ordinal)
-        ))
-    })
+    match (sets, parse_ordinal(word)) {
+        ([set], Some(ordinal)) => Ok(set.pod_name(ordinal)),
+        _ if sets.iter().any(|set| set.ordinal_of(word).is_some()) => Ok(PodName(word.to_owned())),
+        _ => {
+            let database = sets.first().map(Workload::database_display).unwrap_or_default();
+            let examples: Vec<PodName> = sets.iter().map(|set| set.pod_name(set.first_ordinal)).collect();
+            let ordinal = if sets.len() == 1 { ", or an ordinal" } else { "" };
+            Err(Failure::new(FailureKind::Usage, format!("{word} is not a pod of {database}"))
+                .hint(format!("pass the name of a pod, such as {}{ordinal}", crate::phrase::list(&examples))))
+        }
+    }
 }
 
 /// A promotion that is being planned.
@@ -223,6 +228,13 @@ struct PromoteCommand<'a> {
 }
 
 impl PromoteCommand<'_> {
+    /// Analyses the database from the StatefulSet that the promotion changes, whichever the user has named.
+    fn situation<'s>(&'s self, snapshot: &'s Snapshot) -> Result<Situation<'s>, Failure> {
+        let named = self.input.situation(snapshot, self.criteria)?;
+        let uid = &promoted_set(&named, self.request).meta.uid;
+        Ok(Situation::new(snapshot, uid, self.input.container.as_deref(), self.criteria).unwrap_or(named))
+    }
+
     /// The primary for a repair of replication: the requested member or, if there is no primary, the first that loses no data.
     fn member_to_repair(
         &self,
@@ -230,7 +242,7 @@ impl PromoteCommand<'_> {
         runs: &StoredRuns,
         requested: Option<&PodName>,
     ) -> Result<Option<PodName>, Failure> {
-        let situation = self.input.situation(snapshot, self.criteria)?;
+        let situation = self.situation(snapshot)?;
         let members: Vec<PodName> =
             snapshot.workloads.iter().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal))).collect();
         let is_choice = |pod: &&PodName| {
@@ -248,7 +260,7 @@ impl PromoteCommand<'_> {
 
     fn plan_repair(&self, snapshot: &Snapshot, runs: &StoredRuns, to: &PodName) -> Result<Option<Plan>, Failure> {
         let now = (self.change.context.now)();
-        let situation = self.input.situation(snapshot, self.criteria)?;
+        let situation = self.situation(snapshot)?;
         let plan = repair(&situation, to, self.request, runs.abandoned_promotion(), run_id(now), now);
         plan.map_err(|refusal| self.change.refusal_failure(&refusal))
     }
@@ -268,7 +280,7 @@ impl PromoteCommand<'_> {
     /// Shows the candidates and lets the user choose one; `None` if there is nothing to do.
     fn choose(&self, snapshot: &Snapshot, requested: Option<&PodName>) -> Result<Option<PodName>, Failure> {
         let ui = &self.change.context.ui;
-        let situation = self.input.situation(snapshot, self.criteria)?;
+        let situation = self.situation(snapshot)?;
         if let Some(to) = requested.filter(|to| situation.is_primary(to)) {
             ui.status(&format!("{to} is already the primary: nothing to do"));
             return Ok(None);
@@ -301,13 +313,13 @@ impl PromoteCommand<'_> {
     }
 
     async fn plan(&self, mut snapshot: Snapshot, to: &PodName) -> Result<Plan, Failure> {
-        let loss_probe = measure_data_loss(&self.input.situation(&snapshot, self.criteria)?, to, self.request);
+        let loss_probe = measure_data_loss(&self.situation(&snapshot)?, to, self.request);
         if let Some((pod, probe)) = loss_probe {
             let _progress = self.change.context.ui.progress(&format!("measuring unreplicated data on {}", pod.name));
             collect::measure_data_loss(self.change.cluster, &mut snapshot, pod, &probe).await;
         }
         let now = (self.change.context.now)();
-        let situation = self.input.situation(&snapshot, self.criteria)?;
+        let situation = self.situation(&snapshot)?;
         let plan = promote(&situation, to, self.request, run_id(now), now);
         let mut plan = plan.map_err(|refusal| self.change.refusal_failure(&refusal))?;
         let note = self.blocked_helper_pod(&plan, &snapshot).await;

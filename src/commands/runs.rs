@@ -4,8 +4,9 @@ use super::Context;
 use super::change::{Change, ChangeArgs};
 use super::journal_args::{JournalArgs, journal_failure, warn_unreadable_journals};
 use super::namespace_args::parse_names;
-use super::plan_input::{find_workload, read_workloads};
+use super::plan_input::find_database;
 use crate::cluster::Cluster;
+use crate::collect::read_statefulsets;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase::{self, kubectl};
@@ -157,12 +158,14 @@ async fn open_journals<'c>(
     cluster: &'c Cluster,
 ) -> Result<Journals<'c>, Failure> {
     let names = parse_names(args)?;
-    let workload = match names.as_slice() {
-        [name] => WorkloadRef::of(&find_workload(name, context, cluster).await?),
-        [] => single_unfinished_workload(runs_by_workload(journal_args.location(), context, cluster).await?)?,
+    let sets = match names.as_slice() {
+        [name] => find_database(name, context, cluster).await?.iter().map(WorkloadRef::of).collect(),
+        [] => vec![single_unfinished_workload(runs_by_workload(journal_args.location(), context, cluster).await?)?],
         [_, _, ..] => return Err(Failure::new(FailureKind::Usage, "specify one StatefulSet")),
     };
-    Ok(context.journals(cluster, workload, journal_args).await)
+    let mut journals = context.journals(cluster, sets[0].clone(), journal_args).await;
+    journals.include(sets);
+    Ok(journals)
 }
 
 /// Finds the one StatefulSet with an unfinished run.
@@ -188,8 +191,12 @@ async fn runs_by_workload(
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
-    let workloads: Vec<WorkloadRef> =
-        read_workloads(Vec::new(), context, cluster).await?.iter().map(WorkloadRef::of).collect();
+    let workloads: Vec<WorkloadRef> = read_statefulsets(cluster, &context.one_namespace(cluster)?)
+        .await?
+        .workloads
+        .iter()
+        .map(WorkloadRef::of)
+        .collect();
     let namespace = context.namespaces.journal_namespace();
     let found = journal::list_runs(cluster, &workloads, namespace.as_ref(), location)
         .await
@@ -210,7 +217,7 @@ async fn select_run(
 ) -> Result<Run, Failure> {
     let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
     warn_unreadable_journals(ui, found.cluster_unreadable.as_deref());
-    let workload = &journals.workload;
+    let workload = &journals.workload.clone();
     let hint =
         format!("`{}` lists the runs", kubectl("stateful history {} -n {}", &[&workload.name, &workload.namespace]));
     let none = |message: String| Failure::new(FailureKind::Usage, message).hint(hint.clone());
@@ -220,6 +227,7 @@ async fn select_run(
     };
     let chosen =
         chosen.ok_or_else(|| none(format!("statefulset/{} has no run that can be {action}", workload.name)))?;
+    journals.focus(chosen.workload.clone());
     let run = chosen.run.clone().map_err(|error| {
         Failure::new(FailureKind::Refused, format!("run {}: {error}", chosen.id))
             .hint("use the version of kubectl-stateful that wrote its journal")

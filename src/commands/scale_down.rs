@@ -108,7 +108,7 @@ fn build_plan(
     snapshot: &Snapshot,
 ) -> Result<Plan, Failure> {
     let situation = input.situation(snapshot, criteria)?;
-    let replicas = snapshot.workloads.first().map(|workload| workload.replicas).unwrap_or_default();
+    let replicas = situation.replicas();
     if replicas <= request.to {
         let message = format!("nothing was changed: another user or controller set replicas to {replicas}");
         return Err(Failure::new(FailureKind::Refused, message));

@@ -12,7 +12,7 @@ use super::namespace_args::parse_names;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Collected, Keep, ReadRequest, probe_members, read_cluster};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Pod, ProbeOutput, Resource, Snapshot, Workload};
+use crate::model::{ProbeOutput, Resource, Snapshot, Workload};
 use crate::ui::Written;
 use crate::{archive, engine};
 
@@ -71,10 +71,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let report_progress = |message: &str| progress.set(message);
     let mut collected = read_cluster(&cluster, &request, Keep::Objects, (context.now)(), &report_progress).await;
     if let Ok(collected) = &mut collected {
-        probe_members(&cluster, &request, &mut collected.snapshot, &report_progress).await;
+        probe_members(&cluster, &request, collected, &report_progress).await;
     }
     drop(progress);
-    let Collected { mut snapshot, mut objects } = collected?;
+    let Collected { mut snapshot, mut objects, .. } = collected?;
     if let Some(gap) = snapshot.gap(Resource::StatefulSets) {
         context.ui.warn(&gap.to_string());
     }
@@ -105,15 +105,13 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
 
 /// The output of the probes, reduced to what `status` reads.
 fn redacted_probes(snapshot: &Snapshot, requested: Option<&str>) -> Vec<ProbeOutput> {
-    let of_workload = |workload: &Workload| {
-        let is_member = |pod: &&Pod| pod.meta.controller().is_some_and(|owner| owner.uid == workload.meta.uid);
-        let mut pods: Vec<&Pod> = snapshot.pods.iter().filter(is_member).collect();
-        pods.sort_by_key(|pod| workload.ordinal_of(&pod.meta.name));
+    let of_database = |sets: Vec<&Workload>| {
+        let pods = snapshot.pods_of(&sets);
         let outputs =
             pods.iter().flat_map(|pod| snapshot.probes.iter().filter(|output| output.pod_uid == pod.meta.uid));
-        engine::redact(engine::recognise(workload, requested).0, workload, &pods, outputs.cloned().collect())
+        engine::redact(engine::recognise(sets[0], requested).0, sets[0], &pods, outputs.cloned().collect())
     };
-    snapshot.workloads.iter().flat_map(of_workload).collect()
+    snapshot.databases().into_iter().flat_map(of_database).collect()
 }
 
 fn describe_contents(objects: &[Value], answers: usize) -> String {

@@ -8,7 +8,9 @@ use super::Context;
 use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
 use crate::analyze::report::Report;
-use crate::analyze::{Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, pods_only_operator_hints};
+use crate::analyze::{
+    Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects, pods_only_operator_hints,
+};
 use crate::archive;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Collected, Keep, ReadRequest, not_found_message, probe_members, read_cluster};
@@ -162,7 +164,7 @@ impl<'a> StatusView<'a> {
             Draft::OnTerminal => self.draft(&collected.snapshot)?,
             Draft::Never => None,
         };
-        let probing = probe_members(cluster, &request, &mut collected.snapshot, &report_progress);
+        let probing = probe_members(cluster, &request, &mut collected, &report_progress);
         match draft {
             None => probing.await,
             Some(draft) => self.context.ui.show_draft_during(&progress, &draft, probing).await?,
@@ -206,16 +208,18 @@ impl<'a> StatusView<'a> {
     fn show_from_file(&self, path: &str) -> Result<(), Failure> {
         let mut contents = archive::read(path, std::io::stdin().lock(), (self.context.now)())?;
         let scope = self.context.namespaces.offline_scope();
-        let sets = &mut contents.snapshot.workloads;
-        sets.retain(|workload| scope.covers(&workload.meta.namespace));
+        contents.snapshot.workloads.retain(|workload| scope.covers(&workload.meta.namespace));
+        group_by_objects(&mut contents.snapshot);
+        group_by_links(&mut contents.snapshot, &self.criteria());
+        let sets = &contents.snapshot.workloads;
         let existing: Vec<String> = sets.iter().map(|workload| workload.meta.name.clone()).collect();
-        if let Some(missing) = self.names.iter().find(|name| !existing.contains(&name.0)) {
+        if let Some(missing) = self.names.iter().find(|name| !sets.iter().any(|set| set.is_called(name))) {
             return Err(Failure::new(
                 FailureKind::Usage,
                 not_found_message(missing, &scope, &existing, &contents.snapshot.pods),
             ));
         }
-        sets.retain(|workload| self.names.is_empty() || self.names.contains(&workload.name()));
+        contents.snapshot.select(|set| self.names.is_empty() || self.names.iter().any(|name| set.is_called(name)));
         self.show(&contents.snapshot, &contents.problems)
     }
 
@@ -244,11 +248,15 @@ impl<'a> StatusView<'a> {
         }
     }
 
+    fn criteria(&self) -> Criteria {
+        Criteria { max_lag_bytes: self.args.max_lag.0, engine: self.args.probes.engine.engine.clone() }
+    }
+
     /// Returns the text and the worst severity.
     fn render(&self, snapshot: &Snapshot, screen: &Screen) -> Result<(String, Option<Severity>), Failure> {
-        let criteria = Criteria { max_lag_bytes: self.args.max_lag.0, engine: self.args.probes.engine.engine.clone() };
+        let criteria = self.criteria();
         let analysis = Analysis::new(snapshot, &criteria);
-        let reports = || snapshot.workloads.iter().map(|workload| analysis.report(workload));
+        let databases = snapshot.databases().into_iter().map(|sets| analysis.database(&sets).reports);
         let wide = if self.args.output == Some(Output::Wide) { Width::Wide } else { Width::Default };
         let layout = Layout { width: wide, no_headers: self.args.no_headers };
         let unexpected = |error: json::Error| Failure::new(FailureKind::Unexpected, error.to_string());
@@ -256,13 +264,13 @@ impl<'a> StatusView<'a> {
             reports.iter().flat_map(|report| &report.findings).map(|finding| finding.severity).min()
         };
         if self.names.is_empty() && matches!(self.args.output, None | Some(Output::Wide)) {
-            let lines: Vec<Line> = reports().map(|report| Line::of(&report)).collect();
+            let lines: Vec<Line> = databases.map(|reports| Line::of(&Report::of_database(&reports))).collect();
             let worst = lines.iter().filter_map(Line::worst).min();
             let namespaces = if self.spans_namespaces(snapshot) { Namespaces::Shown } else { Namespaces::Hidden };
             let text = if lines.is_empty() { String::new() } else { list::render(&lines, namespaces, layout, screen) };
             return Ok((text, worst));
         }
-        let mut reports: Vec<Report> = reports().collect();
+        let mut reports: Vec<Report> = databases.flatten().collect();
         let flags = self.context.ui.flags();
         for finding in reports.iter_mut().flat_map(|report| &mut report.findings) {
             finding.why = flags.add_to_text(&finding.why);
@@ -273,8 +281,12 @@ impl<'a> StatusView<'a> {
             Some(Output::Yaml) => json::yaml(&reports, snapshot.taken_at).map_err(unexpected)?,
             Some(Output::Name) => json::names(&reports),
             Some(Output::Wide) | None => {
+                let is_same = |one: &Report, other: &Report| {
+                    one.head.namespace == other.head.namespace
+                        && one.head.database_display() == other.head.database_display()
+                };
                 let screens: Vec<String> =
-                    reports.iter().map(|report| status::render(report, layout, screen)).collect();
+                    reports.chunk_by(is_same).map(|sets| status::render(sets, layout, screen)).collect();
                 screens.join("\n")
             }
         };

@@ -47,6 +47,11 @@ impl Engine for Generic {
         }
     }
 
+    /// Nothing shows that the StatefulSets run the same program.
+    fn spans_statefulsets(&self) -> bool {
+        false
+    }
+
     fn probes(&self, workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
         let probe = |(id, annotation): (&'static str, &str)| {
             let argv = hooks::command(workload, annotation, "")?.ok()?;

@@ -96,9 +96,14 @@ pub trait Engine: Sync {
 
     /// Parses the output of the probes.
     ///
-    /// Never fails: incomplete, mixed-up or missing output becomes an unknown value with its reason. `pods` are those of the StatefulSet,
-    /// in the order of ordinals; `outputs` has only the output of these pods.
+    /// Never fails: incomplete, mixed-up or missing output becomes an unknown value with its reason. `pods` are those of the database,
+    /// in the order of StatefulSets and ordinals; `workload` is the first StatefulSet, and `outputs` has only the output of these pods.
     fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology;
+
+    /// Whether the members of one cluster can run in several StatefulSets. Otherwise each StatefulSet is a database.
+    fn spans_statefulsets(&self) -> bool {
+        true
+    }
 
     /// Plans the removal of a member, and returns the reasons against it.
     ///

@@ -50,7 +50,13 @@ impl<'a> LiveCluster<'a> {
     fn read_request(&self, reads: RequiredReads) -> ReadRequest {
         ReadRequest {
             scope: Scope::One(self.plan.workload.namespace.clone()),
-            names: vec![self.plan.workload.name.clone()],
+            // A complete read finds the other StatefulSets itself, and fails if a named one was deleted.
+            names: self
+                .plan
+                .statefulsets()
+                .take(if reads.everything { 1 } else { usize::MAX })
+                .map(|set| set.name.clone())
+                .collect(),
             labels: None,
             probe: Probing::Within(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration)),
             usage: true,
@@ -90,7 +96,7 @@ impl<'a> LiveCluster<'a> {
                 Ok(cluster.set_out_of_service(node, *tainted, (namespace, member), mode).await?)
             }
             Effect::DeletePod { pod, grace_seconds } => {
-                cluster.member_uid(workload, &pod.name).await?;
+                cluster.member_uid(self.plan, &pod.name).await?;
                 Ok(cluster.delete_pod(namespace, pod, *grace_seconds, mode).await?)
             }
             Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
@@ -121,7 +127,7 @@ impl<'a> LiveCluster<'a> {
                     .await
             }
             Effect::PipeToNewPod { from, member, container, description: _, operation } => {
-                cluster.member_uid(workload, member.as_str()).await?;
+                cluster.member_uid(self.plan, member.as_str()).await?;
                 self.pipe(from, member, container, &self.argv(operation).await?).await
             }
             Effect::Coordinate { waiter, trigger, description: _ } => {
@@ -327,7 +333,7 @@ impl<'a> LiveCluster<'a> {
 
     /// Finds the pod that replaced the planned one, with the same volumes; `None` if the planned one still exists.
     async fn recreated_pod(&self, pod: &ObjectRef) -> Result<Option<Pod>, SendError> {
-        if self.cluster.member_uid(&self.plan.workload, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
+        if self.cluster.member_uid(self.plan, &pod.name).await?.as_deref() == Some(pod.uid.as_str()) {
             return Ok(None);
         }
         let reads = RequiredReads { pods: true, claims: true, ..RequiredReads::default() };
@@ -365,7 +371,7 @@ impl ExecutionTarget for LiveCluster<'_> {
             return collect::read_part(self.cluster, &request, reads, (self.now)()).await;
         }
         let mut collected = collect::read_cluster(self.cluster, &request, Keep::Nothing, (self.now)(), &|_| ()).await?;
-        collect::probe_members(self.cluster, &request, &mut collected.snapshot, &|_| ()).await;
+        collect::probe_members(self.cluster, &request, &mut collected, &|_| ()).await;
         if reads.data_loss
             && let Some((pod, probe)) = planner::data_loss_probe(self.plan, &collected.snapshot)
         {

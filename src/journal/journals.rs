@@ -35,6 +35,8 @@ pub struct Journals<'c> {
     pub cluster: &'c Cluster,
     /// The StatefulSet.
     pub workload: WorkloadRef,
+    /// The other StatefulSets of its database. Their runs count as well.
+    pub others: Vec<WorkloadRef>,
     /// Where they are stored.
     pub location: JournalLocation,
     /// The namespace for journals (`--journal-namespace`); `None` for that of the StatefulSet.
@@ -48,6 +50,22 @@ pub struct Journals<'c> {
 }
 
 impl Journals<'_> {
+    /// Adds StatefulSets of the same database.
+    pub fn include(&mut self, sets: impl IntoIterator<Item = WorkloadRef>) {
+        for set in sets {
+            if set != self.workload && !self.others.contains(&set) {
+                self.others.push(set);
+            }
+        }
+    }
+
+    /// Chooses the StatefulSet of the database whose journal is written.
+    pub fn focus(&mut self, set: WorkloadRef) {
+        self.others.retain(|other| *other != set);
+        let previous = std::mem::replace(&mut self.workload, set);
+        self.include([previous]);
+    }
+
     /// The permissions that are needed to keep a journal.
     #[must_use]
     pub fn permissions(&self) -> Vec<Permission> {
@@ -94,10 +112,22 @@ impl Journals<'_> {
     /// # Errors
     /// If they cannot be listed. Runs that cannot be read are returned with the reason.
     pub async fn runs(&self) -> Result<StoredRuns, JournalError> {
-        let found =
-            list_runs(self.cluster, std::slice::from_ref(&self.workload), self.namespace.as_ref(), self.location)
-                .await?;
-        Ok(found.into_iter().next().unwrap_or_default())
+        self.runs_with(&[]).await
+    }
+
+    /// Also reads the runs of further StatefulSets.
+    async fn runs_with(&self, further: &[WorkloadRef]) -> Result<StoredRuns, JournalError> {
+        let sets = [vec![self.workload.clone()], self.others_with(further)].concat();
+        Ok(StoredRuns::merged(list_runs(self.cluster, &sets, self.namespace.as_ref(), self.location).await?))
+    }
+
+    /// The other StatefulSets of the database, together with those that a plan has recorded.
+    fn others_with(&self, planned: &[WorkloadRef]) -> Vec<WorkloadRef> {
+        let mut sets = [&self.others, planned].concat();
+        sets.retain(|set| *set != self.workload);
+        sets.sort_by(|one, other| one.uid.cmp(&other.uid));
+        sets.dedup();
+        sets
     }
 
     /// Locks the StatefulSet and starts the journal of a new run. `undoes` is the run from which an undo was planned.
@@ -143,8 +173,8 @@ impl Journals<'_> {
     }
 
     /// Fails unless `expected` is unchanged, and no run that is newer is unfinished.
-    async fn check_unchanged(&self, expected: Option<&Run>) -> Result<(), JournalError> {
-        let found = self.runs().await?;
+    async fn check_unchanged(&self, plan: &Plan, expected: Option<&Run>) -> Result<(), JournalError> {
+        let found = self.runs_with(&plan.others).await?;
         let is_expected = |stored: &StoredRun| expected.is_some_and(|run| stored.run.as_ref() == Ok(run));
         let exists = expected.is_none() || found.runs.iter().any(is_expected);
         if exists && found.unfinished().is_none_or(is_expected) { Ok(()) } else { Err(JournalError::TakenOver) }
@@ -158,11 +188,23 @@ impl Journals<'_> {
     }
 
     /// Returns the error that locking would report; `None` if the lock is free or the Lease is unreadable.
-    pub async fn lock_conflict(&self, location: JournalLocation) -> Option<JournalError> {
-        match location {
-            JournalLocation::Local => disk::lock(&self.workload).err(),
-            JournalLocation::Cluster => Lease::lock_conflict(self.cluster, &self.storage(), (self.now)()).await,
+    pub async fn lock_conflict(&self, run: &StoredRun) -> Option<JournalError> {
+        match run.location {
+            JournalLocation::Local => disk::lock(&run.workload).err(),
+            JournalLocation::Cluster => {
+                let storage = Storage::of(&run.workload, self.namespace.as_ref());
+                Lease::lock_conflict(self.cluster, &storage, (self.now)()).await
+            }
         }
+    }
+
+    async fn acquire(&self, set: &WorkloadRef) -> Result<Option<Lease>, JournalError> {
+        if self.location == JournalLocation::Local {
+            return Ok(None);
+        }
+        let take_over = if self.take_over { TakeOver::Yes } else { TakeOver::No };
+        let storage = Storage::of(set, self.namespace.as_ref());
+        Lease::acquire(self.cluster, &storage, &self.author, (self.now)(), take_over).await.map(Some)
     }
 
     /// Locks the StatefulSet, reads the journals again under the lock, and opens the journal of `run`.
@@ -173,21 +215,20 @@ impl Journals<'_> {
         configmap: impl Future<Output = Result<Value, JournalError>>,
     ) -> Result<RunJournal<'_>, JournalError> {
         let waiting = Stopwatch::start();
-        let lease = match self.location {
-            JournalLocation::Local => None,
-            JournalLocation::Cluster => {
-                let take_over = if self.take_over { TakeOver::Yes } else { TakeOver::No };
-                Some(Lease::acquire(self.cluster, &self.storage(), &self.author, (self.now)(), take_over).await?)
-            }
-        };
+        let lease = self.acquire(&self.workload).await?;
+        let mut other_leases = Vec::new();
         let opened = async {
+            // Only until the journal exists: from then on, its unfinished run blocks the changes of the other StatefulSets.
+            for set in self.others_with(&run.plan.others) {
+                other_leases.extend(self.acquire(&set).await?);
+            }
             // Always taken, so that runs with local and cluster journals exclude each other on this machine.
             let file_lock = match disk::lock(&self.workload) {
                 // A suspended process keeps its file lock, but has lost the Lease.
                 Err(JournalError::Locked { .. }) if self.take_over && lease.is_some() => None,
                 locked => Some(locked?),
             };
-            self.check_unchanged(expected).await?;
+            self.check_unchanged(&run.plan, expected).await?;
             if waiting.was_suspended() {
                 return Err(JournalError::Suspended);
             }
@@ -195,7 +236,11 @@ impl Journals<'_> {
             let file = disk::open(run, self.location, is_new || disk::is_own(run))?;
             Ok((file_lock, file, if lease.is_some() { configmap.await? } else { Value::Null }))
         };
-        match opened.await {
+        let opened = opened.await;
+        for other in other_leases {
+            other.release(self.cluster).await;
+        }
+        match opened {
             Ok((file_lock, file, configmap)) => {
                 let remote = lease.map(|lease| self.remote(lease, run, &configmap));
                 Ok(RunJournal::new(run.clone(), file, file_lock, remote, self.author.clone(), self.now))
@@ -219,7 +264,9 @@ impl Journals<'_> {
         let Ok(mut found) = self.runs().await else { return };
         // A repair needs the journal of an abandoned promotion.
         let needed = found.abandoned_promotion().map(|run| run.plan.id.0.clone());
-        found.runs.retain(|stored| stored.run.as_ref().is_ok_and(|run| !run.is_unfinished()));
+        found.runs.retain(|stored| {
+            stored.workload == self.workload && stored.run.as_ref().is_ok_and(|run| !run.is_unfinished())
+        });
         let oldest = found.runs.iter().take(found.runs.len().saturating_sub(HISTORY_LIMIT));
         for old in oldest.take_while(|old| Some(&old.id) != needed.as_ref()) {
             let address = self.configmaps_address(Some(&self.configmap_name(&old.id)));
@@ -265,7 +312,7 @@ impl Journals<'_> {
                 )]);
             }
         };
-        let state = if run.status() == RunStatus::Open && self.lock_conflict(stored.location).await.is_some() {
+        let state = if run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some() {
             RunState::Running
         } else if run.is_before_switchover() || run.is_before_fencing() {
             RunState::NeedsUndo
@@ -289,6 +336,7 @@ pub async fn read_unfinished(
         let journals = Journals {
             cluster,
             workload,
+            others: Vec::new(),
             location: JournalLocation::Cluster,
             namespace: namespace.cloned(),
             author: String::new(),

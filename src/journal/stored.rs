@@ -18,6 +18,8 @@ pub struct StoredRun {
     pub run: Result<Run, Unreadable>,
     /// Where it is stored.
     pub location: JournalLocation,
+    /// The StatefulSet whose journal it is.
+    pub workload: WorkloadRef,
     /// The `ConfigMap`'s uid.
     pub(super) uid: Option<String>,
     /// When it was created, in seconds of Unix time: by the clock of the API server, since those of laptops differ.
@@ -76,6 +78,14 @@ impl StoredRuns {
         self.runs.iter().flat_map(|stored| &stored.run)
     }
 
+    /// Combines the runs of the StatefulSets of one database.
+    pub(super) fn merged(parts: Vec<Self>) -> Self {
+        let cluster_unreadable = parts.first().and_then(|part| part.cluster_unreadable.clone());
+        let mut runs: Vec<StoredRun> = parts.into_iter().flat_map(|part| part.runs).collect();
+        runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
+        Self { runs, cluster_unreadable }
+    }
+
     fn of(configmaps: Vec<StoredRun>, files: Vec<StoredRun>, cluster_unreadable: Option<String>) -> Self {
         let mut runs: Vec<StoredRun> = configmaps.into_iter().chain(files).collect();
         runs.sort_by(|one, other| (one.created, &one.id).cmp(&(other.created, &other.id)));
@@ -119,7 +129,11 @@ pub async fn list_runs(
         let own =
             configmaps.iter().filter(|one| one["metadata"]["labels"][STATEFULSET_UID_LABEL] == workload.uid.as_str());
         let in_cluster = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage)).collect();
-        Ok(StoredRuns::of(in_cluster, disk::runs(workload)?.into_iter().map(local_run).collect(), unreadable.clone()))
+        Ok(StoredRuns::of(
+            in_cluster,
+            disk::runs(workload)?.into_iter().map(|run| local_run(workload, run)).collect(),
+            unreadable.clone(),
+        ))
     };
     workloads.iter().map(runs_of).collect()
 }
@@ -132,12 +146,13 @@ pub(super) fn parse_configmap(configmap: &Value, workload: &WorkloadRef, storage
         id: id.to_owned(),
         run: read_run(workload, id, text("/data/plan"), text("/data/entries")),
         location: JournalLocation::Cluster,
+        workload: workload.clone(),
         uid: Some(text("/metadata/uid").to_owned()),
         created: text("/metadata/creationTimestamp").parse().ok().map(Timestamp::as_second),
     })
 }
 
-fn local_run((id, run): (String, Result<Run, Unreadable>)) -> StoredRun {
+fn local_run(workload: &WorkloadRef, (id, run): (String, Result<Run, Unreadable>)) -> StoredRun {
     let created = run.as_ref().ok().and_then(Run::opened).map(|entry| entry.at.as_second());
-    StoredRun { id, run, location: JournalLocation::Local, uid: None, created }
+    StoredRun { id, run, location: JournalLocation::Local, workload: workload.clone(), uid: None, created }
 }

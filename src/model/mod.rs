@@ -39,6 +39,6 @@ pub use storage::{
 pub use topology::{Lag, Member, MemberBlocker, Recognised, Role, Sessions, Slot, SyncRule, SyncState, Topology};
 pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{
-    ClaimPolicy, ClaimTemplate, ContainerSpec, EphemeralKind, EphemeralVolume, PodManagement, PodTemplate,
-    UpdateStrategy, Workload, WorkloadStatus, image_base, parse_ordinal,
+    ClaimPolicy, ClaimTemplate, ContainerSpec, DATABASE_ANNOTATION, Database, EphemeralKind, EphemeralVolume,
+    PodManagement, PodTemplate, UpdateStrategy, Workload, WorkloadStatus, image_base, parse_ordinal,
 };

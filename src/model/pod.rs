@@ -42,6 +42,8 @@ pub struct Pod {
     pub deletion_grace_seconds: Option<i64>,
     /// Its IP address.
     pub ip: Option<String>,
+    /// The Services that select only this pod, if its database has several StatefulSets.
+    pub service_names: Vec<String>,
 }
 
 impl Pod {
@@ -54,7 +56,10 @@ impl Pod {
     /// Whether `host` refers to this pod.
     #[must_use]
     pub fn is_host(&self, host: &str) -> bool {
-        is_at(&self.meta.namespace, &self.meta.name, self.ip.as_deref(), host)
+        let mut labels = host.split('.');
+        let is_service = labels.next().is_some_and(|first| self.service_names.iter().any(|name| name == first))
+            && labels.next().is_none_or(|label| label == self.meta.namespace.as_str());
+        is_service || is_at(&self.meta.namespace, &self.meta.name, self.ip.as_deref(), host)
     }
 
     /// Returns a condition by its type.

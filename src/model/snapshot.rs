@@ -77,6 +77,46 @@ impl Snapshot {
         self.gap(resource).is_none()
     }
 
+    /// The StatefulSets of each database, in the order of their first ones.
+    #[must_use]
+    pub fn databases(&self) -> Vec<Vec<&Workload>> {
+        let (mut databases, mut positions) = (Vec::<Vec<&Workload>>::new(), std::collections::HashMap::new());
+        for set in &self.workloads {
+            let position = *positions.entry((&set.meta.namespace, set.database_name())).or_insert(databases.len());
+            match databases.get_mut(position) {
+                Some(sets) => sets.push(set),
+                None => databases.push(vec![set]),
+            }
+        }
+        databases
+    }
+
+    /// The StatefulSets of the database to which one belongs, including itself.
+    #[must_use]
+    pub fn database_of(&self, set: &Workload) -> Vec<&Workload> {
+        self.workloads.iter().filter(|other| set.is_in_database_of(other)).collect()
+    }
+
+    /// The pods that these StatefulSets control, in the order of StatefulSets and ordinals.
+    #[must_use]
+    pub fn pods_of(&self, sets: &[&Workload]) -> Vec<&Pod> {
+        let of_set = |set: &&Workload| {
+            let is_member = |pod: &&Pod| pod.meta.controller().is_some_and(|owner| owner.uid == set.meta.uid);
+            let mut pods: Vec<&Pod> = self.pods.iter().filter(is_member).collect();
+            pods.sort_by_key(|pod| set.ordinal_of(&pod.meta.name));
+            pods
+        };
+        sets.iter().flat_map(of_set).collect()
+    }
+
+    /// Keeps only the databases that have a selected StatefulSet, and returns the other StatefulSets.
+    pub fn select(&mut self, is_selected: impl Fn(&Workload) -> bool) -> Vec<Workload> {
+        let key = |set: &Workload| (set.meta.namespace.clone(), set.database_name().to_owned());
+        let selected: std::collections::HashSet<_> =
+            self.workloads.iter().filter(|set| is_selected(set)).map(key).collect();
+        self.workloads.extract_if(.., |set| !selected.contains(&key(set))).collect()
+    }
+
     /// Finds a pod. It is known to be deleted only if all pods were read.
     #[must_use]
     pub fn pod(&self, uid: &Uid) -> Known<Option<&Pod>> {

@@ -4,11 +4,26 @@ use std::collections::BTreeMap;
 
 use super::{ContainerName, Meta, PodName, SchedulingRules, Selector, WorkloadName};
 
+/// The annotation of a StatefulSet with the name of its database. It overrides every other evidence.
+pub const DATABASE_ANNOTATION: &str = "kubectl-stateful.io/database";
+
+/// A database whose members run in several StatefulSets of one namespace.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Database {
+    /// Its name, which is unique in the namespace.
+    pub name: String,
+    /// Why its StatefulSets belong together: "Helm release orders".
+    pub grouped_by: String,
+}
+
 /// A StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Workload {
     /// Identity, labels, owners.
     pub meta: Meta,
+    /// The database that it shares with other StatefulSets; `None` if it is one by itself.
+    pub database: Option<Database>,
     /// `spec.replicas`.
     pub replicas: u32,
     /// `spec.ordinals.start`.
@@ -36,6 +51,30 @@ pub struct Workload {
 }
 
 impl Workload {
+    /// The name of its database.
+    #[must_use]
+    pub fn database_name(&self) -> &str {
+        self.database.as_ref().map_or(&self.meta.name, |database| &database.name)
+    }
+
+    /// Its database in a sentence: `database/orders`, or `statefulset/db` if there is no other StatefulSet.
+    #[must_use]
+    pub fn database_display(&self) -> String {
+        self.database.as_ref().map_or_else(|| self.display(), |database| format!("database/{}", database.name))
+    }
+
+    /// Whether both are the same StatefulSet, or belong to the same database.
+    #[must_use]
+    pub fn is_in_database_of(&self, other: &Self) -> bool {
+        self.meta.namespace == other.meta.namespace && self.database_name() == other.database_name()
+    }
+
+    /// Whether a user means it by this name: its own, or that of its database.
+    #[must_use]
+    pub fn is_called(&self, name: &WorkloadName) -> bool {
+        self.meta.name == name.0 || self.database_name() == name.0
+    }
+
     /// Its name.
     #[must_use]
     pub fn name(&self) -> WorkloadName {

@@ -192,6 +192,7 @@ mod tests {
             made_at: Timestamp::UNIX_EPOCH,
             goal: Goal::ScaleDown { from, to: 2 },
             workload: WorkloadRef { namespace: "shop".into(), name: "db".into(), uid: "u".into() },
+            others: Vec::new(),
             engine: "generic".to_owned(),
             container: None,
             probe_timeout: None,

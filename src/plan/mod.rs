@@ -208,6 +208,9 @@ pub struct Plan {
     pub goal: Goal,
     /// The StatefulSet.
     pub workload: WorkloadRef,
+    /// The other StatefulSets of its database.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<WorkloadRef>,
     /// The name of the engine that evaluates the engine's checks.
     pub engine: String,
     /// The container in which to run the engine's probes (`--container`).
@@ -257,6 +260,11 @@ impl Plan {
             let Effect::Relocate { stage: found, relocation } = &step.effect else { return None };
             (*found == stage).then_some((index, relocation.as_ref()))
         })
+    }
+
+    /// All StatefulSets of the database, its own first.
+    pub fn statefulsets(&self) -> impl Iterator<Item = &WorkloadRef> + Clone {
+        std::iter::once(&self.workload).chain(&self.others)
     }
 
     /// The run that has created the temporary objects: for an undo, the run that it reverts.
@@ -315,7 +323,13 @@ impl Plan {
                     check.params.remove(EngineCheck::MINIMUM);
                 }
             }
-            (one.goal.clone(), one.workload.clone(), one.engine.clone(), steps, one.confirmations.clone())
+            (
+                one.goal.clone(),
+                one.statefulsets().cloned().collect::<Vec<_>>(),
+                one.engine.clone(),
+                steps,
+                one.confirmations.clone(),
+            )
         };
         same(self) == same(other)
     }

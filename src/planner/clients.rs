@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Situation, gitops};
-use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, routes_writes_to, selects_labels};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, selects_labels};
 use crate::engine::MemberServer;
 use crate::model::{AddressList, Endpoint, Pod, PodName, Resource, Service, Snapshot};
 use crate::plan::{
@@ -94,8 +94,9 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
     let selectorless: Vec<&Service> = services.iter().filter(has_no_selector).copied().collect();
     let mut redirected = Vec::new();
     if let (Some(from), Some(candidate)) = (from, candidate) {
-        for service in services.iter().filter(|service| routes_writes_to(service, from, &services)) {
+        for service in services.iter().filter(|service| routes_writes_to(situation, service, from)) {
             clients.steps.extend(update_selector_step(service, from, candidate));
+            clients.objections.extend(check_other_labels(service, candidate));
             clients.objections.extend(gitops::check_service_owner(service));
             routes.push(format!("service/{}", service.meta.name));
             clients.service.get_or_insert_with(|| service.meta.name.clone());
@@ -110,6 +111,9 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
             }
             clients.steps.extend(swap_label_steps(key, from, candidate));
         }
+        clients
+            .objections
+            .extend(services.iter().filter_map(|service| check_fixed_label(situation, service, from, candidate)));
         for service in &selectorless {
             if let Some((list, step)) = replace_endpoint_step(situation.snapshot, service, from, candidate) {
                 redirected.push(service.meta.name.as_str());
@@ -125,21 +129,52 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
     } else {
         format!("clients connect through {}", crate::phrase::list(&routes))
     });
-    for service in selectorless.iter().filter(|service| !redirected.contains(&service.meta.name.as_str())) {
-        let old_primary = from.map_or("the primary", |pod| pod.meta.name.as_str());
-        let name = &service.meta.name;
-        clients.notes.push(match situation.snapshot.gap(Resource::Endpoints) {
-            Some(gap) => {
-                format!(
-                    "service/{name} has no selector, and it is unknown whether it points to {old_primary} ({})",
-                    gap.why
-                )
-            }
-            None => format!("service/{name} has no selector and does not point to {old_primary}: it is not changed"),
-        });
-    }
+    let unchanged = selectorless.iter().filter(|service| !redirected.contains(&service.meta.name.as_str()));
+    clients.notes.extend(unchanged.map(|service| selectorless_note(situation.snapshot, service, from)));
     clients.notes.extend(manifest_notes(&clients.steps).chain(pooler_notes(&services)));
     clients
+}
+
+fn selectorless_note(snapshot: &Snapshot, service: &Service, from: Option<&Pod>) -> String {
+    let (name, from) = (&service.meta.name, from.map_or("the primary", |pod| pod.meta.name.as_str()));
+    match snapshot.gap(Resource::Endpoints) {
+        Some(gap) => {
+            format!("service/{name} has no selector, and it is unknown whether it points to {from} ({})", gap.why)
+        }
+        None => format!("service/{name} has no selector and does not point to {from}: it is not changed"),
+    }
+}
+
+/// Whether a Service that selects one pod is meant for writes: by its name, or because it is the only one for this database.
+fn routes_writes_to(situation: &Situation<'_>, service: &Service, primary: &Pod) -> bool {
+    let is_sibling = |pod: &String| *pod != primary.meta.name && situation.set_of(pod).ordinal_of(pod).is_some();
+    let all = situation.snapshot.services.iter().filter(|one| one.meta.namespace == service.meta.namespace);
+    service.selector.get(POD_NAME_LABEL) == Some(&primary.meta.name)
+        && (is_for_writes(service) || !all.filter_map(|one| one.selector.get(POD_NAME_LABEL)).any(is_sibling))
+}
+
+/// A label in the selector of a StatefulSet stays on its pods, whatever their roles are.
+fn check_fixed_label(situation: &Situation<'_>, service: &Service, from: &Pod, to: &Pod) -> Option<Objection> {
+    service.selector.iter().find(|(key, value)| is_primary_label(key, value) && is_in_selector(situation, key))?;
+    (selects_labels(service, &from.meta.labels) && !selects_labels(service, &to.meta.labels)).then(|| {
+        let (name, from) = (&service.meta.name, &from.meta.name);
+        let measured = format!("service/{name} selects the StatefulSet of {from}, by a label that cannot be moved");
+        Objection::new("clients", ObjectionKind::Permanent, measured, "clients must reach the new primary")
+            .hint(format!("make it select only {POD_NAME_LABEL}={from}"))
+            .allow("clients")
+    })
+}
+
+/// Only the name of the pod changes in a selector, and a candidate in another StatefulSet may lack the other labels.
+fn check_other_labels(service: &Service, candidate: &Pod) -> Option<Objection> {
+    let mut others = service.selector.iter().filter(|(key, _)| *key != POD_NAME_LABEL);
+    let (key, value) = others.find(|(key, value)| candidate.meta.labels.get(*key) != Some(value))?;
+    let measured = format!(
+        "service/{} also selects {key}={value}, which {} does not have",
+        service.meta.name, candidate.meta.name
+    );
+    let objection = Objection::new("clients", ObjectionKind::Permanent, measured, "clients must reach the new primary");
+    Some(objection.hint(format!("remove {key} from its selector")).allow("clients"))
 }
 
 /// Finds the Services and labels that send writes to a member other than the primary.
@@ -265,7 +300,7 @@ pub(super) fn plan_failover_routing(
 
 /// The pod of a member. If it is gone, Services are matched by the name and labels that it had.
 fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
-    let set = situation.workload;
+    let set = situation.set_of(member.as_str());
     let mut pod = situation.pod(member).cloned().unwrap_or_default();
     pod.meta.name.clone_from(&member.0);
     pod.meta.namespace = set.meta.namespace.clone();
@@ -282,7 +317,7 @@ pub(super) fn no_writes_routed(situation: &Situation<'_>, member: &PodName) -> V
     let pod = pod_or_template(situation, member);
     let services: Vec<&Service> =
         situation.snapshot.services.iter().filter(|service| service.meta.namespace == pod.meta.namespace).collect();
-    services.iter().find(|service| routes_writes_to(service, &pod, &services)).map_or(Verdict::Holds, |service| {
+    services.iter().find(|service| routes_writes_to(situation, service, &pod)).map_or(Verdict::Holds, |service| {
         Verdict::broken(format!(
             "service/{} selects {member} again, which discards all its writes when it becomes a replica; \
              if it is running, save them first, then select the primary",
@@ -338,7 +373,7 @@ fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) ->
 }
 
 fn is_in_selector(situation: &Situation<'_>, key: &str) -> bool {
-    situation.workload.selector.labels.iter().any(|(one, _)| one == key)
+    situation.statefulsets().flat_map(|set| &set.selector.labels).any(|(one, _)| one == key)
 }
 
 /// The step that replaces the old primary's address by the candidate's, for a Service without selector. `None` if the Service also

@@ -67,6 +67,11 @@ impl Members<'_, '_> {
         members.iter().any(|member| member.role == Known::Value(Role::StandbyLeader) && remaining(member))
     }
 
+    /// Whether no member remains in any StatefulSet.
+    fn is_last(&self) -> bool {
+        self.situation.remaining(self.replicas).next().is_none()
+    }
+
     fn remains(&self, member: &Member) -> bool {
         self.situation.remaining(self.replicas).any(|row| row.pod == member.pod)
     }
@@ -109,7 +114,7 @@ impl Members<'_, '_> {
             return None;
         }
         let lowest = self.situation.workload.pod_name(self.situation.workload.first_ordinal);
-        if self.replicas == 0 && primary.pod == lowest {
+        if self.is_last() && primary.pod == lowest {
             return None;
         }
         Some(
@@ -144,7 +149,7 @@ impl Members<'_, '_> {
     /// If the primary remains, an up-to-date replica must remain, too.
     fn check_replica_remains(&self) -> Option<Objection> {
         let removed = self.situation.removed(self.replicas).any(|row| row.role == Known::Value(Role::Replica));
-        if self.replicas == 0 || !removed {
+        if self.is_last() || !removed {
             return None;
         }
         let mut lagging: Option<&Row> = None;
@@ -181,7 +186,7 @@ impl Members<'_, '_> {
     /// Commits must not hang: enough synchronous replicas must remain.
     fn check_sync_replicas(&self) -> Option<Objection> {
         let rule = self.situation.topology.sync.as_ref().filter(|rule| rule.wanted > 0)?;
-        if self.replicas == 0 {
+        if self.is_last() {
             return None;
         }
         let is_synchronous = |row: &&Row| !matches!(row.sync, None | Some(SyncState::Async));

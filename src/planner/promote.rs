@@ -18,7 +18,7 @@ use super::restart::{is_safe_restart_recorded, next_restart_backoff, replace_pod
 use super::{Refusal, Situation};
 use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
-use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState};
+use crate::model::{Known, Pod, PodName, Probe, Resource, Role, SyncState, Workload};
 use crate::phrase::{kubectl, list};
 use crate::plan::{Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Timeout};
 
@@ -74,6 +74,16 @@ impl Candidate {
         let lag = self.row.lag.as_ref().and_then(|lag| lag.bytes.value()).copied().unwrap_or(u64::MAX);
         (!self.is_eligible(), !is_synchronous, lag, self.row.ordinal)
     }
+}
+
+/// The StatefulSet that a promotion changes most, and that gets its journal: that of the old primary, or of a member that is still fenced.
+#[must_use]
+pub fn promoted_set<'a>(situation: &Situation<'a>, request: &Promote) -> &'a Workload {
+    let member = match request.failover {
+        Some(_) => failover::find_failed_primary(situation, request).ok().map(|failed| failed.pod),
+        None => failover::find_fenced(situation).map(|fenced| fenced.pod).or_else(|| single_primary(situation).ok()),
+    };
+    member.map_or(situation.workload, |member| situation.set_of(member.as_str()))
 }
 
 /// Returns all replicas, the best candidate first.
@@ -197,7 +207,8 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
     };
     let direct = engine_request.candidate.host.clone().unwrap_or_else(|| to.to_string());
     engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
-    let promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
+    let mut promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
+    promotion.objections.extend(role_reset::check_templates(situation, &engine_request.old_primary.name(), to));
     let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
     Ok(PlanParts {
         old_primary: engine_request.old_primary,
@@ -302,7 +313,7 @@ fn no_primary_hint(situation: &Situation<'_>) -> String {
         "bring the primary back, or fail over: `{}` first measures how much data would be lost",
         kubectl(
             "stateful promote {} -n {} --failover",
-            &[&situation.workload.meta.name, &situation.workload.meta.namespace]
+            &[&situation.workload.database_name(), &situation.workload.meta.namespace]
         )
     )
 }
@@ -327,7 +338,7 @@ pub(super) fn member_server(situation: &Situation<'_>, name: &PodName) -> Result
 /// The checks of the StatefulSet that do not depend on its roles.
 fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
     let mut found = Vec::new();
-    if situation.workload.meta.deleting.is_some() {
+    if situation.statefulsets().any(|set| set.meta.deleting.is_some()) {
         found.push(Objection::new(
             "deleting",
             ObjectionKind::Permanent,
@@ -340,7 +351,7 @@ fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
         found.push(Objection::new("notRead", ObjectionKind::Unknown, measured, "unknown counts as unsafe"));
     }
     found.extend(check_owner(situation));
-    found.extend(check_rollout(situation));
+    found.extend(situation.sets.iter().find_map(|(_, head)| check_rollout(&head.rollout)));
     found
 }
 
@@ -413,8 +424,8 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     )
 }
 
-fn check_rollout(situation: &Situation<'_>) -> Option<Objection> {
-    let measured = match &situation.report.head.rollout {
+fn check_rollout(rollout: &Rollout) -> Option<Objection> {
+    let measured = match rollout {
         Rollout::Complete | Rollout::Partitioned { .. } | Rollout::WaitsForDeletion { .. } => return None,
         Rollout::InProgress { updated } => format!("a rollout is in progress ({updated} pods have the new revision)"),
         Rollout::Stuck { pod, .. } => format!("a rollout is stuck at {pod}"),
@@ -437,5 +448,8 @@ fn refusal(situation: &Situation<'_>, to: Option<&PodName>, request: &Promote, o
     let set = situation.workload;
     let operation_name = if request.failover.is_some() { "failover" } else { "switchover" };
     let to = to.map(|to| format!(" to {to}")).unwrap_or_default();
-    Refusal { operation: format!("{} in {}, {operation_name}{to}", set.display(), set.meta.namespace), objections }
+    Refusal {
+        operation: format!("{} in {}, {operation_name}{to}", set.database_display(), set.meta.namespace),
+        objections,
+    }
 }

@@ -1,10 +1,10 @@
 //! Checks that a plan changes only its own StatefulSet. Other users may be able to write journals (docs/security.md).
 
 use super::restart::SAFE_RESTART_ANNOTATION;
-use crate::analyze::{POD_NAME_LABEL, is_primary_label, selects_labels};
+use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label, selects_labels};
 use crate::engine;
 use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};
-use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads, WorkloadRef};
+use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads};
 
 /// The override for a stored plan that refers to something whose relation to its StatefulSet cannot be verified.
 pub const OUT_OF_SCOPE: &str = "out-of-scope";
@@ -22,17 +22,22 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
     )?;
     require(engine::by_name(&plan.engine).is_some(), "its engine is unknown")?;
     require(plan.container.as_deref().is_none_or(is_name), "its container has an invalid name")?;
+    let is_sibling =
+        |set: &crate::plan::WorkloadRef| set.namespace == plan.workload.namespace && is_name(set.name.as_str());
+    require(plan.others.iter().all(is_sibling), "it refers to a StatefulSet in another namespace")?;
     let reversals: Vec<_> = plan.steps.iter().filter_map(crate::plan::Step::reversed).collect();
-    plan.steps.iter().chain(&reversals).try_for_each(|step| validate_effect(&plan.workload, &step.effect))
+    plan.steps.iter().chain(&reversals).try_for_each(|step| validate_effect(plan, &step.effect))
 }
 
 fn require(holds: bool, defect: impl Into<String>) -> Result<(), String> {
     if holds { Ok(()) } else { Err(defect.into()) }
 }
 
-fn validate_effect(workload: &WorkloadRef, effect: &Effect) -> Result<(), String> {
+fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
+    let workload = &plan.workload;
     let is_member = |pod: &str| {
-        pod.rsplit_once('-').is_some_and(|(set, end)| set == workload.name.0 && parse_ordinal(end).is_some())
+        let is_set = |name| plan.statefulsets().any(|set| set.name.0 == name);
+        pod.rsplit_once('-').is_some_and(|(set, end)| is_set(set) && parse_ordinal(end).is_some())
     };
     for pod in effect.members() {
         require(is_member(pod), format!("{pod:?} is not a member of statefulset/{}", workload.name))?;
@@ -97,9 +102,18 @@ pub fn out_of_scope<'e>(
 ) -> Vec<String> {
     let scope = Scope { workload, snapshot };
     let mut found: Vec<String> = effects.into_iter().flat_map(|effect| scope.violations(effect)).collect();
+    found.extend(unrelated_sets(workload, snapshot));
     found.sort();
     found.dedup();
     found
+}
+
+/// The StatefulSets that only the plan has put into the same database.
+fn unrelated_sets(workload: &Workload, snapshot: &Snapshot) -> Vec<String> {
+    let workloads = snapshot.workloads.iter().map(|set| Workload { database: None, ..set.clone() }).collect();
+    let mut regrouped = Snapshot { workloads, ..Snapshot::default() };
+    group_by_objects(&mut regrouped);
+    regrouped.select(|set| set.meta.uid == workload.meta.uid).iter().map(Workload::display).collect()
 }
 
 /// The nodes that an effect changes or uses, and on which the StatefulSet therefore must have a pod or a volume.
@@ -157,10 +171,12 @@ impl Scope<'_> {
     }
 
     fn pods(&self) -> impl Iterator<Item = &Pod> {
-        self.snapshot
-            .pods
-            .iter()
-            .filter(|pod| pod.meta.controller().is_some_and(|owner| owner.uid == self.workload.meta.uid))
+        self.snapshot.pods_of(&self.snapshot.database_of(self.workload)).into_iter()
+    }
+
+    /// The StatefulSet of the database that has a member of this name.
+    fn set_of(&self, pod: &str) -> Option<&Workload> {
+        self.snapshot.database_of(self.workload).into_iter().find(|set| set.ordinal_of(pod).is_some())
     }
 
     fn is_own_claim(&self, name: &str) -> bool {
@@ -210,7 +226,7 @@ impl Scope<'_> {
     /// Whether a list points to a member now, and `to` is the address of one.
     fn is_own_endpoint(&self, list: &AddressList, from: &EndpointTarget, to: &EndpointTarget) -> bool {
         let mut listed = self.snapshot.endpoints.iter().filter(|one| one.written.as_ref() == Some(list));
-        let is_member = |pod: &PodName| self.workload.ordinal_of(pod.as_str()).is_some();
+        let is_member = |pod: &PodName| self.set_of(pod.as_str()).is_some();
         // The address of a recreated pod is read again.
         let is_recreated = self.pods().all(|pod| pod.meta.uid != to.pod.uid);
         (is_recreated || self.has_address(&to.address))
@@ -236,8 +252,8 @@ impl Scope<'_> {
                 !service.selector.is_empty() && self.pods().any(|pod| selects_labels(service, &pod.meta.labels))
             })
         };
-        let service = match self.workload.ordinal_of(first) {
-            Some(_) => format!("{first}.{}", self.workload.service),
+        let service = match self.set_of(first) {
+            Some(set) => format!("{first}.{}", set.service),
             None if selects_member(first) => first.to_owned(),
             None => return self.has_address(host.trim_matches(['[', ']'])),
         };

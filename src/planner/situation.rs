@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 
-use crate::analyze::report::{Report, Row};
-use crate::analyze::{AnalysedWorkload, Analysis, Criteria};
+use crate::analyze::report::{Head, Report, Row};
+use crate::analyze::{AnalysedDatabase, Analysis, Criteria};
 use crate::engine::{self, Engine, ProbeAnswers};
 use crate::model::{
     Claim, ClaimName, ContainerName, Known, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Snapshot,
@@ -15,6 +15,9 @@ use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 pub struct Situation<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) workload: &'a Workload,
+    /// All StatefulSets of its database, with their heads.
+    pub(super) sets: Vec<(&'a Workload, Head)>,
+    /// The report of the StatefulSet, with the rows of the whole database.
     pub(super) report: Report,
     pub(super) topology: Topology,
     pub(super) engine: &'static dyn Engine,
@@ -28,10 +31,14 @@ impl<'a> Situation<'a> {
     #[must_use]
     pub fn new(snapshot: &'a Snapshot, uid: &Uid, container: Option<&'a str>, criteria: &Criteria) -> Option<Self> {
         let workload = snapshot.workloads.iter().find(|workload| workload.meta.uid == *uid)?;
-        let AnalysedWorkload { report, topology } = Analysis::new(snapshot, criteria).analyze_workload(workload);
+        let sets = snapshot.database_of(workload);
+        let AnalysedDatabase { reports, topology } = Analysis::new(snapshot, criteria).database(&sets);
+        let sets = sets.into_iter().zip(reports.iter().map(|report| report.head.clone())).collect();
+        let rows = reports.iter().flat_map(|report| report.rows.clone()).collect();
+        let report = Report { rows, ..reports.into_iter().find(|report| report.head.uid == *uid)? };
         let (engine, _) = engine::recognise(workload, criteria.engine.as_deref());
         let max_lag_bytes = criteria.max_lag_bytes;
-        Some(Self { snapshot, workload, report, topology, engine, container, max_lag_bytes })
+        Some(Self { snapshot, workload, sets, report, topology, engine, container, max_lag_bytes })
     }
 
     /// Makes a plan without notes. The caller adds the steps.
@@ -47,6 +54,7 @@ impl<'a> Situation<'a> {
             made_at: now,
             goal,
             workload: WorkloadRef::of(set),
+            others: self.statefulsets().filter(|other| other.meta.uid != set.meta.uid).map(WorkloadRef::of).collect(),
             engine: self.report.head.engine.engine.clone(),
             container: self.container.map(str::to_owned),
             probe_timeout: None,
@@ -63,6 +71,23 @@ impl<'a> Situation<'a> {
             claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| ObjectRef::of(&claim.meta)).collect(),
             steps: Vec::new(),
         }
+    }
+
+    /// `spec.replicas` of the StatefulSet.
+    #[must_use]
+    pub fn replicas(&self) -> u32 {
+        self.workload.replicas
+    }
+
+    /// All StatefulSets of the database.
+    pub fn statefulsets(&self) -> impl Iterator<Item = &'a Workload> {
+        self.sets.iter().map(|(set, _)| *set)
+    }
+
+    /// The StatefulSet of a member.
+    #[must_use]
+    pub fn set_of(&self, member: &str) -> &'a Workload {
+        self.statefulsets().find(|set| set.ordinal_of(member).is_some()).unwrap_or(self.workload)
     }
 
     /// Whether a member is the primary.
@@ -96,16 +121,20 @@ impl<'a> Situation<'a> {
         format!("{} in {}", self.workload.display(), self.workload.meta.namespace)
     }
 
-    /// The rows of the first `replicas` ordinals.
+    /// The rows of the members that remain if the StatefulSet keeps its first `replicas` ordinals, including those of other StatefulSets.
     pub(super) fn remaining(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
-        self.report.rows.iter().filter(move |row| row.ordinal < end)
+        self.report.rows.iter().filter(move |row| if self.is_own(row) { row.ordinal < end } else { row.wanted })
     }
 
     /// The rows of all other ordinals in range, in the order of their removal: the highest first.
     pub(super) fn removed(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);
-        self.report.rows.iter().rev().filter(move |row| row.wanted && row.ordinal >= end)
+        self.report.rows.iter().rev().filter(move |row| self.is_own(row) && row.wanted && row.ordinal >= end)
+    }
+
+    fn is_own(&self, row: &Row) -> bool {
+        self.workload.ordinal_of(row.pod.as_str()).is_some()
     }
 
     /// The node of a member.
@@ -114,7 +143,7 @@ impl<'a> Situation<'a> {
         self.pod(member)?.node.as_ref()
     }
 
-    /// Finds a pod of the StatefulSet.
+    /// Finds a pod of the database.
     pub(super) fn pod(&self, name: &PodName) -> Option<&'a Pod> {
         self.snapshot.pods.iter().find(|pod| pod.meta.name == name.0 && self.owns_pod(pod))
     }
@@ -154,12 +183,12 @@ impl<'a> Situation<'a> {
         labelled.filter(|volume| volume.claim.as_ref().is_none_or(|claim| claim.namespace == *namespace)).collect()
     }
 
-    /// Whether a pod belongs to the StatefulSet.
+    /// Whether a pod belongs to the database.
     fn owns_pod(&self, pod: &Pod) -> bool {
-        pod.meta.controller().is_some_and(|owner| owner.uid == self.workload.meta.uid)
+        pod.meta.controller().is_some_and(|owner| self.statefulsets().any(|set| owner.uid == set.meta.uid))
     }
 
-    /// Passes the probe output of the StatefulSet's pods to a function of the engine.
+    /// Passes the probe output of the database's pods to a function of the engine.
     pub(super) fn with_answers<T>(&self, read: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
         self.with_answers_except(&[], read)
     }
@@ -167,9 +196,8 @@ impl<'a> Situation<'a> {
     /// Like [`Self::with_answers`], without those of the `optional` members that do not respond.
     pub(super) fn with_answers_except<T>(&self, optional: &[PodName], read: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
         let responds = |pod: &PodName| self.topology.member(pod).is_some_and(|member| member.role.value().is_some());
-        let counts = |pod: &&Pod| self.owns_pod(pod) && (!optional.contains(&pod.name()) || responds(&pod.name()));
-        let mut pods: Vec<&Pod> = self.snapshot.pods.iter().filter(counts).collect();
-        pods.sort_by_key(|pod| self.workload.ordinal_of(&pod.meta.name));
+        let mut pods = self.snapshot.pods_of(&self.statefulsets().collect::<Vec<_>>());
+        pods.retain(|pod| !optional.contains(&pod.name()) || responds(&pod.name()));
         let answers = |output: &&ProbeOutput| pods.iter().any(|pod| pod.meta.uid == output.pod_uid);
         let outputs: Vec<&ProbeOutput> = self.snapshot.probes.iter().filter(answers).collect();
         read(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &self.topology })
@@ -177,6 +205,6 @@ impl<'a> Situation<'a> {
 
     /// The container in which to run commands.
     pub(super) fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        engine::container(self.engine, self.workload, pod, self.container)
+        engine::container(self.engine, self.set_of(&pod.meta.name), pod, self.container)
     }
 }

@@ -1,4 +1,4 @@
-//! Many StatefulSets, a line each.
+//! Many databases, a line each.
 
 use std::fmt::Write as _;
 
@@ -129,7 +129,7 @@ fn safe_count(rows: &[Row]) -> Option<SafeCount> {
 
 fn findings(report: &Report) -> Findings {
     // The StatefulSet is named in the same line.
-    let prefix = format!("statefulset/{} ", report.head.name);
+    let prefix = report.head.database_display() + " ";
     let count = |severity| report.findings.iter().filter(|finding| finding.severity == severity).count();
     Findings {
         critical: count(Severity::Critical),

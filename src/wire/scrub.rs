@@ -8,6 +8,7 @@ use super::Object;
 const ANNOTATIONS: &[&str] = &[
     "argocd.argoproj.io/tracking-id",
     "kubectl-stateful.io/container",
+    "kubectl-stateful.io/database",
     "kubectl-stateful.io/engine",
     "kubectl-stateful.io/keeps-role",
     "kubectl-stateful.io/restarts-as-replica",

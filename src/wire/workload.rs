@@ -127,6 +127,7 @@ impl From<StatefulSet> for model::Workload {
         Self {
             generation: metadata.generation,
             meta: metadata.into_annotated(),
+            database: None,
             replicas: count(spec.replicas.unwrap_or(DEFAULT_REPLICAS)),
             first_ordinal: count(spec.ordinals.unwrap_or_default().start),
             selector: spec.selector.map(Into::into).unwrap_or_default(),

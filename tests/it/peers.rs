@@ -132,7 +132,7 @@ fn add_probe_timeouts(mut snapshot: Snapshot, responding: &[&str], ids: &[&str])
 fn render(snapshot: &Snapshot, layout: Layout) -> String {
     let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
     let reports = analyze(snapshot, &criteria);
-    status::render(&reports[0], layout, &AT_80)
+    status::render(&reports, layout, &AT_80)
 }
 
 fn screen(snapshot: &Snapshot) -> String {

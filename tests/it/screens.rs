@@ -12,7 +12,7 @@ const WIDE: Layout = Layout { width: Width::Wide, no_headers: false };
 const NO_HEADERS: Layout = Layout { width: Width::Default, no_headers: true };
 
 fn screen(report: &Report, screen: Screen) -> String {
-    status::render(report, Layout::default(), &screen)
+    status::render(std::slice::from_ref(report), Layout::default(), &screen)
 }
 
 /// Makes escape codes visible.
@@ -103,7 +103,7 @@ fn a_healthy_database_through_a_pipe() {
 
 #[test]
 fn a_healthy_database_with_everything() {
-    insta::assert_snapshot!(status::render(&reports::healthy(), WIDE, &AT_80), @"
+    insta::assert_snapshot!(status::render(&[reports::healthy()], WIDE, &AT_80), @"
     statefulset/db in shop: 3/3 ready; safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
@@ -224,7 +224,7 @@ fn a_broken_database_in_colour() {
 
 #[test]
 fn a_broken_database_with_everything() {
-    insta::assert_snapshot!(status::render(&reports::broken(), WIDE, &AT_160), @"
+    insta::assert_snapshot!(status::render(&[reports::broken()], WIDE, &AT_160), @"
     statefulset/db in shop: 2/3 ready; NO PRIMARY; no pod is safe to stop
       engine    PostgreSQL 15.18 (image postgres:15), timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
@@ -256,7 +256,7 @@ fn a_broken_database_with_everything() {
 
 #[test]
 fn a_broken_database_for_scripts() {
-    insta::assert_snapshot!(status::render(&reports::broken(), NO_HEADERS, &AT_80), @"
+    insta::assert_snapshot!(status::render(&[reports::broken()], NO_HEADERS, &AT_80), @"
     db-0   terminating   unknown   -   unknown   unknown   data-db-0   unknown   20Gi   node-1   a   no
     db-1   yes           replica   -   0B ?      4 (0)     data-db-1   12%       20Gi   node-2   b   no
     db-2   yes           replica   -   2Mi ?     0 (0)     data-db-2   12%       20Gi   node-3   c   no
@@ -285,7 +285,7 @@ fn several_pvcs_and_no_engine_at_80_columns() {
 
 #[test]
 fn several_pvcs_and_no_engine_with_everything() {
-    insta::assert_snapshot!(status::render(&reports::generic(), WIDE, &AT_80), @"
+    insta::assert_snapshot!(status::render(&[reports::generic()], WIDE, &AT_80), @"
     statefulset/queue in shop: 2/3 ready; unknown which pods are safe to stop:
       cluster role unknown (no engine to query)
       engine    generic (no engine detected): roles, lag and sessions are unknown
@@ -484,7 +484,11 @@ fn colours_do_not_change_the_text() {
 #[test]
 fn lines_have_no_trailing_blanks() {
     for report in reports::all() {
-        for text in [screen(&report, AT_80), screen(&report, Screen::PLAIN), status::render(&report, WIDE, &AT_80)] {
+        for text in [
+            screen(&report, AT_80),
+            screen(&report, Screen::PLAIN),
+            status::render(std::slice::from_ref(&report), WIDE, &AT_80),
+        ] {
             assert_eq!(text.lines().find(|line| line.ends_with(' ')), None);
             assert!(text.ends_with('\n') && !text.ends_with("\n\n"));
         }

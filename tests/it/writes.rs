@@ -23,6 +23,7 @@ fn plan() -> Plan {
         made_at: Timestamp::UNIX_EPOCH,
         goal: Goal::ScaleDown { from: 3, to: 2 },
         workload: WorkloadRef { namespace: "shop".into(), name: "db".into(), uid: "u-1".into() },
+        others: Vec::new(),
         engine: "generic".to_owned(),
         container: None,
         max_lag_bytes: 0,

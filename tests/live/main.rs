@@ -8,6 +8,7 @@
 
 mod support;
 
+mod databases;
 mod draining;
 mod etcd;
 mod failover;

@@ -249,7 +249,7 @@ fn a_mysql_primary_without_a_pod_can_be_replaced() {
 fn failover_with_sibling(change: fn(&mut Value)) -> Scene {
     let scene = postgres();
     scene.exec(move |_, call| match postgres_answer(call, &[0]) {
-        Some(answer) if call.ordinal() == 2 && answer.stdout.starts_with("{") => {
+        Some(answer) if call.ordinal() == 2 && answer.stdout.starts_with('{') => {
             let mut state = serde_json::from_str(&answer.stdout).unwrap();
             change(&mut state);
             prints(state.to_string())
@@ -290,8 +290,9 @@ fn a_service_of_any_name_is_moved_and_its_reverted_selector_is_found() {
     scene.cluster(|cluster| cluster.remove("services/db-rw"));
     add_service(&scene, "orders", &pod("db-0"));
     add_service(&scene, "users", &pod("users-0"));
-    scene.exec(|_, call| postgres_answer(call, &[]));
-    scene.kill_when(&[&PROMOTE[..], &["--yes"]].concat(), |cluster| {
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    scene.kill_when(&[&PROMOTE[..], &["--failover", "--yes"]].concat(), |cluster| {
         cluster.find("services/orders").unwrap()["spec"]["selector"].to_string().contains("db-1")
     });
     let findings = scene.status("db")["findings"].to_string();

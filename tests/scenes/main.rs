@@ -38,6 +38,8 @@ mod program;
 #[expect(dead_code, reason = "the tests of the mover need more of it")]
 #[path = "../../src/mover/tests/mover/support/random.rs"]
 mod random;
+#[path = "../live/support/read_set.rs"]
+mod read_set;
 #[path = "../live/support/report.rs"]
 mod report;
 mod request;
@@ -53,6 +55,7 @@ mod cassandra;
 mod changed;
 mod clickhouse;
 mod cockroachdb;
+mod databases;
 mod deletion;
 mod elasticsearch;
 mod etcd;

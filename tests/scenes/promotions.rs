@@ -313,7 +313,8 @@ fn a_resumed_promotion_does_not_overwrite_a_member_that_was_promoted_meanwhile()
 
 #[test]
 fn an_old_master_is_not_released_while_a_service_sends_writes_to_it() {
-    let scene = killed_after_promotion(("config_file:/data/redis.conf", "config_file:"), "9/10 make redis-0 replicate");
+    let scene =
+        killed_after_promotion(("config_file:/data/redis.conf", "config_file:"), "10/11 make redis-0 replicate");
     let selector = json!({"statefulset.kubernetes.io/pod-name": "redis-0"});
     scene.patch("services/redis-rw", json!({"spec": {"selector": selector}}));
     let output = scene.run(&["resume", "redis", "--yes", "--timeout", "5s"]).expect_exit(5);

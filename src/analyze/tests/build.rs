@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::analyze::context::SetContext;
+use crate::analyze::context::DatabaseContext;
 use crate::analyze::index::Index;
 use crate::analyze::report::{Report, Row, Safe};
-use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, assemble};
+use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, reports};
 use crate::model::*;
 
 pub(crate) const GIB: u64 = 1 << 30;
@@ -343,10 +343,10 @@ impl TestCluster {
     pub(crate) fn report(&self) -> Report {
         let index = Index::new(&self.snapshot);
         let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: None };
-        let context = SetContext::new(&index, &self.snapshot.workloads[0]);
+        let database = DatabaseContext::new(&index, &[&self.snapshot.workloads[0]]);
         let recognised =
             Recognised { engine: self.engine.to_owned(), title: self.engine.to_owned(), by: "a test".to_owned() };
-        assemble(&context, recognised, &self.topology, &criteria)
+        reports(&database, &recognised, &self.topology, &criteria).remove(0)
     }
 
     pub(crate) fn findings(&self, code: Code) -> Vec<Finding> {

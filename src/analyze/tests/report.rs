@@ -111,6 +111,6 @@ fn a_report_does_not_depend_on_the_other_statefulsets() {
     let reports = analyze(&snapshot, &criteria());
     assert_eq!(reports.len(), 1000);
     assert_eq!(reports[999].head.ready, 10);
-    let alone = Analysis::new(&snapshot, &criteria()).report(&snapshot.workloads[7]);
+    let alone = Analysis::new(&snapshot, &criteria()).database(&[&snapshot.workloads[7]]).reports.remove(0);
     assert_eq!(alone, reports[7]);
 }

@@ -88,7 +88,7 @@ impl Change<'_> {
         plan.overrides.extend(volumes.cloned());
         let approved = plan.approve(consent);
         let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
-        let result = self.run_steps(&approved, journal, journals).await;
+        let result = Box::pin(self.run_steps(&approved, journal, journals)).await;
         if result.is_err() {
             self.close_if_too_late(&run.plan, journals).await;
         }

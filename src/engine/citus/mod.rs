@@ -138,6 +138,11 @@ impl Engine for Citus {
         postgres::container(pod)
     }
 
+    /// The coordinator and each worker have a primary of their own.
+    fn spans_statefulsets(&self) -> bool {
+        false
+    }
+
     fn probes(&self, _workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
         let metadata = Probe { id: ID, container: container.clone(), argv: probe_argv(PROBE_SCRIPT, &[STATEMENT]) };
         vec![postgres::probe(container), metadata]

@@ -182,8 +182,8 @@ fn render_all(scene: &Scene, outputs: &[ProbeOutput]) -> Vec<String> {
     let wide = Layout { width: Width::Wide, no_headers: false };
     let line = Line::of(&reports[0]);
     let mut rendered = vec![
-        view::status::render(&reports[0], Layout::default(), &narrow),
-        view::status::render(&reports[0], wide, &unlimited),
+        view::status::render(&reports, Layout::default(), &narrow),
+        view::status::render(&reports, wide, &unlimited),
         view::list::render(&[line], Namespaces::Shown, Layout::default(), &narrow),
         json::json(&reports, now()).expect("JSON"),
         json::yaml(&reports, now()).expect("YAML"),

@@ -144,7 +144,7 @@ pub(super) fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -
             return Err(Objection::new("notRead", ObjectionKind::Unknown, measured, rule));
         }
     }
-    let set = situation.workload;
+    let set = situation.set_of(name.as_str());
     let claim = |template: &str| {
         let claim_name = format!("{template}-{name}");
         let mut in_namespace = snapshot.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);

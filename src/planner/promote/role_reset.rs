@@ -1,6 +1,6 @@
 //! Init containers that may give a new pod another role than the member had.
 
-use crate::model::PodName;
+use crate::model::{PodName, Workload};
 use crate::phrase::{kubectl, list};
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
@@ -10,9 +10,8 @@ const KEEPS_ROLE_ANNOTATION: &str = "kubectl-stateful.io/keeps-role";
 
 /// Refuses if an init container can write to a volume of the database. Many set the role by ordinal, and their scripts cannot be read.
 pub(in crate::planner) fn check_init_containers(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
-    let set = situation.workload;
-    let is_declared = set.meta.annotations.get(KEEPS_ROLE_ANNOTATION).is_some_and(|value| value == "true");
-    if is_declared || !situation.has_manual_roles() {
+    let set = situation.set_of(member.as_str());
+    if keeps_role(set) || !situation.has_manual_roles() {
         return None;
     }
     let name = situation.container(situation.pod(member)?)?;
@@ -25,17 +24,42 @@ pub(in crate::planner) fn check_init_containers(situation: &Situation<'_>, membe
     let shared = set.template.init_mounts.iter().filter(|(_, volume)| is_shared(volume));
     let writers: Vec<String> = shared.map(|(init, volume)| format!("{init} writes to volume {volume}")).collect();
     (!writers.is_empty()).then(|| {
-        let annotate = kubectl(
-            "annotate statefulset {} -n {} kubectl-stateful.io/keeps-role=true",
-            &[&set.meta.name, &set.meta.namespace],
-        );
         Objection::new(
             "roleReset",
             ObjectionKind::Unknown,
             format!("init container {}", list(&writers)),
             "a new pod must keep the role of its member: roles that are set by ordinal return, and writes are lost",
         )
-        .hint(format!("if it never changes the role of an existing member, declare that once: `{annotate}`"))
+        .hint(declare_hint(set))
         .allow("role-reset")
     })
+}
+
+/// Refuses to move the primary role to another StatefulSet. Separate templates usually exist because they set different roles.
+pub(in crate::planner) fn check_templates(situation: &Situation<'_>, from: &PodName, to: &PodName) -> Vec<Objection> {
+    let sets = [from, to].map(|member| situation.set_of(member.as_str()));
+    if sets[0].meta.uid == sets[1].meta.uid || !situation.has_manual_roles() {
+        return Vec::new();
+    }
+    let objection = |set: &Workload| {
+        let measured = format!(
+            "{from} and {to} are in different StatefulSets, and the template of {} may set a role",
+            set.display()
+        );
+        let rule = "a new pod must keep the role of its member: otherwise the old roles return, and writes are lost";
+        Objection::new("roleReset", ObjectionKind::Unknown, measured, rule).hint(declare_hint(set)).allow("role-reset")
+    };
+    sets.into_iter().filter(|set| !keeps_role(set)).map(objection).collect()
+}
+
+fn keeps_role(set: &Workload) -> bool {
+    set.meta.annotations.get(KEEPS_ROLE_ANNOTATION).is_some_and(|value| value == "true")
+}
+
+fn declare_hint(set: &Workload) -> String {
+    let annotate = kubectl(
+        "annotate statefulset {} -n {} kubectl-stateful.io/keeps-role=true",
+        &[&set.meta.name, &set.meta.namespace],
+    );
+    format!("if it never changes the role of an existing member, declare that once: `{annotate}`")
 }

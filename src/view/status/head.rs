@@ -10,22 +10,56 @@ use crate::view::style::{DIM, HEADLINE, PLAIN};
 
 const INDENT: usize = 12;
 
-pub(super) fn write(out: &mut String, report: &Report, screen: &Screen) {
+pub(super) fn write(out: &mut String, report: &Report, sets: &[Report], screen: &Screen) {
     let body = headline(report);
     Paragraph { prefix: "", prefix_style: PLAIN, body: &body, body_style: HEADLINE, indent: 2 }.write(out, screen);
-    let lines = [
-        ("engine", describe_engine(report)),
-        ("commits", commits(&report.head)),
-        ("storage", storage(report)),
-        ("network", describe_network(report)),
-        ("sessions", sessions(report)),
-        ("rollout", rollout(report)),
-        ("managed", report.head.owner.as_ref().map(owner).unwrap_or_default()),
-    ];
+    let mut lines = vec![("engine", describe_engine(report)), ("commits", commits(&report.head))];
+    if let Some(database) = &report.head.database {
+        let names: Vec<&str> = sets.iter().map(|set| set.head.name.as_str()).collect();
+        lines.push(("members", format!("in StatefulSets {} ({})", phrase::list(&names), database.grouped_by)));
+        lines.extend(by_statefulset("storage", sets, storage));
+        lines.push(("sessions", sessions(report)));
+        let unfinished =
+            |set: &Report| if set.head.rollout == Rollout::Complete { String::new() } else { rollout(set) };
+        lines.extend(by_statefulset("rollout", sets, unfinished));
+        lines.extend(by_statefulset("managed", sets, |set| set.head.owner.as_ref().map(manager).unwrap_or_default()));
+    } else {
+        lines.extend([
+            ("storage", storage(report)),
+            ("network", describe_network(report)),
+            ("sessions", sessions(report)),
+            ("rollout", rollout(report)),
+            ("managed", report.head.owner.as_ref().map(owner).unwrap_or_default()),
+        ]);
+    }
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: INDENT }.write(out, screen);
     }
+}
+
+/// One line if the text is the same for all StatefulSets, otherwise one for each text, with its StatefulSets.
+fn by_statefulset(
+    label: &'static str,
+    sets: &[Report],
+    describe: impl Fn(&Report) -> String,
+) -> Vec<(&'static str, String)> {
+    let mut texts: Vec<(String, Vec<&str>)> = Vec::new();
+    for set in sets {
+        let (text, name) = (describe(set), set.head.name.as_str());
+        match texts.iter_mut().find(|(other, _)| *other == text) {
+            Some((_, names)) => names.push(name),
+            None => texts.push((text, vec![name])),
+        }
+    }
+    if let [(text, _)] = &texts[..] {
+        return vec![(label, text.clone())];
+    }
+    let lines = texts
+        .iter()
+        .filter(|(text, _)| !text.is_empty())
+        .map(|(text, names)| format!("{}: {text}", phrase::list(names)));
+    std::iter::once(label).chain(std::iter::repeat("")).zip(lines).collect()
 }
 
 fn headline(report: &Report) -> String {
@@ -38,7 +72,7 @@ fn headline(report: &Report) -> String {
     };
     let verdict = (!head.verdict.is_empty()).then(|| head.verdict.clone());
     let parts: Vec<String> = [ready, verdict].into_iter().flatten().collect();
-    format!("statefulset/{}{location}: {}", head.name, parts.join("; "))
+    format!("{}{location}: {}", head.database_display(), parts.join("; "))
 }
 
 fn standby_leader(report: &Report) -> Option<&str> {
@@ -200,8 +234,12 @@ fn describe_pdb(pdb: &PdbSummary) -> String {
     }
 }
 
-fn owner(owner: &Owner) -> String {
+fn manager(owner: &Owner) -> String {
     let reverts = if owner.reverts { ", which reverts changes" } else { "" };
+    format!("by {} ({}){reverts}", owner.title, owner.by)
+}
+
+fn owner(owner: &Owner) -> String {
     let instead = owner.instead.as_ref().map_or_else(String::new, |instead| format!("; change {instead} instead"));
-    format!("by {} ({}){reverts}{instead}", owner.title, owner.by)
+    manager(owner) + &instead
 }

@@ -1,4 +1,4 @@
-//! The screen of one StatefulSet: headline, table, findings.
+//! The screen of one database: headline, table, findings.
 
 mod cells;
 mod findings;
@@ -11,16 +11,17 @@ use super::{Layout, Screen};
 use crate::analyze::report::Report;
 use notes::Notes;
 
-/// Writes the screen of one StatefulSet.
+/// Writes the screen of one database, from the reports of its StatefulSets.
 #[must_use]
-pub fn render(report: &Report, layout: Layout, screen: &Screen) -> String {
+pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
+    let report = &*Report::of_database(sets);
     let mut out = String::new();
     let notes = Notes::of(report);
     if layout.no_headers {
         rows::write(&mut out, report, &notes, layout, screen);
         return out;
     }
-    head::write(&mut out, report, screen);
+    head::write(&mut out, report, sets, screen);
     if !report.rows.is_empty() {
         out.push('\n');
         rows::write(&mut out, report, &notes, layout, screen);

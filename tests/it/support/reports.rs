@@ -320,6 +320,7 @@ pub(crate) fn head(name: &str, verdict: &str) -> Head {
         uid: "6f0c1d9e".into(),
         replicas: 3,
         ready: 3,
+        database: None,
         first_ordinal: 0,
         pod_management: "OrderedReady".to_owned(),
         update_strategy: "RollingUpdate".to_owned(),

@@ -48,6 +48,7 @@ fn situation(cluster: &TestCluster) -> Situation<'_> {
     Situation {
         snapshot: &cluster.snapshot,
         workload: &cluster.snapshot.workloads[0],
+        sets: vec![(&cluster.snapshot.workloads[0], cluster.report().head)],
         report: cluster.report(),
         topology: cluster.topology.clone(),
         engine: engine::by_name("postgres").expect("PostgreSQL"),
