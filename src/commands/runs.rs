@@ -10,7 +10,7 @@ use crate::collect::read_statefulsets;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase::{self, kubectl};
-use crate::plan::{CURRENT_VOLUME, Goal, NEW_VOLUME, OLD_VOLUME, Run, RunStatus, WorkloadRef};
+use crate::plan::{CURRENT_VOLUME, Goal, NEW_VOLUME, OLD_VOLUME, Run, RunStatus, Stage, WorkloadRef};
 use crate::planner::{OUT_OF_SCOPE, UNKNOWN_ROLE};
 use crate::ui::{Ui, Written};
 use crate::view::{Layout, Screen, history, plan};
@@ -73,8 +73,14 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     let cluster = Cluster::connect(&context.connect).await?;
     let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
-    let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
+    let mut run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
     change.require_named(&run, args.run.is_some(), &journals)?;
+    // A migrated member may have started on its new volumes since the undo was interrupted: then the migration itself continues.
+    if run.plan.stage(Stage::SwapBack).is_some() && change.applies_changes() && allow.is_empty() && args.run.is_none() {
+        Box::pin(change.close_if_too_late(&run.plan, &journals)).await;
+        run = select_run(&context.ui, &mut journals, None, "continued", Run::is_unfinished).await?;
+        change.require_named(&run, false, &journals)?;
+    }
     Box::pin(change.resume(&run, &allow, &journals)).await
 }
 

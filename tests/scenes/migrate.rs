@@ -434,3 +434,27 @@ fn downtime_beyond_the_limit_is_reported_after_the_point_of_no_return() {
     running.wait_for_text("down for more than 11 s (--max-downtime), but an undo could lose writes now");
     running.interrupt().expect_exit(130);
 }
+
+/// Row 58.
+#[test]
+fn pvc_that_has_lost_its_new_volume_is_bound_again() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, is_swapped);
+    scene.patch("persistentvolumeclaims/data-db-0", json!({"status": {"phase": "Lost"}}));
+    scene.patch(&volume(&scene), json!({"spec": {"claimRef": {"uid": null}}}));
+    let output = scene.run(&RESUME).expect_exit(0);
+    assert_runs_on(&scene, "node-4", &output);
+}
+
+/// Row 59.
+#[test]
+fn resume_continues_the_migration_if_the_member_has_started_on_the_target_since_its_undo_was_interrupted() {
+    let scene = scene();
+    scene.kill_when(&MIGRATE, is_swapped);
+    scene.patch("nodes/node-4", json!({"spec": {"unschedulable": true}}));
+    scene.kill_when(&UNDO, |cluster| cluster.all("configmaps").len() == 2);
+    remove_taints_and_cordons(&scene);
+    scene.cluster(Cluster::write);
+    let output = scene.run(&RESUME).expect_exit(0);
+    assert_runs_on(&scene, "node-4", &output);
+}

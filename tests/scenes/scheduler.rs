@@ -75,6 +75,10 @@ impl Cluster {
             }
             return;
         }
+        if let Some(own) = self.volume_of(name).filter(|volume| volume["spec"]["claimRef"]["uid"] == *uid) {
+            let own = name_of(own).to_owned();
+            return self.bind(claim, &own);
+        }
         let is_reserved = |volume: &&Value| {
             let (reference, wanted) = (&volume["spec"]["claimRef"], &claim["spec"]["volumeName"]);
             reference["name"] == name && reference["uid"].is_null() && (wanted.is_null() || wanted == name_of(volume))

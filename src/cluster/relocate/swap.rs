@@ -241,7 +241,17 @@ impl Cluster {
             }
             return Ok(None);
         }
-        self.bind_to_claim(context, desired, name).await?;
+        // The volume controller writes the PV before the PVC. If the uid is removed in between, the PVC is Lost until the PV has it again.
+        let is_being_bound = |claim: &Value| {
+            !is_terminating(claim)
+                && binding.wrong_volume().is_none()
+                && desired["spec"]["claimRef"]["uid"] == claim["metadata"]["uid"]
+        };
+        if let Some(lost) = living.filter(|claim| claim["status"]["phase"] == "Lost" && is_reserved(desired)) {
+            self.patch_volume(desired, json!({"spec": {"claimRef": {"uid": lost["metadata"]["uid"]}}})).await?;
+        } else if !claim.as_ref().is_some_and(is_being_bound) {
+            self.bind_to_claim(context, desired, name).await?;
+        }
         if let Some(other) = other.as_ref().filter(|other| is_reserved(other)) {
             self.release(other).await?;
         }

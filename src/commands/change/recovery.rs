@@ -239,7 +239,7 @@ impl Change<'_> {
 
     /// Closes an undo whose run has passed its point of no return, so that `resume` continues the original run. If that fails,
     /// `undo --abandon` does the same.
-    async fn close_if_too_late(&self, undo: &Plan, journals: &Journals<'_>) {
+    pub(in crate::commands) async fn close_if_too_late(&self, undo: &Plan, journals: &Journals<'_>) {
         let Goal::Undo { of } = &undo.goal else { return };
         if let Ok(found) = journals.runs().await
             && found.readable().any(|run| run.plan.id == *of && run.has_started_point_of_no_return())
