@@ -72,27 +72,57 @@ impl Voter<'_> {
     }
 }
 
+/// A server that has responded.
+pub(super) struct Server<'a> {
+    pub(super) id: u32,
+    /// Its `broker.rack`.
+    pub(super) rack: Option<&'a str>,
+    /// The partitions of the cluster; `None` for a controller without a broker.
+    pub(super) partitions: Option<Vec<Partition<'a>>>,
+}
+
 /// A pod and the output of its server.
 pub(super) struct ProbedPod<'a> {
     pub(super) pod: &'a Pod,
-    /// Broker ID, and the partitions of the cluster.
-    pub(super) broker: Result<(u32, Vec<Partition<'a>>), String>,
+    pub(super) server: Result<Server<'a>, String>,
     pub(super) voters: Result<Vec<Voter<'a>>, String>,
 }
 
 impl<'a> ProbedPod<'a> {
     pub(super) fn all(pods: &[&'a Pod], outputs: &[&'a ProbeOutput]) -> Vec<Self> {
-        let broker = |pod| {
-            let sections = Sections::read(outputs, pod, TOPICS)?;
+        let mut all: Vec<Self> = pods.iter().map(|pod| Self::read(pod, outputs)).collect();
+        let ids: Vec<u32> = all.iter().filter_map(Self::id).collect();
+        for probed in &mut all {
+            if let Some(id) = probed.id().filter(|id| ids.iter().filter(|one| *one == id).count() > 1) {
+                probed.server = Err(format!("several pods report broker ID {id}"));
+            }
+        }
+        all
+    }
+
+    fn read(pod: &'a Pod, outputs: &[&'a ProbeOutput]) -> Self {
+        let voters = Sections::read(outputs, pod, VOTERS).and_then(|sections| voters(sections.text("voters")?));
+        let server = Sections::read(outputs, pod, TOPICS).and_then(|sections| {
             let id = sections.text("id")?.trim().parse().map_err(|_| "its broker ID is unknown")?;
-            Ok((id, partitions(sections.text("topics")?)?))
-        };
-        let all_voters = |pod| voters(Sections::read(outputs, pod, VOTERS)?.text("voters")?);
-        pods.iter().map(|pod| Self { pod, broker: broker(pod), voters: all_voters(pod) }).collect()
+            let partitions = if sections.text("roles").is_ok_and(|roles| roles.trim() == "controller") {
+                // Only the other probe shows that a controller responds.
+                voters.as_ref().map_err(Clone::clone)?;
+                None
+            } else {
+                Some(partitions(sections.text("topics")?)?)
+            };
+            Ok(Server { id, rack: sections.text("rack").ok().map(str::trim), partitions })
+        });
+        Self { pod, server, voters }
     }
 
     pub(super) fn id(&self) -> Option<u32> {
-        self.broker.as_ref().ok().map(|(id, _)| *id)
+        self.server.as_ref().ok().map(|server| server.id)
+    }
+
+    /// The partitions of the cluster, if the pod has a broker that responded.
+    pub(super) fn partitions(&self) -> Option<&[Partition<'a>]> {
+        self.server.as_ref().ok()?.partitions.as_deref()
     }
 }
 

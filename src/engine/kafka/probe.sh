@@ -1,9 +1,17 @@
 if [ "$1" = kafka-voters ]; then
-  print_section voters tool kafka-metadata-quorum "$bootstrap" describe --replication || exit
+  print_section voters tool kafka-metadata-quorum describe --replication || exit
 else
-  print_section topics tool kafka-topics "$bootstrap" --describe || exit
-  id=$(env_or_file KAFKA_NODE_ID KAFKA_CFG_NODE_ID KAFKA_BROKER_ID KAFKA_CFG_BROKER_ID)
-  files="/bitnami/kafka/data/meta.properties /var/lib/kafka/data/meta.properties /tmp/kraft-combined-logs/meta.properties"
-  printf '# id\n%s\n' "${id:-$(sed -n 's/^node.id=//p' $files 2>/dev/null | head -n 1)}"
+  # A controller without a broker does not list topics.
+  if [ "$roles" = controller ]; then
+    printf '# roles\ncontroller\n'
+  else
+    print_section topics tool kafka-topics --describe || exit
+  fi
+  # The start command may have changed the variables, so the ID on the volume comes first.
+  id=$(sed -n 's/^node.id=//p' "$(list_entry log.dirs '\(.*\)')/meta.properties" /bitnami/kafka/data/meta.properties \
+    /var/lib/kafka/data/meta.properties /tmp/kraft-combined-logs/meta.properties 2>/dev/null | head -n 1)
+  printf '# id\n%s\n' "${id:-$(env_or_file KAFKA_NODE_ID KAFKA_CFG_NODE_ID KAFKA_BROKER_ID KAFKA_CFG_BROKER_ID)}"
+  rack=$(setting broker.rack)
+  if [ -n "$rack" ]; then printf '# rack\n%s\n' "$rack"; fi
 fi
 echo '# end'

@@ -2,7 +2,7 @@
 //! gone.
 
 use super::answers::{Partition, ProbedPod, Voter, running_brokers};
-use super::assignment;
+use super::assignment::{self, Racks, count_racks};
 use super::topology::in_sync;
 use crate::engine::operation::Parameter::{Json, Number, Word};
 use crate::engine::operation::{Definition, operations};
@@ -26,7 +26,7 @@ const TIMEOUT: Timeout = Timeout::seconds(5 * 60);
 /// Maximum length of a reassignment in bytes: it is passed as one command-line argument.
 const MAX_PLAN_BYTES: usize = 100_000;
 
-const SCRIPT: &str = concat!(include_str!("tool.sh"), include_str!("change.sh"));
+const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("tool.sh"), include_str!("change.sh"));
 
 operations! {
     REASSIGN = "kafka.reassign" (Number, Json) => |args| change_argv(SCRIPT, &["reassign", args[0], args[1]]);
@@ -39,46 +39,68 @@ operations! {
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
-    let refused = |why: &str| {
+    plan(&ProbedPod::all(answers.pods, answers.outputs), request).unwrap_or_else(|why| {
         let rule = "the cluster state must be known";
         Removal { objections: vec![Objection::new("cluster", ObjectionKind::Unknown, why, rule)], ..Removal::default() }
-    };
-    let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0).and_then(ProbedPod::id);
-    let Some(own) = own else { return refused(&format!("the broker ID of {} is unknown", request.name)) };
-    if probed_pods.iter().filter(|probed| probed.id() == Some(own)).count() > 1 {
-        return refused(&format!("several pods report broker ID {own}"));
+    })
+}
+
+/// Plans a removal, or returns why the cluster state is unknown.
+fn plan(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>) -> Result<Removal, String> {
+    let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0).ok_or("pod not found")?;
+    let own = own.server.as_ref().map_err(|why| format!("the broker ID of {} is unknown ({why})", request.name))?;
+    let remaining = || probed_pods.iter().filter(|probed| request.remains(probed.pod));
+    if remaining().any(|probed| probed.id().is_none()) {
+        return Err("not all remaining brokers report their ID".to_owned());
     }
-    let remaining: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| request.remains(probed.pod)).collect();
-    let ids: Vec<u32> = remaining.iter().filter_map(|probed| probed.id()).collect();
-    let reported =
-        remaining.iter().find_map(|probed| Some((&probed.broker.as_ref().ok()?.1, probed.voters.as_ref().ok()?)));
-    let Some((partitions, voters)) = reported.filter(|_| ids.len() == remaining.len()) else {
-        return refused("not all remaining brokers report their ID");
+    // Only a broker can reassign partitions.
+    let can_send = |probed: &&ProbedPod<'_>| own.partitions.is_none() || probed.partitions().is_some();
+    let reported = remaining().filter(can_send).find_map(|probed| Some((probed, probed.voters.as_ref().ok()?)));
+    let (sender, voters) = reported.ok_or("no remaining server reports the cluster state")?;
+    let (pod, container) = request.exec_target(&sender.pod.name()).ok_or("the container of the server is unknown")?;
+    let admin = ClusterAdmin { pod, container, id: own.id, request };
+    let mut removal = match &own.partitions {
+        Some(own_view) => drain(&admin, probed_pods, own_view, sender.partitions().unwrap_or_default())?,
+        None => Removal::default(),
     };
-    let unlisted = |one: &&Partition<'_>| one.is_on(own) && !partitions.iter().any(|other| other.name() == one.name());
-    let own_view =
-        probed_pods.iter().filter(|probed| probed.id() == Some(own)).filter_map(|probed| probed.broker.as_ref().ok());
-    if let Some(partition) = own_view.flat_map(|(_, partitions)| partitions).find(unlisted) {
-        return refused(&format!("{} has {}, which the remaining brokers do not list", request.name, partition.name()));
+    if let Some(voter) = voters.iter().find(|voter| voter.id == own.id) {
+        let is_being_removed =
+            |id: u32| probed_pods.iter().any(|probed| !request.remains(probed.pod) && probed.id() == Some(id));
+        removal.objections.extend(controller_objections(
+            voter,
+            voters,
+            &is_being_removed,
+            &running_brokers(probed_pods),
+        ));
+        removal.before.push(admin.remove_controller(voter));
+        removal.after.insert(0, admin.remove_rejoined_controller(voter));
     }
-    let is_being_removed =
-        |id: u32| probed_pods.iter().any(|probed| !request.remains(probed.pod) && probed.id() == Some(id));
-    let mut objections = Vec::from_iter(under_replicated(partitions, &running_brokers(&probed_pods)));
-    let moved = assignment::drain_broker(own, &ids, partitions).unwrap_or_else(|unmovable| {
-        objections.push(too_few_brokers(&unmovable, ids.len()));
+    Ok(removal)
+}
+
+/// Plans the removal of the server's broker. `own_view` are the partitions as that broker lists them.
+fn drain(
+    admin: &ClusterAdmin<'_>,
+    probed_pods: &[ProbedPod<'_>],
+    own_view: &[Partition<'_>],
+    partitions: &[Partition<'_>],
+) -> Result<Removal, String> {
+    let request = admin.request;
+    let unlisted =
+        |one: &&Partition<'_>| one.is_on(admin.id) && !partitions.iter().any(|other| other.name() == one.name());
+    if let Some(partition) = own_view.iter().find(unlisted) {
+        return Err(format!("{} has {}, which the remaining brokers do not list", request.name, partition.name()));
+    }
+    let brokers = probed_pods.iter().filter(|probed| request.remains(probed.pod) && probed.partitions().is_some());
+    let targets: Vec<u32> = brokers.filter_map(ProbedPod::id).collect();
+    let servers = probed_pods.iter().flat_map(|probed| &probed.server);
+    let racks: Racks<'_> = servers.filter_map(|server| Some((server.id, server.rack?))).collect();
+    let mut objections = Vec::from_iter(under_replicated(partitions, &running_brokers(probed_pods)));
+    let moved = assignment::drain_broker(admin.id, &targets, &racks, partitions).unwrap_or_else(|unmovable| {
+        objections.push(too_few_brokers(&unmovable, targets.len()));
         Vec::new()
     });
-    let voter = voters.iter().find(|voter| voter.id == own);
-    objections.extend(
-        voter
-            .into_iter()
-            .flat_map(|own| controller_objections(own, voters, &is_being_removed, &running_brokers(&probed_pods))),
-    );
-    let Some((pod, container)) = request.any_remaining_pod() else {
-        return Removal { objections, ..Removal::default() };
-    };
-    let admin = ClusterAdmin { pod, container, id: own, request };
+    objections.extend(fewer_racks(&moved, &racks));
     let mut before = Vec::new();
     if !moved.is_empty() {
         let to = assignment::json(moved.iter().map(|(partition, replicas)| (*partition, replicas.as_slice())));
@@ -86,8 +108,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         objections.extend((to.len() > MAX_PLAN_BYTES).then(|| too_many_partitions(moved.len())));
         before.push(admin.reassign(moved.len(), &to, &original));
     }
-    before.extend(voter.map(|voter| admin.remove_controller(voter)));
-    Removal {
+    Ok(Removal {
         objections,
         before,
         still_empty: Some(admin.is_empty()),
@@ -96,7 +117,18 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         bytes_to_move: (!moved.is_empty()).then(|| Known::unknown("the size of its partitions is unknown")),
         drains_data: true,
         ..Removal::default()
-    }
+    })
+}
+
+/// Returns an objection if the replicas of partitions would be in fewer racks than now.
+fn fewer_racks(moved: &[(&Partition<'_>, Vec<u32>)], racks: &Racks<'_>) -> Option<Objection> {
+    let narrowed = moved.iter().filter(|(one, after)| count_racks(after, racks) < count_racks(&one.replicas, racks));
+    let names: Vec<String> = narrowed.map(|(partition, _)| partition.name()).collect();
+    (!names.is_empty()).then(|| {
+        let measured = format!("{} would have replicas in fewer racks (broker.rack)", few(&names));
+        Objection::new("racks", ObjectionKind::Permanent, measured, "a partition must keep its number of racks")
+            .hint("to accept this, move these partitions first with `kafka-reassign-partitions`")
+    })
 }
 
 /// Returns an objection if partitions are under-replicated or already being reassigned.
@@ -227,6 +259,17 @@ impl ClusterAdmin<'_> {
         )
     }
 
+    /// With `controller.quorum.auto.join.enable`, a removed controller adds itself again until its pod is deleted.
+    fn remove_rejoined_controller(&self, voter: &Voter<'_>) -> Step {
+        let description = format!("make sure that {} has not rejoined the controller quorum", self.request.name);
+        Step {
+            when: When::UnlessApplied,
+            effect: self.run(&REMOVE_CONTROLLER, Some(voter.directory), description),
+            undo: Undo::NotNeeded { why: "it only repeats an earlier step".to_owned() },
+            ..self.remove_controller(voter)
+        }
+    }
+
     /// Unregisters the broker. A broker registers itself when it starts.
     fn unregister(&self) -> Step {
         Step {
@@ -248,13 +291,13 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
     let Ok(id) = check.param("id").parse::<u32>() else { return Verdict::broken("invalid broker ID") };
     let mut others = probed_pods.iter().filter(|probed| probed.pod.meta.name != pod);
     let verdict = match check.code.as_str() {
-        "empty" => others.find_map(|probed| probed.broker.as_ref().ok()).map(|(_, partitions)| {
+        "empty" => others.find_map(ProbedPod::partitions).map(|partitions| {
             let moving = partitions.iter().filter(|one| one.is_reassigning).count();
             let why = || format!("{} still being reassigned", count(moving, "partition"));
             let left = partitions.iter().filter(|one| one.is_on(id)).count();
             none_remaining(left, "partition", &format!("still on {pod}")).and(holds_if(moving == 0, why))
         }),
-        "in-sync" => others.find_map(|probed| probed.broker.as_ref().ok()).map(|(_, partitions)| {
+        "in-sync" => others.find_map(ProbedPod::partitions).map(|partitions| {
             let is_out_of_sync =
                 |one: &&Partition<'_>| one.is_on(id) && (one.is_reassigning || !one.in_sync.contains(&id));
             none_remaining(

@@ -1,10 +1,10 @@
 use super::ENGINE;
 use crate::engine::tests::{
-    blockers_of, findings_of, judge, pod, probe_stdout, read, removal, removal_refusals, replace_in_outputs,
-    role_names, scene,
+    blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, removal, removal_refusals,
+    replace_in_outputs, role_names, scene,
 };
 use crate::model::{Code, Pod, ProbeOutput, Severity};
-use crate::plan::{Effect, EngineCheck, Undo, Verdict};
+use crate::plan::{Effect, EngineCheck, Undo, Verdict, When};
 
 fn pods() -> Vec<Pod> {
     (0..3).map(|ordinal| pod(&format!("kafka-{ordinal}"))).collect()
@@ -107,7 +107,10 @@ fn partitions_move_to_the_broker_with_the_fewest_and_undo_moves_them_back() {
     assert_eq!(argv(&removal.before[1].effect), ["remove-controller", "3", "JEXY6aqzQY-32P5TStzaFg"]);
     let Undo::Reverse(undo) = &removal.before[1].undo else { panic!("a reversible step") };
     assert_eq!(argv(&undo.effect), ["add-controller", "3"]);
-    assert_eq!(argv(&removal.after[0].effect), ["unregister", "3"]);
+    // It may have joined again by itself while its pod was running.
+    assert_eq!(argv(&removal.after[0].effect), argv(&removal.before[1].effect));
+    assert_eq!(removal.after[0].when, When::UnlessApplied);
+    assert_eq!(argv(&removal.after[1].effect), ["unregister", "3"]);
 }
 
 #[test]
@@ -152,4 +155,103 @@ fn a_controller_that_cannot_be_listed_does_not_count_as_removed() {
         |list: &str| run(&argv, &[("kafka-metadata-quorum.sh", &format!("case $* in *describe*) {list} ;; esac"))]);
     assert_eq!(remove("echo 'Error: timeout'; exit 1"), Outcome::Again("Error: timeout".to_owned()));
     assert_eq!(remove("echo '3 x 1 Follower'"), Outcome::Done(String::new()));
+}
+
+/// Output of servers with IDs from 0, given by their further sections. One partition has replicas on brokers 0 and 3.
+fn servers(sections: [&str; 4]) -> (Vec<Pod>, Vec<ProbeOutput>) {
+    let pods: Vec<Pod> = (0..4).map(|id| pod(&format!("kafka-{id}"))).collect();
+    let topics = "# topics\n\tTopic: t\tPartition: 0\tLeader: 0\tReplicas: 0,3\tIsr: 0,3\n";
+    let voters = "# voters\nNodeId\n1\tJEXY\t9\t0\t5\t5\tLeader\n# end\n";
+    let outputs = pods.iter().zip(sections).enumerate().flat_map(|(id, (pod, sections))| {
+        let topics = if sections == CONTROLLER { "" } else { topics };
+        let text = format!("{topics}# id\n{id}\n{sections}# end\n");
+        [probe_stdout(&pod.meta.name, "kafka", &text), probe_stdout(&pod.meta.name, "kafka-voters", voters)]
+    });
+    let outputs = outputs.collect();
+    (pods, outputs)
+}
+
+const CONTROLLER: &str = "# roles\ncontroller\n";
+
+/// The objections against removing broker 3, and the new replicas of its partition.
+fn reassignment(sections: [&str; 4]) -> (Vec<String>, String) {
+    let (pods, outputs) = servers(sections);
+    let removal = removal(&ENGINE, &pods, &outputs, "kafka-3", &["kafka-0", "kafka-1", "kafka-2"]);
+    let Effect::Poll { operation, .. } = &removal.before[0].effect else { panic!("{}", removal.before[0].effect) };
+    let plan: serde_json::Value = serde_json::from_str(&operation.arguments[1]).unwrap();
+    (objection_texts(&removal), plan["partitions"][0]["replicas"].to_string())
+}
+
+#[test]
+fn replicas_stay_in_different_racks() {
+    let [a, b] = ["# rack\na\n", "# rack\nb\n"];
+    assert_eq!(reassignment([""; 4]), (vec![], "[0,1]".to_owned()));
+    assert_eq!(reassignment([a, a, b, b]), (vec![], "[0,2]".to_owned()));
+    assert!(reassignment([a, a, a, b]).0[0].starts_with("racks: t[0] would have replicas in fewer racks"));
+}
+
+#[test]
+fn a_controller_without_a_broker_votes_and_gets_no_partitions() {
+    assert_eq!(reassignment(["", CONTROLLER, "", ""]), (vec![], "[0,2]".to_owned()));
+    let (pods, outputs) = servers([CONTROLLER, CONTROLLER, "", ""]);
+    let topology = read(&ENGINE, &pods, &outputs);
+    assert_eq!((role_names(&topology), topology.members[1].shown_as.as_deref()), (vec!["peer"; 4], Some("controller")));
+    assert_eq!(blockers_of(&topology, "kafka-1"), ["quorum: 0 of 1 controller would remain; a quorum needs 1"]);
+    let empty = EngineCheck::new("empty", &[("pod", "kafka-3"), ("id", "3")], "");
+    assert_ne!(judge(&ENGINE, &pods, &outputs, &empty), Verdict::Holds);
+    let down: Vec<ProbeOutput> = outputs.into_iter().filter(|output| output.id == "kafka").collect();
+    assert_eq!(role_names(&read(&ENGINE, &pods, &down)), ["?", "?", "peer", "peer"]);
+}
+
+#[test]
+fn pods_with_the_same_id_are_unknown() {
+    let outputs = replace_in_outputs(&dynamic_quorum(), "# id\n3", "# id\n2");
+    assert_eq!(role_names(&read(&ENGINE, &pods(), &outputs)), ["peer", "?", "?"]);
+    let refusal = "cluster: the broker ID of kafka-2 is unknown (several pods report broker ID 2)";
+    assert_eq!(removal_refusals(&ENGINE, &pods(), &outputs, "kafka-2"), [refusal]);
+}
+
+/// Runs a probe with this server configuration. The tools print their arguments and client properties.
+#[cfg(target_os = "linux")]
+fn run_probe(id: &str, variables: &str, configuration: &str) -> String {
+    let probe = super::answers::probes(&"kafka".into()).into_iter().find(|probe| probe.id == id).unwrap();
+    let tool = r#"echo "$1"; if [ "$2" = --command-config ]; then cat "$3"; fi"#;
+    let files = [
+        ("kafka-topics.sh", tool),
+        ("kafka-metadata-quorum.sh", tool),
+        ("server.properties", configuration),
+        ("meta.properties", "node.id=7"),
+    ];
+    let directories = ["/opt/kafka/config", "/var/lib/kafka/data"];
+    crate::engine::tests::programs::probe_output(&probe.argv, variables, &directories, &files)
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_id_on_the_volume_is_preferred_to_a_variable() {
+    let configuration = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\nbroker.rack=a\n\
+                         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT";
+    let output = run_probe("kafka", "KAFKA_NODE_ID=0", configuration);
+    assert_eq!(output, "# topics --bootstrap-server=127.0.0.1:9092 # id 7 # rack a # end");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_tools_log_in_with_the_credentials_of_the_container() {
+    let sasl = "listeners=CLIENT://:9092,CONTROLLER://:9193\ncontroller.listener.names=CONTROLLER\n\
+                listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,CLIENT:SASL_PLAINTEXT\n\
+                sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256";
+    let output = run_probe("kafka", r#"KAFKA_CLIENT_USERS=one,two KAFKA_CLIENT_PASSWORDS='a"b,c'"#, sasl);
+    assert!(output.contains(r#"PlainLoginModule required username="one" password="a\\"b";"#), "{output}");
+    assert_eq!(
+        run_probe("kafka", "", sasl),
+        "listener CLIENT requires SASL, and the container has no credentials for it"
+    );
+    let controller = format!(
+        "{sasl}\nprocess.roles=controller\nlistener.name.controller.plain.sasl.jaas.config=Module required user_c=\"d\";"
+    );
+    let output = run_probe("kafka-voters", "", &controller);
+    assert!(output.contains("--bootstrap-controller=127.0.0.1:9193 "), "{output}");
+    assert!(output.contains(r#"username="c" password="d";"#), "{output}");
+    assert_eq!(run_probe("kafka", "", &controller), "# roles controller # id 7 # end");
 }

@@ -1,11 +1,70 @@
+# Defines `tool`, which runs one of Kafka's tools against the server of this container.
 PATH=$PATH:/opt/kafka/bin:/opt/bitnami/kafka/bin
 # The server uses the JMX port already: a tool with the same settings would not start.
 unset JMX_PORT KAFKA_JMX_OPTS KAFKA_OPTS
 export KAFKA_HEAP_OPTS=-Xmx128m
-bootstrap=--bootstrap-server=127.0.0.1:${KAFKA_PORT_NUMBER:-9092}
-tool() {
-  name=$1
+started_with=$(cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | sed -n '/^kafka\.Kafka$/{n;p;}' | head -n 1)
+for server_config in "$started_with" /opt/kafka/config/server.properties /opt/bitnami/kafka/config/server.properties \
+  /etc/kafka/kafka.properties /dev/null; do
+  if [ -r "$server_config" ]; then break; fi
+done
+setting() { sed -n "s/^$1 *= *//p" "$server_config" | tail -n 1; }
+# Prints the first part of a list setting $1 that the group of the pattern $2 matches.
+list_entry() { setting "$1" | tr -d ' ' | tr ',' '\n' | sed -n "s|^$2\$|\\1|p" | head -n 1; }
+roles=$(setting process.roles)
+if [ "$roles" = controller ]; then
+  listener=$(list_entry controller.listener.names '\(.*\)')
+  port=$(list_entry listeners "$listener://.*:\([0-9]*\)")
+  bootstrap=--bootstrap-controller=127.0.0.1:${port:-9093}
+  user=$(env_or_file KAFKA_CONTROLLER_USER) password=$(env_or_file KAFKA_CONTROLLER_PASSWORD)
+else
+  port=${KAFKA_PORT_NUMBER:-9092}
+  listener=$(list_entry listeners "\(.*\)://.*:$port")
+  bootstrap=--bootstrap-server=127.0.0.1:$port
+  user=$(env_or_file KAFKA_CLIENT_USER) password=$(env_or_file KAFKA_CLIENT_PASSWORD)
+  if [ -z "$user" ]; then
+    user=$(env_or_file KAFKA_CLIENT_USERS | cut -d , -f 1) password=$(env_or_file KAFKA_CLIENT_PASSWORDS | cut -d , -f 1)
+  fi
+fi
+# Prints the client properties for the listener's SASL.
+sasl_properties() {
+  prefix=listener.name.$(printf %s "$listener" | tr '[:upper:]' '[:lower:]')
+  mechanisms=$(setting "$prefix.sasl.enabled.mechanisms")
+  case ${mechanisms:-$(setting sasl.enabled.mechanisms)} in
+    *PLAIN*) mechanism=PLAIN module=plain.PlainLoginModule ;;
+    *SCRAM-SHA-512*) mechanism=SCRAM-SHA-512 module=scram.ScramLoginModule ;;
+    *SCRAM-SHA-256*) mechanism=SCRAM-SHA-256 module=scram.ScramLoginModule ;;
+    *) return 1 ;;
+  esac
+  if [ -n "$user" ] && [ -n "$password" ]; then
+    # Escaped twice: for JAAS, and for the properties file.
+    login="username=\"$user\" password=\"$(printf '%s\n' "$password" | sed 's/\\/\\\\\\\\/g; s/"/\\\\"/g')\""
+  else
+    login=$(setting "$prefix.plain.sasl.jaas.config" | sed -n 's/.* user_\([^=]*\)=\("[^"]*"\).*/username="\1" password=\2/p')
+  fi
+  [ -n "$login" ] && printf '%s\n' security.protocol=SASL_PLAINTEXT "sasl.mechanism=$mechanism" \
+    "sasl.jaas.config=org.apache.kafka.common.security.$module required $login;"
+}
+# Without the right protocol, a tool gets no error and waits until its timeout.
+protocol=$(list_entry listener.security.protocol.map "$listener:\(.*\)")
+properties=
+case ${protocol:-$listener} in
+  SASL_PLAINTEXT) properties=$(sasl_properties) || failed "listener $listener requires SASL, and the container has no credentials for it" ;;
+  SSL | SASL_SSL) failed "listener $listener requires TLS, which is not supported" ;;
+esac
+# The tools read properties only from a regular file. It is in memory, and only this user can read it.
+tool() (
+  name=$1 file=
   shift
+  if [ -n "$properties" ]; then
+    file=$(mktemp) || exit
+    trap 'rm -f "$file"' EXIT
+    printf '%s\n' "$properties" >"$file"
+  fi
+  case $name in
+    kafka-cluster) set -- "$@" "$bootstrap" ${file:+--config "$file"} ;;
+    *) set -- "$bootstrap" ${file:+--command-config "$file"} "$@" ;;
+  esac
   command -v "$name" >/dev/null 2>&1 || name=$name.sh
   "$name" "$@"
-}
+)

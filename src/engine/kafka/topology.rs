@@ -1,6 +1,6 @@
 //! Members, objections and findings from the output of all brokers.
 
-use super::answers::{Partition, ProbedPod, Voter, running_brokers};
+use super::answers::{Partition, ProbedPod, Server, Voter, running_brokers};
 use crate::engine::peers::{self, Peer, PeerObjection, peer_majority_lost};
 use crate::engine::unserved::data_without_writes;
 use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
@@ -11,26 +11,27 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let is_up = running_brokers(&probed_pods);
     let mut topology = peers::topology(pods, |pod| {
         let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
-        let (broker_id, partitions) = probed.broker.as_ref().map_err(Clone::clone)?;
+        let Server { id: broker_id, partitions, .. } = probed.server.as_ref().map_err(Clone::clone)?;
+        let is_broker = partitions.is_some();
+        let partitions = partitions.as_deref().unwrap_or_default();
         let number = partitions.iter().filter(|partition| partition.is_on(*broker_id)).count();
         Ok(Peer {
             name: broker_id.to_string(),
             serves: true,
-            shown_as: None,
-            share: Some(count(number, "partition")),
+            shown_as: (!is_broker).then(|| "controller".to_owned()),
+            share: is_broker.then(|| count(number, "partition")),
             connections: Known::unknown("not counted"),
             version: Known::unknown("not reported"),
             objections: objections(*broker_id, partitions, &probed.voters, &is_up),
         })
     });
-    let reported = probed_pods.iter().find_map(|probed| probed.broker.as_ref().ok());
-    topology.cluster = reported.map(|(_, partitions)| {
+    let reported = probed_pods.iter().find_map(ProbedPod::partitions);
+    topology.cluster = reported.map(|partitions| {
         let under_replicated =
             partitions.iter().filter(|one| in_sync(one, &is_up).count() < one.replicas.len()).count();
         format!("{}, {under_replicated} of them under-replicated", count(partitions.len(), "partition"))
     });
-    let partitions =
-        probed_pods.iter().filter_map(|probed| probed.broker.as_ref().ok()).flat_map(|(_, partitions)| partitions);
+    let partitions = probed_pods.iter().filter_map(ProbedPod::partitions).flatten();
     topology.findings.extend(data_without_writes(workload, partitions.map(|one| (one.name(), one.accepts_writes()))));
     topology
 }

@@ -24,6 +24,27 @@ pub(in crate::engine) fn run(argv: &[String], programs: &[(&str, &str)]) -> Outc
     outcomes[0].clone()
 }
 
+/// Runs a probe with these variables (`A=1 B=2`), and returns its output in one line; if it fails, its last error message. `files` are
+/// programs as in [`run`], and appear in each of the `directories`, too.
+#[track_caller]
+pub(in crate::engine) fn probe_output(
+    argv: &[String],
+    variables: &str,
+    directories: &[&str],
+    files: &[(&str, &str)],
+) -> String {
+    let probe = directories.iter().fold(argv[2].clone(), |script, directory| script.replace(directory, "$TEST"));
+    let script = format!(
+        "probe() (\nset +eu -a\n{variables}\nset +a\n{probe}\n)\n\
+         output=$(probe \"$@\" 2>\"$TEST/errors\") || output=$(tail -n 1 \"$TEST/errors\")\nok \"$output\"\n"
+    );
+    let arguments: Vec<&str> = argv[4..].iter().map(String::as_str).collect();
+    match run(&change_argv(&script, &arguments), files) {
+        Outcome::Done(output) => output,
+        other @ (Outcome::Again(_) | Outcome::Failed(_) | Outcome::Unknown(_)) => panic!("{other:?}"),
+    }
+}
+
 fn run_in(shell: &[&str], argv: &[String], programs: &[(&str, &str)]) -> Outcome {
     let directory = tempfile::tempdir().unwrap();
     for (name, script) in programs {
