@@ -202,6 +202,9 @@ impl<'a> VotingGroup<'a> {
         let has_leader = match report.role {
             Ok(RaftRole::Leader) => true,
             Ok(RaftRole::Follower | RaftRole::Learner) => leaders > 1,
+            Err(_) if leaders > 1 => {
+                return Known::unknown("it does not respond, and the other members are not in one cluster");
+            }
             Ok(RaftRole::NoLeader) | Err(_) => false,
         };
         Known::Value(if has_leader { Membership::OtherCluster } else { Membership::Removed })

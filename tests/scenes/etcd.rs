@@ -14,7 +14,6 @@ fn member(at: usize, id: u32) -> Value {
 /// The kubelet restarts the container of a removed member until its pod is deleted. Bitnami's image then wipes the data and adds a new
 /// member.
 #[test]
-#[should_panic(expected = "a member that rejoined during its removal stays in the member list")]
 fn member_that_rejoins_during_its_removal_is_removed_again() {
     let scene = Scene::new("etcd", "docker.io/bitnami/etcd:3.6.4-debian-12-r3", 4);
     let members = std::sync::Arc::new(std::sync::Mutex::new(
@@ -28,6 +27,10 @@ fn member_that_rejoins_during_its_removal_is_removed_again() {
         let header = json!({"cluster_id": 7, "member_id": own, "revision": 1, "raft_term": 2});
         let args = call.args();
         let has = |word: &str| args.iter().any(|one| one.contains(word));
+        if args == ["etcd-3.etcd-headless"] {
+            members.retain(|member| member["name"] != "etcd-3");
+            return prints("");
+        }
         if has("remove") {
             let id = args.last().and_then(|id| u64::from_str_radix(id, 16).ok());
             members.retain(|member| member["ID"].as_u64() != id);
@@ -51,7 +54,7 @@ fn member_that_rejoins_during_its_removal_is_removed_again() {
         has("list").then(|| prints(json!({"header": header, "members": *members}).to_string()))?
     });
     let output = scene.run(&["scale-down", "etcd", "--replicas", "3", "--yes", "--timeout", "5s"]);
-    assert_eq!(scene.names("pods").len(), 3, "{output:?}");
+    assert_eq!((output.code, scene.names("pods").len()), (Some(0), 3), "{output:?}");
     let members = members.lock().unwrap();
     assert_fixed(
         "a member that rejoined during its removal stays in the member list",

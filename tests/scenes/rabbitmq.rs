@@ -121,3 +121,19 @@ fn only_node_of_a_classic_queue_is_not_safe_to_stop() {
     let safe = &row(&report, "mq-2")["safe"];
     assert_fixed("the only node of a classic queue is safe to stop", safe["answer"] == "no", safe);
 }
+
+#[test]
+fn unresponsive_node_among_standalone_nodes_does_not_count_as_removed() {
+    let scene = Scene::new("mq", "rabbitmq:4.1.3", 3);
+    scene.exec(|_, call| {
+        let own = node(&call.pod);
+        match call.args()[..] {
+            _ if call.ordinal() == 2 => fails("timeout"),
+            ["rabbitmq"] => prints(status(&own, std::slice::from_ref(&own), &[])),
+            ["rabbitmq-queues"] => prints(one_queue("orders", &own)),
+            _ => None,
+        }
+    });
+    let output = scene.run(&["scale-down", "mq", "--replicas", "2", "--delete-pvcs", "--dry-run"]).expect_exit(4);
+    assert!(output.contains("the other nodes are not in one cluster"), "{output:?}");
+}

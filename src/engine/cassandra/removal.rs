@@ -224,12 +224,22 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
 
 fn is_removed(name: &str, id: &str, probed_pods: &[ProbedPod<'_>]) -> Verdict {
     let own = probed_pods.iter().find(|probed| probed.pod.meta.name == name);
+    let runs_cleanup = |other: &&ProbedPod<'_>| {
+        other.pod.meta.name != name && other.compactions.value().is_some_and(|running| running.cleanup_running)
+    };
     let mut unresponsive = BTreeSet::new();
     for other in probed_pods.iter().filter(|other| other.pod.meta.name != name) {
         match &other.ring {
             Err(_) => _ = unresponsive.insert(other.pod.meta.name.clone()),
             Ok(ring) => {
                 if let Some(node) = ring.node(id) {
+                    if let Some(cleaning) = probed_pods.iter().find(runs_cleanup) {
+                        return Verdict::broken(format!(
+                            "nodetool cleanup is running on {} and deletes data that {name} streams: keep the PVC of {name}, \
+                             and run a repair after the decommission",
+                            cleaning.pod.meta.name
+                        ));
+                    }
                     let state = super::ring::state(node.liveness, node.phase);
                     let netstats = own.and_then(|own| own.netstats.value());
                     let progress = netstats.and_then(Netstats::progress);

@@ -364,3 +364,14 @@ fn a_decommission_has_begun_only_when_the_node_leaves_the_ring() {
     assert_eq!(decommission(mode, &format!("echo '{refusal}' >&2; exit 2")), Outcome::Failed(refusal.to_owned()));
     assert_eq!(decommission("LEAVING", "exit 2"), Outcome::Done(String::new()), "it is not started twice");
 }
+
+#[test]
+fn a_cleanup_that_starts_during_the_decommission_stops_the_run() {
+    let outputs: Vec<_> = ["ca-1", "ca-2", "ca-3"].iter().flat_map(|pod| answers("healthy", pod)).collect();
+    let planned = removal(&ENGINE, &pods(), &outputs, "ca-3", &["ca-1", "ca-2"]);
+    let [Check::Engine(removed)] = planned.before[0].ensures.as_slice() else { panic!("no check") };
+    assert!(matches!(judge(&ENGINE, &pods(), &outputs, removed), Verdict::NotYet { .. }));
+    let cleaning =
+        [replace_in_recording("compacting", "ca-1", "Major compaction", "Cleanup         "), outputs].concat();
+    assert!(matches!(judge(&ENGINE, &pods(), &cleaning, removed), Verdict::Broken { .. }));
+}

@@ -14,6 +14,10 @@ const PROBE: &str = concat!(include_str!("../env_or_file.sh"), include_str!("cli
 const CHANGE: &str =
     concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), "attempt etcdctl \"$@\"\nok\n");
 
+/// Only an image with a shell can add its member again, so this always is a script.
+const REMOVE_REJOINED_SCRIPT: &str =
+    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), include_str!("remove-rejoined.sh"));
+
 /// Variables that need the script: etcdctl does not know those of the server, and refuses those that duplicate its flags.
 const NEEDS_TRANSLATION: &[&str] = &[
     "ETCD_ROOT_PASSWORD",
@@ -65,6 +69,8 @@ const CLIENT: Parameter = OneOf(&["etcdctl", "script"]);
 operations! {
     MOVE_LEADER = "etcd.move-leader" (CLIENT, Word) => |args| argv(args[0], &["move-leader", args[1]], change_script);
     REMOVE_MEMBER = "etcd.remove-member" (CLIENT, Word) => |args| argv(args[0], &["member", "remove", args[1]], change_script);
+    /// The host in the member's peer URL.
+    REMOVE_REJOINED = "etcd.remove-rejoined" (Word) => |args| change_argv(REMOVE_REJOINED_SCRIPT, args);
 }
 
 fn change_script(args: &[&str]) -> Vec<String> {

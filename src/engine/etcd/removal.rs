@@ -27,10 +27,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let member = group.member_of(pod);
     let steps = member
         .map(|member| transfer_leadership(&group, request, pod).into_iter().chain(remove_member(request, pod, member)));
+    let after = member.and_then(|member| remove_rejoined(request, pod, member));
+    let id = member.map(|member| member.id.as_str()).unwrap_or_default();
     Removal {
         objections,
         before: steps.into_iter().flatten().collect(),
-        removed_when: vec![removed_check(pod, member.map(|member| member.id.as_str()).unwrap_or_default())],
+        removed_when: after.is_none().then(|| removed_check(pod, id)).into_iter().collect(),
+        after: after.into_iter().collect(),
         stale_volume_reason: Some(REJOIN_HINT.to_owned()),
         ..Removal::default()
     }
@@ -73,6 +76,9 @@ fn transfer_leadership(group: &VotingGroup<'_>, request: &RemovalRequest<'_>, po
 /// Removes the member through a remaining one.
 fn remove_member(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMember) -> Option<Step> {
     let (exec_pod, container) = request.any_remaining_pod()?;
+    let description = format!("member {} is no longer in the member list", member.id);
+    let removed =
+        Check::Engine(EngineCheck::new("id-removed", &[("pod", &pod.meta.name), ("id", &member.id)], description));
     Some(Step {
         when: When::Always,
         requires: vec![Check::SafeToRemove { pod: pod.name() }],
@@ -82,11 +88,26 @@ fn remove_member(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMember)
             operation: client::change(&client::REMOVE_MEMBER, request.workload, &container, &member.id),
             container,
         },
-        applied_when: AppliedWhen::Observed(removed_check(pod, &member.id)),
-        ensures: vec![removed_check(pod, &member.id)],
+        applied_when: AppliedWhen::Observed(removed.clone()),
+        ensures: vec![removed],
         undo: Undo::Impossible { why: "it can rejoin only as a new, empty member".to_owned() },
         timeout: TIMEOUT,
     })
+}
+
+/// Removes the member again if its container has restarted, and has added a new member, before the pod was deleted.
+fn remove_rejoined(request: &RemovalRequest<'_>, pod: &Pod, member: &VotingMember) -> Option<Step> {
+    let (exec_pod, container) = request.any_remaining_pod()?;
+    // An IP address may belong to another member by then.
+    let host = member.hosts.first().filter(|host| host.starts_with(&pod.meta.name) && pod.is_host(host))?;
+    let effect = Effect::Poll {
+        pod: exec_pod,
+        container,
+        description: format!("make sure that {} has not rejoined as a new member", pod.meta.name),
+        operation: client::REMOVE_REJOINED.with(&[host]),
+    };
+    let undo = Undo::NotNeeded { why: "it only repeats an earlier step".to_owned() };
+    Some(Step { when: When::UnlessApplied, ..Step::observed(effect, removed_check(pod, &member.id), undo, TIMEOUT) })
 }
 
 /// Whether a member has the host name of a pod, which may no longer exist.
@@ -105,10 +126,12 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
         _ if !has_leader => Verdict::unknown("no member reports a leader"),
         "not-leader" if group.is_leader(name) => Verdict::not_yet(format!("{name} is still the leader")),
         "not-leader" => Verdict::Holds,
-        "removed" => match group.members.value() {
+        code @ ("removed" | "id-removed") => match group.members.value() {
             None => Verdict::unknown("no member returns the member list"),
             Some(members)
-                if members.iter().any(|member| member.id == check.param("id") || belongs_to(member, name, answers)) =>
+                if members.iter().any(|member| {
+                    member.id == check.param("id") || (code == "removed" && belongs_to(member, name, answers))
+                }) =>
             {
                 Verdict::not_yet(format!("the cluster still lists {name}"))
             }

@@ -190,3 +190,15 @@ fn etcdctl_runs_without_a_shell_unless_variables_need_translation() {
     assert_eq!(argv(&["ETCDCTL_ENDPOINTS"])[0], "etcdctl");
     assert_eq!(argv(&["ETCD_ROOT_PASSWORD"])[..2], ["sh", "-c"]);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn only_the_member_with_the_host_of_the_removed_pod_is_removed_again() {
+    use crate::model::Outcome;
+    let argv = crate::engine::argv(&super::client::REMOVE_REJOINED.with(&["etcd-1.etcd"])).unwrap();
+    let list =
+        "a1, started, etcd-11, http://etcd-11.etcd:2380, , false\nb2, unstarted, , http://etcd-1.etcd:2380, , false";
+    let etcdctl = format!(r#"if [ "$3" = list ]; then echo '{list}'; else echo "Error: $3 $4"; exit 1; fi"#);
+    let outcome = crate::engine::tests::programs::run(&argv, &[("etcdctl", &etcdctl)]);
+    assert_eq!(outcome, Outcome::Again("Error: remove b2".to_owned()));
+}

@@ -11,7 +11,7 @@ if [ "$1" = change ]; then
   ok
 fi
 # Moves up to 8 of the local streams to servers without a replica of them; repeated until none is left.
-output=$(get '/jsz?accounts=true&streams=true') || again "the local server does not respond"
+output=$(get '/jsz?accounts=true&streams=true&limit=1000000') || again "the local server does not respond"
 # In the indented JSON, accounts are at level 3 and their streams at level 5.
 remaining=$(printf '%s\n' "$output" | awk -F '"' '/^      "name": / {account = $4} /^          "name": / {print account "." $4}')
 if [ -z "$remaining" ]; then ok; fi

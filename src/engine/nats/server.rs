@@ -67,8 +67,14 @@ impl Group {
     }
 }
 
+/// The number of accounts that `/jsz` lists by default.
+const ACCOUNTS_PER_PAGE: usize = 1024;
+
 #[derive(Deserialize)]
 struct Streams {
+    /// The number of streams of all accounts, including those that are not listed.
+    #[serde(default, rename = "streams")]
+    total: usize,
     #[serde(default)]
     account_details: Vec<Account>,
 }
@@ -124,10 +130,18 @@ impl Answer {
         let of_account = |Account { name, stream_detail }| {
             stream_detail.into_iter().map(move |stream| Stream { account: name.clone(), ..stream })
         };
-        let all = |streams: Streams| streams.account_details.into_iter().flat_map(of_account).collect();
+        let all = |Streams { total, account_details }| {
+            // With fewer accounts, the numbers differ only while a stream is created or deleted.
+            let may_be_cut_off = account_details.len() >= ACCOUNTS_PER_PAGE;
+            let listed: Vec<Stream> = account_details.into_iter().flat_map(of_account).collect();
+            if may_be_cut_off && listed.len() < total {
+                return Err(format!("the server lists only {} of {total} streams", listed.len()));
+            }
+            Ok(listed)
+        };
         Ok(Self {
             server: sections.json("server")?,
-            streams: streams.map(all),
+            streams: streams.and_then(all),
             has_system_account: sections.text("system").is_ok(),
         })
     }

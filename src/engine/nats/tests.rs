@@ -121,3 +121,13 @@ fn a_server_that_was_removed_from_the_meta_group_is_detached() {
     assert_eq!((roles(&topology)[3], shown_states(&topology)[3]), (Some(Role::Detached), Some("not listed")));
     assert!(topology.findings.iter().any(|one| one.code == Code::PodWithoutMember && one.why.contains("5 minutes")));
 }
+
+#[test]
+fn a_server_whose_list_of_accounts_is_cut_off_is_not_empty() {
+    let streams = serde_json::json!({"streams": 1, "account_details": vec![serde_json::json!({"name": "A"}); 1024]});
+    let recording = recorded("nats/2.10.27/four-nats-3.txt");
+    let server = recording.split_once("# streams\n").unwrap().0;
+    let outputs = [probe_stdout("nats-3", "nats", &format!("{server}# streams\n{streams}\n# end\n"))];
+    let verdict = judge(&ENGINE, &ALL.map(pod), &outputs, &EngineCheck::new("empty", &[("pod", "nats-3")], ""));
+    assert_eq!(verdict, Verdict::unknown("the server lists only 0 of 1 streams"));
+}

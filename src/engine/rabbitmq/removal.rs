@@ -4,7 +4,7 @@
 //! reset, because a node that was only forgotten does not start with its old data; after the reset it can join again as a new node.
 
 use super::answers::{ClusterView, ProbedPod, Queue};
-use super::topology::is_removed;
+use super::topology::{has_several_clusters, is_removed};
 use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{current_objections, holds_if, none_remaining, other_cluster};
@@ -47,6 +47,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     if is_removed(&probed_pods, pod) {
         let is_running =
             probed_pods.iter().any(|probed| probed.pod.meta.name == pod.meta.name && probed.cluster.is_ok());
+        if !is_running && has_several_clusters(&probed_pods) {
+            return refused("it does not respond, and the other nodes are not in one cluster");
+        }
         let objections = is_running.then(|| other_cluster(&request.name)).into_iter().collect();
         return Removal { objections, drains_data: true, ..Removal::default() };
     }

@@ -13,7 +13,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
         match &probed.cluster {
             Ok((own, cluster)) => Ok(peer(own, cluster, &probed.queues)),
-            Err(_) if is_removed(&probed_pods, pod) => Ok(removed_peer(pod)),
+            Err(_) if is_removed(&probed_pods, pod) && !has_several_clusters(&probed_pods) => Ok(removed_peer(pod)),
             Err(why) => Err(why.clone()),
         }
     });
@@ -43,6 +43,12 @@ fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>) -
         version: Known::or_unknown(cluster.version(own), "no version reported"),
         objections: objections(own, cluster, queues),
     }
+}
+
+/// Whether the nodes that responded form several clusters. A node that none of them lists may then be a cluster of its own.
+pub(super) fn has_several_clusters(probed_pods: &[ProbedPod<'_>]) -> bool {
+    let reports = || probed_pods.iter().filter_map(|probed| probed.cluster.as_ref().ok());
+    reports().any(|(own, _)| reports().any(|(_, cluster)| !cluster.nodes().any(|node| node == own)))
 }
 
 /// Whether the cluster does not list the node of a pod. Always `false` when the nodes are not named after their pods.

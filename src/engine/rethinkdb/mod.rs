@@ -85,6 +85,15 @@ struct ShardConfig {
 }
 
 impl ShardConfig {
+    /// Whether the replica on a server votes: `replicas` includes the non-voting ones.
+    fn has_vote(&self, server: &str) -> bool {
+        !self.nonvoting_replicas.iter().any(|name| name == server)
+    }
+
+    fn voters(&self) -> impl Iterator<Item = &String> {
+        self.replicas.iter().filter(|name| self.has_vote(name))
+    }
+
     fn is_on(&self, server: &str) -> bool {
         self.replicas.iter().chain(&self.nonvoting_replicas).any(|name| name == server)
     }
@@ -204,15 +213,21 @@ impl Tables {
             if table.shards.is_none() {
                 unavailable.push(table.label());
             }
-            for shard in table.shards().filter(|shard| shard.replicas.iter().any(|replica| replica.server == server)) {
-                let ready = shard
-                    .replicas
-                    .iter()
-                    .filter(|replica| replica.state == "ready" && !unresponsive.contains(&replica.server.as_str()));
-                match ready.filter(|replica| replica.server != server).count() {
-                    0 => lost.push(table.label()),
-                    remaining if !is_majority(remaining, shard.replicas.len()) => without_quorum.push(table.label()),
-                    _ => {}
+            let config = self.config.iter().find(|one| (&one.db, &one.name) == (&table.db, &table.name));
+            for (at, shard) in table.shards().enumerate() {
+                if !shard.replicas.iter().any(|replica| replica.server == server) {
+                    continue;
+                }
+                let config = config.and_then(|config| config.shards.get(at));
+                let votes = |replica: &&Replica| config.is_none_or(|config| config.has_vote(&replica.server));
+                let remaining = || {
+                    let ready = shard.replicas.iter().filter(|replica| replica.state == "ready");
+                    ready.filter(|replica| replica.server != server && !unresponsive.contains(&replica.server.as_str()))
+                };
+                if remaining().next().is_none() {
+                    lost.push(table.label());
+                } else if !is_majority(remaining().filter(votes).count(), shard.replicas.iter().filter(votes).count()) {
+                    without_quorum.push(table.label());
                 }
             }
         }

@@ -126,10 +126,12 @@ fn plan_moves<'a>(tables: &'a [Config], server: &str, targets: &[&str]) -> Vec<M
         if let Some(next) = candidates.min_by_key(|name| (load.get(**name).copied().unwrap_or_default(), **name)) {
             *load.entry((*next).to_owned()).or_default() += 1;
             after.replicas.push((*next).to_owned());
+            after.nonvoting_replicas.extend((!shard.has_vote(server)).then(|| (*next).to_owned()));
         }
         // The first replica is complete already, unless it is the only one.
         if after.primary_replica.as_deref() == Some(server) {
-            after.primary_replica = after.replicas.first().cloned();
+            let first = after.voters().next().cloned();
+            after.primary_replica = first;
         }
         after
     };
@@ -151,7 +153,7 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
             |one: &&Move<'_>| one.table.shards.iter().zip(&one.after).any(|(before, after)| predicate(before, after));
         moves.iter().filter(predicate).map(Move::name).collect()
     };
-    let lost = tables_where(|_, after| after.replicas.is_empty());
+    let lost = tables_where(|_, after| after.voters().next().is_none());
     if !lost.is_empty() {
         let measured = format!("{} would be lost", few(&lost));
         found.push(Objection::new(
@@ -162,7 +164,7 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
         ));
     }
     let under_replicated = tables_where(|before, after| {
-        after.replicas.len() < before.replicas.len().min(MIN_SAFE_REPLICAS) && !after.replicas.is_empty()
+        (1..before.voters().count().min(MIN_SAFE_REPLICAS)).contains(&after.voters().count())
     });
     if !under_replicated.is_empty() {
         let measured = format!("{} would have fewer than {MIN_SAFE_REPLICAS} replicas", few(&under_replicated));

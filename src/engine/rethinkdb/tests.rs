@@ -149,3 +149,13 @@ fn removal_checks_are_judged_by_the_location_of_the_tables() {
     let out = plan_removal(&gone, &["s1", "s2"]);
     assert_eq!((out.objections, out.before, out.drains_data), (vec![], vec![], true));
 }
+
+#[test]
+fn non_voting_replicas_do_not_count_for_the_majority() {
+    let outputs =
+        replace_in_outputs(&answers("healthy", 3), "\"nonvoting_replicas\": []", "\"nonvoting_replicas\": [\"s3\"]");
+    let topology = read(&ENGINE, &pods(), &outputs);
+    assert_eq!(blockers_of(&topology, "s1"), ["quorum: app.t would have no majority of ready replicas"]);
+    assert_eq!(blockers_of(&topology, "s3"), [""; 0]);
+    assert_eq!(objection_texts(&plan_removal(&outputs, &["s1", "s2"])), [""; 0]);
+}

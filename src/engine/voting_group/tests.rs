@@ -157,3 +157,9 @@ fn a_running_member_that_is_not_listed_is_reported() {
     assert_eq!(findings_of(&topology), [(Severity::Warning, Code::PodWithoutMember, message)]);
     assert_eq!(blockers_of(&topology, "db-2"), [""; 0]);
 }
+
+#[test]
+fn an_unresponsive_member_among_separate_clusters_does_not_count_as_removed() {
+    let objections = removal_objections("LL?", voting_members(1), 2);
+    assert!(matches!(objections.as_slice(), [(ObjectionKind::Unknown, _)]), "{objections:?}");
+}
