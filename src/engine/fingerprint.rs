@@ -5,6 +5,27 @@ use std::collections::BTreeMap;
 use super::postgres::{describe_image, split_name};
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
 
+/// Words in the image or container names of systems that have the ports of a supported engine.
+const OTHER_SYSTEMS: &[&str] = &[
+    "cloudsql",
+    "crate",
+    "cratedb",
+    "materialized",
+    "pd",
+    "questdb",
+    "risingwave",
+    "scylla",
+    "scylladb",
+    "tidb",
+    "tikv",
+];
+
+/// Whether the ports of a container are no evidence of an engine, because its image or name is that of another system.
+pub(super) fn is_other_system(container: &ContainerSpec) -> bool {
+    let (image, name) = (split_name(container.image_base()), split_name(container.name.as_str()));
+    image.iter().chain(&name).any(|word| OTHER_SYSTEMS.contains(&word.as_str()))
+}
+
 /// The characteristics of an engine.
 pub(super) struct Fingerprint {
     /// Labels: the key, and the value if the key alone is ambiguous.
@@ -26,7 +47,7 @@ impl Fingerprint {
             workload.template.containers.iter().filter(|container| !self.is_sidecar(container)).collect();
         let image = || servers.iter().find(|container| self.has_image(container)).map(|server| describe_image(server));
         let label = || self.label(&[&workload.meta.labels, &workload.template.labels]).filter(|_| !servers.is_empty());
-        let port = || servers.iter().find_map(|container| self.declared_ports(container));
+        let port = || servers.iter().filter(|one| !is_other_system(one)).find_map(|one| self.declared_ports(one));
         let variable = || servers.iter().find_map(|container| self.variable(container));
         image()
             .or_else(label)

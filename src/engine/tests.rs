@@ -1,5 +1,7 @@
 //! Tests of all engines, and functions that the engines' own tests share.
 
+#[cfg(target_os = "linux")]
+mod credentials;
 mod hostile;
 #[cfg(target_os = "linux")]
 pub(super) mod programs;
@@ -366,6 +368,24 @@ fn output_with_sections_is_used_only_if_it_is_complete() {
                 assert_eq!(read(&format!("{}\n# end\n", &complete[..end])).members.len(), 1, "{}", engine.name());
             }
         }
+    }
+}
+
+#[test]
+fn other_systems_are_not_recognised_by_their_ports() {
+    let engine = |image: &str, ports: &[u16]| {
+        let mut workload = Workload::default();
+        let container = ContainerSpec { image: image.to_owned(), ports: ports.to_vec(), ..ContainerSpec::default() };
+        workload.template.containers = vec![container];
+        recognise(&workload, None).0.name()
+    };
+    let cases: [(&str, &[u16], &str); 3] = [
+        ("pingcap/pd:v8.5.3", &[2379, 2380], "etcd"),
+        ("crate:5.10.10", &[4200, 5432], "postgres"),
+        ("bitnami/scylladb:2025", &[7000, 9042], "cassandra"),
+    ];
+    for (image, ports, by_ports) in cases {
+        assert_eq!((engine(image, ports), engine("example/database", ports)), ("generic", by_ports));
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::engine::fingerprint::is_other_system;
 use crate::model::{ContainerName, ContainerSpec, Pod, Workload};
 
 /// The default port.
@@ -62,7 +63,10 @@ fn by_label(labels: &[&BTreeMap<String, String>], servers: &[&ContainerSpec]) ->
 }
 
 fn by_port(servers: &[&ContainerSpec]) -> Option<String> {
-    servers.iter().any(|container| container.ports.contains(&PORT)).then(|| format!("port {PORT}"))
+    servers
+        .iter()
+        .any(|container| container.ports.contains(&PORT) && !is_other_system(container))
+        .then(|| format!("port {PORT}"))
 }
 
 fn by_env(servers: &[&ContainerSpec]) -> Option<String> {

@@ -17,7 +17,7 @@ case $1 in
     port=$(first_number "${REDIS_SENTINEL_PORT_NUMBER-}" "${VALKEY_SENTINEL_PORT_NUMBER-}" "${REDIS_SENTINEL_PORT-}" \
       "${VALKEY_SENTINEL_PORT-}" 26379)
     encrypted=$(env_or_file REDIS_SENTINEL_TLS_ENABLED VALKEY_SENTINEL_TLS_ENABLED)
-    password=$(env_or_file REDIS_SENTINEL_PASSWORD VALKEY_SENTINEL_PASSWORD) ;;
+    password=$(env_or_file REDIS_SENTINEL_PASSWORD VALKEY_SENTINEL_PASSWORD SENTINELAUTH) ;;
   *)
     port=$(first_number "${REDIS_PORT_NUMBER-}" "${VALKEY_PORT_NUMBER-}" "${REDIS_PORT-}" "${VALKEY_PORT-}" 6379)
     if [ "$encrypted" = yes ]; then
@@ -26,6 +26,8 @@ case $1 in
     password= ;;
 esac
 if [ -z "$password" ]; then password=$(env_or_file REDISCLI_AUTH VALKEYCLI_AUTH REDIS_PASSWORD VALKEY_PASSWORD); fi
+# The redis-ha chart. Its sentinels have no password unless SENTINELAUTH is set.
+if [ -z "$password" ] && [ "$1" != sentinel ]; then password=$(env_or_file AUTH); fi
 unset REDISCLI_AUTH VALKEYCLI_AUTH
 if [ -n "$password" ]; then export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password"; fi
 # Do not leave clients behind if the server hangs.
