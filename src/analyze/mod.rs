@@ -159,7 +159,7 @@ fn assemble<'a>(
     usage::find(context, &mut findings);
     pods::find(context, &mut findings);
     policies::find(context, &mut findings);
-    policies::find_data_without_claim(context, &recognised, &mut findings);
+    policies::find_data_without_claim(context, &recognised, topology, &mut findings);
     services::find(context, &mut findings);
     pdbs::find(context, &mut findings);
     pdbs::find_controllers(context, &mut findings);
@@ -169,7 +169,7 @@ fn assemble<'a>(
     writes::find(context, topology, &mut findings);
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);
-    let data_without_pvc = policies::ephemeral_data(context, &recognised).is_some();
+    let data_without_pvc = policies::ephemeral_data(context, &recognised, topology).is_some();
     let safety =
         SafetyCheck { database, context, topology, replication, criteria, rollout: &rollout, data_without_pvc };
     let rows: Vec<_> =

@@ -3,7 +3,7 @@
 use super::context::SetContext;
 use super::findings::{Findings, Kind, ObjectFinding};
 use crate::engine;
-use crate::model::{ClaimPolicy, Code, ContainerSpec, EphemeralKind, Recognised, Resource, Severity};
+use crate::model::{ClaimPolicy, Code, ContainerSpec, EphemeralKind, Recognised, Resource, Severity, Topology};
 
 /// Images of databases, by the last part of their repository.
 const DATABASE_IMAGES: &[&str] = &[
@@ -85,11 +85,25 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
 }
 
 /// Reports a database whose data is deleted with its pod.
-pub(super) fn find_data_without_claim(context: &SetContext<'_>, recognised: &Recognised, findings: &mut Findings) {
-    let Some(EphemeralData { container, cache, node_directory }) = ephemeral_data(context, recognised) else { return };
-    let severity = if cache || node_directory { Severity::Warning } else { Severity::Critical };
+pub(super) fn find_data_without_claim(
+    context: &SetContext<'_>,
+    recognised: &Recognised,
+    topology: &Topology,
+    findings: &mut Findings,
+) {
+    let Some(EphemeralData { container, cache, node_directory, is_certain }) =
+        ephemeral_data(context, recognised, topology)
+    else {
+        return;
+    };
+    let severity = if cache || node_directory || !is_certain { Severity::Warning } else { Severity::Critical };
     let what = format!("stores the data of container {} ({})", container.name, container.image_base());
-    let (predicate, why) = if node_directory {
+    let (predicate, why) = if !is_certain {
+        (
+            format!("has no PVC for container {}", container.name),
+            "it is unknown whether its members store data; any data is deleted with the pod",
+        )
+    } else if node_directory {
         (format!("{what} in a hostPath volume"), "a pod that is scheduled to another node starts empty")
     } else if cache {
         (format!("{what} outside of PVCs"), "it is deleted with the pod; for a cache this may be intended")
@@ -108,10 +122,16 @@ pub(super) struct EphemeralData<'a> {
     pub(super) container: &'a ContainerSpec,
     pub(super) cache: bool,
     pub(super) node_directory: bool,
+    /// Whether a member is known to store data.
+    is_certain: bool,
 }
 
 /// Finds the database container that mounts no PVC. Unknown without a pod: the pod template may reference PVCs itself.
-pub(super) fn ephemeral_data<'a>(context: &SetContext<'a>, recognised: &Recognised) -> Option<EphemeralData<'a>> {
+pub(super) fn ephemeral_data<'a>(
+    context: &SetContext<'a>,
+    recognised: &Recognised,
+    topology: &Topology,
+) -> Option<EphemeralData<'a>> {
     if !context.index.has_read(Resource::Pods) || context.pods().next().is_none() {
         return None;
     }
@@ -127,18 +147,26 @@ pub(super) fn ephemeral_data<'a>(context: &SetContext<'a>, recognised: &Recognis
     if has_claims && (mounts_one || container.mounts.is_empty()) {
         return None;
     }
+    let members = || context.pods().filter_map(|pod| topology.member(&pod.name()));
+    let reports = |stores_data: bool| members().any(|member| member.stores_data.value() == Some(&stores_data));
+    let is_certain = reports(true);
+    // All pods have the same template, so those that did not respond are like the others.
+    if !is_certain && reports(false) {
+        return None;
+    }
     let ephemeral = &context.workload.template.ephemeral_volumes;
     let node_directory = container.mounts.iter().any(|(volume, _)| {
         ephemeral.iter().any(|ephemeral| ephemeral.name == *volume && ephemeral.kind == EphemeralKind::HostPath)
     });
-    Some(EphemeralData { container, cache: CACHE_IMAGES.contains(&container.image_base()), node_directory })
+    Some(EphemeralData { container, cache: CACHE_IMAGES.contains(&container.image_base()), node_directory, is_certain })
 }
 
 fn database_container<'a>(context: &SetContext<'a>, recognised: &Recognised) -> Option<&'a ContainerSpec> {
     let containers = &context.workload.template.containers;
     let known = |container: &&ContainerSpec| {
         let base = container.image_base();
-        DATABASE_IMAGES.contains(&base) || CACHE_IMAGES.contains(&base)
+        // The router of a sharded MongoDB has the image of the server.
+        container.name.as_str() != "mongos" && (DATABASE_IMAGES.contains(&base) || CACHE_IMAGES.contains(&base))
     };
     containers.iter().find(known).or_else(|| {
         let engine = engine::by_name(&recognised.engine).filter(|engine| engine.name() != "generic")?;

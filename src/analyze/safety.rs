@@ -9,7 +9,7 @@ use super::pdbs;
 use super::replication::{Leadership, ReplicationState};
 use super::report::{Blocker, PodState, Rollout, Safe};
 use super::rollout;
-use crate::model::{Known, Member, PodManagement, Role, SyncState, Topology};
+use crate::model::{Known, Lag, Member, PodManagement, Role, SyncState, Topology};
 use crate::phrase;
 
 /// The inputs of the safety checks.
@@ -289,6 +289,7 @@ impl SafetyCheck<'_, '_> {
             match other.lag.as_ref().map(|lag| &lag.bytes) {
                 Some(Known::Value(bytes)) if *bytes <= limit => return,
                 Some(Known::Value(bytes)) => behind = behind.or(Some((other, *bytes))),
+                Some(Known::Unknown(_)) if other.lag.as_ref().is_some_and(Lag::is_short_delay) => return,
                 Some(Known::Unknown(_)) | None => unknown = unknown.or(Some((other, "its lag is unknown"))),
             }
         }

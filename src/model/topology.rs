@@ -127,6 +127,8 @@ pub struct Member {
     pub slot: Option<String>,
     /// The members that replicate from it, by the engine's names; `None` if unknown.
     pub followers: Option<Vec<String>>,
+    /// Whether it stores data; arbiters and coordinating nodes do not.
+    pub stores_data: Known<bool>,
 }
 
 impl Member {
@@ -151,6 +153,7 @@ impl Member {
             system_id: None,
             slot: None,
             followers: None,
+            stores_data: Known::Value(true),
         }
     }
 }
@@ -202,6 +205,26 @@ pub struct Lag {
     pub bytes: Known<u64>,
     /// The age of the latest change that it has applied, in milliseconds; zero if it has applied everything.
     pub delay_ms: Known<u64>,
+}
+
+impl Lag {
+    /// Why the lag in bytes is unknown if replication positions are timestamps.
+    const ONLY_TIME: &str = "the engine reports lag only as time";
+
+    /// The delay up to which such a replica counts as up to date: the default of MongoDB's flow control.
+    const MAX_DELAY_MS: u64 = 10_000;
+
+    /// Creates a lag from the difference between the timestamps of the primary and the replica.
+    #[must_use]
+    pub fn of_timestamps(delay_ms: u64) -> Self {
+        Self { bytes: Known::unknown(Self::ONLY_TIME), delay_ms: Known::Value(delay_ms) }
+    }
+
+    /// Whether it was measured by timestamps, and is short. Other delays prove nothing: they omit changes that were not received yet.
+    #[must_use]
+    pub fn is_short_delay(&self) -> bool {
+        self.bytes.why() == Some(Self::ONLY_TIME) && self.delay_ms.value().is_some_and(|ms| *ms <= Self::MAX_DELAY_MS)
+    }
 }
 
 /// Whether commits wait for a member.

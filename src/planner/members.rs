@@ -3,7 +3,7 @@
 use super::Situation;
 use crate::analyze::report::{Row, RowClaim};
 use crate::engine::Removal;
-use crate::model::{Known, Member, PodName, Role, SyncState};
+use crate::model::{Known, Lag, Member, PodName, Role, SyncState};
 use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{Objection, ObjectionKind};
 
@@ -156,6 +156,7 @@ impl Members<'_, '_> {
         for row in self.remaining_replicas() {
             match row.lag.as_ref().and_then(|lag| lag.bytes.value()) {
                 Some(lag) if *lag <= self.situation.max_lag_bytes => return None,
+                None if row.lag.as_ref().is_some_and(Lag::is_short_delay) => return None,
                 Some(_) | None => lagging = lagging.or(Some(row)),
             }
         }

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::assert_fixed;
-use crate::exec::{Call, prints};
+use crate::exec::{Call, fails, prints};
+use crate::report::{codes, finding, short};
 use crate::scene::Scene;
 
 /// The state of a cluster, the same for every node.
@@ -38,11 +39,12 @@ impl Cluster {
             "status": "green", "active_shards": self.shards.as_array().map(Vec::len), "relocating_shards": 0,
             "initializing_shards": 0, "unassigned_shards": 0, "number_of_nodes": self.nodes.len(),
         });
+        let indices = json!({".opendistro_security": {"settings": {"index": {"auto_expand_replicas": "0-all"}}}});
         let answers = [
             ("root", json!({"name": call.pod, "cluster_name": "logs", "cluster_uuid": "u", "version": self.version})),
             (
                 "state",
-                json!({"cluster_uuid": "u", "master_node": ids[0], "metadata": {"cluster_coordination": coordination}}),
+                json!({"cluster_uuid": "u", "master_node": ids[0], "metadata": {"cluster_coordination": coordination, "indices": indices}}),
             ),
             ("stats", json!({"nodes": {own: {"name": call.pod, "http": {"current_open": 1}}}})),
             ("health", health),
@@ -93,7 +95,6 @@ fn last_node_of_a_tier_is_drained_before_removal() {
 }
 
 #[test]
-#[should_panic(expected = "the index of the security plugin blocks every removal")]
 fn index_with_a_copy_on_every_node_does_not_block_a_removal() {
     let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 4);
     // `.opendistro_security` has auto_expand_replicas 0-all.
@@ -103,7 +104,6 @@ fn index_with_a_copy_on_every_node_does_not_block_a_removal() {
     opensearch(4, &security.chain(logs).collect::<Vec<_>>()).serve(&scene);
     let output = scene.run(&["scale-down", "os", "--replicas", "3", "--dry-run"]);
     let name = "the index of the security plugin blocks every removal";
-    assert!(output.code == Some(0) || output.contains("index .opendistro_security needs 4 data nodes"), "{output:?}");
     assert_fixed(name, output.code == Some(0), output);
 }
 
@@ -114,4 +114,34 @@ fn removal_to_two_master_eligible_nodes_is_refused() {
     opensearch(3, &shards.map(|(index, kind, node)| shard(index, 0, kind, node))).serve(&scene);
     let output = scene.run(&["scale-down", "os", "--replicas", "2", "--dry-run"]);
     assert_fixed("a removal to two master-eligible nodes is accepted", output.code == Some(4), output);
+}
+
+#[test]
+fn last_node_that_can_be_elected_is_not_removed() {
+    let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 3);
+    let mut cluster = opensearch(3, &[]);
+    (cluster.nodes[0].1, cluster.nodes[1].1) = ("dmv", "dmv");
+    cluster.serve(&scene);
+    let output = scene.run(&["scale-down", "os", "--replicas", "2", "--allow", "quorum", "--dry-run"]).expect_exit(4);
+    assert!(output.contains("no master-eligible node would remain"), "{output:?}");
+}
+
+#[test]
+fn coordinating_nodes_need_no_pvc() {
+    let scene = Scene::in_namespace("shop");
+    let mut set = crate::scene::stateful_set("os", "opensearchproject/opensearch:3.6.0", 1);
+    set["spec"]["volumeClaimTemplates"] = json!([]);
+    scene.add("statefulsets", set);
+    let with_roles = |roles| {
+        let mut cluster = opensearch(4, &[]);
+        cluster.nodes[0].1 = roles;
+        cluster.nodes.rotate_left(1);
+        cluster.serve(&scene);
+        scene.status("os")
+    };
+    let report = with_roles("-");
+    assert!(!codes(&report).contains(&"data-without-pvc"), "{}", short(&report));
+    assert_eq!(finding(&with_roles("di"), "data-without-pvc")["severity"], "critical");
+    scene.exec(|_, _| fails("connection refused"));
+    assert_eq!(finding(&scene.status("os"), "data-without-pvc")["severity"], "warning");
 }

@@ -9,7 +9,6 @@ use crate::scene::Scene;
 use crate::{assert_fixed, recorded};
 
 #[test]
-#[should_panic(expected = "no member is safe to stop while there are writes")]
 fn secondary_with_a_lag_of_some_operations_is_safe_to_stop() {
     let scene = Scene::new("orders-mongo", "mongo:7.0", 3);
     scene.exec(|_, call| {
@@ -36,4 +35,7 @@ fn secondary_with_a_lag_of_some_operations_is_safe_to_stop() {
     let report = scene.status("orders-mongo");
     let safe = &row(&report, "orders-mongo-2")["safe"];
     assert_fixed("no member is safe to stop while there are writes", safe["answer"] == "yes", safe);
+    scene
+        .run(&["scale-down", "orders-mongo", "--by", "1", "--allow", "quorum", "--unverified", "--dry-run"])
+        .expect_exit(0);
 }

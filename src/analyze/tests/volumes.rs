@@ -222,6 +222,13 @@ fn a_database_without_a_pvc_is_critical() {
         cluster.set().template.containers[0].image = "docker.io/library/redis:7".to_owned();
     });
     assert_eq!(cache.finding(Code::DataWithoutClaim).severity, Severity::Warning);
+    let router = TestCluster::with(|cluster| {
+        without_home(cluster);
+        cluster.without_roles();
+        let container = &mut cluster.set().template.containers[0];
+        (container.name, container.image) = ("mongos".into(), "percona/percona-server-mongodb:8".to_owned());
+    });
+    assert!(!router.has_finding(Code::DataWithoutClaim));
     let node_directory = TestCluster::with(|cluster| {
         without_home(cluster);
         let volume = EphemeralVolume { name: "data".to_owned(), kind: EphemeralKind::HostPath };

@@ -77,6 +77,9 @@ pub(super) struct State {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 struct Metadata {
     cluster_coordination: Option<Coordination>,
+    /// Only the indices that have the setting `auto_expand_replicas`.
+    #[serde(default)]
+    indices: BTreeMap<String, serde_json::Value>,
 }
 
 /// The voting configuration.
@@ -212,6 +215,17 @@ impl NodeResponse {
 
     pub(super) fn coordination(&self) -> Option<&Coordination> {
         self.state.value()?.metadata.as_ref()?.cluster_coordination.as_ref()
+    }
+
+    /// The indices whose number of replicas follows the number of nodes (`0-all`), each with its minimum number of copies.
+    pub(super) fn auto_expanded_indices(&self) -> BTreeMap<String, usize> {
+        let min_copies = |index: &serde_json::Value| {
+            let (min, _) = index.pointer("/settings/index/auto_expand_replicas")?.as_str()?.split_once('-')?;
+            min.parse::<usize>().ok()?.checked_add(1)
+        };
+        let indices =
+            self.state.value().and_then(|state| state.metadata.as_ref()).into_iter().flat_map(|all| &all.indices);
+        indices.filter_map(|(name, index)| Some((name.clone(), min_copies(index)?))).collect()
     }
 
     /// Number of open HTTP connections, without the one of the probe.

@@ -6,7 +6,7 @@ print_section() {
 }
 printf 'root %s\n' "$root"
 # Local state of the node: available immediately, even without an elected master.
-print_section state '/_cluster/state/master_node,metadata?local=true&filter_path=cluster_uuid,master_node,metadata.cluster_coordination'
+print_section state '/_cluster/state/master_node,metadata?local=true&filter_path=cluster_uuid,master_node,metadata.cluster_coordination,metadata.indices.*.settings.index.auto_expand_replicas'
 case "$body" in *'"master_node":"'*) master=yes ;; *) master= ;; esac
 print_section stats '/_nodes/_local/stats/http?filter_path=nodes.*.name,nodes.*.roles,nodes.*.http.current_open'
 # These requests are answered by the master and would block without one.

@@ -91,7 +91,9 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
     };
     let remains = |row: &&node::ListedNode| !removed.contains(&row.name.as_str());
     let left = rows.iter().filter(remains).filter(|row| holds_data(row)).count();
-    let over_replicated = shards.indices_with_more_copies_than(left);
+    let mut over_replicated = shards.indices_with_more_copies_than(left);
+    // An index with auto_expand_replicas drops a replica as soon as a node is excluded.
+    over_replicated.retain(|index, _| view.auto_expanded.get(*index).is_none_or(|min_copies| *min_copies > left));
     let masters = rows.iter().filter(remains).filter(|row| row.roles.contains('m')).count();
     let mut found: Vec<Objection> = over_replicated
         .iter()
@@ -105,7 +107,8 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
             .hint(format!("lower index.number_of_replicas of {index} first"))
         })
         .collect();
-    if masters == 0 {
+    // A voting-only node (`v`) cannot be elected.
+    if !rows.iter().filter(remains).any(|row| row.roles.contains('m') && !row.roles.contains('v')) {
         let rule = "at least one master-eligible node must remain";
         found.push(Objection::new("master", ObjectionKind::Permanent, "no master-eligible node would remain", rule));
     }

@@ -1,6 +1,9 @@
 //! Combines the responses of all nodes: members, elected master, shards.
 
+use std::collections::BTreeMap;
+
 use super::node::{Coordination, Defaults, Disk, Health, ListedNode, NodeResponse, Settings};
+use super::removal::holds_data;
 use super::shards::Shards;
 use super::{findings, objections};
 use crate::engine::answer::common_value;
@@ -40,6 +43,8 @@ pub(super) struct ClusterView {
     pub(super) nodes: Known<Vec<ListedNode>>,
     pub(super) health: Known<Health>,
     pub(super) shards: Known<Shards>,
+    /// The minimum number of copies of the indices with `auto_expand_replicas`.
+    pub(super) auto_expanded: BTreeMap<String, usize>,
     /// The voting configuration.
     pub(super) coordination: Known<Coordination>,
     /// Cluster settings that were set explicitly.
@@ -69,6 +74,7 @@ impl ClusterView {
             nodes: first_known(&nodes, fallback_reason, |node| node.nodes.clone()),
             health: first_known(&nodes, fallback_reason, |node| node.health.clone()),
             shards: first_known(&nodes, fallback_reason, shards),
+            auto_expanded: nodes.first().map(|node| node.auto_expanded_indices()).unwrap_or_default(),
             coordination: first_known(&nodes, fallback_reason, |node| {
                 Known::or_unknown(node.coordination().cloned(), "the voting configuration was not returned")
             }),
@@ -131,10 +137,13 @@ fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
     let listed = view.row(probed.name());
     let letters = |row: &ListedNode| format!("{}{}", row.roles, if view.is_master(row) { "*" } else { "" });
     let share = || Some(view.shards.value()?.share(&listed?.name));
+    // A master-eligible node stores the cluster metadata.
+    let stores_data =
+        Known::or_unknown(listed.map(|row| holds_data(row) || row.roles.contains('m')), "its roles are unknown");
     let node = match &probed.node {
         Ok(node) => node,
         // The master's shard list is shown, but the role stays unknown without a response of the node.
-        Err(why) => return Member { shown_as: None, share: share(), ..Member::unknown(pod, why) },
+        Err(why) => return Member { shown_as: None, share: share(), stores_data, ..Member::unknown(pod, why) },
     };
     let role = match &node.state {
         Known::Value(state) if state.master_node.is_none() => Known::Value(Role::Detached),
@@ -147,6 +156,7 @@ fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
         name: Some(node.root.name.clone()).filter(|name| *name != probed.pod.meta.name),
         shown_as: shown_as.filter(|_| role.value().is_some()),
         role,
+        stores_data,
         share: share(),
         sessions: match unclassified {
             Known::Value(unclassified) => Known::Value(Sessions { unclassified, ..Sessions::default() }),

@@ -179,7 +179,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
 fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPosition>) -> Member {
     let answer = match answer {
         Ok(answer) => answer,
-        Err(why) => return Member::unknown(pod.name(), why),
+        Err(why) => return Member { stores_data: Known::unknown(why), ..Member::unknown(pod.name(), why) },
     };
     let Hello { is_writable_primary, secondary, arbiter_only, set_name } = &answer.hello;
     let own = answer.status.as_ref().map(|status| status.members.iter().find(|one| one.is_self));
@@ -193,6 +193,7 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
     let receiving = own.as_ref().map(|own| own.is_some_and(|own| !own.sync_source_host.is_empty()));
     Member {
         role: Known::Value(role),
+        stores_data: Known::Value(!arbiter_only),
         shown_as: match role {
             // An arbiter votes but has no data.
             Role::Detached if *arbiter_only => Some("arbiter".to_owned()),
@@ -216,10 +217,7 @@ fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
     if primary == own {
         return Lag { bytes: Known::Value(0), delay_ms: Known::Value(0) };
     }
-    Lag {
-        bytes: Known::unknown("MongoDB reports lag only as time"),
-        delay_ms: Known::Value(primary.t.saturating_sub(own.t).saturating_mul(1000)),
-    }
+    Lag::of_timestamps(primary.t.saturating_sub(own.t).saturating_mul(1000))
 }
 
 /// Returns an objection if too few votes to elect a primary would remain. Other members notice an unresponsive one only after some seconds, so

@@ -46,7 +46,7 @@ fn the_lag_of_a_secondary_is_measured_as_time() {
     outputs.splice(1.., replace_in_outputs(&behind, "{\"_id\":2,", "{\"self\":true,\"_id\":2,"));
     let topology = read(&ENGINE, &pods(), &outputs);
     let lag = topology.members[1].lag.clone().expect("a lag");
-    assert_eq!((lag.bytes, lag.delay_ms), (Known::unknown("MongoDB reports lag only as time"), Known::Value(742_000)));
+    assert_eq!((lag.is_short_delay(), lag), (false, Lag::of_timestamps(742_000)));
 }
 
 #[test]
@@ -64,6 +64,7 @@ fn members_that_are_neither_primary_nor_secondary_are_detached() {
     let one = |hello| {
         let text = scene("mongodb/documented", &[("hello", hello)]);
         let topology = read(&ENGINE, &pods()[..1], &[probe_stdout("orders-mongo-0", "mongodb", &text)]);
+        assert_eq!(topology.members[0].stores_data, Known::Value(hello != "hello-arbiter"));
         (role_names(&topology)[0].to_owned(), topology.members[0].shown_as.clone().unwrap_or_default())
     };
     assert_eq!(one("hello-arbiter"), ("detached".to_owned(), "arbiter".to_owned()));
