@@ -160,7 +160,7 @@ fn assemble<'a>(
     pods::find(context, &mut findings);
     policies::find(context, &mut findings);
     policies::find_data_without_claim(context, &recognised, topology, &mut findings);
-    services::find(context, &mut findings);
+    services::find(context, topology, &mut findings);
     pdbs::find(context, &mut findings);
     pdbs::find_controllers(context, &mut findings);
     placement::find(context, &mut findings);

@@ -2,8 +2,8 @@
 
 use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, ObjectFinding};
-use super::owners;
 use super::report::PdbSummary;
+use super::{is_primary_label, owners};
 use crate::model::{ClaimPolicy, Code, Known, Pdb, Resource, Severity};
 use crate::phrase;
 
@@ -64,13 +64,23 @@ fn create_pdb_command(context: &SetContext<'_>) -> Option<String> {
 fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> ObjectFinding {
     let (have, need) = (pdb.current_healthy, pdb.desired_healthy);
     let predicate = format!("allows no disruption: {have} healthy, {need} required ({})", rule(pdb));
-    let requires_all = i64::from(need) >= i64::from(context.workload.replicas);
+    let finding =
+        |severity| ObjectFinding::new(severity, Code::PdbBlocks, Kind::Pdb, pdb.meta.name.as_str(), predicate);
+    // A label of the pod template is on every pod, even if its value is `master`.
+    let is_on_one_pod = |key: &String| !context.workload.template.labels.contains_key(key);
+    if pdb.selector.labels.iter().any(|(key, value)| is_primary_label(key, value) && is_on_one_pod(key)) {
+        let has_operator = owners::of(context.workload).is_some_and(|owner| owner.reverts && !owner.is_gitops);
+        let severity = if has_operator { Severity::Note } else { Severity::Warning };
+        return finding(severity).why("it selects only the primary: draining its node waits for a switchover");
+    }
+    // It may count the pods of other StatefulSets, too.
+    let requires_all = i64::from(need) >= i64::from(pdb.expected_pods.max(context.workload.replicas));
     let why = if requires_all {
         "it requires every pod: draining a node never finishes, even when all pods are healthy"
     } else {
         "draining a node waits until more pods are healthy"
     };
-    ObjectFinding::new(Severity::Warning, Code::PdbBlocks, Kind::Pdb, pdb.meta.name.as_str(), predicate).why(why)
+    finding(Severity::Warning).why(why)
 }
 
 fn report_overlaps(context: &SetContext<'_>, findings: &mut Findings) {

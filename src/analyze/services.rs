@@ -4,7 +4,7 @@ use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, ObjectFinding};
 use super::index::selects_labels;
 use super::report::ServiceSummary;
-use crate::model::{Code, Known, Resource, Severity};
+use crate::model::{Code, Known, Resource, Severity, Topology};
 
 pub(super) fn summary(context: &SetContext<'_>) -> ServiceSummary {
     let resolving = context.desired_ordinals().filter(|ordinal| dns(context, ordinal).is_some()).count();
@@ -26,7 +26,7 @@ pub(super) fn dns(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> Opt
         .then(|| format!("{}.{service}.{}.svc", ordinal.name, context.namespace()))
 }
 
-pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
+pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     if !context.index.has_read(Resource::Services) {
         return;
     }
@@ -40,16 +40,20 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         );
         return;
     }
+    // Many charts and operators never use the DNS names of their pods.
+    let severity = |is_needed| if is_needed { Severity::Warning } else { Severity::Note };
     let Some(service) = context.service else {
+        // A member that is not ready may be waiting for the name of another one.
+        let may_wait = context.workload.replicas > 1 && context.desired_ordinals().any(|ordinal| !ordinal.is_ready());
         findings.add_merged(
-            finding(Severity::Warning, Code::ServiceMissing, "does not exist")
+            finding(severity(may_wait || uses_missing_name(context, topology)), Code::ServiceMissing, "does not exist")
                 .why("it is the governing Service: without it, members cannot find each other by DNS name"),
         );
         return;
     };
     if !service.is_headless() {
         findings.add_merged(
-            finding(Severity::Warning, Code::ServiceNotHeadless, "is not headless")
+            finding(severity(uses_missing_name(context, topology)), Code::ServiceNotHeadless, "is not headless")
                 .why("it is the governing Service: only a headless Service (clusterIP: None) gives pods DNS names"),
         );
         return;
@@ -63,6 +67,15 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         return;
     }
     report_missing_dns(context, findings);
+}
+
+/// Whether a member is known by, or replicates from, the DNS name of a pod that has none.
+fn uses_missing_name(context: &SetContext<'_>, topology: &Topology) -> bool {
+    let hosts = || topology.members.iter().flat_map(|member| member.source.iter().chain(&member.name));
+    context.desired_ordinals().filter(|ordinal| dns(context, ordinal).is_none()).any(|ordinal| {
+        let name = format!("{}.{}", ordinal.name, context.workload.service);
+        hosts().any(|host| host.contains(&name))
+    })
 }
 
 /// Endpoints of a Service without a selector are managed by a user or another controller.

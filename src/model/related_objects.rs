@@ -24,6 +24,8 @@ pub struct Pdb {
     pub current_healthy: i32,
     /// The minimum number of healthy pods.
     pub desired_healthy: i32,
+    /// The number of pods that it counts, in all workloads; 0 if the controller has not reported it.
+    pub expected_pods: u32,
     /// Whether the controller has observed the latest generation.
     pub observed: bool,
 }

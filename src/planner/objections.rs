@@ -3,7 +3,7 @@
 use super::{Situation, members};
 use crate::analyze::report::{PodState, Rollout};
 use crate::model::{ClaimPolicy, Code, Pdb, Resource};
-use crate::phrase::kubectl;
+use crate::phrase::{count, kubectl};
 use crate::plan::{Confirmation, Objection, ObjectionKind};
 
 /// All reasons not to keep only the first `replicas` ordinals, except those of the engine.
@@ -181,12 +181,19 @@ fn check_pdbs(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
             && pdb.selector.matches(&situation.workload.template.labels)
     };
     let violated = situation.snapshot.pdbs.iter().filter(covers_pods).filter_map(|pdb| {
-        let required = min_available_pods(pdb.min_available.as_deref()?, replicas)?;
-        (required > replicas).then(|| {
+        let other_pods = pdb.expected_pods.saturating_sub(situation.workload.replicas);
+        let remaining = replicas.saturating_add(other_pods);
+        let required = min_available_pods(pdb.min_available.as_deref()?, remaining)?;
+        let others = if other_pods == 0 {
+            String::new()
+        } else {
+            format!(", and the PDB covers {}", count(other_pods, "other pod"))
+        };
+        (required > remaining).then(|| {
             Objection::new(
                 "pdb",
                 ObjectionKind::Permanent,
-                format!("replicas would be {replicas}"),
+                format!("replicas would be {replicas}{others}"),
                 format!("pdb/{} requires at least {required} healthy (minAvailable)", pdb.meta.name),
             )
             .hint(format!("lower minAvailable of pdb/{} first", pdb.meta.name))

@@ -99,6 +99,8 @@ struct PdbStatus {
     current_healthy: i32,
     #[prost(int32, tag = "5")]
     desired_healthy: i32,
+    #[prost(int32, tag = "6")]
+    expected_pods: i32,
 }
 
 impl Object for Pdb {
@@ -119,6 +121,7 @@ impl Object for Pdb {
             disruptions_allowed: status.disruptions_allowed,
             current_healthy: status.current_healthy,
             desired_healthy: status.desired_healthy,
+            expected_pods: status.expected_pods.max(0).unsigned_abs(),
         });
     }
 }

@@ -70,3 +70,17 @@ fn autoscaler_is_critical_if_scaling_down_deletes_pvcs() {
     assert!(!codes(&report).contains(&"policy-deletes-data"), "{}", short(&report));
     assert_eq!(severity(&report), "note", "{}", short(&report));
 }
+
+#[test]
+fn pdb_counts_the_pods_of_other_stateful_sets() {
+    let scene = Scene::new("q", "busybox:1.37", 3);
+    let mut other = crate::scene::stateful_set("other", "busybox:1.37", 3);
+    other["spec"]["template"]["metadata"]["labels"] = json!({"app": "q"});
+    other["spec"]["selector"]["matchLabels"] = json!({"app": "q"});
+    scene.add("statefulsets", other);
+    scene.add("poddisruptionbudgets", pdb("all", &json!({"minAvailable": 5})));
+    let scale_down = |to| scene.run(&["scale-down", "q", "--replicas", to, "--allow", "no-drain", "--dry-run"]);
+    scale_down("2").expect_exit(0);
+    let refused = scale_down("1").expect_exit(4);
+    assert!(refused.contains("replicas would be 1, and the PDB covers 3 other pods"), "{refused:?}");
+}

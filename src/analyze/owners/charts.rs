@@ -6,6 +6,7 @@ use super::super::report::Owner;
 use crate::model::Meta;
 
 /// Chart, component, and the value for its replicas. The component is empty where a chart has a single StatefulSet.
+/// Several vendors have charts named `redis` and `valkey`, with different values; only Bitnami's have these components.
 const VALUES: &[(&str, &str, &str)] = &[
     ("cassandra", "", "replicaCount"),
     ("clickhouse", "keeper", "keeper.replicaCount"),
@@ -35,10 +36,12 @@ const VALUES: &[(&str, &str, &str)] = &[
     ("postgresql-ha", "postgresql", "postgresql.replicaCount"),
     ("rabbitmq", "", "replicaCount"),
     ("redis", "master", "master.count"),
-    ("redis", "", "replica.replicaCount"),
+    ("redis", "node", "replica.replicaCount"),
+    ("redis", "replica", "replica.replicaCount"),
     ("redis-cluster", "", "cluster.nodes"),
     ("valkey", "primary", "primary.replicaCount"),
-    ("valkey", "", "replica.replicaCount"),
+    ("valkey", "node", "replica.replicaCount"),
+    ("valkey", "replica", "replica.replicaCount"),
     ("valkey-cluster", "", "cluster.nodes"),
     ("yugabyte", "yb-master", "replicas.master"),
     ("yugabyte", "yb-tserver", "replicas.tserver"),
@@ -85,5 +88,21 @@ fn without_version(chart: &str) -> &str {
     match chart.rsplit_once('-') {
         Some((name, version)) if version.starts_with(|first: char| first.is_ascii_digit()) => name,
         _ => chart,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::replicas_value;
+    use crate::analyze::tests::build::labels;
+
+    #[test]
+    fn a_value_is_named_only_for_the_chart_that_has_it() {
+        for (chart, name) in [("valkey-0.11.0", "valkey"), ("redis-0.9.0", "redis")] {
+            let mut labels = labels(&[("helm.sh/chart", chart), ("app.kubernetes.io/name", name)]);
+            assert_eq!(replicas_value(&labels), None);
+            labels.insert("app.kubernetes.io/component".to_owned(), "replica".to_owned());
+            assert_eq!(replicas_value(&labels), Some("replica.replicaCount"));
+        }
     }
 }

@@ -208,3 +208,52 @@ fn members_that_share_a_zone_are_reported_if_another_is_free() {
     });
     assert!(!no_other.has_finding(Code::ZoneShared));
 }
+
+#[test]
+fn a_governing_service_is_a_warning_only_if_dns_names_may_be_needed() {
+    let severities = |change: Change| {
+        let missing = TestCluster::with(|cluster| {
+            cluster.snapshot.services.clear();
+            cluster.snapshot.endpoints.clear();
+            change(cluster);
+        });
+        let with_address = TestCluster::with(|cluster| {
+            cluster.snapshot.services[0].cluster_ip = "10.96.0.7".to_owned();
+            cluster.snapshot.endpoints.clear();
+            change(cluster);
+        });
+        [missing.finding(Code::ServiceMissing).severity, with_address.finding(Code::ServiceNotHeadless).severity]
+    };
+    assert_eq!(severities(|_| {}), [Severity::Note; 2]);
+    assert_eq!(
+        severities(|cluster| cluster.member(1).source = Some("db-0.db.shop".to_owned())),
+        [Severity::Warning; 2]
+    );
+    assert_eq!(severities(|cluster| cluster.not_ready(1)), [Severity::Warning, Severity::Note]);
+}
+
+#[test]
+fn a_pdb_over_several_stateful_sets_is_compared_with_all_its_pods() {
+    let cluster = TestCluster::with(|cluster| {
+        let pdb = &mut cluster.snapshot.pdbs[0];
+        (pdb.disruptions_allowed, pdb.current_healthy, pdb.desired_healthy, pdb.expected_pods) = (0, 6, 6, 7);
+    });
+    assert_eq!(cluster.finding(Code::PdbBlocks).why, "draining a node waits until more pods are healthy");
+}
+
+#[test]
+fn a_pdb_for_the_primary_is_a_note_if_an_operator_makes_the_switchover() {
+    let mut cluster = TestCluster::with(|cluster| {
+        cluster.pod(0).meta.labels.extend(labels(&[("spilo-role", "master")]));
+        cluster.snapshot.pdbs = vec![mk_pdb("db", 0)];
+        cluster.snapshot.pdbs[0].selector.labels = labels(&[("spilo-role", "master")]);
+    });
+    assert_eq!(cluster.finding(Code::PdbBlocks).severity, Severity::Warning);
+    cluster.set().meta.owners =
+        vec![OwnerReference { api_version: "acid.zalan.do/v1".to_owned(), ..owner("postgresql", "db") }];
+    let finding = cluster.finding(Code::PdbBlocks);
+    assert_eq!(
+        (finding.severity, finding.why.as_str()),
+        (Severity::Note, "it selects only the primary: draining its node waits for a switchover")
+    );
+}
