@@ -1,5 +1,6 @@
 //! The StatefulSet that a command changes.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use super::Context;
@@ -9,7 +10,8 @@ use crate::analyze::Criteria;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Keep, Probing, ReadRequest, probe_members, read_cluster, read_statefulsets};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{Snapshot, Workload, WorkloadName};
+use crate::model::{DATABASE_ANNOTATION, Snapshot, Workload, WorkloadName};
+use crate::phrase::{kubectl, list};
 use crate::plan::Timeout;
 use crate::planner::Situation;
 
@@ -81,17 +83,35 @@ impl PlanInput {
     /// Analyses the StatefulSet.
     ///
     /// # Errors
-    /// If it no longer exists.
+    /// If it no longer exists, or if no object shows which StatefulSets its database has.
     pub(super) fn situation<'s>(
         &'s self,
         snapshot: &'s Snapshot,
         criteria: &Criteria,
     ) -> Result<Situation<'s>, Failure> {
         let named = snapshot.workloads.iter().find(|set| set.meta.name == self.name.0).or(snapshot.workloads.first());
+        if let Some(set) = named.filter(|set| set.database.as_ref().is_some_and(|database| database.is_inferred)) {
+            return Err(inferred_database(set, &snapshot.workloads));
+        }
         let uid = named.map(|workload| workload.meta.uid.clone()).unwrap_or_default();
         Situation::new(snapshot, &uid, self.container.as_deref(), criteria)
             .ok_or_else(|| Failure::new(FailureKind::Usage, format!("statefulset/{} not found", self.name)))
     }
+}
+
+/// Locks and journals must cover the same StatefulSets in every state of the database.
+fn inferred_database(set: &Workload, sets: &[Workload]) -> Failure {
+    let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
+    let template =
+        format!("annotate statefulset{} -n {{}} --overwrite {DATABASE_ANNOTATION}={{}}", " {}".repeat(names.len()));
+    let (namespace, database) = (&set.meta.namespace, set.database_name());
+    let words: Vec<&dyn Display> =
+        names.iter().map(|name| name as &dyn Display).chain([namespace as &dyn Display, &database]).collect();
+    let message =
+        format!("nothing was changed: only their members report that StatefulSets {} are one database", list(&names));
+    Failure::new(FailureKind::Refused, message)
+        .hint(format!("confirm that once: `{}`", kubectl(&template, &words)))
+        .hint("if they are separate databases, give each its own value")
 }
 
 impl Context {
@@ -113,8 +133,7 @@ pub(super) async fn find_workload(
     let mut sets = find_database(name, context, cluster).await?;
     if sets[0].meta.name != name.0 {
         let names: Vec<&str> = sets.iter().map(|set| set.meta.name.as_str()).collect();
-        let message =
-            format!("{} has several StatefulSets: {}", sets[0].database_display(), crate::phrase::list(&names));
+        let message = format!("{} has several StatefulSets: {}", sets[0].database_display(), list(&names));
         return Err(Failure::new(FailureKind::Usage, message).hint("specify one of them"));
     }
     Ok(sets.swap_remove(0))

@@ -1,7 +1,7 @@
 //! The request for a switchover or failover, and the steps that an engine returns for it.
 
 use super::ProbeAnswers;
-use crate::model::{ContainerName, Known, Pod, PodName, Workload, is_at};
+use crate::model::{ContainerName, Known, Pod, PodName, Workload};
 use crate::phrase::{command, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout, Undo, When,
@@ -255,8 +255,7 @@ impl RepairRequest<'_> {
         member: &MemberServer,
         host: Option<&str>,
     ) -> Option<Objection> {
-        let is_upstream =
-            |pod: &&Pod| host.is_some_and(|host| is_at(&pod.meta.namespace, &pod.meta.name, pod.ip.as_deref(), host));
+        let is_upstream = |pod: &&Pod| host.is_some_and(|host| pod.is_host(host));
         if answers.pods.iter().any(is_upstream) {
             return None;
         }

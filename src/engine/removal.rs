@@ -102,11 +102,11 @@ pub(super) fn other_cluster(name: &PodName) -> Objection {
     Objection::new("lastCopy", ObjectionKind::Permanent, measured, rule)
 }
 
-/// The reason not to remove the last pod of a StatefulSet from a cluster that continues in other StatefulSets.
+/// The reason not to remove the last pod of a StatefulSet from a cluster that continues outside its database.
 pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
     request.remaining.is_empty().then(|| {
         let measured = format!("no pod of {} would remain", request.workload.display());
-        let rule = "a member is removed from its cluster by commands in another pod of its StatefulSet";
+        let rule = "a member is removed from its cluster by commands in another pod of its database";
         Objection::new("lastPod", ObjectionKind::Permanent, measured, rule)
             .hint("remove the member from its cluster manually, then scale to zero with `kubectl scale`")
     })

@@ -16,7 +16,7 @@ pub(super) fn data_without_writes(
         *all.entry(name).or_default() |= is_writable;
     }
     let names: Vec<String> = all.into_iter().filter_map(|(name, is_writable)| (!is_writable).then_some(name)).collect();
-    let subject = workload.display();
+    let subject = workload.database_display();
     (!names.is_empty()).then(|| Finding {
         severity: Severity::Critical,
         code: Code::DataUnserved,

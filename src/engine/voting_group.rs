@@ -51,7 +51,7 @@ pub(super) fn leaderless_findings(
         let state = format!("is running but not in the cluster: it has no {leader}");
         return isolated.map(|(pod, _)| non_member_finding(pod, &state, "its data is unavailable")).collect();
     }
-    let subject = workload.display();
+    let subject = workload.database_display();
     let prefix = match responders.len() {
         0 => return Vec::new(),
         1 => format!("the only {member} of {subject} that responded has"),

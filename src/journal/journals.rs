@@ -9,7 +9,7 @@ use super::storage::Storage;
 use super::stored::{StoredRun, StoredRuns, list_runs, parse_configmap};
 use super::{Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL, disk, to_json_line};
 use crate::cluster::{Address, Cluster, Stopwatch};
-use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun};
+use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun, Workload};
 use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, WorkloadRef};
 use crate::planner;
 
@@ -284,8 +284,12 @@ impl Journals<'_> {
     /// The run that blocks other changes, or else the abandoned ones that have changed a role.
     async fn unfinished_runs(&self, snapshot: &Snapshot) -> Result<Vec<UnfinishedRun>, JournalError> {
         let found = self.runs().await?;
-        let describe =
-            |summary, changes, state| UnfinishedRun { workload: self.workload.uid.clone(), summary, changes, state };
+        let describe = |set: &WorkloadRef, summary, changes, state| UnfinishedRun {
+            workload: set.uid.clone(),
+            summary,
+            changes,
+            state,
+        };
         let Some(stored) = found.unfinished() else {
             let promotion = found.abandoned_promotion().map(|run| {
                 let promoted = run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
@@ -299,13 +303,16 @@ impl Journals<'_> {
                 .map(|run| (run, RunState::PrimaryEvicted));
             let abandoned = promotion.into_iter().chain(eviction);
             return Ok(abandoned
-                .map(|(run, state)| describe(format!("{} was abandoned", run.plan.goal), Vec::new(), state))
+                .map(|(run, state)| {
+                    describe(&run.plan.workload, format!("{} was abandoned", run.plan.goal), Vec::new(), state)
+                })
                 .collect());
         };
         let run = match &stored.run {
             Ok(run) => run,
             Err(error) => {
                 return Ok(vec![describe(
+                    &stored.workload,
                     format!("{}: {error}", stored.id),
                     vec!["unknown".to_owned()],
                     RunState::NeedsResume,
@@ -320,11 +327,11 @@ impl Journals<'_> {
             planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)
         };
         let changes = run.changes().map(|step| step.effect.to_string()).collect();
-        Ok(Vec::from_iter(run.unfinished_summary().map(|summary| describe(summary, changes, state))))
+        Ok(Vec::from_iter(run.unfinished_summary().map(|summary| describe(&stored.workload, summary, changes, state))))
     }
 }
 
-/// Adds the unfinished runs of each StatefulSet in a snapshot, with one request for each.
+/// Adds the unfinished runs of each database in a snapshot, with one request for each.
 pub async fn read_unfinished(
     cluster: &Cluster,
     namespace: Option<&Namespace>,
@@ -332,11 +339,12 @@ pub async fn read_unfinished(
     now: fn() -> Timestamp,
 ) {
     let mut runs = Vec::new();
-    for workload in snapshot.workloads.iter().map(WorkloadRef::of).collect::<Vec<_>>() {
+    let refs = |sets: Vec<&Workload>| sets.into_iter().map(WorkloadRef::of).collect::<Vec<_>>();
+    for mut others in snapshot.databases().into_iter().map(refs).collect::<Vec<_>>() {
         let journals = Journals {
             cluster,
-            workload,
-            others: Vec::new(),
+            workload: others.remove(0),
+            others,
             location: JournalLocation::Cluster,
             namespace: namespace.cloned(),
             author: String::new(),

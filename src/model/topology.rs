@@ -22,15 +22,17 @@ pub struct Recognised {
 pub struct Topology {
     /// The server's version.
     pub version: Known<String>,
-    /// One member for every pod of the StatefulSet, in the order of ordinals.
+    /// One member for every pod of the database, in the order of ordinals.
     pub members: Vec<Member>,
     /// The rule for synchronous replication, if the engine has one.
     pub sync: Option<SyncRule>,
     /// Replication slots, where the engine has them.
     pub slots: Vec<Slot>,
-    /// Members without a pod in this StatefulSet, by the engine's name.
+    /// Members without a pod in this database, by the engine's name.
     pub members_without_pod: Known<Vec<String>>,
-    /// The primary outside this StatefulSet that all members replicate from, by the engine's name.
+    /// The names or addresses in the engine's own list of members, if [`Self::members_without_pod`] omits those that are up.
+    pub listed_hosts: Vec<String>,
+    /// The primary outside this database that all members replicate from, by the engine's name.
     pub upstream: Option<String>,
     /// The name of the product, if several products share one engine.
     pub title: Option<String>,
@@ -51,6 +53,7 @@ impl Topology {
             sync: None,
             slots: Vec::new(),
             members_without_pod: Known::unknown(why),
+            listed_hosts: Vec::new(),
             upstream: None,
             title: None,
             cluster: None,
@@ -69,6 +72,13 @@ impl Topology {
     #[must_use]
     pub fn is_peer_cluster(&self) -> bool {
         Role::are_peers(self.members.iter().filter_map(|member| member.role.value().copied()))
+    }
+
+    /// Whether the members have the data of different clusters.
+    #[must_use]
+    pub fn has_several_clusters(&self) -> bool {
+        let mut ids = self.members.iter().filter_map(|member| member.system_id.as_ref());
+        ids.next().is_some_and(|first| ids.any(|other| other != first))
     }
 
     /// The members that report the primary role.

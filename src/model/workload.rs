@@ -15,6 +15,8 @@ pub struct Database {
     pub name: String,
     /// Why its StatefulSets belong together: "Helm release orders".
     pub grouped_by: String,
+    /// Whether only the answers of its members show that. They may not, after a failure or a switchover.
+    pub is_inferred: bool,
 }
 
 /// A StatefulSet.

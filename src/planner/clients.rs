@@ -197,6 +197,7 @@ pub(super) fn repair_routing(
         };
         for service in situation.snapshot.services.iter().filter(is_misrouted) {
             clients.steps.extend(update_selector_step(service, from, to));
+            clients.objections.extend(check_other_labels(service, to));
             clients.objections.extend(gitops::check_service_owner(service));
         }
         clients

@@ -12,6 +12,16 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
     let members = Members { situation, replicas };
     let primaries: Vec<&Member> = situation.topology.primaries().collect();
     let mut objections = members.check_roles_known();
+    if situation.workload.database.is_some() && situation.topology.has_several_clusters() {
+        let measured = format!("the members of {} report different cluster IDs", situation.workload.database_display());
+        let objection = Objection::new(
+            "clusters",
+            ObjectionKind::Permanent,
+            measured,
+            "only members of one cluster are copies of each other",
+        );
+        objections.push(objection.hint("`kubectl stateful status` shows how to separate the StatefulSets"));
+    }
     match primaries.as_slice() {
         [primary] => {
             objections.extend(members.check_primary_remains(primary));
@@ -248,5 +258,7 @@ pub(super) fn check_free_space(
             Objection::new("free-space", ObjectionKind::Permanent, measured, rule(&bytes(to_move))).allow("free-space")
         })
     };
-    situation.remaining(replicas).flat_map(|row| &row.claims).filter_map(judge).collect()
+    // The controllers or masters of another StatefulSet get no data.
+    let gets_data = |row: &&Row| row.share.is_some() || situation.workload.ordinal_of(row.pod.as_str()).is_some();
+    situation.remaining(replicas).filter(gets_data).flat_map(|row| &row.claims).filter_map(judge).collect()
 }

@@ -208,7 +208,7 @@ pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Prom
     let direct = engine_request.candidate.host.clone().unwrap_or_else(|| to.to_string());
     engine_request.verify_host = request.verify_write.then(|| clients.service.clone().unwrap_or(direct));
     let mut promotion = situation.with_answers(|answers| situation.engine.promotion(answers, &engine_request));
-    promotion.objections.extend(role_reset::check_templates(situation, &engine_request.old_primary.name(), to));
+    promotion.objections.extend(role_reset::check_templates(situation, [&engine_request.old_primary.name(), to]));
     let siblings = engine_request.siblings.iter().map(MemberServer::name).collect();
     Ok(PlanParts {
         old_primary: engine_request.old_primary,

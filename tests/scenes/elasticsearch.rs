@@ -73,9 +73,11 @@ fn opensearch(nodes: u32, shards: &[Value]) -> Cluster {
     Cluster { version: json!({"number": "3.6.0", "distribution": "opensearch"}), nodes, shards: json!(shards) }
 }
 
+/// The tiers have nothing in common but their cluster.
 #[test]
-fn last_node_of_a_tier_is_drained_before_removal() {
-    let scene = Scene::new("es-warm", "docker.elastic.co/elasticsearch/elasticsearch:8.19.0", 2);
+fn last_node_of_a_tier_is_drained_through_another_statefulset_or_not_removed() {
+    const IMAGE: &str = "docker.elastic.co/elasticsearch/elasticsearch:8.19.0";
+    let scene = Scene::new("es-warm", IMAGE, 2);
     let tiers = [("es-master", 3, "m"), ("es-hot", 3, "hs"), ("es-warm", 2, "w")];
     let nodes = tiers.iter().flat_map(|(tier, nodes, role)| (0..*nodes).map(move |at| (format!("{tier}-{at}"), *role)));
     let shards = json!([
@@ -86,12 +88,24 @@ fn last_node_of_a_tier_is_drained_before_removal() {
     ]);
     Cluster { version: json!({"number": "8.19.0"}), nodes: nodes.collect(), shards }.serve(&scene);
     let down = ["scale-down", "es-warm", "--replicas", "0", "--to-zero", "--delete-pvcs"];
-    let output = scene.run(&[&down[..], &["--dry-run", "-o", "json"]].concat());
+    let refused = scene.run(&[&down[..], &["--dry-run"]].concat()).expect_exit(4);
+    assert!(refused.contains("no pod of statefulset/es-warm would remain"), "{refused:?}");
+    scene.add_stateful_set("es-master", IMAGE, 3);
+    scene.add_stateful_set("es-hot", IMAGE, 3);
+    assert!(scene.run(&["status", "es-warm"]).contains("database/es in "));
+    for set in ["es-master", "es-hot", "es-warm"] {
+        scene.patch(
+            &format!("statefulsets/{set}"),
+            json!({"metadata": {"annotations": {"kubectl-stateful.io/database": "es"}}}),
+        );
+    }
+    let plan = scene.plan(&down);
+    let steps = plan["steps"].to_string();
     // The body of a request is a string in the plan.
-    let excludes = |node: &str| output.stdout.contains(&format!(r#"exclude._name\":\"{node}\""#));
-    assert!(output.code == Some(4) || excludes("es-warm-1"), "{output:?}");
-    let is_fixed = output.code == Some(4) || excludes("es-warm-0");
-    assert_fixed("the last node of a StatefulSet is removed without a drain", is_fixed, &output);
+    assert!(
+        steps.contains(r#"exclude._name\":\"es-warm-0\""#) && plan["others"].as_array().unwrap().len() == 2,
+        "{plan}"
+    );
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn pod_finding(severity: Severity, code: Code, probed: &ProbedPod<'_>, predicate
 }
 
 fn workload_finding(severity: Severity, code: Code, workload: &Workload, message: String, why: &str) -> Finding {
-    Finding { severity, code, subject: workload.display(), message, why: why.to_owned(), next: None }
+    Finding { severity, code, subject: workload.database_display(), message, why: why.to_owned(), next: None }
 }
 
 /// A pod whose node is down for others. Members without a pod are reported separately.
@@ -72,7 +72,7 @@ fn membership_change(workload: &Workload, probed_pods: &[ProbedPod<'_>], member:
     Some(if let Some(probed) = probed {
         pod_finding(Severity::Note, Code::MembersChanging, probed, &predicate, why)
     } else {
-        let message = format!("{} in the ring of {} {predicate}", member.node.address, workload.display());
+        let message = format!("{} in the ring of {} {predicate}", member.node.address, workload.database_display());
         workload_finding(Severity::Note, Code::MembersChanging, workload, message, why)
     })
 }
@@ -123,7 +123,7 @@ fn check_schema(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Fi
     let described =
         probed_pods.iter().filter(|probed| !probed.is_out_of_service()).filter_map(|probed| probed.description.value());
     let schemas = described.map(|description| description.schemas).max().filter(|schemas| *schemas > 1)?;
-    let message = format!("the nodes of {} have {schemas} schema versions", workload.display());
+    let message = format!("the nodes of {} have {schemas} schema versions", workload.database_display());
     let why = "reads and writes of the affected tables fail; expected only for a moment after a schema change";
     Some(workload_finding(Severity::Warning, Code::SchemaDisagreement, workload, message, why))
 }
@@ -145,7 +145,7 @@ fn check_single_copies(workload: &Workload, probed_pods: &[ProbedPod<'_>], view:
     let names: Vec<&str> = user_keyspaces.map(|keyspace| keyspace.name.as_str()).collect();
     (!names.is_empty() && view.members.len() > 1).then(|| {
         let (noun, has) = if names.len() == 1 { ("keyspace", "has") } else { ("keyspaces", "have") };
-        let message = format!("{noun} {} of {} {has} replication factor 1", few(&names), workload.display());
+        let message = format!("{noun} {} of {} {has} replication factor 1", few(&names), workload.database_display());
         let why = "rows are unavailable while their node is down, and lost if its volume is lost";
         workload_finding(Severity::Warning, Code::SingleCopy, workload, message, why)
     })

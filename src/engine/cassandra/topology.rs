@@ -146,6 +146,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         members: probed_pods.iter().map(|probed| member(probed, &view)).collect(),
         cluster: summary(&probed_pods, &view),
         members_without_pod: members_without_pod(&view),
+        listed_hosts: view.members.values().map(|member| member.node.address.clone()).collect(),
         objections: probed_pods.iter().flat_map(|probed| objections::collect(probed, &probed_pods, &view)).collect(),
         findings: findings::collect(workload, &probed_pods, &view),
         ..Topology::unknown([], "")

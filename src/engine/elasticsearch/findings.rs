@@ -35,7 +35,7 @@ pub(super) fn collect(
 }
 
 fn workload_finding(workload: &Workload, severity: Severity, code: Code, message: String, why: &str) -> Finding {
-    Finding { severity, code, subject: workload.display(), message, why: why.to_owned(), next: None }
+    Finding { severity, code, subject: workload.database_display(), message, why: why.to_owned(), next: None }
 }
 
 fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
@@ -46,7 +46,7 @@ fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {
     let lost = view.shards.value().map(super::shards::Shards::describe_unavailable).unwrap_or_default();
     let message = format!(
         "cluster health of {} is {}: {} of {all} unassigned, {} initializing{lost}",
-        workload.display(),
+        workload.database_display(),
         one_line(&health.status),
         health.unassigned_shards,
         health.initializing_shards,
@@ -65,8 +65,11 @@ fn check_single_copies(workload: &Workload, view: &ClusterView) -> Option<Findin
     let single = view.shards.value()?.unreplicated_indices();
     (several && !single.is_empty()).then(|| {
         let (noun, has) = if single.len() == 1 { ("index", "has") } else { ("indices", "have") };
-        let message =
-            format!("{noun} {} of {} {has} no replica shards (number_of_replicas 0)", few(&single), workload.display());
+        let message = format!(
+            "{noun} {} of {} {has} no replica shards (number_of_replicas 0)",
+            few(&single),
+            workload.database_display()
+        );
         let why = "shards are unavailable while their node is down, and lost if its volume is lost";
         workload_finding(workload, Severity::Warning, Code::SingleCopy, message, why)
     })
@@ -88,7 +91,7 @@ fn check_allocation_settings(workload: &Workload, settings: &Settings) -> Vec<Fi
             } else {
                 continue;
             };
-            let message = format!("{} {restriction} ({kind} {})", workload.display(), one_line(key));
+            let message = format!("{} {restriction} ({kind} {})", workload.database_display(), one_line(key));
             let why = "expected during maintenance; if forgotten, nodes stay empty and missing copies are not rebuilt";
             found.push(workload_finding(workload, Severity::Warning, Code::ExclusionLeft, message, why));
         }
@@ -101,7 +104,8 @@ fn check_voting_exclusions(workload: &Workload, view: &ClusterView) -> Option<Fi
     let names: Vec<&str> =
         coordination.voting_config_exclusions.iter().map(|exclusion| exclusion.node_name.as_str()).collect();
     (!names.is_empty()).then(|| {
-        let message = format!("{} excludes {} from voting (voting_config_exclusions)", workload.display(), few(&names));
+        let message =
+            format!("{} excludes {} from voting (voting_config_exclusions)", workload.database_display(), few(&names));
         let why = "expected while a node is being removed; if forgotten, the cluster loses its quorum earlier";
         workload_finding(workload, Severity::Warning, Code::ExclusionLeft, message, why)
     })

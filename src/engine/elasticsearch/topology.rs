@@ -126,6 +126,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         title: Some(product.title().to_owned()),
         objections: probed_pods.iter().flat_map(|probed| objections::collect(probed, &probed_pods, &view)).collect(),
         findings: findings::collect(workload, &probed_pods, &view, product),
+        listed_hosts: view.nodes.value().into_iter().flatten().map(|row| row.name.clone()).collect(),
         ..Topology::unknown([], "the cluster lists only nodes that are up")
     };
     topology.objections.extend(unresponsive_peers(&topology.members, outputs));

@@ -19,8 +19,8 @@ fn alarms(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let finding = |alarm: &str| Finding {
         severity: Severity::Critical,
         code: Code::AlarmRaised,
-        subject: workload.display(),
-        message: format!("{} has an active alarm: {}", workload.display(), one_line(alarm)),
+        subject: workload.database_display(),
+        message: format!("{} has an active alarm: {}", workload.database_display(), one_line(alarm)),
         why: match alarm {
             "NOSPACE" => {
                 "a member's database has reached its space quota: writes are refused until it is compacted and \

@@ -74,6 +74,8 @@ impl Voter<'_> {
 
 /// A server that has responded.
 pub(super) struct Server<'a> {
+    /// The cluster ID on its volume.
+    pub(super) cluster: Option<&'a str>,
     pub(super) id: u32,
     /// Its `broker.rack`.
     pub(super) rack: Option<&'a str>,
@@ -111,7 +113,8 @@ impl<'a> ProbedPod<'a> {
             } else {
                 Some(partitions(sections.text("topics")?)?)
             };
-            Ok(Server { id, rack: sections.text("rack").ok().map(str::trim), partitions })
+            let optional = |name| sections.text(name).ok().map(str::trim);
+            Ok(Server { id, cluster: optional("cluster"), rack: optional("rack"), partitions })
         });
         Self { pod, server, voters }
     }

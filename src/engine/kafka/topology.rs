@@ -25,6 +25,10 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
             objections: objections(*broker_id, partitions, &probed.voters, &is_up),
         })
     });
+    for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
+        member.system_id =
+            probed.server.as_ref().ok().and_then(|server| server.cluster).map(crate::engine::answer::one_line);
+    }
     let reported = probed_pods.iter().find_map(ProbedPod::partitions);
     topology.cluster = reported.map(|partitions| {
         let under_replicated =

@@ -169,6 +169,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         ),
         members: all.iter().map(|(pod, answer)| member(pod, answer, newest)).collect(),
         members_without_pod: Known::or_unknown(status.map(dead), "no member reports the replica set"),
+        listed_hosts: status.iter().flat_map(|status| &status.members).map(|member| member.name.clone()).collect(),
         cluster: status
             .map(|status| format!("replica set {}, {}", one_line(&status.set), count(status.members.len(), "member"))),
         objections: answers().filter_map(|(pod, answer)| check_quorum(pod, answer, &unresponsive)).collect(),

@@ -26,6 +26,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         sync: None,
         slots: Vec::new(),
         members_without_pod: Known::unknown("Galera reports only the number of members"),
+        listed_hosts: Vec::new(),
         upstream: None,
         title: Some(title(probed_pods).to_owned()),
         cluster: sizes.first().and_then(|size| Some(format!("cluster of {}, {PRIMARY}", (*size)?))),
@@ -121,9 +122,9 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
     if serving.is_empty() && responding(probed_pods).next().is_some() {
         let unresponsive = probed_pods.iter().any(|probed| probed.server.is_err());
         let which = if unresponsive { " that responds" } else { "" };
-        let message = format!("no member of {}{which} is in the Primary Component", workload.display());
+        let message = format!("no member of {}{which} is in the Primary Component", workload.database_display());
         let why = "queries fail until a majority of members is back or the most advanced member is bootstrapped";
-        found.push(finding(Severity::Critical, Code::MemberNotServing, workload.display(), message, why));
+        found.push(finding(Severity::Critical, Code::MemberNotServing, workload.database_display(), message, why));
     }
     for (probed, server) in responding(probed_pods) {
         let pod = format!("pod/{}", probed.name());

@@ -37,6 +37,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         sync: None,
         slots: Vec::new(),
         members_without_pod: members_without_pod(probed_pods),
+        listed_hosts: Vec::new(),
         upstream: None,
         title: Some("MySQL, Group Replication".to_owned()),
         cluster: best_view(probed_pods).map(|rows| format!("group of {}", count(rows.len(), "member"))),
@@ -185,8 +186,8 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
     let lost = (!lost.is_empty() && rows.is_empty()).then(|| Finding {
         severity: Severity::Critical,
         code: Code::MemberNotServing,
-        subject: workload.display(),
-        message: format!("the group of {} has no majority: {}", workload.display(), few(&lost)),
+        subject: workload.database_display(),
+        message: format!("the group of {} has no majority: {}", workload.database_display(), few(&lost)),
         why: "writes block until a majority of members is back".to_owned(),
         next: None,
     });

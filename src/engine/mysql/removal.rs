@@ -72,9 +72,14 @@ fn check_no_errant_transactions(probed_pods: &[ProbedPod<'_>], probed: &ProbedPo
     )
 }
 
+/// Asynchronous replicas of a cluster do not vote.
+fn remaining_voters(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>, votes: fn(&Server) -> bool) -> usize {
+    probed_pods.iter().filter(|one| request.remains(one.pod) && one.server.as_ref().map_or(true, votes)).count()
+}
+
 fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
     let mut objections: Vec<_> = group::objections(probed_pods, probed).into_iter().map(to_objection).collect();
-    objections.extend(quorum_at_risk(request.remaining.len()));
+    objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, Server::is_group_member)));
     let uuid = probed.server.as_ref().ok().and_then(Server::uuid);
     let description = format!("the remaining members no longer list {} in their group", probed.name());
     let left = uuid.map(|uuid| Check::Engine(EngineCheck::new("left-group", &[("member", uuid)], description)));
@@ -83,7 +88,7 @@ fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request:
 
 fn galera_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
     let mut objections: Vec<_> = galera::objections(probed_pods, probed).into_iter().map(to_objection).collect();
-    objections.extend(quorum_at_risk(request.remaining.len()));
+    objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, Server::is_galera)));
     let serving: Vec<_> = probed_pods
         .iter()
         .filter_map(|one| one.server.as_ref().ok())

@@ -24,6 +24,7 @@ pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         members: members.collect(),
         slots: Vec::new(),
         members_without_pod: members_without_pod(probed_pods),
+        listed_hosts: Vec::new(),
         upstream: None,
         title: None,
         cluster: None,

@@ -191,8 +191,8 @@ fn findings(
     let pause = paused.then(|| Finding {
         severity: Severity::Warning,
         code: Code::FailoverPaused,
-        subject: workload.display(),
-        message: format!("Patroni is paused on {}", workload.display()),
+        subject: workload.database_display(),
+        message: format!("Patroni is paused on {}", workload.database_display()),
         why: "no automatic failover if the primary fails, and stopped servers are not restarted".to_owned(),
         next: None,
     });
@@ -211,8 +211,11 @@ fn scheduled_switchover(workload: &Workload, cluster: Option<&ClusterView>) -> O
     Some(Finding {
         severity: Severity::Note,
         code: Code::SwitchoverScheduled,
-        subject: workload.display(),
-        message: format!("Patroni switchover of {} from {from} to {to} is scheduled for {at}", workload.display()),
+        subject: workload.database_display(),
+        message: format!(
+            "Patroni switchover of {} from {from} to {to} is scheduled for {at}",
+            workload.database_display()
+        ),
         why: String::new(),
         next: None,
     })

@@ -61,6 +61,7 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         members: members.collect(),
         slots: responding(probed_pods).flat_map(|(pod, server)| slots(pod, server, probed_pods)).collect(),
         members_without_pod: standbys_without_pod(probed_pods, &primary),
+        listed_hosts: Vec::new(),
         upstream: None,
         title: None,
         cluster: None,

@@ -14,7 +14,7 @@ fn pod_finding(severity: Severity, code: Code, probed: &ProbedPod<'_>, predicate
 }
 
 fn workload_finding(severity: Severity, code: Code, workload: &Workload, predicate: &str, why: &str) -> Finding {
-    let subject = workload.display();
+    let subject = workload.database_display();
     let message = format!("{subject} {predicate}");
     Finding { severity, code, subject, message, why: why.to_owned(), next: None }
 }
@@ -152,12 +152,12 @@ fn masters_without_replica(workload: &Workload, view: &ClusterView<'_>) -> Optio
     let names: Vec<String> = alone.map(|entry| view.display_name(entry)).collect();
     (!names.is_empty() && view.nodes.len() > 1).then(|| {
         let (noun, has) = if names.len() == 1 { ("master", "has") } else { ("masters", "have") };
-        let message = format!("{noun} {} of {} {has} no replica", few(&names), workload.display());
+        let message = format!("{noun} {} of {} {has} no replica", few(&names), workload.database_display());
         let why = "their slots are unavailable while they are down, and there is no copy of their data";
         Finding {
             severity: Severity::Warning,
             code: Code::SingleCopy,
-            subject: workload.display(),
+            subject: workload.database_display(),
             message,
             why: why.to_owned(),
             next: None,

@@ -73,9 +73,9 @@ fn identify_primary<'p>(situation: &Situation<'_>, members: &'p [PodName], reque
             || labels.any(|(key, value)| is_primary_label(key, value))
     };
     let is_source = |member: &PodName| {
-        let ip = situation.pod(member).and_then(|pod| pod.ip.as_deref());
+        let (namespace, pod) = (&situation.workload.meta.namespace, situation.pod(member));
         let mut sources = situation.topology.members.iter().filter_map(|replica| replica.source.as_deref());
-        sources.any(|host| is_at(&situation.workload.meta.namespace, member.as_str(), ip, host))
+        sources.any(|host| is_at(namespace, member.as_str(), None, host) || pod.is_some_and(|pod| pod.is_host(host)))
     };
     // A failover manager needs its quorum.
     let primary = members.iter().find(is_named).filter(|_| situation.has_manual_roles())?;

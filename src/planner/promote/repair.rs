@@ -44,7 +44,11 @@ pub fn repair(
         return Ok(None);
     }
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
-    objections.extend(check_init_containers(situation, to).filter(|_| promotions > 0));
+    if promotions > 0 {
+        objections.extend(check_init_containers(situation, to));
+        objections
+            .extend(super::role_reset::check_templates(situation, situation.report.rows.iter().map(|row| &row.pod)));
+    }
     if let Some((run, fenced)) = abandoned.zip(fenced.as_ref()) {
         objections.extend(check_promoted(situation, run, fenced));
         objections.extend(check_same_volumes(situation, run, to, fenced));

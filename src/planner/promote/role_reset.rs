@@ -1,5 +1,7 @@
 //! Init containers that may give a new pod another role than the member had.
 
+use std::collections::BTreeMap;
+
 use crate::model::{PodName, Workload};
 use crate::phrase::{kubectl, list};
 use crate::plan::{Objection, ObjectionKind};
@@ -35,21 +37,23 @@ pub(in crate::planner) fn check_init_containers(situation: &Situation<'_>, membe
     })
 }
 
-/// Refuses to move the primary role to another StatefulSet. Separate templates usually exist because they set different roles.
-pub(in crate::planner) fn check_templates(situation: &Situation<'_>, from: &PodName, to: &PodName) -> Vec<Objection> {
-    let sets = [from, to].map(|member| situation.set_of(member.as_str()));
-    if sets[0].meta.uid == sets[1].meta.uid || !situation.has_manual_roles() {
+/// Refuses to move the primary role between the StatefulSets of these members. Separate templates usually set different roles.
+pub(in crate::planner) fn check_templates<'m>(
+    situation: &Situation<'_>,
+    members: impl IntoIterator<Item = &'m PodName>,
+) -> Vec<Objection> {
+    let sets: BTreeMap<_, _> =
+        members.into_iter().map(|member| situation.set_of(member.as_str())).map(|set| (&set.meta.name, set)).collect();
+    if sets.len() < 2 || !situation.has_manual_roles() {
         return Vec::new();
     }
     let objection = |set: &Workload| {
-        let measured = format!(
-            "{from} and {to} are in different StatefulSets, and the template of {} may set a role",
-            set.display()
-        );
+        let measured =
+            format!("the members are in different StatefulSets, and the template of {} may set a role", set.display());
         let rule = "a new pod must keep the role of its member: otherwise the old roles return, and writes are lost";
         Objection::new("roleReset", ObjectionKind::Unknown, measured, rule).hint(declare_hint(set)).allow("role-reset")
     };
-    sets.into_iter().filter(|set| !keeps_role(set)).map(objection).collect()
+    sets.into_values().filter(|set| !keeps_role(set)).map(objection).collect()
 }
 
 fn keeps_role(set: &Workload) -> bool {

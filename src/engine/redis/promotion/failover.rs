@@ -105,7 +105,9 @@ impl<'a> Failover<'a> {
 
     /// Whether a host name or address is the failed master's.
     pub(super) fn is_failed_primary(&self, host: &str) -> bool {
-        is_at(&self.request.workload.meta.namespace, self.failed_primary.pod.as_str(), self.ip, host)
+        let name = self.failed_primary.pod.as_str();
+        is_at(&self.request.workload.meta.namespace, name, self.ip, host)
+            || self.probed_pods.iter().any(|probed| probed.name() == name && probed.pod.is_host(host))
     }
 
     /// Returns the probed pod of a member.
