@@ -5,6 +5,9 @@
 
 use serde_json::{Map, Value, json};
 
+use super::{Cluster, ClusterError};
+use crate::plan::WorkloadRef;
+
 /// The fields that every created pod needs to start like a member.
 pub(super) const COMMON_FIELDS: &[&str] = &["imagePullSecrets", "priorityClassName", "runtimeClassName"];
 
@@ -94,6 +97,22 @@ pub(super) fn configuration_volume(volume: &Value) -> Option<Value> {
 }
 
 /// A template with every privilege, and its only container.
+impl Cluster {
+    /// Reads the commands, arguments and literal variables (`NAME=VALUE`) of a pod template. Snapshots omit them: they may contain secrets.
+    pub(crate) async fn launch_settings(&self, workload: &WorkloadRef) -> Result<Vec<String>, ClusterError> {
+        let set = self.read_statefulset(workload).await?;
+        let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+        let mut settings = Vec::new();
+        for container in items(&set["spec"]["template"]["spec"]["containers"]) {
+            let words = [items(&container["command"]), items(&container["args"])].concat();
+            settings.extend(words.iter().filter_map(Value::as_str).map(str::to_owned));
+            let assignment = |one: &Value| Some(format!("{}={}", one["name"].as_str()?, one["value"].as_str()?));
+            settings.extend(items(&container["env"]).iter().filter_map(assignment));
+        }
+        Ok(settings)
+    }
+}
+
 #[cfg(test)]
 pub(super) fn privileged_template() -> Value {
     let context = json!({

@@ -22,7 +22,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
 use crate::phrase;
 use crate::plan::{
-    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RunId, Timeout, Undo, WorkloadRef,
+    Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RunId, Step, Timeout, WorkloadRef,
 };
 use crate::planner;
 use crate::ui::Written;
@@ -310,11 +310,14 @@ impl Change<'_> {
         let steps = phrase::count(shown.steps.len(), "step");
         let consent =
             self.consent(shown, &format!("run {} {steps}", if shown.steps.len() == 1 { "this" } else { "these" }))?;
-        if matches!(consent, Consent::Flag) {
-            return Ok(consent);
-        }
-        for Confirmation { statement, word } in required_confirmations(shown) {
-            let typed = ui.prompt_text(&format!("{statement}: type {word} to confirm"))?;
+        self.confirm_words(consent, shown.confirmations.iter().cloned().chain(deletion_confirmations(&shown.steps)))?;
+        Ok(consent)
+    }
+
+    /// Asks for the word of each confirmation, unless `--yes` is set.
+    fn confirm_words(&self, consent: Consent, words: impl Iterator<Item = Confirmation>) -> Result<(), Failure> {
+        for Confirmation { statement, word } in words.filter(|_| !matches!(consent, Consent::Flag)) {
+            let typed = self.context.ui.prompt_text(&format!("{statement}: type {word} to confirm"))?;
             if typed.as_deref() != Some(word.as_str()) {
                 return Err(Failure::new(
                     FailureKind::Refused,
@@ -322,7 +325,7 @@ impl Change<'_> {
                 ));
             }
         }
-        Ok(consent)
+        Ok(())
     }
 
     /// Gets the confirmation: from `--yes`, or at the prompt.
@@ -341,16 +344,12 @@ impl Change<'_> {
     }
 }
 
-/// Returns the confirmations of the plan, and one for each PVC or PV that is permanently deleted.
-fn required_confirmations(plan: &Plan) -> Vec<Confirmation> {
-    let claims = plan.steps.iter().filter_map(|step| match (&step.undo, &step.effect) {
-        (
-            Undo::Impossible { .. },
-            Effect::DeleteClaim { claim: object } | Effect::DeleteVolume { volume: object, .. },
-        ) => Some(Confirmation { statement: format!("{} (cannot be undone)", step.effect), word: object.name.clone() }),
-        _ => None,
-    });
-    plan.confirmations.iter().cloned().chain(claims).collect()
+/// Returns a confirmation for each PVC or PV that the steps delete.
+fn deletion_confirmations<'s>(steps: impl IntoIterator<Item = &'s Step>) -> impl Iterator<Item = Confirmation> {
+    steps.into_iter().filter_map(|step| {
+        let (_, object) = step.effect.deleted_storage()?;
+        Some(Confirmation { statement: format!("{} (cannot be undone)", step.effect), word: object.name.clone() })
+    })
 }
 
 fn unexpected(error: impl std::fmt::Display) -> Failure {

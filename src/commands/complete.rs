@@ -69,6 +69,7 @@ pub fn add_name_completers(parser: Command, words: &[OsString]) -> Command {
         .mut_subcommand("status", sets)
         .mut_subcommand("snapshot", sets)
         .mut_subcommand("scale-down", sets)
+        .mut_subcommand("scale-up", sets)
         .mut_subcommand("resume", sets)
         .mut_subcommand("undo", sets)
         .mut_subcommand("history", sets)

@@ -11,6 +11,7 @@ mod plan_input;
 pub mod promote;
 pub mod runs;
 pub mod scale_down;
+pub mod scale_up;
 pub mod snapshot;
 pub mod status;
 
@@ -54,6 +55,8 @@ pub enum Command {
     Snapshot(snapshot::Args),
     /// Scale down a StatefulSet without losing data: each member is drained before it is removed
     ScaleDown(scale_down::Args),
+    /// Scale up a StatefulSet: each member is added to the cluster, and is in sync before the next
+    ScaleUp(scale_up::Args),
     /// Promote another member to primary: a switchover without data loss, or a failover
     Promote(promote::Args),
     /// Move a member and its volumes to another node, with seconds of downtime
@@ -78,6 +81,7 @@ impl Command {
             Self::Status(args) => status::run(args, context).await,
             Self::Snapshot(args) => snapshot::run(args, context).await,
             Self::ScaleDown(args) => Box::pin(scale_down::run(args, context)).await,
+            Self::ScaleUp(args) => Box::pin(scale_up::run(args, context)).await,
             Self::Promote(args) => Box::pin(promote::run(args, context)).await,
             Self::Migrate(args) => Box::pin(migrate::run(args, context)).await,
             Self::Resume(args) => Box::pin(runs::resume(args, context)).await,

@@ -135,7 +135,7 @@ fn desired_replicas(args: &Args, now: u32) -> Result<Option<u32>, Failure> {
         to if to == now => Ok(None),
         to if to > now => {
             Err(Failure::new(FailureKind::Usage, format!("{to} is more than the current {now} replicas"))
-                .hint("scale up with `kubectl scale`"))
+                .hint("use `scale-up`"))
         }
         to => Ok(Some(to)),
     }

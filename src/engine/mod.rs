@@ -6,6 +6,7 @@
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Recognised, Topology, Workload};
 use crate::plan::{Check, EngineCheck, Objection, Operation, Verdict};
 
+mod addition;
 mod answer;
 mod cassandra;
 mod citus;
@@ -41,6 +42,10 @@ mod voting_group;
 mod yugabytedb;
 mod zookeeper;
 
+pub use addition::{
+    Addition, AdditionRequest, OldVolume, SELF_JOIN, addition, is_addition_verified, needs_launch_settings,
+};
+pub use etcd::{member_id_query, with_member_id};
 pub use hooks::{hook_argv, is_hook, remove_probe_hooks};
 pub use operation::{argv, hosts, is_cleanup, is_pipe};
 pub use promotion::{

@@ -197,7 +197,12 @@ impl<'a> LiveCluster<'a> {
 
     /// Runs one polling attempt. External programs report only an exit code, so any non-zero code means retry.
     async fn poll(&self, pod: &ObjectRef, container: &ContainerName, operation: &Operation) -> Result<(), SendError> {
-        let argv = &self.argv(operation).await?;
+        let mut operation = operation.clone();
+        if let Some(query) = engine::member_id_query(&operation) {
+            let members = self.run(pod, container, &query).await?;
+            operation = engine::with_member_id(&operation, &members).map_err(SendError::RetryLater)?;
+        }
+        let argv = &self.argv(&operation).await?;
         self.ensure_same_member(pod).await?;
         match self.exec_mutating(&PodName(pod.name.clone()), container, argv, None).await {
             Err(SendError::Refused(why)) if Script::of(argv).is_none() => Err(SendError::RetryLater(why)),

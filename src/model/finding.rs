@@ -182,6 +182,8 @@ codes! {
     ServerIdShared = "server-id-shared";
     /// An inactive replication slot retains WAL.
     SlotInactive = "slot-inactive";
+    /// The primary lacks the replication slot of a replica.
+    SlotMissing = "slot-missing";
     /// The cluster has a member without a pod.
     MemberWithoutPod = "member-without-pod";
     /// A pod is running but is not a member of the cluster.

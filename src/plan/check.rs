@@ -89,6 +89,20 @@ pub enum Check {
         /// The pod to be removed.
         pod: PodName,
     },
+    /// It is safe to add the pod of the next ordinal. Evaluates the safety checks of the cluster again.
+    SafeToAdd {
+        /// The pod to be added.
+        pod: PodName,
+        /// The revision of the pod template for which the plan was made.
+        revision: String,
+        /// Whether its orphaned PVCs are about to be deleted.
+        deletes_pvcs: bool,
+    },
+    /// A member is in the cluster of the others, and has caught up.
+    InSync {
+        /// The member.
+        pod: PodName,
+    },
     /// A PVC is deleted.
     ClaimGone {
         /// The PVC.
@@ -323,6 +337,8 @@ impl std::fmt::Display for Check {
             }
             Self::PodGone { pod } => write!(f, "pod/{} is deleted", pod.name),
             Self::SafeToRemove { pod } => write!(f, "{pod} is safe to remove"),
+            Self::SafeToAdd { pod, .. } => write!(f, "{pod} is safe to add"),
+            Self::InSync { pod } => write!(f, "{pod} is in sync"),
             Self::ClaimGone { claim } => write!(f, "pvc/{} is deleted", claim.name),
             Self::ClaimsKept { .. } => write!(f, "the members with the data still have their PVCs"),
             Self::NodeStable { node } => write!(f, "node/{} has been Ready for a minute", node.name),
@@ -419,6 +435,7 @@ impl Check {
                 RequiredReads { helper_pods: true, ..nothing }
             }
             Self::Engine(_)
+            | Self::InSync { .. }
             | Self::OtherPrimary { .. }
             | Self::NoClients { .. }
             | Self::Primary { .. }
@@ -433,7 +450,9 @@ impl Check {
             Self::Reattached { volumes, .. } => {
                 RequiredReads { pods: true, nodes: true, attachments: !volumes.is_empty(), ..nothing }
             }
-            Self::SafeToRemove { .. } | Self::SafeToPromote { .. } => RequiredReads { everything: true, ..nothing },
+            Self::SafeToRemove { .. } | Self::SafeToAdd { .. } | Self::SafeToPromote { .. } => {
+                RequiredReads { everything: true, ..nothing }
+            }
             Self::DataLossAtMost { .. } => RequiredReads { everything: true, data_loss: true, ..nothing },
             // The decision to start a member elsewhere depends on the state of its node and its attachments.
             Self::SafeToMove { .. } | Self::NodeUnreachable { .. } => {

@@ -50,7 +50,10 @@ pub fn differences(before: &Plan, now: &Plan) -> Vec<Difference> {
 
 fn diff_goal(before: &Goal, now: &Goal) -> Option<Difference> {
     match (before, now) {
-        (Goal::ScaleDown { from: before, .. }, Goal::ScaleDown { from: now, .. }) if before != now => {
+        (Goal::ScaleDown { from: before, .. }, Goal::ScaleDown { from: now, .. })
+        | (Goal::ScaleUp { from: before, .. }, Goal::ScaleUp { from: now, .. })
+            if before != now =>
+        {
             Some(Difference::new(ChangeKind::Changed, format!("replicas is {now}, not {before}")))
         }
         (before, now) if before == now => None,

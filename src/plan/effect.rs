@@ -356,6 +356,15 @@ impl Effect {
         }
     }
 
+    /// The PVC or PV that it deletes, with kubectl's name of its kind.
+    #[must_use]
+    pub fn deleted_storage(&self) -> Option<(&'static str, &ObjectRef)> {
+        if let Self::DeleteClaim { claim } = self {
+            return Some(("pvc", claim));
+        }
+        if let Self::DeleteVolume { volume, .. } = self { Some(("pv", volume)) } else { None }
+    }
+
     /// Whether it changes the pods to which a Service sends clients.
     #[must_use]
     pub fn redirects_clients(&self) -> bool {

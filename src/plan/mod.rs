@@ -105,6 +105,13 @@ pub enum Goal {
         /// Replicas after.
         to: u32,
     },
+    /// Scale up.
+    ScaleUp {
+        /// Replicas before.
+        from: u32,
+        /// Replicas after.
+        to: u32,
+    },
     /// Promote another member.
     Promote {
         /// The old primary; `None` for a repair, which replaces no primary.
@@ -143,6 +150,7 @@ impl std::fmt::Display for Goal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::ScaleDown { from, to } => write!(f, "scale-down {from} -> {to}"),
+            Self::ScaleUp { from, to } => write!(f, "scale-up {from} -> {to}"),
             Self::Promote { from, to, failover } => {
                 let word = if *failover { "failover" } else { "promote" };
                 let from = from.as_ref().map(|from| format!("{from} -> ")).unwrap_or_default();

@@ -244,8 +244,14 @@ impl Run {
     pub fn irreversible_reason(&self) -> Option<&str> {
         self.plan.steps.iter().enumerate().find_map(|(at, step)| match &step.undo {
             Undo::PointOfNoReturn { why, .. } if self.progress(at) == Progress::Done => Some(why.as_str()),
+            // A new member needs the slot or the membership that earlier steps have created.
+            Undo::Impossible { why } if self.has_added_member(at, &step.effect) => Some(why.as_str()),
             Undo::PointOfNoReturn { .. } | Undo::Reverse(_) | Undo::NotNeeded { .. } | Undo::Impossible { .. } => None,
         })
+    }
+
+    fn has_added_member(&self, step: usize, effect: &Effect) -> bool {
+        matches!(effect, Effect::SetReplicas { from, to } if from < to) && self.progress(step) != Progress::Waiting
     }
 
     /// If it has deleted the pod of a primary that would restart with stale data, returns that risk.

@@ -23,7 +23,7 @@ fn source_has_data(plan: &Plan, check: &Check) -> Option<[Check; 2]> {
 fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {
     let earlier = plan.steps.get(..index).unwrap_or_default();
     match &plan.goal {
-        Goal::ScaleDown { from, .. } => {
+        Goal::ScaleDown { from, .. } | Goal::ScaleUp { from, .. } => {
             let scaled = earlier
                 .iter()
                 .rev()
@@ -101,7 +101,11 @@ pub fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
         Goal::Undo { .. } if !plan.allows(UNKNOWN_ROLE) => {
             plan.steps.get(index)?.requires.iter().find_map(restored_primary)?
         }
-        Goal::Promote { .. } | Goal::ScaleDown { .. } | Goal::Finish { .. } | Goal::Undo { .. } => return None,
+        Goal::Promote { .. }
+        | Goal::ScaleDown { .. }
+        | Goal::ScaleUp { .. }
+        | Goal::Finish { .. }
+        | Goal::Undo { .. } => return None,
     };
     Some(Check::OtherRolesKnown { pods })
 }

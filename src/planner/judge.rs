@@ -1,7 +1,7 @@
 //! Evaluates the checks of a plan.
 
 use super::objections::{scale_down_objections, without_overridden};
-use super::{Situation, clients, failover, migrate, promote, scale_down};
+use super::{Situation, clients, failover, migrate, promote, scale_down, scale_up};
 use crate::analyze::Criteria;
 use crate::model::{
     AddressList, Claim, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource,
@@ -95,6 +95,10 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, plan),
+        Check::SafeToAdd { pod, revision, deletes_pvcs } => {
+            judge_objections(&scale_up::recheck(situation, plan, (pod, revision, *deletes_pvcs)))
+        }
+        Check::InSync { pod } => scale_up::is_in_sync(situation, pod),
         Check::Selects { service, key, value } => clients::service_selects(situation, service, key, value),
         Check::NoClients { pod } => clients::has_no_clients(situation, pod),
         Check::NoWritesRouted { pod } => clients::no_writes_routed(situation, pod),
@@ -109,10 +113,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         }
         Check::ScheduledOn { pod, to, claims } => is_scheduled_on(situation, pod, to, claims),
         Check::RunsOn { pod, to, claims } => {
-            is_scheduled_on(situation, pod, to, claims).and(match situation.pod(pod) {
-                Some(found) if found.is_ready() => Verdict::Holds,
-                Some(_) | None => Verdict::not_yet(format!("{pod} is starting on {to}")),
-            })
+            is_scheduled_on(situation, pod, to, claims).and(has_started(situation, pod, to))
         }
         Check::Cordoned { node, cordoned } => {
             let mismatch = if *cordoned { "is not cordoned" } else { "is cordoned" };
@@ -142,6 +143,13 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
             Some(gap) => Verdict::unknown(gap.to_string()),
             None => situation.with_answers_except(&plan.unreachable, |answers| situation.engine.judge(check, answers)),
         },
+    }
+}
+
+fn has_started(situation: &Situation<'_>, pod: &PodName, node: &NodeName) -> Verdict {
+    match situation.pod(pod) {
+        Some(found) if found.is_ready() => Verdict::Holds,
+        Some(_) | None => Verdict::not_yet(format!("{pod} is starting on {node}")),
     }
 }
 

@@ -4,6 +4,7 @@
 //! Snapshot -> Situation  the StatefulSet with its analysis and its engine
 //!             objections   reasons to refuse a smaller StatefulSet
 //!             scale_down   the plan of a scale-down
+//!             scale_up     the plan of a scale-up
 //!             promote      the candidates and the plan of a promotion
 //!             migrate      the plan of a migration
 //!             judge        whether a check holds
@@ -24,6 +25,7 @@ mod objections;
 mod promote;
 mod restart;
 mod scale_down;
+mod scale_up;
 mod scope;
 mod situation;
 mod undo;
@@ -34,6 +36,7 @@ pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, wri
 pub use migrate::{Migrate, Strategy, finish, migrate, migration_state};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
 pub use scale_down::{ScaleDown, scale_down};
+pub use scale_up::{ScaleUp, scale_up};
 pub use scope::{OUT_OF_SCOPE, out_of_scope, scope_reads, validate};
 pub use situation::Situation;
 pub use undo::{restored_primary, undo};
@@ -44,7 +47,7 @@ use crate::plan::Objection;
 /// The values of `--allow`, each with the risk that it accepts.
 pub const ALLOWED: &[(&str, &str)] = &[
     ("archive", "WAL that is not archived yet delays the shutdown of the primary"),
-    ("autoscaler", "an autoscaler may scale the StatefulSet up again"),
+    ("autoscaler", "an autoscaler may scale the StatefulSet again"),
     ("clients", "it is unknown how clients reach the primary"),
     (
         "current-volume",
@@ -70,6 +73,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("no-replica", "the primary has no replica left"),
     ("node-off", "the node is powered off, and does not start again by itself"),
     ("not-ready", "the member is not ready, and may not become ready on the new node"),
+    ("old-data", "a new member may be unable to catch up from its orphaned PVCs, or may start with its old role"),
     ("old-volume", "the member returns to its old volume, without the data that it has written to another one"),
     ("on-delete", "with OnDelete, the recreated pod gets the newest revision"),
     ("operator", "an operator may react while the member is down"),
@@ -80,6 +84,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("quorum", "the remaining members may lose their quorum if one more fails"),
     ("resync", "a replica resyncs from the new primary, and loses the data that exists only on it"),
     ("role-reset", "a new pod may start with the old role of its member, and newer data may be lost"),
+    (crate::engine::SELF_JOIN, "the pod template must add the new member to the cluster, or it may start a new one"),
     ("sentinels", "the remaining sentinels may be unable to elect a new master"),
     ("stale-data", "the old primary restarts with older data than its replicas, which resync from it"),
     (UNKNOWN_ROLE, "the role of the member is unknown"),

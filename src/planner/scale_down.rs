@@ -6,7 +6,7 @@ use super::objections::{check_retention_policy, scale_down_objections, without_o
 use super::{Refusal, Situation, gitops, members};
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
-use crate::model::{Known, PodName, Snapshot};
+use crate::model::{Known, NodeName, PodName, Snapshot};
 use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
@@ -49,9 +49,10 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
             format!("{} in {}, {} -> {} replicas", set.display(), set.meta.namespace, set.replicas, request.to);
         return Err(Refusal { operation, objections });
     }
-    let (mut steps, mut notes) = (Vec::new(), Vec::new());
+    let (mut steps, mut notes, mut needs_scale_up) = (Vec::new(), Vec::new(), false);
     for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
         let removal = removal(situation, &row.pod, to);
+        needs_scale_up |= removal.stale_volume_reason.is_some() || !removal.after.is_empty();
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
@@ -63,7 +64,11 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         }));
         steps.extend(removal_steps(situation, request, row, removal, to));
     }
-    notes.extend(gitops::scale_up_notes(situation, request.to));
+    notes.extend((needs_scale_up && request.to > 0).then(|| {
+        let command = kubectl("stateful scale-up {} --by 1 -n {}", &[&set.meta.name, &set.meta.namespace]);
+        format!("add a member again with `{command}`, not with kubectl scale")
+    }));
+    notes.extend(gitops::revert_notes(situation, request.to));
     let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
     Ok(Plan { notes, steps, ..situation.plan(id, now, goal, &request.allowed) })
 }
@@ -107,14 +112,15 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     let mut steps = before;
     let undo = match stale_volume_reason {
         Some(why) => Undo::Impossible { why },
+        None if check_retention_policy(situation).is_some() => {
+            Undo::Impossible { why: format!("Kubernetes deletes the PVCs of {} (whenScaled: Delete)", row.pod) }
+        }
         None => undo_by_scaling_up(to, rejoined_when),
     };
     // During an interruption of the run, the member may have come back with new data.
     let still_removed = removed_when.iter().chain(after.iter().flat_map(|step| &step.ensures)).cloned();
     let gone = pod.clone().map(|pod| Check::PodGone { pod });
-    let remaining = situation.remaining(request.to).flat_map(|row| &row.claims).collect::<Vec<_>>();
-    let claims = situation.snapshot.claims.iter().filter(|claim| remaining.iter().any(|row| row.name == claim.name()));
-    let kept = Check::ClaimsKept { claims: claims.map(|claim| ObjectRef::of(&claim.meta)).collect() };
+    let kept = remaining_claims_kept(situation, request.to);
     let safe: Vec<Check> =
         [Check::Replicas { are: to }, kept.clone()].into_iter().chain(gone).chain(still_removed).collect();
     let mut scale = scale_step(situation, row, pod, removed_when, undo, to);
@@ -123,7 +129,11 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     steps.push(scale);
     steps.extend(after);
     if request.delete_pvcs {
-        steps.extend(row.claims.iter().filter_map(|claim| delete_claim_step(situation, claim, safe.clone())));
+        steps.extend(
+            own_claims(situation, row)
+                .into_iter()
+                .filter_map(|claim| delete_claim_step(situation, claim, safe.clone())),
+        );
     }
     if let Some(timeout) = request.step_timeout {
         for step in &mut steps {
@@ -131,6 +141,20 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
         }
     }
     steps
+}
+
+/// The check that the first `replicas` ordinals still have their PVCs.
+pub(super) fn remaining_claims_kept(situation: &Situation<'_>, replicas: u32) -> Check {
+    let remaining = situation.remaining(replicas).flat_map(|row| &row.claims).collect::<Vec<_>>();
+    let claims = situation.snapshot.claims.iter().filter(|claim| remaining.iter().any(|row| row.name == claim.name()));
+    Check::ClaimsKept { claims: claims.map(|claim| ObjectRef::of(&claim.meta)).collect() }
+}
+
+/// The PVCs from the templates. Any other PVC that the pod mounts is shared, or belongs to something else.
+fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> {
+    let templates = &situation.workload.claim_templates;
+    let is_own = |claim: &&RowClaim| templates.iter().any(|one| claim.name.0 == format!("{}-{}", one.name, row.pod));
+    row.claims.iter().filter(is_own).collect()
 }
 
 /// After a member has lost its volume, one that is removed or resynced next may have the last copy of the data.
@@ -178,7 +202,7 @@ fn scale_step(
     }
 }
 
-fn delete_claim_step(situation: &Situation<'_>, claim: &RowClaim, requires: Vec<Check>) -> Option<Step> {
+pub(super) fn delete_claim_step(situation: &Situation<'_>, claim: &RowClaim, requires: Vec<Check>) -> Option<Step> {
     let namespace = &situation.workload.meta.namespace;
     let found = situation
         .snapshot
@@ -209,36 +233,36 @@ fn sessions_note(row: &Row) -> Option<String> {
 
 /// Notes on what happens to the PVCs of an ordinal.
 fn claim_notes(situation: &Situation<'_>, row: &Row, removal: &Removal, request: &ScaleDown) -> Vec<String> {
-    let Some(why) = removal.stale_volume_reason.as_deref().filter(|_| !request.delete_pvcs) else {
-        return row.claims.iter().filter_map(|claim| claim_note(row, claim, removal, request)).collect();
+    let running = matches!(row.state, PodState::Ready | PodState::NotReady(_));
+    let reuse = match (&removal.stale_volume_reason, removal.drains_data, running) {
+        (Some(why), _, _) => format!(", but {why}"),
+        (None, true, _) => "; scaling up reuses it without data".to_owned(),
+        (None, false, true) => "; scaling up reuses it with its current data".to_owned(),
+        (None, false, false) => "; scaling up reuses it with any data that is on it".to_owned(),
     };
-    let names: Vec<&str> = row.claims.iter().map(|claim| claim.name.as_str()).collect();
-    let command = crate::phrase::delete_claims(&names, &situation.workload.meta.namespace);
-    vec![format!("keeps PVC {}, but {why}: before scaling up, run `{command}`", names.join(" "))]
+    let note = |claim: &RowClaim| {
+        let node = row.node.as_ref();
+        if request.delete_pvcs {
+            claim_deletion_note(claim, node)
+        } else {
+            format!("keeps {}{reuse}", describe_claim(claim, node))
+        }
+    };
+    own_claims(situation, row).into_iter().filter(|claim| claim.phase != "Missing").map(note).collect()
 }
 
-/// A note on what happens to a PVC.
-fn claim_note(row: &Row, claim: &RowClaim, removal: &Removal, request: &ScaleDown) -> Option<String> {
-    if claim.phase == "Missing" {
-        return None;
-    }
+/// A note on what is lost with a PVC.
+pub(super) fn claim_deletion_note(claim: &RowClaim, node: Option<&NodeName>) -> String {
+    let volume = match claim.reclaim_policy.as_deref() {
+        Some("Retain") => "; its PV is kept (Retain)",
+        Some(_) => " with its PV and all data",
+        None if claim.volume.is_some() => ", and possibly its PV and all data",
+        None => "",
+    };
+    format!("deletes {}{volume}", describe_claim(claim, node))
+}
+
+fn describe_claim(claim: &RowClaim, node: Option<&NodeName>) -> String {
     let size = claim.size_bytes.map(bytes).unwrap_or_default();
-    let node = row.node.as_ref().map(|node| format!(", on {node}")).unwrap_or_default();
-    let name = &claim.name;
-    Some(if request.delete_pvcs {
-        let volume = match claim.reclaim_policy.as_deref() {
-            Some("Retain") => "; its PV is kept (Retain)",
-            Some(_) => " with its PV and all data",
-            None => "",
-        };
-        format!("deletes pvc/{name} ({size}{node}){volume}")
-    } else {
-        let running = matches!(row.state, PodState::Ready | PodState::NotReady(_));
-        let data = match (removal.drains_data, running) {
-            (true, _) => "without data",
-            (false, true) => "with its current data",
-            (false, false) => "with any data that is on it",
-        };
-        format!("keeps pvc/{name} ({size}{node}); scaling up reuses it {data}")
-    })
+    format!("pvc/{} ({size}{})", claim.name, node.map(|node| format!(", on {node}")).unwrap_or_default())
 }

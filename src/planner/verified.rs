@@ -1,7 +1,7 @@
 //! Refuses operations that were never tested on a real cluster of the engine, unless `--unverified` is set.
 
 use super::Refusal;
-use crate::engine;
+use crate::engine::{self, Engine};
 use crate::plan::{Goal, Objection, ObjectionKind, Plan, UNVERIFIED};
 
 /// Returns the plan if its engine was tested on a real cluster, or if `unverified` is set: it is marked then.
@@ -11,8 +11,12 @@ use crate::plan::{Goal, Objection, ObjectionKind, Plan, UNVERIFIED};
 /// # Errors
 /// If the engine was never tested and `unverified` is not set.
 pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan, Refusal> {
-    let is_new_operation = matches!(plan.goal, Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. });
-    let Some(engine) = engine::by_name(&plan.engine).filter(|engine| is_new_operation && !engine.is_verified()) else {
+    let is_untested = |engine: &&dyn Engine| match plan.goal {
+        Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } => !engine.is_verified(),
+        Goal::ScaleUp { .. } => !engine::is_addition_verified(*engine),
+        Goal::Finish { .. } | Goal::Undo { .. } => false,
+    };
+    let Some(engine) = engine::by_name(&plan.engine).filter(is_untested) else {
         return Ok(plan);
     };
     if unverified {

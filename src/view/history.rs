@@ -49,7 +49,11 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
 /// The run that was undone shows that in its own outcome.
 fn operation(goal: &Goal) -> String {
     match goal {
-        Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } | Goal::Finish { .. } => goal.to_string(),
+        Goal::ScaleDown { .. }
+        | Goal::ScaleUp { .. }
+        | Goal::Promote { .. }
+        | Goal::Migrate { .. }
+        | Goal::Finish { .. } => goal.to_string(),
         Goal::Undo { .. } => "undo".to_owned(),
     }
 }

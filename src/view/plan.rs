@@ -50,9 +50,11 @@ fn draw_plan(plan: &Plan, with_operations: bool, screen: &Screen) -> String {
 fn downtime_markers(plan: &Plan) -> (String, String) {
     match &plan.goal {
         Goal::Migrate { pod, .. } => (format!("{pod} goes down"), format!("{pod} is up again")),
-        Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Finish { .. } | Goal::Undo { .. } => {
-            ("writes pause".to_owned(), "writes resume".to_owned())
-        }
+        Goal::ScaleDown { .. }
+        | Goal::ScaleUp { .. }
+        | Goal::Promote { .. }
+        | Goal::Finish { .. }
+        | Goal::Undo { .. } => ("writes pause".to_owned(), "writes resume".to_owned()),
     }
 }
 
@@ -105,7 +107,7 @@ pub fn run(run: &Run, screen: &Screen) -> String {
 /// The headline: `plan for statefulset/db in namespace shop: scale from 3 to 2 replicas`.
 fn headline(plan: &Plan) -> String {
     let goal = match &plan.goal {
-        Goal::ScaleDown { from, to } => format!("scale from {from} to {to} replicas"),
+        Goal::ScaleDown { from, to } | Goal::ScaleUp { from, to } => format!("scale from {from} to {to} replicas"),
         Goal::Promote { from: None, to, .. } => format!("repair replication, with {to} as the primary"),
         Goal::Promote { from: Some(from), to, failover } => {
             format!("{} from {from} to {to}", if *failover { "failover" } else { "switchover" })

@@ -69,8 +69,19 @@ fn scripts_are_valid_in_their_shells() {
     }
 }
 
-const ALL: [&str; 10] =
-    ["status", "snapshot", "scale-down", "promote", "migrate", "resume", "undo", "history", "completion", ":4"];
+const ALL: [&str; 11] = [
+    "status",
+    "snapshot",
+    "scale-down",
+    "scale-up",
+    "promote",
+    "migrate",
+    "resume",
+    "undo",
+    "history",
+    "completion",
+    ":4",
+];
 
 #[test]
 fn commands_flags_and_values_are_completed() {

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
-use crate::support::{Namespace, codes, eventually, finding, proves, row, rows, short, workload};
+use crate::support::{Namespace, codes, eventually, finding, proves, row, rows, run_suggestion, short, workload};
 
 /// Whether there are three voting members, each of them safe to stop.
 pub(crate) fn is_healthy(report: &Value) -> bool {
@@ -129,16 +129,19 @@ fn the_removed_member_is_added_again(namespace: &Namespace) {
         codes(report).contains(&"pod-without-member") && row(report, "etcd-2")["restarts"].as_u64() > Some(0)
     });
     assert_eq!(row(&report, "etcd-2")["shownAs"], "not listed", "{}", short(&report));
-    let why = finding(&report, "pod-without-member")["why"].as_str().unwrap_or_default();
-    assert!(why.contains("`etcdctl member add`") && why.contains("ETCD_INITIAL_CLUSTER_STATE=existing"), "{why}");
     namespace.screen("etcd");
-    proves("a removed member does not start on its old volume, and the finding names the commands to add it");
+    let typed = run_suggestion(finding(&report, "pod-without-member"));
+    proves(format!("a removed member does not start on its old volume, and the finding suggests `{typed}`"));
 
-    etcdctl(namespace, "etcd-0", &["member", "add", "etcd-2", "--peer-urls=http://etcd-2.etcd:2380"]);
-    namespace.kubectl(&["delete", "pvc", "data-etcd-2", "--wait=false"]).ok();
+    let up = ["scale-up", "etcd", "--replicas", "3", "--delete-pvcs", "--yes"];
+    namespace.refuses(&up[..4], &["pass --delete-pvcs", "ETCD_INITIAL_CLUSTER_STATE=existing"]);
+    // Two members have no quorum while one of them restarts.
+    namespace.patch("statefulset/etcd", r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":2}}}}"#);
     namespace.kubectl(&["set", "env", "statefulset/etcd", "ETCD_INITIAL_CLUSTER_STATE=existing"]).ok();
-    namespace.kubectl(&["delete", "pod", "etcd-2"]).ok();
+    namespace.changes(&up);
     namespace.until("etcd", "three voting members", is_healthy);
     assert_eq!(kept(namespace, "etcd-2"), "kept\n".repeat(10));
-    proves("with these commands it rejoins with every key");
+    proves(
+        "scale-up refuses a template that bootstraps a cluster; then it adds a learner, which gets every key and a vote",
+    );
 }

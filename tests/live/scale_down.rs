@@ -1,4 +1,4 @@
-//! `scale-down` and `undo` on real databases: no data is lost, and undo works.
+//! `scale-down`, `scale-up` and `undo` on real databases: no data is lost, and undo works.
 
 use serde_json::Value;
 
@@ -31,6 +31,7 @@ fn scale_down_of_postgresql_keeps_every_row_and_can_be_undone() {
     a_plan_is_shown_applied_and_undone(&namespace);
     the_documented_roles_are_sufficient_for_scale_down_and_undo(&namespace);
     the_slots_of_a_cascading_standby_are_dropped(&namespace);
+    a_removed_standby_is_added_again(&namespace);
     the_suggested_command_deletes_an_orphaned_pvc(&namespace);
 }
 
@@ -43,7 +44,7 @@ fn a_plan_is_shown_applied_and_undone(namespace: &Namespace) {
     let mismatch = ["scale-down", "db", "--replicas", "2", "--current-replicas", "4"];
     namespace.refuses(&mismatch, &["the StatefulSet has 3 replicas, not 4 (--current-replicas)"]);
     let up = namespace.stateful(&["scale-down", "db", "--replicas", "4"]);
-    assert!(up.code == 2 && up.stderr.contains("scale up with `kubectl scale`"), "{up:?}");
+    assert!(up.code == 2 && up.stderr.contains("use `scale-up`"), "{up:?}");
     proves("nothing is changed if the number of replicas is already right, or is not the expected one");
 
     let dry = namespace.changes(&["scale-down", "db", "--replicas", "2", "--dry-run", "-o", "json"]).stdout;
@@ -103,6 +104,32 @@ fn the_slots_of_a_cascading_standby_are_dropped(namespace: &Namespace) {
     proves("undo creates both slots again, and waits until the standby streams");
 }
 
+fn a_removed_standby_is_added_again(namespace: &Namespace) {
+    let (down, up) = (["scale-down", "db", "--by", "1", "--yes"], ["scale-up", "db", "--by", "1", "--yes"]);
+    namespace.changes(&down);
+    namespace.sql("db-0", "INSERT INTO kept VALUES (0)");
+    namespace.refuses(&up, &["db-0 has no slot db_2", "--delete-pvcs", "--allow old-data"]);
+    namespace.changes(&[&up[..], &["--allow", "old-data"]].concat());
+    assert!(streams(row(&namespace.report("db", &[]), "db-2")));
+    assert_eq!(slots(namespace), "db_1 db_2");
+    eventually("the new row on db-2", || match namespace.sql("db-2", "SELECT count(*) FROM kept").trim() {
+        "10002" => Ok(()),
+        other => Err(other.to_owned()),
+    });
+    proves("scale-up creates the slot, and points a standby that had another upstream to the primary");
+
+    namespace.changes(&down);
+    namespace.kubectl(&["scale", "statefulset/db", "--replicas=3"]).ok();
+    let report = namespace.until("db", "a ready standby without a slot", |report| {
+        report["head"]["ready"] == 3 && codes(report).contains(&"slot-missing")
+    });
+    namespace.screen("db");
+    assert!(finding(&report, "slot-missing")["next"].to_string().contains("stateful promote db --to db-0"));
+    namespace.changes(&["promote", "db", "--to", "db-0", "--yes"]);
+    assert!(streams(row(&namespace.report("db", &[]), "db-2")));
+    proves("after kubectl scale, status names the missing slot, and the suggested repair makes the standby stream");
+}
+
 fn the_suggested_command_deletes_an_orphaned_pvc(namespace: &Namespace) {
     namespace.kubectl(&["scale", "statefulset/db", "--replicas=2"]).ok();
     let report = namespace.until("db", "an orphaned PVC that can be deleted", |report| {
@@ -114,4 +141,8 @@ fn the_suggested_command_deletes_an_orphaned_pvc(namespace: &Namespace) {
     let typed = run_suggestion(finding(&report, "pvc-orphaned"));
     namespace.until("db", "no orphaned PVC", |report| report["orphanedClaims"].as_array().is_some_and(Vec::is_empty));
     proves(format!("`{typed}` deletes the orphaned PVC"));
+
+    namespace.changes(&["scale-up", "db", "--replicas", "3", "--yes"]);
+    assert_eq!(namespace.sql("db-2", "SELECT count(*) FROM kept").trim(), "10002");
+    proves("scale-up ends when a standby on an empty volume has all rows");
 }

@@ -74,6 +74,7 @@ mod refusals;
 mod related_objects;
 mod rollout;
 mod runs;
+mod scale_up;
 mod security;
 mod sentinel;
 mod status;

@@ -161,6 +161,16 @@ fn undo_erases_the_copy_on_a_static_volume_and_makes_it_available_again() {
     assert_eq!((objects(&scene), scene.cluster(|cluster| cluster.disks.data["disk"].len())), (before, 0));
 }
 
+#[test]
+fn retained_data_stays_retained_on_a_static_volume() {
+    let scene = scene();
+    scene.patch(&volume(&scene), json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}}));
+    scene.add("persistentvolumes", local_volume("disk", "node-4", "Delete"));
+    scene.run(&MIGRATE).expect_exit(0);
+    assert_eq!(volume(&scene), "persistentvolumes/disk");
+    assert_eq!(scene.object(&volume(&scene))["spec"]["persistentVolumeReclaimPolicy"], "Retain");
+}
+
 /// Row 42.
 #[test]
 fn pvc_outside_the_templates_that_is_pinned_to_the_old_node_is_refused() {

@@ -125,6 +125,7 @@ fn scale_down_needs_exactly_the_documented_roles() {
         scene.add("configmaps", json!({"metadata": metadata, "data": data}));
     }
     scene.run(&["undo", "q", "--yes"]).expect_exit(0);
+    scene.run(&["scale-up", "q", "--by", "1", "--yes"]).expect_exit(0);
     scene.run(&["history", "q"]).expect_exit(0);
     let on = |resources: &[&str]| {
         scene.permissions().into_iter().filter(|one| resources.contains(&one.resource.as_str())).collect()

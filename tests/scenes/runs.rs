@@ -38,12 +38,54 @@ fn delete_pvcs_deletes_only_the_pvcs_of_removed_pods() {
     let dry = scene.run(&[&args[..], &["--dry-run=server"]].concat()).expect_exit(0);
     assert!(dry.contains("point of no return"), "{dry:?}");
     assert_eq!(scene.changes(), [] as [String; 0]);
-    scene.run(&[&args[..], &["--yes"]].concat()).expect_exit(0);
+    let done = scene.run(&[&args[..], &["--yes"]].concat()).expect_exit(0);
+    assert!(done.contains("done; deleted pvc/data-q-2 and pvc/data-q-1"), "{done:?}");
     assert_eq!(scene.names("persistentvolumeclaims"), ["data-q-0"]);
 
     let undo = scene.run(&["undo", "q", "--yes"]).expect_exit(0);
     assert!(undo.contains("cannot be undone"), "{undo:?}");
     assert_eq!(scene.names("pods"), ["q-0", "q-1", "q-2"]);
+}
+
+#[test]
+fn delete_pvcs_keeps_a_pvc_that_is_not_from_a_template() {
+    let scene = Scene::in_namespace("shop");
+    let mut set = crate::scene::stateful_set("q", "busybox:1.37", 2);
+    set["spec"]["template"]["spec"]["volumes"] =
+        json!([{"name": "backup", "persistentVolumeClaim": {"claimName": "backup"}}]);
+    scene.add(
+        "persistentvolumeclaims",
+        json!({"metadata": {"name": "backup"}, "spec": {}, "status": {"phase": "Bound"}}),
+    );
+    scene.add("statefulsets", set);
+    let output = scene.run(&[&SCALE_DOWN[..], &["--delete-pvcs"]].concat()).expect_exit(0);
+    assert!(!output.contains("pvc/backup"), "{output:?}");
+    assert_eq!(scene.names("persistentvolumeclaims"), ["backup", "data-q-0"]);
+}
+
+#[test]
+fn scaling_down_is_irreversible_if_kubernetes_deletes_the_pvcs() {
+    let scene = three_replicas();
+    scene.patch("statefulsets/q", json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}}));
+    let plan = scene.plan(&[&SCALE_DOWN[..6], &["--delete-pvcs"]].concat());
+    assert_eq!(
+        plan["steps"][0]["undo"]["impossible"]["why"],
+        "Kubernetes deletes the PVCs of q-2 (whenScaled: Delete)"
+    );
+}
+
+#[test]
+fn resume_asks_for_the_names_of_the_pvcs_that_remain_to_be_deleted() {
+    let scene = three_replicas();
+    let args = [&SCALE_DOWN[..], &["--delete-pvcs"]].concat();
+    scene.kill_when(&args, |cluster| cluster.all("statefulsets")[0]["spec"]["replicas"] == 1);
+    let running = scene.start_on_terminal(&["resume", "q", "--take-over"]);
+    running.wait_for_text("continue the run");
+    running.send_keys("y\r");
+    running.wait_for_text("type data-q-1 to confirm");
+    running.send_keys("y\r");
+    running.wait().expect_exit(4);
+    assert_eq!(scene.names("persistentvolumeclaims"), ["data-q-0", "data-q-1"]);
 }
 
 #[test]

@@ -126,7 +126,9 @@ impl Cluster {
             }
             let mut policy = "Retain";
             if self.is_in_use(context, relocated, &volume).await? {
-                policy = annotation(&volume, STATIC_ANNOTATION).unwrap_or(&relocated.policy);
+                // Data that was retained stays retained, whatever policy a static PV had before.
+                let of_static = annotation(&volume, STATIC_ANNOTATION).filter(|_| relocated.policy != "Retain");
+                policy = of_static.unwrap_or(&relocated.policy);
                 let patch = json!({"metadata": {
                     "uid": volume["spec"]["claimRef"]["uid"], "annotations": {SELECTED_NODE: context.relocation.target.node.name},
                 }});

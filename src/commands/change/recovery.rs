@@ -1,6 +1,6 @@
 //! Resumes, undoes or abandons a run.
 
-use super::{Change, ChangeArgs, run_id, scope_hint};
+use super::{Change, ChangeArgs, deletion_confirmations, run_id, scope_hint};
 use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, undo_hint};
 use crate::execute::{ExecutionTarget, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
@@ -39,7 +39,7 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
         let remaining = run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
-        let effects: Vec<_> = remaining.map(|(_, step)| &step.effect).collect();
+        let effects: Vec<_> = remaining.clone().map(|(_, step)| &step.effect).collect();
         if !allowed.iter().any(|word| word == OUT_OF_SCOPE)
             && let Some(why) = self.scope_refusal(&run.plan, &effects, run, journals).await?
         {
@@ -79,6 +79,7 @@ impl Change<'_> {
             ui.warn("if the member uses another volume, it is evicted and restarts without the data on it; that volume is retained");
         }
         let consent = self.consent(&run.plan, "continue the run")?;
+        self.confirm_words(consent, deletion_confirmations(remaining.map(|(_, step)| step)))?;
         // The confirmation may have taken an hour.
         if matches!(consent, Consent::Prompt) {
             check_roles().await?;

@@ -67,10 +67,13 @@ impl Change<'_> {
 
     pub(super) fn report_done(&self, run: &Run) -> Result<(), Failure> {
         let plan = &run.plan;
+        let deleted = plan.steps.iter().filter_map(|step| step.effect.deleted_storage());
+        let deleted: Vec<String> = deleted.map(|(kind, object)| format!("{kind}/{}", object.name)).collect();
+        let deleted = if deleted.is_empty() { String::new() } else { format!("; deleted {}", phrase::list(&deleted)) };
         let text = match self.args.output {
             Some(_) => "{\"event\":\"finished\"}\n".to_owned(),
             None => format!(
-                "statefulset/{} in namespace {}: {} done{}\n",
+                "statefulset/{} in namespace {}: {} done{}{deleted}\n",
                 plan.workload.name,
                 plan.workload.namespace,
                 plan.goal,
@@ -78,9 +81,11 @@ impl Change<'_> {
                     .map(|pause| {
                         let outage = match &plan.goal {
                             Goal::Migrate { pod, .. } => format!("{pod} was down"),
-                            Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Finish { .. } | Goal::Undo { .. } => {
-                                "writes paused".to_owned()
-                            }
+                            Goal::ScaleDown { .. }
+                            | Goal::ScaleUp { .. }
+                            | Goal::Promote { .. }
+                            | Goal::Finish { .. }
+                            | Goal::Undo { .. } => "writes paused".to_owned(),
                         };
                         format!("; {outage} for at most {:.1} s", pause.as_secs_f64())
                     })

@@ -3,6 +3,7 @@
 use super::description::Replication;
 use super::ring::{Liveness, Phase};
 use super::topology::{ProbedPod, RingMember, RingView};
+use crate::engine::addition::scale_back_command;
 use crate::model::{Code, Finding, Known, Severity, Workload};
 use crate::phrase::{agree, few};
 
@@ -18,6 +19,7 @@ pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: 
         found.extend(check_listed(probed, view));
         found.extend(check_cleanup(probed));
     }
+    found.extend(check_restarting(workload, probed_pods, view));
     found.extend(check_schema(workload, probed_pods));
     found.extend(check_single_copies(workload, probed_pods, view));
     found
@@ -111,6 +113,23 @@ fn check_listed(probed: &ProbedPod<'_>, view: &RingView<'_>) -> Option<Finding> 
         let why = "its data does not count as a replica";
         pod_finding(Severity::Warning, Code::PodWithoutMember, probed, &predicate, why)
     })
+}
+
+/// Pods that keep restarting while the ring is complete without them, as after a decommission and `kubectl scale`.
+fn check_restarting(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &RingView<'_>) -> Vec<Finding> {
+    if view.members.is_empty() || view.members.values().any(|member| member.pod.is_none()) {
+        return Vec::new();
+    }
+    let is_outside = |probed: &&ProbedPod<'_>| {
+        let has_restarted = probed.pod.container_states.iter().any(|state| state.restarts > 0);
+        has_restarted && probed.ring.is_err() && view.member_of(probed).is_none()
+    };
+    let outside = probed_pods.iter().filter(is_outside);
+    let next = scale_back_command(workload, &outside.clone().map(|probed| probed.pod.name()).collect::<Vec<_>>());
+    let why = "a decommissioned node does not start on its old volume; `kubectl stateful scale-up --delete-pvcs` adds it as a new one";
+    let finding =
+        |probed| pod_finding(Severity::Warning, Code::PodWithoutMember, probed, "restarts and is not in the ring", why);
+    outside.map(|probed| Finding { next: next.clone(), ..finding(probed) }).collect()
 }
 
 fn check_cleanup(probed: &ProbedPod<'_>) -> Option<Finding> {

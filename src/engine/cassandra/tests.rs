@@ -139,6 +139,24 @@ fn the_view_of_a_decommissioned_node_is_ignored() {
 }
 
 #[test]
+fn a_pod_that_restarts_outside_of_a_complete_ring_is_reported() {
+    let mut pods = pods();
+    pods[2].container_states = vec![crate::model::ContainerState {
+        name: "cassandra".into(),
+        init: false,
+        ready: false,
+        restarts: 1,
+        now: crate::model::Phase::Unknown,
+        last_end: None,
+    }];
+    let is_reported = |name| {
+        let topology = read(&ENGINE, &pods, &answers(name, "ca-1"));
+        topology.findings.iter().any(|finding| finding.message == "pod/ca-3 restarts and is not in the ring")
+    };
+    assert!(is_reported("left") && !is_reported("healthy"));
+}
+
+#[test]
 fn a_drained_node_serves_no_clients() {
     let topology = scene("drained", &["ca-1", "ca-2"]);
     assert_eq!(roles(&topology), [Some(Role::Peer), Some(Role::Detached), None]);

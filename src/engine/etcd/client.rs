@@ -1,7 +1,8 @@
 //! The etcdctl probes and the command line of etcdctl.
 
+use super::status::{ListedMember, hex};
 use crate::engine::answer;
-use crate::engine::operation::Parameter::{self, OneOf, Word};
+use crate::engine::operation::Parameter::{self, Host, OneOf, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::script::{change_argv, probe_argv};
 use crate::model::{Answer, ContainerName, Pod, Probe, ProbeOutput, Workload};
@@ -12,7 +13,7 @@ const PROBE: &str = concat!(include_str!("../env_or_file.sh"), include_str!("cli
 
 /// Translates the container's variables and changes the cluster.
 const CHANGE: &str =
-    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), "attempt etcdctl \"$@\"\nok\n");
+    concat!(include_str!("../env_or_file.sh"), include_str!("client.sh"), "attempt etcdctl \"$@\"\nok \"$output\"\n");
 
 /// Only an image with a shell can add its member again, so this always is a script.
 const REMOVE_REJOINED_SCRIPT: &str =
@@ -71,6 +72,38 @@ operations! {
     REMOVE_MEMBER = "etcd.remove-member" (CLIENT, Word) => |args| argv(args[0], &["member", "remove", args[1]], change_script);
     /// The host in the member's peer URL.
     REMOVE_REJOINED = "etcd.remove-rejoined" (Word) => |args| change_argv(REMOVE_REJOINED_SCRIPT, args);
+    LIST_MEMBERS = "etcd.list-members" (CLIENT) => |args| argv(args[0], &["member", "list"], change_script);
+    /// The name, and the scheme and address of the peer URL.
+    ADD_LEARNER = "etcd.add-learner" (CLIENT, Word, OneOf(&["http", "https"]), Host) => |args| {
+        let url = format!("--peer-urls={}://{}", args[2], args[3]);
+        argv(args[0], &["member", "add", args[1], "--learner", &url], change_script)
+    };
+    /// The address of the peer URL; see [`member_id_query`].
+    PROMOTE_LEARNER = "etcd.promote-learner" (CLIENT, Host) => |args| argv(args[0], &["member", "promote", args[1]], change_script);
+    /// The address of the peer URL; see [`member_id_query`].
+    REMOVE_LEARNER = "etcd.remove-learner" (CLIENT, Host) => |args| argv(args[0], &["member", "remove", args[1]], change_script);
+}
+
+/// Returns the query that must precede an operation on a learner. Its ID does not exist when the plan is made, so the plan has its
+/// address, and the image may have no shell to look it up.
+#[must_use]
+pub fn member_id_query(operation: &Operation) -> Option<Operation> {
+    let client = operation.arguments.first()?;
+    [PROMOTE_LEARNER.name, REMOVE_LEARNER.name].contains(&operation.name.as_str()).then(|| LIST_MEMBERS.with(&[client]))
+}
+
+/// Replaces the address of a learner with its ID in the output of [`member_id_query`].
+///
+/// # Errors
+/// If no learner has that address.
+pub fn with_member_id(operation: &Operation, output: &str) -> Result<Operation, String> {
+    let mut operation = operation.clone();
+    let address = operation.arguments.last_mut().ok_or("the address of the learner is missing")?;
+    let has_address = |url: &String| url.split_once("://").is_some_and(|(_, found)| found == address);
+    let members = ListedMember::all(output)?;
+    let learner = members.iter().find(|member| member.is_learner && member.peer_urls.iter().any(has_address));
+    *address = hex(learner.ok_or_else(|| format!("no learner has the address {address}"))?.id);
+    Ok(operation)
 }
 
 fn change_script(args: &[&str]) -> Vec<String> {
@@ -83,7 +116,7 @@ pub(super) fn change(definition: &Definition, workload: &Workload, container: &C
 }
 
 /// Chooses a [`CLIENT`]: a script only if necessary, because the image may have no shell.
-fn client(workload: &Workload, container: &ContainerName) -> &'static str {
+pub(super) fn client(workload: &Workload, container: &ContainerName) -> &'static str {
     let spec = workload.template.containers.iter().find(|one| one.name == *container);
     let needs_script =
         spec.is_some_and(|spec| spec.env_names.iter().any(|name| NEEDS_TRANSLATION.contains(&name.as_str())));

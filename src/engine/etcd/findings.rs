@@ -2,14 +2,38 @@
 
 use std::collections::BTreeSet;
 
+use super::removal::REJOIN_HINT;
 use super::topology::ProbedPod;
+use crate::engine::addition::scale_back_command;
 use crate::engine::answer::one_line;
-use crate::engine::voting_group::{RaftRole, VotingGroup};
-use crate::model::{Code, Finding, Severity, Workload};
+use crate::engine::voting_group::{Membership, RaftRole, VotingGroup, is_majority};
+use crate::model::{Code, Finding, Known, Severity, Workload};
 
 /// Returns all findings of the cluster.
 pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], group: &VotingGroup<'_>) -> Vec<Finding> {
     alarms(workload, probed_pods).into_iter().chain(learners(group)).collect()
+}
+
+/// Completes the findings of pods that are not in the member list, as after a removal and `kubectl scale`.
+pub(super) fn explain_unlisted(workload: &Workload, group: &VotingGroup<'_>, findings: &mut [Finding]) {
+    let (mut unlisted, mut has_own_leader) = (Vec::new(), false);
+    for report in &group.reports {
+        if let Known::Value(found @ (Membership::Removed | Membership::OtherCluster)) = group.membership(report) {
+            has_own_leader |= matches!(found, Membership::OtherCluster);
+            unlisted.push(report.pod.name());
+        }
+    }
+    let is_unlisted = |finding: &&mut Finding| {
+        finding.code == Code::PodWithoutMember && unlisted.iter().any(|pod| finding.subject == format!("pod/{pod}"))
+    };
+    for finding in findings.iter_mut().filter(is_unlisted) {
+        REJOIN_HINT.clone_into(&mut finding.why);
+        finding.next = scale_back_command(workload, &unlisted);
+        if has_own_leader || is_majority(unlisted.len(), group.reports.len()) {
+            finding.severity = Severity::Critical;
+            finding.why = format!("such pods can form a second cluster, whose writes are lost; {REJOIN_HINT}");
+        }
+    }
 }
 
 /// Alarms apply to the whole cluster, and every member reports them.

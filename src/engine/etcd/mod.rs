@@ -5,6 +5,7 @@
 //! that etcdctl does not understand. A learner returns no member list. The recordings in `tests/data/etcd` are from etcd 3.4.23 and
 //! 3.6.8.
 
+mod addition;
 mod client;
 mod findings;
 mod removal;
@@ -14,7 +15,9 @@ mod topology;
 #[cfg(test)]
 mod tests;
 
+pub(super) use addition::addition;
 pub(super) use client::OPERATIONS;
+pub use client::{member_id_query, with_member_id};
 
 use super::fingerprint::Fingerprint;
 use super::system::System;

@@ -14,8 +14,8 @@ use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Step, Time
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
 /// How a removed member rejoins. Its ID is derived from its initial configuration, so an empty volume alone does not change it.
-pub(super) const REJOIN_HINT: &str = "a removed member can rejoin only as a new member with an empty volume (`etcdctl member \
-                                add`, then ETCD_INITIAL_CLUSTER_STATE=existing)";
+pub(super) const REJOIN_HINT: &str = "a removed member can rejoin only as a new member with an empty volume, which \
+                                      `kubectl stateful scale-up --delete-pvcs` adds";
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
@@ -34,7 +34,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         before: steps.into_iter().flatten().collect(),
         removed_when: after.is_none().then(|| removed_check(pod, id)).into_iter().collect(),
         after: after.into_iter().collect(),
-        stale_volume_reason: Some(REJOIN_HINT.to_owned()),
+        stale_volume_reason: Some("a removed member can rejoin only as a new member with an empty volume".to_owned()),
         ..Removal::default()
     }
 }
@@ -136,6 +136,14 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
                 Verdict::not_yet(format!("the cluster still lists {name}"))
             }
             Some(_) => Verdict::Holds,
+        },
+        code @ ("listed" | "voter") => match group.members.value() {
+            None => Verdict::unknown("no member returns the member list"),
+            Some(members) => match members.iter().find(|member| belongs_to(member, name, answers)) {
+                Some(member) if member.is_voter || code == "listed" => Verdict::Holds,
+                Some(_) => Verdict::not_yet(format!("{name} is still a learner")),
+                None => Verdict::not_yet(format!("the cluster does not list {name}")),
+            },
         },
         other => Verdict::broken(format!("etcd has no check named {other}")),
     }

@@ -51,13 +51,14 @@ impl<'a> ProbedPod<'a> {
     }
 }
 
+/// Returns the most current member list, or why there is none.
+pub(super) fn member_list<'p>(probed_pods: &'p [ProbedPod<'_>]) -> Result<&'p [ListedMember], &'p str> {
+    let freshest = probed_pods.iter().min_by_key(|probed| (probed.members.is_err(), probed.rank()));
+    freshest.ok_or("no pods")?.members.as_deref().map_err(String::as_str)
+}
+
 /// Determines the voting members from the most current member list.
 pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a> {
-    let mut by_freshness: Vec<&ProbedPod<'_>> = probed_pods.iter().collect();
-    by_freshness.sort_by_key(|probed| probed.rank());
-    let rows = by_freshness.iter().find_map(|probed| probed.members.as_ref().ok());
-    let probe_error =
-        || by_freshness.iter().find_map(|probed| probed.members.as_ref().err()).map_or("no pods", String::as_str);
     let report = |probed: &ProbedPod<'a>| MemberReport {
         pod: probed.pod,
         id: probed.status.as_ref().ok().map(|status| hex(status.header.member_id)),
@@ -65,10 +66,8 @@ pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a>
     };
     VotingGroup {
         reports: probed_pods.iter().map(report).collect(),
-        members: rows.map_or_else(
-            || Known::unknown(probe_error()),
-            |rows| Known::Value(rows.iter().map(voting_member).collect()),
-        ),
+        members: member_list(probed_pods)
+            .map_or_else(Known::unknown, |rows| Known::Value(rows.iter().map(voting_member).collect())),
         role_names: &ROLE_NAMES,
     }
 }
@@ -101,6 +100,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let id = answers().next().map(|status| format!("cluster {}", hex(status.header.cluster_id)));
     topology.cluster = Some(id.into_iter().chain(topology.cluster).collect::<Vec<_>>().join(", "))
         .filter(|summary| !summary.is_empty());
+    findings::explain_unlisted(workload, &group, &mut topology.findings);
     topology.findings.extend(findings::collect(workload, &probed_pods, &group));
     topology
 }

@@ -1,8 +1,9 @@
 //! Findings that are specific to PostgreSQL.
 
 use super::server::Server;
+use super::topology::ProbedPod;
 use crate::engine::answer::one_line;
-use crate::model::{Code, Finding, Pod, Severity};
+use crate::model::{Code, Finding, Pod, Severity, Workload};
 use crate::phrase;
 
 /// A prepared transaction at least this old counts as orphaned: a running transaction manager finishes within seconds.
@@ -16,6 +17,39 @@ pub(super) fn server_findings(pod: &Pod, server: &Server) -> Vec<Finding> {
     } else {
         archiving_fails(&subject, server).into_iter().chain(orphaned_prepared_transactions(&subject, server)).collect()
     }
+}
+
+/// Standbys that cannot stream, because the primary lacks their slot: a removal drops it.
+pub(super) fn missing_slots(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+    let servers = probed_pods.iter().filter_map(|probed| Some((&probed.pod.meta.name, probed.server.as_ref().ok()?)));
+    let (standbys, primaries): (Vec<_>, Vec<_>) = servers.partition(|(_, server)| server.in_recovery);
+    let [(primary, upstream)] = primaries[..] else { return Vec::new() };
+    let finding = |(name, server): (&String, &Server)| {
+        let slot = server.settings.primary_slot_name.as_deref().filter(|slot| !slot.is_empty())?;
+        let is_streaming = server
+            .wal_receiver
+            .as_ref()
+            .is_some_and(|one| one.status.as_deref().is_none_or(|status| status == "streaming"));
+        let is_missing = !is_streaming
+            && server.system_identifier == upstream.system_identifier
+            && upstream.slots.iter().all(|one| one.slot_name != slot);
+        let repair = || {
+            phrase::kubectl(
+                "stateful promote {} --to {} -n {}",
+                &[&workload.meta.name, primary, &workload.meta.namespace],
+            )
+        };
+        is_missing.then(|| Finding {
+            severity: Severity::Warning,
+            code: Code::SlotMissing,
+            subject: format!("pod/{name}"),
+            message: format!("pod/{name} needs replication slot {}, which does not exist on {primary}", one_line(slot)),
+            why: "it cannot stream without the slot, and must be re-cloned once the primary has removed the WAL that it needs".to_owned(),
+            // A repair creates only slots that are named after members.
+            next: (slot == name.replace('-', "_")).then(repair),
+        })
+    };
+    standbys.into_iter().filter_map(finding).collect()
 }
 
 /// A replica with a configured replay delay.

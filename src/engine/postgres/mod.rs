@@ -3,6 +3,7 @@
 //! One `psql` call per pod runs one statement over the local socket and returns one JSON document (`probe.sql`).
 //! `pg_is_in_recovery()` decides the role. `tests/data/postgres` was recorded from PostgreSQL 15.18 and 17.11.
 
+mod addition;
 mod findings;
 mod operations;
 mod probe;
@@ -23,6 +24,7 @@ use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalR
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
 use crate::plan::{Check, EngineCheck, Objection, Operation, Verdict};
 
+pub(super) use addition::addition;
 pub(super) use probe::probe;
 pub(super) use promotion::{Failover, check_unlogged_tables, describe_data_loss, measure_data_loss};
 pub(super) use recognise::{container, describe_image, split_name};
@@ -57,10 +59,12 @@ impl Engine for Postgres {
         vec![probe(container)]
     }
 
-    fn read(&self, _workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let probed_pods: Vec<_> =
             pods.iter().map(|pod| ProbedPod { pod, alias: None, server: Server::read(outputs, pod) }).collect();
-        topology(&probed_pods)
+        let mut topology = topology(&probed_pods);
+        topology.findings.extend(findings::missing_slots(workload, &probed_pods));
+        topology
     }
 
     fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {

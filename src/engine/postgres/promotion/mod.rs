@@ -16,6 +16,7 @@ mod steps;
 mod unlogged;
 
 use self::names::SyncStandbys;
+pub(super) use self::steps::{create_slots, replicate_from, streams_from};
 use super::Server;
 use crate::engine::promotion::MemberAnswers;
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath};

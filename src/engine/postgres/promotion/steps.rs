@@ -48,7 +48,7 @@ fn create_missing_slots(switchover: &Switchover<'_>) -> Option<Step> {
 }
 
 /// Creates slots on a standby; they retain WAL from then on.
-pub(super) fn create_slots(to: &MemberServer, names: &[String]) -> Option<Step> {
+pub(in crate::engine::postgres) fn create_slots(to: &MemberServer, names: &[String]) -> Option<Step> {
     if names.is_empty() {
         return None;
     }
@@ -219,7 +219,12 @@ pub(super) fn after(switchover: &Switchover<'_>, fast: bool) -> Vec<Step> {
 }
 
 /// Makes a standby stream from another primary, using `slot` unless it is empty.
-pub(super) fn replicate_from(member: &MemberServer, to: &str, (host, port): &(String, String), slot: &str) -> Step {
+pub(in crate::engine::postgres) fn replicate_from(
+    member: &MemberServer,
+    to: &str,
+    (host, port): &(String, String),
+    slot: &str,
+) -> Step {
     step(
         member.command(
             format!("make {} replicate from {to}", member.pod.name),
@@ -232,7 +237,7 @@ pub(super) fn replicate_from(member: &MemberServer, to: &str, (host, port): &(St
     )
 }
 
-pub(super) fn streams_from(pod: &str, primary: &str) -> Check {
+pub(in crate::engine::postgres) fn streams_from(pod: &str, primary: &str) -> Check {
     check("streams-from", &[("pod", pod), ("primary", primary)], format!("{pod} streams from {primary}"))
 }
 

@@ -1,0 +1,97 @@
+//! `scale-up`: adds members one at a time, each in sync before the next.
+
+use std::time::Duration;
+
+use super::Context;
+use super::change::run_id;
+use super::namespace_args::parse_single_name;
+use super::plan_input::{PlanArgs, find_workload, to_timeout};
+use super::status::Size;
+use crate::analyze::DEFAULT_MAX_LAG_BYTES;
+use crate::cluster::{Cluster, parse_duration};
+use crate::engine::{self, SELF_JOIN};
+use crate::failure::{Failure, FailureKind};
+use crate::plan::WorkloadRef;
+use crate::planner::{ScaleUp, scale_up};
+
+/// Arguments of `scale-up`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Show the plan, ask for confirmation, run it
+  kubectl stateful scale-up db --replicas 5 -n shop
+
+  # Start the new member empty, although its ordinal has an orphaned PVC
+  kubectl stateful scale-up db --by 1 --delete-pvcs")]
+pub struct Args {
+    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
+    #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
+    names: Vec<String>,
+    /// New number of replicas
+    #[arg(long, value_name = "N", required_unless_present = "by", conflicts_with = "by")]
+    replicas: Option<u32>,
+    /// Number of replicas to add
+    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u32).range(1..))]
+    by: Option<u32>,
+    /// Delete the orphaned PVCs of the added pods, which then start empty; asks for the name of each PVC
+    #[arg(long)]
+    delete_pvcs: bool,
+    /// Override a safety check
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
+    allow: Vec<String>,
+    /// Maximum lag at which a new replica counts as in sync, in bytes
+    #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
+    max_lag: Size,
+    /// Timeout of each step [default: depends on the step]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    step_timeout: Option<Duration>,
+    #[command(flatten)]
+    plan: PlanArgs,
+}
+
+/// The values of `--allow` that apply to scaling up.
+const OVERRIDES: &[&str] = &["autoscaler", "gitops", "old-data", SELF_JOIN];
+
+/// The most members that one run adds: its journal is limited to 1 MiB.
+const MAX_ADDED: u32 = 50;
+
+/// Scales up a StatefulSet.
+///
+/// # Errors
+/// If the operation is refused, stops or fails.
+pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let name = &parse_single_name(&args.names)?;
+    let cluster = Cluster::connect(&context.connect).await?;
+    let change = args.plan.change(context, &cluster);
+    let input = args.plan.engine.plan_input(name);
+    let criteria = args.plan.engine.criteria(args.max_lag.0);
+    let workload = find_workload(name, context, &cluster).await?;
+    let (from, workload_ref) = (workload.replicas, WorkloadRef::of(&workload));
+    let to = args.replicas.unwrap_or(from.saturating_add(args.by.unwrap_or_default()));
+    let usage = |message| Failure::new(FailureKind::Usage, message);
+    match to.checked_sub(from) {
+        None => return Err(usage(format!("{to} is less than the current {from} replicas")).hint("use `scale-down`")),
+        Some(0) => {
+            context.ui.status(&format!("{name} already has {from} replicas: nothing to do"));
+            return Ok(());
+        }
+        Some(1..=MAX_ADDED) => {}
+        Some(added) => return Err(usage(format!("one run adds at most {MAX_ADDED} members, not {added}"))),
+    }
+    let needs_settings = engine::needs_launch_settings(engine::recognise(&workload, criteria.engine.as_deref()).0);
+    let build_plan = async || {
+        let snapshot = input.read(context, &cluster, &criteria).await?;
+        if let Some(changed) = snapshot.workloads.first().filter(|set| set.replicas >= to) {
+            let message =
+                format!("nothing was changed: another user or controller set replicas to {}", changed.replicas);
+            return Err(Failure::new(FailureKind::Refused, message));
+        }
+        // Read after the snapshot: if the template changes in between, the revision in the plan is outdated and stops the run.
+        let launch_settings = if needs_settings { cluster.launch_settings(&workload_ref).await? } else { Vec::new() };
+        let (allowed, step_timeout) = (args.allow.clone(), args.step_timeout.map(to_timeout));
+        let request = ScaleUp { to, delete_pvcs: args.delete_pvcs, allowed, step_timeout, launch_settings };
+        let now = (context.now)();
+        scale_up(&input.situation(&snapshot, &criteria)?, &request, run_id(now), now)
+            .map_err(|refusal| change.refusal_failure(&refusal))
+    };
+    change.plan_and_run(workload_ref.clone(), build_plan).await
+}

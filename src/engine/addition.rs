@@ -1,0 +1,125 @@
+//! Addition of a member: the types that engines share, and how the members of each engine join their cluster.
+
+use super::{Engine, MemberServer, ProbeAnswers, etcd, postgres};
+use crate::model::{ClaimPolicy, PodName, Workload};
+use crate::phrase::kubectl;
+use crate::plan::{Objection, ObjectionKind, Step};
+
+/// The override for a pod template that may not add its member to the cluster.
+pub const SELF_JOIN: &str = "self-join";
+
+/// The addition of a member.
+pub struct AdditionRequest<'a> {
+    /// The StatefulSet.
+    pub workload: &'a Workload,
+    /// The pod to be added.
+    pub name: PodName,
+    /// The number of members that the plan adds before this one.
+    pub added_before: u32,
+    /// Whether the member starts on orphaned PVCs.
+    pub reuses_volume: bool,
+    /// The current members.
+    pub servers: &'a [MemberServer],
+    /// The commands, arguments and variables (`NAME=VALUE`) of the pod template, if [`needs_launch_settings`]. They may contain secrets.
+    pub launch_settings: &'a [String],
+}
+
+/// Whether a member can start on its orphaned PVCs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OldVolume {
+    /// It catches up with the other members.
+    CatchesUp,
+    /// It must start empty, for this reason.
+    Stale(String),
+    /// Unknown, for this reason.
+    Unknown(String),
+}
+
+/// An engine's part of the plan that adds a member.
+#[derive(Clone, Debug)]
+pub struct Addition {
+    /// Reasons not to add it.
+    pub objections: Vec<Objection>,
+    /// Whether it can start on orphaned PVCs.
+    pub old_volume: OldVolume,
+    /// Steps before its pod is created.
+    pub before: Vec<Step>,
+    /// Steps after its pod is created.
+    pub after: Vec<Step>,
+    /// The engine's own command, if a person may have to add the member.
+    pub manual_command: Option<&'static str>,
+}
+
+impl Addition {
+    /// Creates an addition without steps.
+    pub(super) fn new(old_volume: OldVolume) -> Self {
+        Self { objections: Vec::new(), old_volume, before: Vec::new(), after: Vec::new(), manual_command: None }
+    }
+
+    /// Adds a reason not to add the member.
+    pub(super) fn refuse(mut self, objection: Objection) -> Self {
+        self.objections.push(objection);
+        self
+    }
+}
+
+/// The engines whose removed members never start again on their volumes.
+const STALE_AFTER_REMOVAL: &[&str] = &["cassandra", "cockroachdb", "vault"];
+
+/// The commands that add a member, or revert a removal, if the pod template does not.
+const MANUAL_COMMANDS: &[(&str, &str)] = &[
+    ("citus", "SELECT citus_add_node(HOST, PORT)"),
+    ("clickhouse-keeper", "reconfig add"),
+    ("consul", "consul join"),
+    ("kafka", "kafka-metadata-quorum.sh add-controller"),
+    ("mongodb", "rs.add(HOST)"),
+    ("rabbitmq", "rabbitmqctl join_cluster"),
+    ("vault", "vault operator raft join"),
+    ("zookeeper", "reconfig -add"),
+];
+
+/// Plans the addition of a member, and returns the reasons against it.
+#[must_use]
+pub fn addition(engine: &dyn Engine, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
+    let (name, title) = (engine.name(), engine.title());
+    let unknown = Addition::new(OldVolume::Unknown(format!("it is unknown whether {title} can use old data")));
+    let lists_only_pods = answers.topology.members_without_pod.value().is_some_and(Vec::is_empty);
+    let addition = match name {
+        "postgres" => postgres::addition(answers, request),
+        "etcd" => etcd::addition(answers, request),
+        "minio" => {
+            let measured = "a server pool of MinIO cannot grow";
+            let objection = Objection::new("fixedSize", ObjectionKind::Permanent, measured, "its size is fixed");
+            unknown.refuse(objection.hint("add another server pool instead"))
+        }
+        _ if lists_only_pods && STALE_AFTER_REMOVAL.contains(&name) => {
+            Addition::new(OldVolume::Stale(format!("a removed member of {title} can rejoin only with an empty volume")))
+        }
+        _ => unknown,
+    };
+    let manual_command = MANUAL_COMMANDS.iter().find(|(engine, _)| *engine == name).map(|(_, command)| *command);
+    Addition { manual_command, ..addition }
+}
+
+/// Whether the addition of a member was tested on a real cluster, or needs nothing but Kubernetes.
+#[must_use]
+pub fn is_addition_verified(engine: &dyn Engine) -> bool {
+    ["postgres", "etcd", "generic"].contains(&engine.name())
+}
+
+/// Whether an addition needs [`AdditionRequest::launch_settings`].
+#[must_use]
+pub fn needs_launch_settings(engine: &dyn Engine) -> bool {
+    engine.name() == "etcd"
+}
+
+/// The command that stops pods which are no members. `None` if it would also stop a member, or delete PVCs.
+pub(super) fn scale_back_command(workload: &Workload, non_members: &[PodName]) -> Option<String> {
+    let is_member = |ordinal: &u32| !non_members.contains(&workload.pod_name(*ordinal));
+    let replicas = workload.ordinals().take_while(is_member).count();
+    let is_safe = replicas > 0
+        && replicas == workload.ordinals().filter(is_member).count()
+        && workload.when_scaled == ClaimPolicy::Retain;
+    let meta = &workload.meta;
+    is_safe.then(|| kubectl("scale statefulset {} --replicas {} -n {}", &[&meta.name, &replicas, &meta.namespace]))
+}

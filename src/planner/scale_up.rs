@@ -1,0 +1,246 @@
+//! Plans a scale-up: one ordinal at a time, each in sync before the next.
+
+use jiff::Timestamp;
+
+use super::objections::{scale_down_objections, without_overridden};
+use super::scale_down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
+use super::{Refusal, Situation, clients, gitops, promote};
+use crate::analyze::report::{OrphanedClaim, Rollout};
+use crate::engine::{self, Addition, AdditionRequest, OldVolume};
+use crate::model::{Code, Known, Member, PodName, Role, Severity};
+use crate::phrase::{bytes, list};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
+    When,
+};
+
+/// Timeout for a new member to start and to receive its data.
+const JOIN_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
+
+/// Timeout for the StatefulSet controller to create a pod.
+const CREATE_TIMEOUT: Timeout = Timeout::seconds(120);
+
+/// A request for a scale-up.
+#[derive(Clone)]
+pub struct ScaleUp {
+    /// The replicas after it.
+    pub to: u32,
+    /// Whether to delete the orphaned PVCs of the added ordinals (`--delete-pvcs`).
+    pub delete_pvcs: bool,
+    /// The overrides (`--allow`).
+    pub allowed: Vec<String>,
+    /// The timeout of each step, if set.
+    pub step_timeout: Option<Timeout>,
+    /// See [`AdditionRequest::launch_settings`].
+    pub launch_settings: Vec<String>,
+}
+
+/// Plans a scale-up.
+///
+/// # Errors
+/// If any check refuses it.
+pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
+    let set = situation.workload;
+    let mut plan = situation.plan(id, now, Goal::ScaleUp { from: set.replicas, to: request.to }, &request.allowed);
+    let mut objections = check_cluster(situation, &request.allowed);
+    let rows = situation.remaining(set.replicas);
+    let servers: Vec<_> = rows.filter_map(|row| promote::member_server(situation, &row.pod).ok()).collect();
+    // The judgement of an engine is based on healthy members.
+    for from in if objections.is_empty() { set.replicas..request.to } else { 0..0 } {
+        let ordinal = set.first_ordinal.saturating_add(from);
+        let pod = set.pod_name(ordinal);
+        let orphaned: Vec<_> = situation.report.orphaned_claims.iter().filter(|one| one.ordinal == ordinal).collect();
+        let member = AdditionRequest {
+            workload: set,
+            name: pod.clone(),
+            added_before: from - set.replicas,
+            reuses_volume: !orphaned.is_empty() && !request.delete_pvcs,
+            servers: &servers,
+            launch_settings: &request.launch_settings,
+        };
+        let addition = situation.with_answers(|answers| engine::addition(situation.engine, answers, &member));
+        let mut found = addition.objections.clone();
+        found.extend(check_orphaned(situation, &member, &orphaned, &addition.old_volume));
+        found.retain(|objection| !objections.contains(objection));
+        objections.extend(without_overridden(found, &request.allowed));
+        plan.notes.extend(orphaned.iter().map(|one| {
+            let reused = || format!("{pod} starts on pvc/{} with its old data", one.claim.name);
+            if member.reuses_volume { reused() } else { claim_deletion_note(&one.claim, one.node.as_ref()) }
+        }));
+        plan.notes.extend(
+            addition.manual_command.map(|command| format!("if {pod} does not join by itself, add it with `{command}`")),
+        );
+        add_steps(&mut plan, situation, &member, &orphaned, addition);
+    }
+    if !objections.is_empty() {
+        let operation = format!("{}, {} -> {} replicas", situation.display(), set.replicas, request.to);
+        return Err(Refusal { operation, objections });
+    }
+    for step in &mut plan.steps {
+        step.timeout = request.step_timeout.unwrap_or(step.timeout);
+    }
+    plan.notes.extend(gitops::revert_notes(situation, request.to));
+    Ok(plan)
+}
+
+/// The steps to add one ordinal: the PVCs, the engine's preparation, the scale-up, the engine's steps, the wait.
+fn add_steps(
+    plan: &mut Plan,
+    situation: &Situation<'_>,
+    member: &AdditionRequest<'_>,
+    orphaned: &[&OrphanedClaim],
+    addition: Addition,
+) {
+    let (set, pod) = (situation.workload, &member.name);
+    let (from, to) = (set.replicas + member.added_before, set.replicas + member.added_before + 1);
+    let revision = &set.status.update_revision;
+    let safe = |deletes_pvcs| {
+        vec![
+            Check::Replicas { are: from },
+            Check::SafeToAdd { pod: pod.clone(), revision: revision.clone(), deletes_pvcs },
+        ]
+    };
+    let mut requires = safe(false);
+    if member.reuses_volume {
+        let claims = situation.snapshot.claims.iter().filter(|claim| claim.meta.namespace == set.meta.namespace);
+        let own = claims.filter(|claim| orphaned.iter().any(|one| one.claim.name == claim.name()));
+        let claims: Vec<_> = own.map(|claim| ObjectRef::of(&claim.meta)).collect();
+        plan.claims.extend(claims.clone());
+        requires.push(Check::ClaimsKept { claims });
+    } else {
+        let requires = [safe(true), vec![remaining_claims_kept(situation, set.replicas)]].concat();
+        plan.steps.extend(orphaned.iter().filter_map(|one| delete_claim_step(situation, &one.claim, requires.clone())));
+    }
+    plan.steps.extend(addition.before.into_iter().map(|step| Step { requires: requires.clone(), ..step }));
+    let undo = Undo::Impossible { why: format!("{pod} may have data or a vote; `scale-down` removes it") };
+    let scale = Step::observed(Effect::SetReplicas { from, to }, Check::Replicas { are: to }, undo, CREATE_TIMEOUT);
+    let ensures = vec![Check::Replicas { are: to }, Check::Exist { pods: vec![pod.clone()] }];
+    plan.steps.push(Step { requires, ensures, ..scale });
+    plan.steps.extend(addition.after.into_iter().map(|step| Step { timeout: JOIN_TIMEOUT, ..step }));
+    plan.steps.push(Step {
+        when: When::Always,
+        requires: Vec::new(),
+        effect: Effect::Wait { description: format!("wait for {pod} to join") },
+        applied_when: AppliedWhen::Idempotent,
+        ensures: vec![Check::Ready { ordinals: to }, Check::InSync { pod: pod.clone() }],
+        undo: Undo::NotNeeded { why: "waiting changes nothing".to_owned() },
+        timeout: JOIN_TIMEOUT,
+    });
+}
+
+/// The reasons against any new member: the current ones must be a healthy cluster, as after a scale-down.
+fn check_cluster(situation: &Situation<'_>, allowed: &[String]) -> Vec<Objection> {
+    let (set, head) = (situation.workload, &situation.report.head);
+    if set.replicas == 0 {
+        let rule = "a member is added to a running cluster";
+        let objection = Objection::new("noMember", ObjectionKind::Permanent, "the StatefulSet has no members", rule);
+        return vec![objection.hint("start all former members together with `kubectl scale`")];
+    }
+    let has_rollout = matches!(head.rollout, Rollout::InProgress { .. } | Rollout::Stuck { .. })
+        || head.partition.is_some_and(|partition| partition > set.replicas);
+    let mut found = scale_down_objections(situation, set.replicas, allowed);
+    // Another member can only help a PDB and synchronous replication. A paused rollout gives new pods the new revision.
+    found.retain(|one| !["pdb", "syncStandby"].contains(&one.code) && (one.code != "rollout" || has_rollout));
+    let detached = situation.report.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
+    found.extend(detached.map(|row| {
+        let measured = format!("{} takes no part in the cluster", row.pod);
+        Objection::new("detached", ObjectionKind::Transient, measured, "all current members must be in the cluster")
+    }));
+    found
+}
+
+/// The reasons not to reuse or to delete the orphaned PVCs of a new member.
+fn check_orphaned(
+    situation: &Situation<'_>,
+    member: &AdditionRequest<'_>,
+    orphaned: &[&OrphanedClaim],
+    old_volume: &OldVolume,
+) -> Option<Objection> {
+    let pod = &member.name;
+    if let Some(busy) = orphaned.iter().find(|one| one.used_by.is_some() || one.claim.phase == "Terminating") {
+        let state = busy.used_by.as_ref().map_or("terminating".to_owned(), |user| format!("used by pod/{user}"));
+        let measured = format!("pvc/{} is {state}", busy.claim.name);
+        return Some(Objection::new("claim", ObjectionKind::Transient, measured, "an orphaned PVC must be unused"));
+    }
+    if !member.reuses_volume {
+        return check_deletion(situation, pod).filter(|_| !orphaned.is_empty());
+    }
+    let names: Vec<String> = orphaned.iter().map(|one| format!("pvc/{}", one.claim.name)).collect();
+    let refuse = |kind, why| {
+        let measured = format!("{pod} would start with the old data on {}: {why}", list(&names));
+        Objection::new("oldData", kind, measured, "a member must be able to catch up from its old data")
+            .hint("pass --delete-pvcs to delete that data and start it empty")
+    };
+    match old_volume {
+        OldVolume::CatchesUp => None,
+        OldVolume::Stale(why) => Some(refuse(ObjectionKind::Permanent, why)),
+        OldVolume::Unknown(why) => Some(refuse(ObjectionKind::Unknown, why).allow("old-data")),
+    }
+}
+
+/// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may have removed their pod.
+fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection> {
+    let critical = situation.report.findings.iter().find(|one| one.severity == Severity::Critical);
+    let why = match (critical, &situation.topology.members_without_pod) {
+        (Some(finding), _) => finding.message.clone(),
+        _ if situation.topology.primaries().count() == 1 && !situation.is_sharded() => {
+            match clients::no_writes_routed(situation, pod) {
+                Verdict::Holds => return None,
+                Verdict::Unknown { why } => why,
+                Verdict::NotYet { .. } | Verdict::Broken { .. } => format!("a Service for writes selects {pod}"),
+            }
+        }
+        (None, Known::Value(members)) if members.is_empty() => return None,
+        (None, Known::Value(members)) => format!("the cluster still lists {}", list(members)),
+        (None, Known::Unknown(why)) => format!("the members of the cluster are unknown ({why})"),
+    };
+    let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
+    Some(Objection::new("lastCopy", ObjectionKind::Unknown, why, rule))
+}
+
+/// Runs the safety checks of an addition again.
+pub(super) fn recheck(
+    situation: &Situation<'_>,
+    plan: &Plan,
+    (pod, revision, deletes_pvcs): (&PodName, &str, bool),
+) -> Vec<Objection> {
+    let mut found = check_cluster(situation, &plan.overrides);
+    found.extend(check_deletion(situation, pod).filter(|_| deletes_pvcs));
+    found.extend((situation.workload.status.update_revision != revision).then(|| {
+        let rule = "a new pod must have the template for which the plan was made";
+        Objection::new("rollout", ObjectionKind::Permanent, "the pod template has changed", rule)
+    }));
+    found
+}
+
+/// Judges [`Check::InSync`].
+pub(super) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+    let topology = &situation.topology;
+    let Some(member) = topology.member(pod) else { return Verdict::not_yet(format!("pod {pod} not found")) };
+    let mut other_ids = topology.members.iter().filter_map(|other| other.system_id.as_ref());
+    if other_ids.any(|other| member.system_id.as_ref().is_some_and(|own| own != other)) {
+        return Verdict::broken(format!("{pod} has the data of another cluster"));
+    }
+    let is_joining = |code| matches!(code, Code::MembersChanging | Code::PodWithoutMember);
+    if let Some(finding) = topology.findings.iter().find(|finding| is_joining(finding.code)) {
+        return Verdict::not_yet(finding.message.clone());
+    }
+    match &member.role {
+        Known::Unknown(_) if situation.engine.name() == "generic" => Verdict::Holds,
+        Known::Unknown(why) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
+        Known::Value(Role::Detached) => Verdict::not_yet(format!("{pod} is not in the cluster yet")),
+        Known::Value(Role::Primary | Role::StandbyLeader) => Verdict::not_yet(format!("{pod} runs as a primary")),
+        Known::Value(Role::Replica) => has_caught_up(member, situation.max_lag_bytes),
+        Known::Value(Role::Peer) => Verdict::Holds,
+    }
+}
+
+fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
+    let pod = &replica.pod;
+    let Some(lag) = &replica.lag else { return Verdict::not_yet(format!("{pod} does not replicate yet")) };
+    match (&lag.bytes, lag.delay_ms.value()) {
+        (Known::Value(lag), _) if *lag > max_lag_bytes => Verdict::not_yet(format!("{pod} is {} behind", bytes(*lag))),
+        (Known::Value(_), _) | (Known::Unknown(_), Some(0)) => Verdict::Holds,
+        (Known::Unknown(why), _) => Verdict::unknown(format!("the lag of {pod} is unknown ({why})")),
+    }
+}
