@@ -2,6 +2,7 @@
 
 mod data_loss;
 mod members;
+mod migration;
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
@@ -12,20 +13,16 @@ use serde_json::Value;
 pub use data_loss::measure_data_loss;
 use members::probe_databases;
 pub use members::probe_members;
+use migration::{read_attachments, read_unreachable_nodes};
 
 use crate::analyze::{PODS_ONLY_OPERATORS, group_all, group_by_objects, pods_only_operator_hints};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::{
-    Gap, HELPER_LABEL, Namespace, Node, NodeName, Pod, PodName, Resource, Snapshot, Workload, WorkloadName,
-};
+use crate::model::{Gap, HELPER_LABEL, Namespace, NodeName, Pod, PodName, Resource, Snapshot, Workload, WorkloadName};
 use crate::plan::RequiredReads;
 use crate::wire::{self, Object};
 
 /// The label of all pods of StatefulSets, and of few others: it lets the server filter them.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
-
-/// The namespace of the leases that the kubelets renew for their nodes.
-const NODE_LEASES: &str = "kube-node-lease";
 
 /// How many missing pods are searched by name. The first ones are enough: with `OrderedReady` the others wait for them.
 const MISSING_POD_LOOKUPS: usize = 8;
@@ -416,43 +413,6 @@ async fn read_events(
     );
     collected.merge_or_record_gap(Resource::Events, claims)?;
     collected.merge_or_record_gap(Resource::Events, sets)
-}
-
-/// Reads which volume is attached to which node, and how many volumes each node can attach.
-async fn read_attachments(cluster: &Cluster, keep: Keep, collected: &mut Collected) -> Result<(), ClusterError> {
-    let all = Filter::default();
-    let (attachments, nodes) = tokio::join!(
-        read::<wire::VolumeAttachment>(cluster, &Scope::All, all, keep),
-        read::<wire::CsiNode>(cluster, &Scope::All, all, keep),
-    );
-    collected.merge_or_record_gap(Resource::Attachments, attachments)?;
-    collected.merge_or_record_gap(Resource::CsiNodes, nodes)
-}
-
-/// For nodes that are not ready and have pods of the StatefulSets, reads the last heartbeat and all pods.
-async fn read_unreachable_nodes(cluster: &Cluster, keep: Keep, collected: &mut Collected) -> Result<(), ClusterError> {
-    let leases = Scope::One(Namespace(NODE_LEASES.to_owned()));
-    for node in unreachable_nodes(&collected.snapshot) {
-        let (lease, pods) = (format!("metadata.name={node}"), format!("spec.nodeName={node}"));
-        let (lease, pods) = tokio::join!(
-            read::<wire::NodeLease>(cluster, &leases, Filter { labels: None, fields: Some(&lease) }, keep),
-            read::<wire::StrandedPod>(cluster, &Scope::All, Filter { labels: None, fields: Some(&pods) }, keep),
-        );
-        collected.merge_or_record_gap(Resource::Heartbeats, lease)?;
-        collected.merge_or_record_gap(Resource::StrandedPods, pods)?;
-    }
-    Ok(())
-}
-
-/// The nodes that are not ready and have pods of the StatefulSets.
-fn unreachable_nodes(snapshot: &Snapshot) -> BTreeSet<NodeName> {
-    let down = snapshot.nodes.iter().filter(|node| !node.is_ready()).map(Node::name);
-    let own = |pod: &&Pod| {
-        let set = pod.meta.controller().map(|owner| &owner.uid);
-        snapshot.workloads.iter().any(|one| Some(&one.meta.uid) == set)
-    };
-    let hosting: BTreeSet<&NodeName> = snapshot.pods.iter().filter(own).filter_map(|pod| pod.node.as_ref()).collect();
-    down.filter(|name| hosting.contains(name)).collect()
 }
 
 /// Finds other pods that have the name of a missing one: they may lack the label by which members are selected.

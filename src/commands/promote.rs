@@ -174,7 +174,8 @@ pub(super) fn replacement_primary(situation: &Situation<'_>, primary: &PodName, 
     if situation.is_sharded() {
         return None;
     }
-    let found = candidates(situation, &default_switchover(primary)).ok()?;
+    // With only one replica, the old primary would not be safe to stop after the switchover either.
+    let found = candidates(situation, &default_switchover(primary)).ok().filter(|replicas| replicas.len() > 1)?;
     let elsewhere = |one: &&Candidate| {
         one.is_eligible() && one.row.node.as_ref().is_some_and(|candidate_node| candidate_node != node)
     };

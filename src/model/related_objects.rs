@@ -64,6 +64,14 @@ pub struct Service {
 }
 
 impl Service {
+    /// Whether `host` is its name, alone or with its namespace.
+    #[must_use]
+    pub fn is_host(&self, host: &str) -> bool {
+        let mut labels = host.split('.');
+        labels.next() == Some(&self.meta.name)
+            && labels.next().is_none_or(|label| label == self.meta.namespace.as_str())
+    }
+
     /// Whether it is headless: pods get DNS names, the Service has no IP address.
     #[must_use]
     pub fn is_headless(&self) -> bool {

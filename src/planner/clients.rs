@@ -300,7 +300,7 @@ pub(super) fn plan_failover_routing(
 }
 
 /// The pod of a member. If it is gone, Services are matched by the name and labels that it had.
-fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
+pub(super) fn pod_or_template(situation: &Situation<'_>, member: &PodName) -> Pod {
     let set = situation.set_of(member.as_str());
     let mut pod = situation.pod(member).cloned().unwrap_or_default();
     pod.meta.name.clone_from(&member.0);

@@ -484,11 +484,7 @@ fn colours_do_not_change_the_text() {
 #[test]
 fn lines_have_no_trailing_blanks() {
     for report in reports::all() {
-        for text in [
-            screen(&report, AT_80),
-            screen(&report, Screen::PLAIN),
-            status::render(std::slice::from_ref(&report), WIDE, &AT_80),
-        ] {
+        for text in [screen(&report, AT_80), screen(&report, Screen::PLAIN), status::render(&[report], WIDE, &AT_80)] {
             assert_eq!(text.lines().find(|line| line.ends_with(' ')), None);
             assert!(text.ends_with('\n') && !text.ends_with("\n\n"));
         }

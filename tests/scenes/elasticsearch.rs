@@ -100,12 +100,11 @@ fn last_node_of_a_tier_is_drained_through_another_statefulset_or_not_removed() {
         );
     }
     let plan = scene.plan(&down);
-    let steps = plan["steps"].to_string();
-    // The body of a request is a string in the plan.
-    assert!(
-        steps.contains(r#"exclude._name\":\"es-warm-0\""#) && plan["others"].as_array().unwrap().len() == 2,
-        "{plan}"
-    );
+    let excludes = |step: &&Value| {
+        step["effect"].to_string().contains("exclude") && step["effect"].to_string().contains("es-warm-0")
+    };
+    let drain = plan["steps"].as_array().unwrap().iter().rfind(excludes).unwrap()["effect"].to_string();
+    assert!(drain.contains("es-hot-0"), "{drain}");
 }
 
 #[test]

@@ -74,7 +74,12 @@ fn check_no_errant_transactions(probed_pods: &[ProbedPod<'_>], probed: &ProbedPo
 
 /// Asynchronous replicas of a cluster do not vote.
 fn remaining_voters(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>, votes: fn(&Server) -> bool) -> usize {
-    probed_pods.iter().filter(|one| request.remains(one.pod) && one.server.as_ref().map_or(true, votes)).count()
+    probed_pods
+        .iter()
+        .filter(|one| {
+            one.pod.name() != request.name && request.remains(one.pod) && one.server.as_ref().map_or(true, votes)
+        })
+        .count()
 }
 
 fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {

@@ -1,12 +1,12 @@
 //! Identifies the failed primary, its node, and the replicas that cannot be reached either.
 
 use super::has_failover_manager;
-use crate::analyze::{is_primary_label, pinned_node};
+use crate::analyze::{is_primary_label, pinned_node, selects_labels};
 use crate::engine::FailedPrimary;
-use crate::model::{Claim, ContainerName, PodName, Resource, is_at};
+use crate::model::{Claim, ContainerName, Pod, PodName, Resource, Service, is_at};
 use crate::phrase::{kubectl, list};
 use crate::plan::{ObjectRef, Objection, ObjectionKind, Verdict};
-use crate::planner::clients::no_writes_routed;
+use crate::planner::clients::{no_writes_routed, pod_or_template};
 use crate::planner::promote::{Promote, member_server};
 use crate::planner::{Situation, UNKNOWN_ROLE};
 
@@ -112,16 +112,26 @@ pub(in crate::planner) fn check_sources(situation: &Situation<'_>, failed: &PodN
         let mut members = situation.report.rows.iter().filter(|row| row.wanted);
         let mut services = situation.snapshot.services.iter().filter(|service| service.meta.namespace == *namespace);
         members.any(|row| is_at(namespace, row.pod.as_str(), ip(&row.pod), host))
-            || services.any(|service| host.split('.').next() == Some(&service.meta.name))
+            || services.any(|service| service.is_host(host) && selects_only_members(situation, service))
     };
     let mut replicas = situation.topology.members.iter().filter(|_| situation.has_manual_roles());
     replicas.find_map(|replica| {
         let host = replica.source.as_deref().filter(|host| !is_known(host))?;
         let measured = format!("{} replicates from {host}, which is not a member", replica.pod);
         let rule = format!("that server may be the primary instead of {failed}, and it is not fenced");
-        let hint = "scale up if the primary was scaled away; an IP address may be that of a member's former pod";
+        let hint = "scale up if the primary was scaled away, or annotate its StatefulSet (docs/databases.md); an IP address may be that of a member's former pod";
         Some(Objection::new("upstream", ObjectionKind::Permanent, measured, rule).hint(hint).allow(UNKNOWN_ROLE))
     })
+}
+
+/// Whether a Service selects a member, even one without a pod, and no other pod.
+fn selects_only_members(situation: &Situation<'_>, service: &Service) -> bool {
+    let selects = |pod: &Pod| pod.meta.namespace == service.meta.namespace && selects_labels(service, &pod.meta.labels);
+    let members = || situation.report.rows.iter().filter(|row| row.wanted).map(|row| &row.pod);
+    let mut selected = situation.snapshot.pods.iter().filter(|pod| selects(pod));
+    !service.selector.is_empty()
+        && members().any(|member| selects(&pod_or_template(situation, member)))
+        && selected.all(|pod| members().any(|member| *member == pod.name()))
 }
 
 /// The note on a replica that a failover leaves out.

@@ -36,6 +36,7 @@ pub(super) fn candidate_objections(
         found.extend(check_lag(situation, row));
     }
     found.extend(super::check_init_containers(situation, &row.pod));
+    found.extend(super::role_reset::check_persistent(situation, &row.pod));
     found.extend(parts.clients.objections);
     found.extend(parts.promotion.objections);
     found

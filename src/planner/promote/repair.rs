@@ -46,6 +46,7 @@ pub fn repair(
     let mut objections = [common_objections(situation), promotion.objections, clients.objections].concat();
     if promotions > 0 {
         objections.extend(check_init_containers(situation, to));
+        objections.extend(super::role_reset::check_persistent(situation, to));
         objections
             .extend(super::role_reset::check_templates(situation, situation.report.rows.iter().map(|row| &row.pod)));
     }

@@ -1,7 +1,8 @@
-//! Init containers that may give a new pod another role than the member had.
+//! Pod templates that may give a new pod another role than the member had, or no data.
 
 use std::collections::BTreeMap;
 
+use crate::analyze::report::Row;
 use crate::model::{PodName, Workload};
 use crate::phrase::{kubectl, list};
 use crate::plan::{Objection, ObjectionKind};
@@ -54,6 +55,17 @@ pub(in crate::planner) fn check_templates<'m>(
         Objection::new("roleReset", ObjectionKind::Unknown, measured, rule).hint(declare_hint(set)).allow("role-reset")
     };
     sets.into_values().filter(|set| !keeps_role(set)).map(objection).collect()
+}
+
+/// Refuses to promote a member without PVCs while another one has some.
+pub(in crate::planner) fn check_persistent(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    let has_claims = |row: &Row| !row.claims.is_empty();
+    let rows = || situation.report.rows.iter();
+    (rows().any(has_claims) && rows().any(|row| row.pod == *member && !has_claims(row))).then(|| {
+        let measured = format!("{member} has no PVC");
+        Objection::new("noClaim", ObjectionKind::Permanent, measured, "the data of the primary must survive its pod")
+            .allow("empty-primary")
+    })
 }
 
 fn keeps_role(set: &Workload) -> bool {

@@ -82,9 +82,15 @@ impl Switchover<'_> {
     pub(super) fn host(&self) -> Option<String> {
         let (old, new) = (&self.from.pod.name, &self.request.candidate.pod.name);
         let upstream = self.candidate.wal_receiver.as_ref().and_then(|receiver| receiver.sender_host.as_deref());
-        let domain_suffix =
-            upstream.and_then(|host| host.strip_prefix(old.as_str())).filter(|rest| rest.starts_with('.'));
-        domain_suffix.map(|rest| format!("{new}{rest}")).or_else(|| self.request.candidate.host.clone())
+        let own = self.request.candidate.host.as_deref();
+        // The governing Service differs if the members are in different StatefulSets.
+        let in_same_domain = || {
+            let old_service_and_domain = upstream?.strip_prefix(old.as_str())?.strip_prefix('.')?;
+            let mut labels: Vec<&str> = old_service_and_domain.split('.').collect();
+            labels[0] = own.and_then(|host| host.split('.').nth(1)).unwrap_or(labels[0]);
+            Some(format!("{new}.{}", labels.join(".")))
+        };
+        in_same_domain().or_else(|| own.map(str::to_owned))
     }
 
     /// Returns `synchronous_standby_names` for the new roles, with the old primary in place of the candidate. `None` if the
