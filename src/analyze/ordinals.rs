@@ -176,7 +176,8 @@ fn scale_up_command(context: &SetContext<'_>, ordinal: u32) -> Option<String> {
 
 fn has_only_replicas(context: &SetContext<'_>, topology: &Topology) -> bool {
     let is_replica = |member: &Member| member.role.value() == Some(&Role::Replica);
-    context.desired_ordinals().all(|ordinal| topology.member(&ordinal.name).is_some_and(is_replica))
+    topology.primaries().next().is_none()
+        && context.desired_ordinals().all(|ordinal| topology.member(&ordinal.name).is_some_and(is_replica))
 }
 
 /// Whether the primary may have been scaled away: all members are replicas, or a Service for writes still selects its pod.

@@ -282,7 +282,7 @@ impl PromoteCommand<'_> {
     fn choose(&self, snapshot: &Snapshot, requested: Option<&PodName>) -> Result<Option<PodName>, Failure> {
         let ui = &self.change.context.ui;
         let situation = self.situation(snapshot)?;
-        if let Some(to) = requested.filter(|to| situation.is_primary(to)) {
+        if let Some(to) = requested.filter(|to| situation.is_sole_primary(to)) {
             ui.status(&format!("{to} is already the primary: nothing to do"));
             return Ok(None);
         }

@@ -80,9 +80,9 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let needs_settings = engine::needs_launch_settings(engine::recognise(&workload, criteria.engine.as_deref()).0);
     let build_plan = async || {
         let snapshot = input.read(context, &cluster, &criteria).await?;
-        if let Some(changed) = snapshot.workloads.first().filter(|set| set.replicas >= to) {
-            let message =
-                format!("nothing was changed: another user or controller set replicas to {}", changed.replicas);
+        let replicas = input.situation(&snapshot, &criteria)?.replicas();
+        if replicas >= to {
+            let message = format!("nothing was changed: another user or controller set replicas to {replicas}");
             return Err(Failure::new(FailureKind::Refused, message));
         }
         // Read after the snapshot: if the template changes in between, the revision in the plan is outdated and stops the run.

@@ -115,6 +115,9 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
         None if check_retention_policy(situation).is_some() => {
             Undo::Impossible { why: format!("Kubernetes deletes the PVCs of {} (whenScaled: Delete)", row.pod) }
         }
+        None if to == 0 && situation.remaining(0).next().is_some() && situation.has_manual_roles() => {
+            Undo::Impossible { why: format!("its template may start {} as a second primary", row.pod) }
+        }
         None => undo_by_scaling_up(to, rejoined_when),
     };
     // During an interruption of the run, the member may have come back with new data.

@@ -7,7 +7,7 @@ use super::scale_down::{claim_deletion_note, delete_claim_step, remaining_claims
 use super::{Refusal, Situation, clients, gitops, promote};
 use crate::analyze::report::{OrphanedClaim, Rollout};
 use crate::engine::{self, Addition, AdditionRequest, OldVolume};
-use crate::model::{Code, Known, Member, PodName, Role, Severity};
+use crate::model::{Code, Known, Member, PodName, Role, Severity, fence_taint};
 use crate::phrase::{bytes, list};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
@@ -134,7 +134,11 @@ fn check_cluster(situation: &Situation<'_>, allowed: &[String]) -> Vec<Objection
     if set.replicas == 0 {
         let rule = "a member is added to a running cluster";
         let objection = Objection::new("noMember", ObjectionKind::Permanent, "the StatefulSet has no members", rule);
-        return vec![objection.hint("start all former members together with `kubectl scale`")];
+        return vec![objection.hint(if situation.remaining(0).next().is_some() {
+            "make sure that its template starts no second primary or cluster, then use `kubectl scale`"
+        } else {
+            "start all former members together with `kubectl scale`"
+        })];
     }
     let has_rollout = matches!(head.rollout, Rollout::InProgress { .. } | Rollout::Stuck { .. })
         || head.partition.is_some_and(|partition| partition > set.replicas);
@@ -166,11 +170,15 @@ fn check_orphaned(
         return check_deletion(situation, pod).filter(|_| !orphaned.is_empty());
     }
     let names: Vec<String> = orphaned.iter().map(|one| format!("pvc/{}", one.claim.name)).collect();
-    let refuse = |kind, why| {
+    let refuse = |kind, why: &str| {
         let measured = format!("{pod} would start with the old data on {}: {why}", list(&names));
         Objection::new("oldData", kind, measured, "a member must be able to catch up from its old data")
             .hint("pass --delete-pvcs to delete that data and start it empty")
     };
+    let fence = fence_taint(&situation.workload.meta.namespace, pod);
+    if situation.snapshot.nodes.iter().flat_map(|node| &node.taints).any(|taint| taint.key == fence) {
+        return Some(refuse(ObjectionKind::Permanent, "it is a fenced primary, and would accept writes again"));
+    }
     match old_volume {
         OldVolume::CatchesUp => None,
         OldVolume::Stale(why) => Some(refuse(ObjectionKind::Permanent, why)),

@@ -107,6 +107,12 @@ impl<'a> Situation<'a> {
         self.report.rows.iter().any(|row| self.shard_primary_of(&row.pod).is_some())
     }
 
+    /// Whether `pod` is the only primary, or the primary of a shard.
+    #[must_use]
+    pub fn is_sole_primary(&self, pod: &PodName) -> bool {
+        self.is_primary(pod) && (self.is_sharded() || self.topology.primaries().count() == 1)
+    }
+
     /// Whether there is one primary without automatic failover: no shards, peers or failover manager.
     pub(super) fn has_manual_roles(&self) -> bool {
         self.engine.supports_failover()

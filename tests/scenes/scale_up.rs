@@ -254,3 +254,12 @@ fn ordinals_are_added_one_at_a_time() {
     scene.run(&["resume", "q", "--yes"]).expect_exit(0);
     assert_eq!(scene.names("pods"), ["q-0", "q-1", "q-2"]);
 }
+
+#[test]
+fn volume_of_a_fenced_primary_is_never_reused() {
+    let scene = postgres_without_slot();
+    let key = kubectl_stateful::model::fence_taint(&"shop".into(), &"db-2".into());
+    let node = format!("nodes/{}", scene.names("nodes")[0]);
+    scene.patch(&node, json!({"spec": {"taints": [{"key": key, "value": "db-2", "effect": "NoSchedule"}]}}));
+    assert_refused(&scene, &[&DB_UP[..], &["--allow", "old-data"]].concat(), "it is a fenced primary");
+}
