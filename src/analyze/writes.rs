@@ -12,6 +12,9 @@ pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// Values of a role label that mean the primary.
 const PRIMARY_ROLES: [&str; 3] = ["primary", "master", "leader"];
 
+/// Values of a role label that mean a replica.
+const REPLICA_ROLES: [&str; 6] = ["replica", "replicas", "read", "secondary", "standby", "slave"];
+
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let mut primaries = topology.primaries();
     let primary = primaries.next().filter(|_| primaries.next().is_none()).map(|member| member.pod.as_str());
@@ -84,7 +87,15 @@ pub(crate) fn is_for_writes(service: &Service) -> bool {
 
 /// Whether a label marks the primary.
 pub(crate) fn is_primary_label(key: &str, value: &str) -> bool {
+    is_role_key(key) && PRIMARY_ROLES.contains(&value)
+}
+
+/// Whether a label marks a replica.
+pub(crate) fn is_replica_label(key: &str, value: &str) -> bool {
+    is_role_key(key) && REPLICA_ROLES.contains(&value)
+}
+
+fn is_role_key(key: &str) -> bool {
     let last = key.rsplit('/').next().unwrap_or_default();
-    let is_role = last == "role" || last == "component" || last.ends_with("-role");
-    is_role && PRIMARY_ROLES.contains(&value)
+    last == "role" || last == "component" || last.ends_with("-role")
 }

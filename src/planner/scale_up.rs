@@ -6,7 +6,8 @@ use super::objections::{scale_down_objections, without_overridden};
 use super::scale_down::{claim_deletion_note, delete_claim_step, remaining_claims_kept};
 use super::{Refusal, Situation, clients, gitops, promote};
 use crate::analyze::report::{OrphanedClaim, Rollout};
-use crate::engine::{self, Addition, AdditionRequest, OldVolume};
+use crate::analyze::{is_primary_label, is_replica_label};
+use crate::engine::{self, Addition, AdditionRequest, OldVolume, SELF_JOIN};
 use crate::model::{Code, Known, Member, PodName, Role, Severity, fence_taint};
 use crate::phrase::{bytes, list};
 use crate::plan::{
@@ -60,6 +61,7 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
         };
         let addition = situation.with_answers(|answers| engine::addition(situation.engine, answers, &member));
         let mut found = addition.objections.clone();
+        found.extend(check_template_role(situation));
         found.extend(check_orphaned(situation, &member, &orphaned, &addition.old_volume));
         found.retain(|objection| !objections.contains(objection));
         objections.extend(without_overridden(found, &request.allowed));
@@ -151,6 +153,21 @@ fn check_cluster(situation: &Situation<'_>, allowed: &[String]) -> Vec<Objection
         Objection::new("detached", ObjectionKind::Transient, measured, "all current members must be in the cluster")
     }));
     found
+}
+
+/// Refuses a template that may start a primary. Where a database has several StatefulSets, one of them usually does.
+fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
+    let set = situation.workload;
+    let has_label =
+        |is_role: fn(&str, &str) -> bool| set.template.labels.iter().any(|(key, value)| is_role(key, value));
+    let is_one_of_several = situation.statefulsets().count() > 1;
+    let may_start_primary = has_label(is_primary_label) || (is_one_of_several && !has_label(is_replica_label));
+    (may_start_primary && situation.has_manual_roles()).then(|| {
+        let measured = format!("the template of {} may start a second primary", set.display());
+        Objection::new("newCluster", ObjectionKind::Unknown, measured, "a new member must start as a replica")
+            .hint("scale up the StatefulSet of the replicas")
+            .allow(SELF_JOIN)
+    })
 }
 
 /// The reasons not to reuse or to delete the orphaned PVCs of a new member.
