@@ -177,7 +177,7 @@ fn nodes_are_down(namespace: &Namespace) {
     in_pod(namespace, "mq-1", &["rabbitmqctl", "start_app"]);
     let gone = [&DOWN[..], &["--allow", "quorum", "--allow", "unknown-role", "--yes"]].concat();
     let done = namespace.changes(&gone);
-    assert!(done.combined().contains("kubectl delete pvc data-mq-2"), "{done:?}");
+    assert!(done.combined().contains("stateful scale-up mq --by 1"), "{done:?}");
     has(namespace, "mq-1", 0..300);
     namespace.kubectl(&["scale", "statefulset/mq", "--replicas", "3"]).ok();
     eventually("a node that does not start", || {
