@@ -27,7 +27,7 @@ pub(crate) fn thaw(frozen: &[String]) {
 /// Disconnects a standby from its primary.
 fn cut_off(namespace: &Namespace, pod: &str) {
     let conninfo = namespace.sql(pod, "SHOW primary_conninfo");
-    let elsewhere = format!("{} host=nowhere", conninfo.trim()).replace('\'', "''");
+    let elsewhere = format!("{} port=1", conninfo.trim()).replace('\'', "''");
     namespace.sql(pod, &format!("ALTER SYSTEM SET primary_conninfo = '{elsewhere}'"));
     namespace.sql(pod, "SELECT pg_reload_conf()");
     eventually("a disconnected standby", || {
