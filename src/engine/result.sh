@@ -9,6 +9,7 @@ exec 3>&1 >&2
 # Marks this script and its programs for `kill_earlier_scripts`.
 exec 9</dev/full
 # A script outlives its timeout and its client. One that has hung must not continue after its undo.
+# Not for PostgreSQL: as process 1 it inherits the killed programs, and takes their end for a crash of the server.
 kill_earlier_scripts() {
   exec 9<&-
   has_killed=

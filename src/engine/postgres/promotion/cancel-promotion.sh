@@ -1,5 +1,4 @@
 # Makes sure that a standby is not promoted later. pg_promote() cannot be cancelled: only a restart discards the request.
-kill_earlier_scripts
 sessions=$(sql -c "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
   WHERE usename = current_user AND application_name = 'kubectl-stateful promote'")
 if [ "$sessions" != 0 ]; then again "ending the session that promotes it"; fi
