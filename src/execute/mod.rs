@@ -383,7 +383,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     unknown_outcomes = 0;
                     // A drain can take hours, and each attempt may start a JVM.
                     let backoff = (started.elapsed() / 5).max(attempt.elapsed()).clamp(2 * FIRST_PAUSE, MAX_BACKOFF);
-                    self.wait(&wait, if self.is_in_write_pause(index) { FIRST_PAUSE } else { backoff }).await?;
+                    // A command in a container is more expensive than a request to the API server.
+                    let shortest =
+                        if matches!(step.effect, Effect::Relocate { .. }) { Duration::ZERO } else { FIRST_PAUSE };
+                    self.wait(&wait, self.downtime_interval(&wait).map_or(backoff, |interval| interval.max(shortest)))
+                        .await?;
                     // The roles may have changed while this step waited.
                     self.last_attempt = self.last_attempt.filter(|_| started.elapsed() <= MAX_CHECK_AGE);
                     continue;

@@ -18,6 +18,9 @@ use crate::planner;
 /// How long a read may take in addition to its probes. After a longer one, its first answers are outdated.
 const MAX_READ_AGE: Duration = Duration::from_secs(60);
 
+/// The shortest interval for polling while writes are paused.
+const MIN_DOWNTIME_INTERVAL: Duration = Duration::from_millis(30);
+
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Finds out whether an effect that may have been sent was applied, and waits while that is unknown.
     pub(super) async fn is_applied(&mut self, index: usize, step: &Step) -> Result<Applied, StopReason> {
@@ -57,8 +60,11 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let started = Stopwatch::start();
             let observed = self.observe(&wait, reads).await?;
             // A server that responds slowly is busy: do not add to its load.
-            let delay =
-                if self.is_in_write_pause(index) { pause } else { pause.max(started.elapsed().min(MAX_BACKOFF)) };
+            let delay = match self.downtime_interval(&wait) {
+                Some(_) if reads.runs_probes() => FIRST_PAUSE,
+                Some(interval) => interval,
+                None => pause.max(started.elapsed().min(MAX_BACKOFF)),
+            };
             let max_age = MAX_READ_AGE + 2 * self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
             let verdict = match &observed {
                 Ok(_) if started.was_suspended() => {
@@ -91,7 +97,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 Some(check) => self.wait_without_probes(&wait, check).await?,
                 None => self.wait(&wait, delay).await?,
             }
-            pause = if self.is_in_write_pause(index) { pause } else { (pause * 3 / 2).min(MAX_PAUSE) };
+            pause = (pause * 3 / 2).min(MAX_PAUSE);
         }
     }
 
@@ -100,7 +106,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     async fn wait_without_probes(&mut self, wait: &Wait, check: &Check) -> Result<(), StopReason> {
         let started = Stopwatch::start();
         while started.elapsed() < MAX_CHECK_AGE {
-            self.wait(wait, if self.is_in_write_pause(wait.step) { FIRST_PAUSE } else { 2 * FIRST_PAUSE }).await?;
+            self.wait(wait, self.downtime_interval(wait).unwrap_or(2 * FIRST_PAUSE)).await?;
             let observed = self.observe(wait, check.required_reads()).await?;
             if !observed.is_ok_and(|snapshot| self.is_not_yet(check, &snapshot)) {
                 break;
@@ -125,8 +131,13 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
-    /// Whether writes are paused during this step. If so, polling uses the shortest interval.
-    pub(super) fn is_in_write_pause(&self, index: usize) -> bool {
+    /// The interval for polling the API server, if writes are paused during this wait. It is short at first, when most waits end.
+    pub(super) fn downtime_interval(&self, wait: &Wait) -> Option<Duration> {
+        self.is_in_write_pause(wait.step).then(|| (wait.elapsed() / 30).clamp(MIN_DOWNTIME_INTERVAL, FIRST_PAUSE))
+    }
+
+    /// Whether writes are paused during this step.
+    fn is_in_write_pause(&self, index: usize) -> bool {
         self.plan.write_pause.is_some_and(|pause| (pause.first..=pause.last).contains(&index))
     }
 

@@ -44,6 +44,11 @@ impl Wait {
         });
     }
 
+    /// How long it has lasted.
+    pub(super) fn elapsed(&self) -> Duration {
+        self.started.elapsed()
+    }
+
     /// Whether the step's timeout has expired.
     pub(super) fn has_timed_out(&self) -> bool {
         self.started.elapsed() >= self.timeout

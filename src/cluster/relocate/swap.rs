@@ -10,6 +10,8 @@
 //! 3. The new PVs get [`SWAPPED_LABEL`]. Without it, another process repeats the final pass.
 //! 4. The reader is deleted, and the old PVCs with it.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::pods::Side;
@@ -20,6 +22,13 @@ use crate::cluster::{Cluster, ClusterError, RequestMode, Stopwatch};
 use crate::model::{OUT_OF_SERVICE_TAINT, RetainedData, SWAPPED_LABEL};
 use crate::phrase::kubectl;
 use crate::plan::{CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, ObjectRef, RelocatedClaim};
+
+/// How long a terminating PVC usually remains after its last pod is deleted.
+const CLAIM_DELETION_TIME: Duration = Duration::from_millis(250);
+
+/// Set on a PVC while only its PV is bound. The two workers of the volume controller can conflict, and it retries only when the PVC
+/// changes, or after 15 s.
+const RETRY_ANNOTATION: &str = "kubectl-stateful.io/retry-binding";
 
 /// A final pass that has succeeded.
 #[derive(Clone, Debug)]
@@ -154,6 +163,9 @@ impl Cluster {
         }
         if is_held {
             self.force_delete_copy_pod(context, Side::Reader).await?;
+            for binding in bindings.iter().filter(|binding| pod.is_none() && binding.wrong_volume().is_some()) {
+                self.recreate_claim_when_deleted(context, binding).await?;
+            }
         }
         match (waiting, &pod) {
             (None, _) => Ok(StageProgress::Done),
@@ -233,7 +245,15 @@ impl Cluster {
         let manifest = saved_claim_manifest(desired);
         let living = claim.as_ref().filter(|claim| !is_terminating(claim) && claim["spec"]["volumeName"] == *volume);
         if let Some(claim) = living.filter(|claim| desired["spec"]["claimRef"]["uid"] == claim["metadata"]["uid"]) {
-            if claim["status"]["phase"] != "Bound" {
+            let is_bound = claim["status"]["phase"] == "Bound";
+            let needs_retry = !is_bound && desired["status"]["phase"] == "Bound";
+            if needs_retry != annotation(claim, RETRY_ANNOTATION).is_some() {
+                let annotations = json!({RETRY_ANNOTATION: needs_retry.then_some("true")});
+                let patch = json!({"metadata": {"uid": claim["metadata"]["uid"], "annotations": annotations}});
+                self.patch_object(&address, &patch).await?;
+                return Ok(unbound);
+            }
+            if !is_bound {
                 return Ok(unbound);
             }
             if claim["metadata"]["uid"] != relocated.claim.uid.as_str() {
@@ -256,11 +276,7 @@ impl Cluster {
             self.release(other).await?;
         }
         let Some(claim) = claim else {
-            // The StatefulSet controller creates the PVCs of pending pods and may be faster.
-            return match self.create_object(&context.claim_address(None), &manifest).await {
-                Ok(_) | Err(ClusterError::Conflict(_)) => Ok(unbound),
-                Err(error) => Err(error),
-            };
+            return self.create_claim(context, desired).await.map(|()| unbound);
         };
         if let Some(wrong) = binding.wrong_volume() {
             self.keep_replaced_volume(context, wrong, other.as_ref()).await?;
@@ -274,6 +290,31 @@ impl Cluster {
         }
         let finalizers: Vec<&str> = elements(&claim["metadata"]["finalizers"]).filter_map(Value::as_str).collect();
         Ok(Some(format!("the old pvc/{name} is terminating (finalizers: {})", finalizers.join(", "))))
+    }
+
+    /// Tries to be faster than the StatefulSet controller. Its PVC names no volume, so the scheduler may choose another node for it, and
+    /// needs two seconds to correct that.
+    async fn recreate_claim_when_deleted(
+        &self,
+        context: &RelocationContext<'_>,
+        binding: &Binding<'_>,
+    ) -> Result<(), ClusterError> {
+        let started = Stopwatch::start();
+        while started.elapsed() < CLAIM_DELETION_TIME {
+            if self.read_claim(context, &binding.relocated.claim.name).await?.is_none() {
+                return self.create_claim(context, &binding.desired).await;
+            }
+            tokio::time::sleep(CLAIM_DELETION_TIME / 25).await;
+        }
+        Ok(())
+    }
+
+    /// Creates the PVC of a volume, unless the StatefulSet controller has done so for the pending pod.
+    async fn create_claim(&self, context: &RelocationContext<'_>, volume: &Value) -> Result<(), ClusterError> {
+        match self.create_object(&context.claim_address(None), &saved_claim_manifest(volume)).await {
+            Ok(_) | Err(ClusterError::Conflict(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Keeps a volume from being deleted with its PVC. Later stages label the two volumes of the run.
