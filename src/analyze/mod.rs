@@ -13,6 +13,7 @@ pub mod report;
 
 mod claims;
 mod context;
+mod copies;
 mod findings;
 mod gaps;
 mod grouping;
@@ -108,8 +109,7 @@ impl<'a> Analysis<'a> {
     pub fn database(&self, sets: &[&Workload]) -> AnalysedDatabase {
         let database = DatabaseContext::new(&self.index, sets);
         let (recognised, topology) = members::read(&database, self.criteria);
-        let reports = reports(&database, &recognised, &topology, self.criteria);
-        AnalysedDatabase { reports, topology }
+        analyse(&database, &recognised, topology, self.criteria)
     }
 }
 
@@ -122,20 +122,21 @@ pub struct AnalysedDatabase {
     pub topology: Topology,
 }
 
-fn reports(
+fn analyse(
     database: &DatabaseContext<'_>,
     recognised: &Recognised,
-    topology: &Topology,
+    mut topology: Topology,
     criteria: &Criteria,
-) -> Vec<Report> {
-    let replication = ReplicationState::new(database, topology);
-    let report = |set| assemble(database, set, recognised.clone(), topology, &replication, criteria);
+) -> AnalysedDatabase {
+    topology.parts.extend(copies::replica_parts(database, &topology, criteria.max_lag_bytes));
+    let replication = ReplicationState::new(database, &topology);
+    let report = |set| assemble(database, set, recognised.clone(), &topology, &replication, criteria);
     let mut reports: Vec<Report> = database.sets.iter().map(report).collect();
     let verdict = verdict::describe(database, &replication, &reports);
     for report in &mut reports {
         report.head.verdict.clone_from(&verdict);
     }
-    reports
+    AnalysedDatabase { reports, topology }
 }
 
 fn assemble<'a>(
@@ -170,8 +171,7 @@ fn assemble<'a>(
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);
     let data_without_pvc = policies::ephemeral_data(context, &recognised, topology).is_some();
-    let safety =
-        SafetyCheck { database, context, topology, replication, criteria, rollout: &rollout, data_without_pvc };
+    let safety = SafetyCheck { database, context, topology, replication, rollout: &rollout, data_without_pvc };
     let rows: Vec<_> =
         context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, safety.judge(ordinal))).collect();
     let head = head::head(context, recognised, topology, rollout);

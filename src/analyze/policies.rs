@@ -169,7 +169,7 @@ fn database_container<'a>(context: &SetContext<'a>, recognised: &Recognised) -> 
         container.name.as_str() != "mongos" && (DATABASE_IMAGES.contains(&base) || CACHE_IMAGES.contains(&base))
     };
     containers.iter().find(known).or_else(|| {
-        let engine = engine::by_name(&recognised.engine).filter(|engine| engine.name() != "generic")?;
+        let engine = engine::by_name(&recognised.engine).filter(|engine| engine.name != "generic")?;
         let name = engine::container(engine, context.workload, context.pods().next()?, None)?;
         containers.iter().find(|container| container.name == name)
     })

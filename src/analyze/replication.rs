@@ -201,7 +201,7 @@ impl ReplicationCheck<'_, '_> {
         let first = self.database.first();
         let (engine, _) = engine::recognise(first.workload, None);
         let has_candidate = self.topology.members.iter().any(|member| member.role == Known::Value(Role::Replica));
-        if any_receiving || !has_candidate || !engine.supports_failover() {
+        if any_receiving || !has_candidate || engine.promoter.is_none() {
             return finding;
         }
         finding.next(first.command("stateful promote {} --failover --dry-run", &[&first.workload.database_name()]))

@@ -2,15 +2,14 @@
 //!
 //! All reasons against it are collected. Unknown facts count as unsafe, but are reported apart: [`Safe::Unknown`].
 
-use super::Criteria;
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::node_access::{self, NodeAccess};
 use super::pdbs;
 use super::replication::{Leadership, ReplicationState};
 use super::report::{Blocker, PodState, Rollout, Safe};
 use super::rollout;
-use crate::model::{Known, Lag, Member, PodManagement, Role, SyncState, Topology};
-use crate::phrase;
+use crate::engine;
+use crate::model::{Known, Member, PodManagement, Role, Topology};
 
 /// The inputs of the safety checks.
 pub(super) struct SafetyCheck<'s, 'a> {
@@ -19,7 +18,6 @@ pub(super) struct SafetyCheck<'s, 'a> {
     pub(super) context: &'s SetContext<'a>,
     pub(super) topology: &'s Topology,
     pub(super) replication: &'s ReplicationState<'s>,
-    pub(super) criteria: &'s Criteria,
     pub(super) rollout: &'s Rollout,
     /// Whether the database's data is not on a PVC.
     pub(super) data_without_pvc: bool,
@@ -93,7 +91,6 @@ impl SafetyCheck<'_, '_> {
             Some(Role::StandbyLeader) => {
                 blockers.add_unsafe("primary", "standby leader: the other members replicate through it");
             }
-            // The engine has its own objections for peers.
             Some(Role::Peer | Role::Detached | Role::Replica) | None => {}
         }
     }
@@ -161,7 +158,7 @@ impl SafetyCheck<'_, '_> {
         }
     }
 
-    /// Whether the remaining members suffice: a primary with an up-to-date replica, or a quorum where roles are unknown.
+    /// Whether the remaining members suffice: for every part of the data and every quorum.
     fn check_remaining_members(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         let role = self.member(ordinal).map(|member| &member.role);
         if let Some(Known::Value(Role::Primary | Role::StandbyLeader)) = role {
@@ -174,18 +171,12 @@ impl SafetyCheck<'_, '_> {
             return;
         }
         match role {
-            Some(Known::Value(Role::Peer | Role::Detached)) => self.add_engine_blockers(ordinal, blockers),
             Some(Known::Value(_)) => {
-                self.add_engine_blockers(ordinal, blockers);
-                self.check_sync_standbys(ordinal, blockers);
-                match self.replication.leadership {
-                    // Peers are checked by their engine. An external primary has a copy of all data.
-                    Leadership::Peers | Leadership::External => {}
-                    Leadership::Unknown
-                    | Leadership::One(_)
-                    | Leadership::Several(_)
-                    | Leadership::None
-                    | Leadership::NoneKnown(_) => self.check_other_replicas(ordinal, blockers),
+                for blocker in engine::blockers(self.topology, &ordinal.name) {
+                    match blocker.why {
+                        Known::Value(why) => blockers.add_unsafe(blocker.code, why),
+                        Known::Unknown(why) => blockers.add_unknown(blocker.code, why),
+                    }
                 }
             }
             Some(Known::Unknown(why)) => self.check_ready_quorum(ordinal, why, blockers),
@@ -216,16 +207,6 @@ impl SafetyCheck<'_, '_> {
         false
     }
 
-    /// The engine's own reasons.
-    fn add_engine_blockers(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
-        for objection in self.topology.objections.iter().filter(|objection| objection.pod == ordinal.name) {
-            match &objection.why {
-                Known::Value(why) => blockers.add_unsafe(objection.code, why.as_str()),
-                Known::Unknown(why) => blockers.add_unknown(objection.code, why.as_str()),
-            }
-        }
-    }
-
     fn count_other_ready(&self, ordinal: &OrdinalContext<'_>) -> usize {
         self.database.ordinals().filter(|other| other.wanted && other.name != ordinal.name && other.is_ready()).count()
     }
@@ -243,69 +224,8 @@ impl SafetyCheck<'_, '_> {
         blockers.add_unknown("roleUnknown", format!("cluster role unknown ({why})"));
     }
 
-    /// Whether enough synchronous standbys would remain to confirm commits.
-    fn check_sync_standbys(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
-        let Some(rule) = self.topology.sync.as_ref().filter(|rule| rule.wanted > 0) else { return };
-        match self.member(ordinal).and_then(|member| member.sync) {
-            Some(SyncState::Async) => return,
-            Some(SyncState::Sync | SyncState::Quorum | SyncState::Potential) => {}
-            None => {
-                blockers.add_unknown("syncStandby", "it is unknown whether commits wait for it");
-                return;
-            }
-        }
-        let counts = |member: &&Member| {
-            member.pod != ordinal.name && !matches!(member.sync, None | Some(SyncState::Async)) && self.is_ready(member)
-        };
-        let remaining = self.topology.members.iter().filter(counts).count();
-        if remaining < rule.wanted as usize {
-            blockers.add_unsafe(
-                "syncStandby",
-                format!("commits would hang: {remaining} of {} replicas would confirm", rule.wanted),
-            );
-        }
-    }
-
     fn is_ready(&self, member: &Member) -> bool {
         self.database.ordinal_of(&member.pod).is_some_and(OrdinalContext::is_ready)
-    }
-
-    /// Whether another replica is up to date.
-    fn check_other_replicas(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
-        let limit = self.criteria.max_lag_bytes;
-        let others = self.topology.members.iter().filter(|member| {
-            member.pod != ordinal.name
-                && matches!(member.role, Known::Value(Role::Replica) | Known::Unknown(_))
-                && self.is_ready(member)
-                && self.replication.divergence_of(&member.pod).is_none()
-        });
-        let (mut behind, mut unknown) = (None, None);
-        for other in others {
-            match other.receiving.as_ref().and_then(Known::value) {
-                Some(false) => continue,
-                Some(true) => {}
-                None => {
-                    unknown = unknown.or(Some((other, "it is unknown whether it receives changes")));
-                    continue;
-                }
-            }
-            match other.lag.as_ref().map(|lag| &lag.bytes) {
-                Some(Known::Value(bytes)) if *bytes <= limit => return,
-                Some(Known::Value(bytes)) => behind = behind.or(Some((other, *bytes))),
-                Some(Known::Unknown(_)) if other.lag.as_ref().is_some_and(Lag::is_short_delay) => return,
-                Some(Known::Unknown(_)) | None => unknown = unknown.or(Some((other, "its lag is unknown"))),
-            }
-        }
-        match (unknown, behind) {
-            (Some((other, why)), _) => {
-                blockers.add_unknown("lag", format!("{} may be the only other copy: {why}", other.pod));
-            }
-            (None, Some((other, bytes))) => blockers.add_unsafe(
-                "lag",
-                format!("{} is {} behind, limit {} (--max-lag)", other.pod, phrase::bytes(bytes), phrase::bytes(limit)),
-            ),
-            (None, None) => blockers.add_unsafe("lastCopy", "no other replica is ready and up to date"),
-        }
     }
 }
 

@@ -37,7 +37,7 @@ pub struct Context {
 
 /// Accepts the names of the engines.
 fn engine_parser() -> PossibleValuesParser {
-    PossibleValuesParser::new(crate::engine::ENGINES.iter().map(|engine| engine.name()))
+    PossibleValuesParser::new(crate::engine::ENGINES.iter().map(|engine| engine.name))
 }
 
 /// Accepts those values of `--allow` that apply to a command.

@@ -80,8 +80,8 @@ const MANUAL_COMMANDS: &[(&str, &str)] = &[
 
 /// Plans the addition of a member, and returns the reasons against it.
 #[must_use]
-pub fn addition(engine: &dyn Engine, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
-    let (name, title) = (engine.name(), engine.title());
+pub fn addition(engine: &Engine, answers: &ProbeAnswers<'_>, request: &AdditionRequest<'_>) -> Addition {
+    let (name, title) = (engine.name, engine.title);
     let unknown = Addition::new(OldVolume::Unknown(format!("it is unknown whether {title} can use old data")));
     let lists_only_pods = answers.topology.members_without_pod.value().is_some_and(Vec::is_empty);
     let addition = match name {
@@ -103,14 +103,14 @@ pub fn addition(engine: &dyn Engine, answers: &ProbeAnswers<'_>, request: &Addit
 
 /// Whether the addition of a member was tested on a real cluster, or needs nothing but Kubernetes.
 #[must_use]
-pub fn is_addition_verified(engine: &dyn Engine) -> bool {
-    ["postgres", "etcd", "generic"].contains(&engine.name())
+pub fn is_addition_verified(engine: &Engine) -> bool {
+    ["postgres", "etcd", "generic"].contains(&engine.name)
 }
 
 /// Whether an addition needs [`AdditionRequest::launch_settings`].
 #[must_use]
-pub fn needs_launch_settings(engine: &dyn Engine) -> bool {
-    engine.name() == "etcd"
+pub fn needs_launch_settings(engine: &Engine) -> bool {
+    engine.name == "etcd"
 }
 
 /// The command that stops pods which are no members. `None` if it would also stop a member, or delete PVCs.

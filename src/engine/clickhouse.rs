@@ -9,10 +9,10 @@ use serde_json::Value;
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
 use super::peers::{self, Peer, PeerObjection};
+use super::script::single_probe;
 use super::sections::Sections;
-use super::system::{System, manual_removal, no_checks, single_probe};
-use super::{ProbeAnswers, RemovalRequest};
-use crate::model::{Known, Pod, ProbeOutput, Topology};
+use super::{Engine, RemovalMethod, Resync};
+use crate::model::{Known, Needs, Part, PartCopy, Pod, ProbeOutput, Topology};
 use crate::phrase::{count, few};
 
 /// How a workload is recognised as ClickHouse.
@@ -55,17 +55,18 @@ const MANUAL_REMOVAL_HINT: &str = "stop writing to it; run `SYSTEM SYNC REPLICA 
                          `SYSTEM DROP REPLICA 'NAME'` on a remaining server";
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "ClickHouse",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| single_probe(ID, container, SCRIPT),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
-    removal: |answers, request| manual_removal(request, remaining_data(answers, request), MANUAL_REMOVAL_HINT),
-    judge: no_checks,
-    leader_transfer_hint: "every replica accepts writes: redirect clients in the proxy or load balancer in front of it",
-    no_resync_reason: "tables that are not replicated would be lost",
-    is_verified: false,
+    removal: RemovalMethod::Manual(MANUAL_REMOVAL_HINT),
+    leader_transfer_hint: Some(
+        "every replica accepts writes: redirect clients in the proxy or load balancer in front of it",
+    ),
+    resync: Resync::Never("tables that are not replicated would be lost"),
+    ..Engine::UNKNOWN
 };
 
 /// A replicated table, as a server reports it. Older versions write some numbers as strings.
@@ -90,6 +91,19 @@ const MAX_DELAY: u64 = 300;
 impl Table {
     fn path(&self) -> String {
         one_line(&format!("{}.{}", self.database, self.name))
+    }
+
+    /// Whether the replica is connected to Keeper, and thus knows the others.
+    fn is_writable(&self) -> bool {
+        number(&self.is_readonly) == Some(0)
+    }
+
+    /// The table with its active replicas; `lagging` are the incomplete ones of all servers.
+    fn part(&self, pod: &Pod, lagging: &[Self]) -> Part {
+        let active = number(&self.active_replicas).and_then(|active| usize::try_from(active).ok()).unwrap_or(0);
+        let incomplete = lagging.iter().filter(|other| other.zookeeper_path == self.zookeeper_path).count();
+        let others = active.saturating_sub(incomplete + usize::from(!self.is_lagging()));
+        Part::data("table", self.path(), Needs::Copy, PartCopy::counted(pod.name(), others, active))
     }
 
     /// Whether the replica still fetches the data from others.
@@ -121,7 +135,8 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         if !version.starts_with(|letter: char| letter.is_ascii_digit()) {
             return Err("unexpected output: no version".to_owned());
         }
-        let tables = parse_tables(&sections);
+        let (tables, local) = (parse_tables(&sections), count_local_tables(&sections));
+        let is_empty = tables.as_ref().map_err(Clone::clone).and_then(|tables| Ok(local.clone()? + tables.len() == 0));
         let connections = sections.text("connections").ok().and_then(|text| text.trim().parse::<u32>().ok());
         Ok(Peer {
             name: pod.meta.name.clone(),
@@ -131,40 +146,26 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
             // The connection of the probe is not counted.
             connections: Known::or_unknown(connections.map(|all| all.saturating_sub(1)), "not counted"),
             version: Known::Value(one_line(version)),
-            objections: objections(tables, &lagging, count_local_tables(&sections)),
+            parts: tables
+                .iter()
+                .flatten()
+                .filter(|table| table.is_writable())
+                .map(|table| table.part(pod, &lagging))
+                .collect(),
+            is_removed: is_empty.map_or_else(Known::Unknown, Known::Value),
+            objections: objections(tables, local),
         })
     })
 }
 
-/// Returns an objection if a table has no other complete replica; `lagging` are the incomplete ones of all servers.
-fn objections(
-    tables: Result<Vec<Table>, String>,
-    lagging: &[Table],
-    local: Result<usize, String>,
-) -> Vec<PeerObjection> {
+/// Objects to tables that are not replicated, or whose other replicas are unknown.
+fn objections(tables: Result<Vec<Table>, String>, local: Result<usize, String>) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     match tables {
         Ok(tables) => {
-            let table_names = |predicate: &dyn Fn(&&Table) -> bool| {
-                tables.iter().filter(predicate).map(Table::path).collect::<Vec<_>>()
-            };
-            let read_only = table_names(&|one| number(&one.is_readonly) != Some(0));
-            if !read_only.is_empty() {
-                found.push((
-                    "readOnly",
-                    Known::Value(format!("{} read-only on this server: other replicas are unknown", few(&read_only))),
-                ));
-            }
-            let others = |one: &Table| {
-                let incomplete = lagging.iter().filter(|other| other.zookeeper_path == one.zookeeper_path).count();
-                let own = usize::from(!one.is_lagging());
-                number(&one.active_replicas)?.checked_sub(u64::try_from(incomplete + own).ok()?)
-            };
-            let last_copies =
-                table_names(&|one| number(&one.is_readonly) == Some(0) && others(one).is_none_or(|others| others == 0));
-            if !last_copies.is_empty() {
-                found.push(("lastCopy", Known::Value(format!("no other complete replica of {}", few(&last_copies)))));
-            }
+            let names: Vec<String> = tables.iter().filter(|table| !table.is_writable()).map(Table::path).collect();
+            let why = || format!("{} read-only on this server: other replicas are unknown", few(&names));
+            found.extend((!names.is_empty()).then(|| ("readOnly", Known::Value(why()))));
         }
         Err(why) => found.push(("lastCopy", Known::unknown(format!("replicas are unknown ({why})")))),
     }
@@ -182,20 +183,6 @@ fn objections(
         }
     }
     found
-}
-
-fn remaining_data(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Known<Option<String>> {
-    let Some(pod) = answers.pods.iter().find(|pod| pod.meta.name == request.name.0) else {
-        return Known::unknown("pod not found");
-    };
-    let sections = Sections::read(answers.outputs, pod, ID);
-    match sections.and_then(|sections| Ok((parse_tables(&sections)?.len(), count_local_tables(&sections)?))) {
-        Ok((0, 0)) => Known::Value(None),
-        Ok((replicated, local)) => {
-            Known::Value(Some(format!("{} has {}", request.name, count(replicated + local, "table"))))
-        }
-        Err(why) => Known::Unknown(why),
-    }
 }
 
 #[cfg(test)]
@@ -238,6 +225,6 @@ mod tests {
     fn a_server_with_tables_is_not_removed() {
         let refusals =
             |local| removal_refusals(&ENGINE, &[pod("chi-0")], &answer("system-replicas-healthy", local), "chi-0");
-        assert_eq!(refusals("1"), ["stillMember: chi-0 has 2 tables"]);
+        assert_eq!(refusals("1"), ["stillMember: chi-0 still has data or a vote"]);
     }
 }

@@ -11,11 +11,9 @@ use super::answer::{common_value, one_line, stdout_of};
 use super::fingerprint::Fingerprint;
 use super::operation::Parameter::Text;
 use super::operation::operations;
-use super::system::System;
-use super::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember, host};
-use super::{ProbeAnswers, Removal, RemovalRequest};
+use super::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
+use super::{Engine, RemovalMethod, Resync};
 use crate::model::{ContainerName, Known, Pod, Probe, ProbeOutput, Topology, Workload};
-use crate::plan::Undo;
 
 /// How a workload is recognised as Consul.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -42,17 +40,24 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: "consul",
     title: "Consul",
-    fingerprint: FINGERPRINT,
-    probes,
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| probes(container),
     read,
-    removal,
-    judge: |check, answers| voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).judge(check),
-    leader_transfer_hint: "to move the leader anyway, run `consul operator raft transfer-leader` in a server's pod",
-    no_resync_reason: "resyncing an empty Consul server has not been tested",
-    is_verified: false,
+    removal: RemovalMethod::Voter(VoterRemoval {
+        read: |pods, outputs| voting_group(pods, &read_all(pods, outputs)),
+        // `operator raft remove-peer` does not last: the leader adds every server that gossip still lists.
+        command_name: "force-leave",
+        command: |member| FORCE_LEAVE.with(&[&member.name]),
+        stale_volume_reason: None,
+    }),
+    leader_transfer_hint: Some(
+        "to move the leader anyway, run `consul operator raft transfer-leader` in a server's pod",
+    ),
+    resync: Resync::Never("resyncing an empty Consul server has not been tested"),
+    ..Engine::UNKNOWN
 };
 
 /// Consul's terms for the roles.
@@ -94,7 +99,7 @@ impl ListedServer {
     }
 }
 
-fn probes(_: &Workload, container: &ContainerName) -> Vec<Probe> {
+fn probes(container: &ContainerName) -> Vec<Probe> {
     let argv = ["consul", "operator", "autopilot", "state", "-format=json"].map(str::to_owned).to_vec();
     vec![Probe { id: ID, container: container.clone(), argv }]
 }
@@ -110,18 +115,6 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
 
 operations! {
     FORCE_LEAVE = "consul.force-leave" (Text) => |args| ["consul", "force-leave", args[0]].map(str::to_owned).to_vec();
-}
-
-fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    // `operator raft remove-peer` does not last: the leader adds every server that gossip still lists.
-    let remove_member = |member: &VotingMember| FORCE_LEAVE.with(&[&member.name]);
-    let undo = Undo::NotNeeded { why: "a server that restarts rejoins automatically".to_owned() };
-    voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).remove_after_pod_gone(
-        request,
-        "force-leave",
-        remove_member,
-        undo,
-    )
 }
 
 /// Parses the state that each pod's server returned.

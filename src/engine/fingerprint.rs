@@ -26,6 +26,15 @@ pub(super) fn is_other_system(container: &ContainerSpec) -> bool {
     image.iter().chain(&name).any(|word| OTHER_SYSTEMS.contains(&word.as_str()))
 }
 
+/// How an engine is recognised.
+pub(super) trait Recognition: Sync {
+    /// Returns the evidence that the workload runs the engine.
+    fn recognise(&self, workload: &Workload) -> Option<String>;
+
+    /// Returns the container of a pod that runs the engine.
+    fn container(&self, pod: &Pod) -> Option<ContainerName>;
+}
+
 /// The characteristics of an engine.
 pub(super) struct Fingerprint {
     /// Labels: the key, and the value if the key alone is ambiguous.
@@ -40,9 +49,9 @@ pub(super) struct Fingerprint {
     pub(super) variables: &'static [&'static str],
 }
 
-impl Fingerprint {
+impl Recognition for Fingerprint {
     /// Returns the characteristic that identifies the engine. The image is checked first, because it is the most specific.
-    pub(super) fn recognise(&self, workload: &Workload) -> Option<String> {
+    fn recognise(&self, workload: &Workload) -> Option<String> {
         let servers: Vec<_> =
             workload.template.containers.iter().filter(|container| !self.is_sidecar(container)).collect();
         let image = || servers.iter().find(|container| self.has_image(container)).map(|server| describe_image(server));
@@ -56,7 +65,7 @@ impl Fingerprint {
     }
 
     /// Returns the server's container: by image and ports, by image, by ports, and finally the only container.
-    pub(super) fn container(&self, pod: &Pod) -> Option<ContainerName> {
+    fn container(&self, pod: &Pod) -> Option<ContainerName> {
         let servers = || pod.containers.iter().filter(|container| !self.is_sidecar(container));
         let only = || if let [only] = pod.containers.as_slice() { Some(only) } else { None };
         servers()
@@ -67,7 +76,9 @@ impl Fingerprint {
             .or_else(only)
             .map(|container| container.name.clone())
     }
+}
 
+impl Fingerprint {
     fn label(&self, labels: &[&BTreeMap<String, String>]) -> Option<String> {
         self.labels.iter().find_map(|(key, required)| {
             let value = labels.iter().find_map(|labels| labels.get(*key))?;

@@ -1,15 +1,11 @@
 //! Workloads that no other engine recognises. Roles are read from pod labels, unless the StatefulSet has [`hooks`]: commands that return
 //! the role and drain a member.
 
-use super::{Engine, ProbeAnswers, Removal, RemovalRequest, answer, hooks};
+use super::fingerprint::Recognition;
+use super::removal::no_checks;
+use super::{Engine, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, answer, hooks};
 use crate::model::{ContainerName, Known, Lag, Member, Pod, Probe, ProbeOutput, Role, Topology, Workload};
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, When};
-
-/// The entry in `ENGINES`.
-pub(super) const ENGINE: Generic = Generic;
-
-/// An engine that only reads labels and runs hooks.
-pub(super) struct Generic;
 
 /// Labels in which operators and sidecars publish a member's role.
 const ROLE_LABELS: &[&str] = &[
@@ -25,15 +21,21 @@ const ROLE_LABELS: &[&str] = &[
     "role",
 ];
 
-impl Engine for Generic {
-    fn name(&self) -> &'static str {
-        "generic"
-    }
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    is_verified: true,
+    // Nothing shows that the StatefulSets run the same program.
+    spans_statefulsets: false,
+    probes,
+    read,
+    removal: RemovalMethod::Steps(removal, no_checks),
+    ..Engine::UNKNOWN
+};
 
-    fn title(&self) -> &'static str {
-        "generic"
-    }
+/// Recognises every workload.
+pub(super) struct AnyWorkload;
 
+impl Recognition for AnyWorkload {
     fn recognise(&self, workload: &Workload) -> Option<String> {
         let by = if hooks::has_hooks(workload) { "hook annotations" } else { "no engine detected" };
         Some(by.to_owned())
@@ -46,42 +48,26 @@ impl Engine for Generic {
             [] | [_, _, ..] => None,
         }
     }
+}
 
-    /// Nothing shows that the StatefulSets run the same program.
-    fn spans_statefulsets(&self) -> bool {
-        false
-    }
+fn probes(workload: &Workload, _: &Pod, container: &ContainerName) -> Vec<Probe> {
+    let probe = |(id, annotation): (&'static str, &str)| {
+        let argv = hooks::command(workload, annotation, "")?.ok()?;
+        Some(Probe { id, container: container.clone(), argv })
+    };
+    [(ROLE_ID, hooks::ROLE), (LAG_ID, hooks::LAG)].into_iter().filter_map(probe).collect()
+}
 
-    fn probes(&self, workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-        let probe = |(id, annotation): (&'static str, &str)| {
-            let argv = hooks::command(workload, annotation, "")?.ok()?;
-            Some(Probe { id, container: container.clone(), argv })
-        };
-        [(ROLE_ID, hooks::ROLE), (LAG_ID, hooks::LAG)].into_iter().filter_map(probe).collect()
-    }
-
-    fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        let why = "no engine to query";
-        let member = |pod: &&Pod| {
-            let role = if workload.meta.annotations.contains_key(hooks::ROLE) {
-                role_from_hook(outputs, pod)
-            } else {
-                role(pod)
-            };
-            let lag = workload.meta.annotations.contains_key(hooks::LAG).then(|| lag(outputs, pod));
-            let lag = lag.filter(|_| role == Known::Value(Role::Replica));
-            Member { role, lag, ..Member::unknown(pod.name(), why) }
-        };
-        Topology { members: pods.iter().map(member).collect(), ..Topology::unknown([], why) }
-    }
-
-    fn is_verified(&self) -> bool {
-        true
-    }
-
-    fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-        removal(answers, request)
-    }
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let why = "no engine to query";
+    let member = |pod: &&Pod| {
+        let role =
+            if workload.meta.annotations.contains_key(hooks::ROLE) { role_from_hook(outputs, pod) } else { role(pod) };
+        let lag = workload.meta.annotations.contains_key(hooks::LAG).then(|| lag(outputs, pod));
+        let lag = lag.filter(|_| role == Known::Value(Role::Replica));
+        Member { role, lag, ..Member::unknown(pod.name(), why) }
+    };
+    Topology { members: pods.iter().map(member).collect(), ..Topology::unknown([], why) }
 }
 
 /// ID of the probe for the role.

@@ -5,8 +5,9 @@
 
 use super::fingerprint::Fingerprint;
 use super::peers::{self, Peer, PeerObjection};
+use super::script::single_probe;
 use super::sections::Sections;
-use super::system::{System, manual_removal, no_checks, single_probe};
+use super::{Engine, RemovalMethod, Resync};
 use crate::model::{Known, Pod, ProbeOutput, Topology};
 
 /// How a workload is recognised as MinIO.
@@ -38,22 +39,20 @@ echo '# end'
 );
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "MinIO",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| single_probe(ID, container, SCRIPT),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
-    removal: |_, request| {
-        let remaining_data = format!("{} has a part of the objects, and its pool cannot be shrunk", request.name);
-        let hint =
-            "only a whole pool can be removed, if there is another one: `mc admin decommission start ALIAS POOL`";
-        manual_removal(request, Known::Value(Some(remaining_data)), hint)
-    },
-    judge: no_checks,
-    leader_transfer_hint: "every server accepts all requests: redirect clients in the proxy or load balancer in front of it",
-    no_resync_reason: "healing an empty MinIO server has not been tested",
-    is_verified: false,
+    removal: RemovalMethod::Manual(
+        "a pool cannot shrink; only a whole one can be removed, if there is another: `mc admin decommission start ALIAS POOL`",
+    ),
+    leader_transfer_hint: Some(
+        "every server accepts all requests: redirect clients in the proxy or load balancer in front of it",
+    ),
+    resync: Resync::Never("healing an empty MinIO server has not been tested"),
+    ..Engine::UNKNOWN
 };
 
 fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
@@ -67,13 +66,11 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         };
         let version = sections.text("version").ok().and_then(|text| text.split_whitespace().nth(2));
         Ok(Peer {
-            name: pod.meta.name.clone(),
             serves,
             shown_as: (!serves).then(|| "no write quorum".to_owned()),
-            share: None,
-            connections: Known::unknown("not counted"),
             version: Known::or_unknown(version.map(super::answer::one_line), "not reported"),
             objections: objections(code("maintenance")),
+            ..Peer::named(pod.meta.name.clone())
         })
     })
 }
@@ -122,6 +119,6 @@ mod tests {
     #[test]
     fn a_server_cannot_be_removed() {
         let objections = removal_refusals(&ENGINE, &[pod("minio-0")], &answer("200", "200"), "minio-0");
-        assert_eq!(objections, ["stillMember: minio-0 has a part of the objects, and its pool cannot be shrunk"]);
+        assert_eq!(objections, ["stillMember: minio-0 still has data or a vote"]);
     }
 }

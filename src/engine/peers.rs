@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::voting_group::majority_lost;
-use crate::model::{Code, Finding, Known, Member, MemberBlocker, Pod, ProbeOutput, Role, Sessions, Severity, Topology};
+use crate::model::{
+    Code, Finding, Known, Member, MemberBlocker, Part, Pod, ProbeOutput, Role, Sessions, Severity, Topology,
+};
 
 /// The state of one member.
 pub(super) struct Peer {
@@ -19,8 +20,29 @@ pub(super) struct Peer {
     pub(super) connections: Known<u32>,
     /// The server's version.
     pub(super) version: Known<String>,
-    /// Reasons not to take it down.
+    /// Whether it has neither data nor a vote any more.
+    pub(super) is_removed: Known<bool>,
+    /// The parts of which it has a copy, as it reports them.
+    pub(super) parts: Vec<Part>,
+    /// Other reasons not to take it down.
     pub(super) objections: Vec<PeerObjection>,
+}
+
+impl Peer {
+    /// Creates a member that takes part in the cluster, and of which nothing else is known.
+    pub(super) fn named(name: String) -> Self {
+        Self {
+            name,
+            serves: true,
+            shown_as: None,
+            share: None,
+            connections: Known::unknown("not counted"),
+            version: Known::unknown("not reported"),
+            is_removed: Known::Value(false),
+            parts: Vec::new(),
+            objections: Vec::new(),
+        }
+    }
 }
 
 /// A stable code, and the reason; unknown if a value needed for the decision is unknown.
@@ -33,6 +55,7 @@ pub(super) fn topology(pods: &[&Pod], read: impl Fn(&Pod) -> Result<Peer, String
     let objection = |pod: &Pod, (code, why): &PeerObjection| MemberBlocker { pod: pod.name(), code, why: why.clone() };
     Topology {
         version: version(&members),
+        parts: known().flat_map(|(_, peer)| peer.parts.iter().cloned()).collect(),
         objections: known()
             .flat_map(|(pod, peer)| peer.objections.iter().map(move |why| objection(pod, why)))
             .collect(),
@@ -67,6 +90,7 @@ fn member(pod: &Pod, peer: &Result<Peer, String>) -> Member {
         role: Known::Value(if peer.serves { Role::Peer } else { Role::Detached }),
         shown_as: peer.shown_as.clone(),
         share: peer.share.clone(),
+        is_removed: peer.is_removed.clone(),
         sessions: peer.connections.clone().map(sessions),
         ..Member::unknown(pod.name(), "")
     }
@@ -97,10 +121,4 @@ fn version(members: &[(&Pod, Result<Peer, String>)]) -> Known<String> {
         [peer] => Known::Value((*peer).to_owned()),
         several => Known::unknown(format!("members differ: {}", several.join(", "))),
     }
-}
-
-/// Returns a reason if too few members would remain when one of those that are up is taken down. Decisions need a majority of all.
-pub(super) fn peer_majority_lost(up: usize, total: usize, noun: &str) -> Option<String> {
-    let remaining = up.saturating_sub(1);
-    majority_lost(remaining, total, noun)
 }

@@ -1,11 +1,53 @@
 //! The request for a switchover or failover, and the steps that an engine returns for it.
 
 use super::ProbeAnswers;
-use crate::model::{ContainerName, Known, Pod, PodName, Workload};
+use crate::model::{ContainerName, Known, Pod, PodName, Probe, Workload};
 use crate::phrase::{command, kubectl};
 use crate::plan::{
-    AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout,
+    Undo, Verdict, When,
 };
+
+/// An engine's functions for switchover and failover.
+pub struct Promoter {
+    /// See [`Engine::promotion`](super::Engine::promotion).
+    pub(super) plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion,
+    /// Evaluates a check; `None` if it is not one of a promotion.
+    pub(super) judge: fn(&EngineCheck, &ProbeAnswers<'_>) -> Option<Verdict>,
+    /// Returns the probe for data that exists only on the old primary: a read-only command in its container. `None` if no command can run
+    /// there, or if there cannot be such data.
+    pub measure_data_loss: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Option<Probe>,
+    /// Returns the steps (`promote`, `after`) that are missing until a member is the primary and all others replicate from it. `None`
+    /// if the engine cannot do that.
+    pub repair: fn(&ProbeAnswers<'_>, &RepairRequest<'_>) -> Option<Promotion>,
+    /// The operation that ends all client sessions of a member, if clients are redirected to a candidate before it is promoted.
+    pub disconnect_clients: fn() -> Option<Operation>,
+    /// Returns the primary that a candidate would replace, if there are several primaries, each for a part of the data.
+    pub shard_primary_of: fn(&ProbeAnswers<'_>, &PodName) -> Option<PodName>,
+    /// Whether a failover manager (Patroni, Sentinel) decides who accepts writes. A failed primary that restarts then need not be fenced.
+    pub has_failover_manager: fn(&ProbeAnswers<'_>) -> bool,
+    /// Returns the checks that the failover manager is not about to replace a primary. Only then may the fence of an abandoned run end.
+    pub stays_primary: fn(&MemberServer) -> Vec<Check>,
+    /// The hint for a failover that is refused because too few members are up.
+    pub quorum_loss_hint: fn(&ProbeAnswers<'_>) -> Option<&'static str>,
+}
+
+impl Promoter {
+    /// Creates the functions of an engine with one primary and no failover manager.
+    pub(super) const fn new(plan: fn(&ProbeAnswers<'_>, &PromotionRequest<'_>) -> Promotion) -> Self {
+        Self {
+            plan,
+            judge: |_, _| None,
+            measure_data_loss: |_, _| None,
+            repair: |_, _| None,
+            disconnect_clients: || None,
+            shard_primary_of: |_, _| None,
+            has_failover_manager: |_| false,
+            stays_primary: |_| Vec::new(),
+            quorum_loss_hint: |_| None,
+        }
+    }
+}
 
 /// A member's server and its address.
 #[derive(Clone, Debug)]

@@ -37,12 +37,7 @@ const KNOWN_ERRORS: &[&str] = &[
 const MAX_ATTEMPTS: usize = 2000;
 
 /// Removes everything from the output of a StatefulSet's probes that its engine does not read.
-pub fn redact(
-    engine: &dyn Engine,
-    workload: &Workload,
-    pods: &[&Pod],
-    mut outputs: Vec<ProbeOutput>,
-) -> Vec<ProbeOutput> {
+pub fn redact(engine: &Engine, workload: &Workload, pods: &[&Pod], mut outputs: Vec<ProbeOutput>) -> Vec<ProbeOutput> {
     outputs.iter_mut().for_each(remove_error_texts);
     let parse = |outputs: &[ProbeOutput]| engine.read(workload, pods, &outputs.iter().collect::<Vec<_>>());
     let topology = parse(&outputs);

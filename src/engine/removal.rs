@@ -1,8 +1,9 @@
 //! Removal and maintenance of a member: the types and checks that engines share.
 
+use super::voting_group::VoterRemoval;
 use crate::model::{self, ContainerName, Known, Pod, PodName, ProbeOutput, Topology, Workload};
 use crate::phrase::count;
-use crate::plan::{Check, Measure, ObjectRef, Objection, ObjectionKind, Step, Verdict};
+use crate::plan::{Check, EngineCheck, Measure, ObjectRef, Objection, ObjectionKind, Step, Verdict};
 
 /// The output of the probes, as text and parsed.
 pub struct ProbeAnswers<'a> {
@@ -24,6 +25,16 @@ impl ProbeAnswers<'_> {
         let results = self.pods.iter().filter(|pod| include(pod)).map(|pod| read(pod));
         results.reduce(Result::or).unwrap_or_else(|| Err("there is no other pod to query".to_owned()))
     }
+}
+
+/// How an engine removes a member.
+pub(super) enum RemovalMethod {
+    /// The user removes it with the commands in this hint. Until then, [`Member::is_removed`](model::Member::is_removed) refuses.
+    Manual(&'static str),
+    /// One command removes it from the voters, after its pod is deleted.
+    Voter(VoterRemoval),
+    /// One function plans the steps, and the other evaluates their checks.
+    Steps(fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Removal, fn(&EngineCheck, &ProbeAnswers<'_>) -> Verdict),
 }
 
 /// The removal of a member.
@@ -50,6 +61,12 @@ impl RemovalRequest<'_> {
     #[must_use]
     pub fn remains(&self, pod: &Pod) -> bool {
         self.remaining.iter().any(|(one, _)| one.meta.uid == pod.meta.uid)
+    }
+
+    /// Whether the member of a pod is removed: now, or later in the same plan.
+    #[must_use]
+    pub fn removes(&self, pod: &PodName) -> bool {
+        !self.remaining.iter().any(|(one, _)| one.meta.name == pod.0)
     }
 
     /// Returns any remaining pod in which a command can run.
@@ -89,6 +106,25 @@ pub struct Removal {
     pub stale_volume_reason: Option<String>,
 }
 
+/// Refuses to delete the pod of a member that is still part of its cluster.
+pub(super) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>, hint: &str) -> Removal {
+    let (name, rule) = (&request.name, "a member must be removed from its cluster before its pod is deleted");
+    let member = answers.topology.member(name);
+    let (kind, measured) = match member.map_or_else(|| Known::unknown("pod not found"), |one| one.is_removed.clone()) {
+        Known::Value(true) => return Removal::default(),
+        Known::Value(false) => (ObjectionKind::Permanent, format!("{name} still has data or a vote")),
+        Known::Unknown(why) => {
+            (ObjectionKind::Unknown, format!("it is unknown whether {name} is still part of its cluster ({why})"))
+        }
+    };
+    Removal { objections: vec![Objection::new("stillMember", kind, measured, rule).hint(hint)], ..Removal::default() }
+}
+
+/// The verdict on a check that the engine does not have.
+pub(super) fn no_checks(check: &EngineCheck, _answers: &ProbeAnswers<'_>) -> Verdict {
+    Verdict::broken(format!("there is no check named {}", check.code))
+}
+
 /// The reason why a member cannot start with empty volumes.
 pub(super) fn no_resync(measured: impl Into<String>) -> Objection {
     let rule = "a member can start with empty volumes only if the other members have all its data and resync it";
@@ -119,8 +155,7 @@ pub(super) fn current_objections<'a>(
     rule: &'a str,
     applies: fn(&model::MemberBlocker) -> bool,
 ) -> impl Iterator<Item = Objection> + 'a {
-    let blockers = answers.topology.objections.iter().filter(|one| one.pod == request.name);
-    blockers.filter(move |one| applies(one)).map(move |one| match &one.why {
+    super::blockers(answers.topology, &request.name).into_iter().filter(applies).map(move |one| match one.why {
         Known::Value(why) => Objection::new(one.code, ObjectionKind::Transient, why, rule),
         Known::Unknown(why) => Objection::new(one.code, ObjectionKind::Unknown, why, rule),
     })

@@ -1,6 +1,6 @@
 //! Scripts that run in a container. Shared functions are prepended to each.
 
-use crate::model::Script;
+use crate::model::{ContainerName, Probe, Script};
 
 /// Functions with which a script that changes something reports its result.
 const CHANGE_PRELUDE: &str = include_str!("result.sh");
@@ -25,4 +25,9 @@ pub(super) fn change_argv(script: &str, args: &[&str]) -> Vec<String> {
 fn argv(parts: &[&str], args: &[&str]) -> Vec<String> {
     let lines = parts.iter().flat_map(|part| part.lines()).filter(|line| !line.trim_start().starts_with('#'));
     Script::argv(&lines.collect::<Vec<_>>().join("\n"), args)
+}
+
+/// Makes the probe of a script that is run without arguments.
+pub(super) fn single_probe(id: &'static str, container: &ContainerName, script: &str) -> Vec<Probe> {
+    vec![Probe { id, container: container.clone(), argv: probe_argv(script, &[]) }]
 }

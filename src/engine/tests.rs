@@ -63,7 +63,7 @@ pub(super) fn recorded_outputs(server: &str, scene: &str, pod: &str) -> Vec<Prob
 
 /// The reasons not to take a member down: `code: why`, or `code? why` if a value is unknown.
 pub(super) fn blockers_of(topology: &Topology, pod: &str) -> Vec<String> {
-    let of = topology.objections.iter().filter(|objection| objection.pod.as_str() == pod);
+    let of = blockers(topology, &pod.into()).into_iter();
     let describe = of.map(|objection| match &objection.why {
         Known::Value(why) => format!("{}: {why}", objection.code),
         Known::Unknown(why) => format!("{}? {why}", objection.code),
@@ -92,7 +92,7 @@ pub(super) fn shown_states(topology: &Topology) -> Vec<Option<&str>> {
 }
 
 /// Makes an engine parse the output of its probes.
-pub(super) fn read(engine: &dyn Engine, pods: &[Pod], outputs: &[ProbeOutput]) -> Topology {
+pub(super) fn read(engine: &Engine, pods: &[Pod], outputs: &[ProbeOutput]) -> Topology {
     let mut workload = Workload::default();
     workload.meta.name = "db".to_owned();
     engine.read(&workload, &pods.iter().collect::<Vec<_>>(), &outputs.iter().collect::<Vec<_>>())
@@ -100,7 +100,7 @@ pub(super) fn read(engine: &dyn Engine, pods: &[Pod], outputs: &[ProbeOutput]) -
 
 /// Calls an engine with a member to be removed and the remaining pods.
 fn with_request<T>(
-    engine: &dyn Engine,
+    engine: &Engine,
     pods: &[Pod],
     outputs: &[ProbeOutput],
     (removed, remaining): (&str, &[&str]),
@@ -127,7 +127,7 @@ fn with_request<T>(
 
 /// Returns an engine's plan to remove a member.
 pub(super) fn removal(
-    engine: &dyn Engine,
+    engine: &Engine,
     pods: &[Pod],
     outputs: &[ProbeOutput],
     removed: &str,
@@ -138,19 +138,17 @@ pub(super) fn removal(
 
 /// Returns what an engine needs while a member is down for a short time.
 pub(super) fn plan_maintenance(
-    engine: &dyn Engine,
+    engine: &Engine,
     pods: &[Pod],
     outputs: &[ProbeOutput],
     removed: &str,
     remaining: &[&str],
 ) -> Maintenance {
-    with_request(engine, pods, outputs, (removed, remaining), |answers, request| {
-        engine.prepare_maintenance(answers, request)
-    })
+    with_request(engine, pods, outputs, (removed, remaining), |answers, request| (engine.maintenance)(answers, request))
 }
 
 /// Makes an engine evaluate one of its checks.
-pub(super) fn judge(engine: &dyn Engine, pods: &[Pod], outputs: &[ProbeOutput], check: &EngineCheck) -> Verdict {
+pub(super) fn judge(engine: &Engine, pods: &[Pod], outputs: &[ProbeOutput], check: &EngineCheck) -> Verdict {
     with_request(engine, pods, outputs, ("", &[]), |answers, _| engine.judge(check, answers))
 }
 
@@ -191,12 +189,7 @@ pub(super) fn role_names(topology: &Topology) -> Vec<&'static str> {
 }
 
 /// The reasons not to remove a member if all others remain: `code: measured`.
-pub(super) fn removal_refusals(
-    engine: &dyn Engine,
-    pods: &[Pod],
-    outputs: &[ProbeOutput],
-    removed: &str,
-) -> Vec<String> {
+pub(super) fn removal_refusals(engine: &Engine, pods: &[Pod], outputs: &[ProbeOutput], removed: &str) -> Vec<String> {
     let remaining: Vec<&str> = pods.iter().map(|pod| pod.meta.name.as_str()).filter(|name| *name != removed).collect();
     let removal = removal(engine, pods, outputs, removed, &remaining);
     removal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect()
@@ -204,46 +197,46 @@ pub(super) fn removal_refusals(
 
 #[test]
 fn engine_names_are_unique_and_lower_case() {
-    let names: BTreeSet<_> = ENGINES.iter().map(|engine| engine.name()).collect();
+    let names: BTreeSet<_> = ENGINES.iter().map(|engine| engine.name).collect();
     assert_eq!(names.len(), ENGINES.len());
     for engine in ENGINES {
         let word = |letter: char| letter.is_ascii_lowercase() || letter == '-';
-        assert!(!engine.name().is_empty() && engine.name().chars().all(word), "{}", engine.name());
-        assert!(!engine.title().is_empty());
-        let found = by_name(engine.name()).expect("in the list");
-        assert_eq!(found.name(), engine.name());
+        assert!(!engine.name.is_empty() && engine.name.chars().all(word), "{}", engine.name);
+        assert!(!engine.title.is_empty());
+        let found = by_name(engine.name).expect("in the list");
+        assert_eq!(found.name, engine.name);
     }
 }
 
 #[test]
 fn generic_is_last_and_the_only_engine_that_accepts_every_workload() {
     let matching: Vec<_> = ENGINES.iter().filter(|engine| engine.recognise(&Workload::default()).is_some()).collect();
-    assert_eq!(matching.iter().map(|engine| engine.name()).collect::<Vec<_>>(), ["generic"]);
-    assert_eq!(ENGINES.last().map(|engine| engine.name()), Some("generic"));
+    assert_eq!(matching.iter().map(|engine| engine.name).collect::<Vec<_>>(), ["generic"]);
+    assert_eq!(ENGINES.last().map(|engine| engine.name), Some("generic"));
 }
 
 #[test]
 fn without_output_every_member_is_unknown() {
     let pods = [pod("db-0"), pod("db-1"), pod("db-10")];
     for engine in ENGINES {
-        let topology = read(*engine, &pods, &[]);
+        let topology = read(engine, &pods, &[]);
         let names: Vec<_> = topology.members.iter().map(|member| member.pod.as_str()).collect();
-        assert_eq!(names, ["db-0", "db-1", "db-10"], "{}", engine.name());
-        assert!(topology.version.why().is_some_and(|why| !why.is_empty()), "{}", engine.name());
+        assert_eq!(names, ["db-0", "db-1", "db-10"], "{}", engine.name);
+        assert!(topology.version.why().is_some_and(|why| !why.is_empty()), "{}", engine.name);
         for member in &topology.members {
-            assert!(member.role.why().is_some_and(|why| !why.is_empty()), "{}", engine.name());
-            assert!(member.sessions.why().is_some_and(|why| !why.is_empty()), "{}", engine.name());
-            assert_eq!((&member.lag, &member.receiving, &member.sync), (&None, &None, &None), "{}", engine.name());
+            assert!(member.role.why().is_some_and(|why| !why.is_empty()), "{}", engine.name);
+            assert!(member.sessions.why().is_some_and(|why| !why.is_empty()), "{}", engine.name);
+            assert_eq!((&member.lag, &member.receiving, &member.sync), (&None, &None, &None), "{}", engine.name);
         }
-        assert_eq!((&topology.sync, &topology.findings), (&None, &Vec::new()), "{}", engine.name());
-        assert_eq!((&topology.slots, without_pod(&topology)), (&Vec::new(), None), "{}", engine.name());
+        assert_eq!((&topology.sync, &topology.findings), (&None, &Vec::new()), "{}", engine.name);
+        assert_eq!((&topology.slots, without_pod(&topology)), (&Vec::new(), None), "{}", engine.name);
     }
 }
 
 #[test]
 fn without_pods_there_are_no_members() {
     for engine in ENGINES {
-        assert_eq!(read(*engine, &[], &[]).members, [], "{}", engine.name());
+        assert_eq!(read(engine, &[], &[]).members, [], "{}", engine.name);
     }
 }
 
@@ -268,9 +261,9 @@ fn unexpected_output_never_becomes_a_value() {
         for text in texts {
             let ids = engine.probes(&Workload::default(), &pods[0], &container).into_iter().map(|probe| probe.id);
             let outputs: Vec<_> = ids.map(|id| probe_stdout("db-0", id, text)).collect();
-            let topology = read(*engine, &pods, &outputs);
-            assert_eq!(topology.members[0].role.value(), None, "{}: {text:?}", engine.name());
-            assert_eq!(topology.members[0].sessions.value(), None, "{}: {text:?}", engine.name());
+            let topology = read(engine, &pods, &outputs);
+            assert_eq!(topology.members[0].role.value(), None, "{}: {text:?}", engine.name);
+            assert_eq!(topology.members[0].sessions.value(), None, "{}: {text:?}", engine.name);
         }
     }
 }
@@ -284,7 +277,7 @@ fn a_drained_member_is_checked_again_before_its_pod_is_deleted() {
         let removal = removal(scene.engine, &scene.pods, &scene.outputs, removed, remaining);
         let is_empty = |check: &&Check| matches!(check, Check::Engine(check) if check.code == "empty");
         let waited_for = removal.before.iter().flat_map(|step| &step.ensures).find(is_empty);
-        assert!(waited_for.is_none() || waited_for == removal.still_empty.as_ref(), "{}", scene.engine.name());
+        assert!(waited_for.is_none() || waited_for == removal.still_empty.as_ref(), "{}", scene.engine.name);
         drained += usize::from(waited_for.is_some());
     }
     assert!(drained >= 6, "only {drained} engines drain members");
@@ -299,8 +292,8 @@ fn errors_of_probes_are_passed_on() {
         let probes = engine.probes(&Workload::default(), &pods[0], &container);
         let failed = |probe: &Probe| probe_result("db-0", probe.id, Answer::Failed("no response within 5s".to_owned()));
         let outputs: Vec<_> = probes.iter().map(failed).collect();
-        let topology = read(*engine, &pods, &outputs);
-        assert_eq!(topology.members[0].role, Known::unknown("no response within 5s"), "{}", engine.name());
+        let topology = read(engine, &pods, &outputs);
+        assert_eq!(topology.members[0].role, Known::unknown("no response within 5s"), "{}", engine.name);
     }
 }
 
@@ -310,12 +303,12 @@ fn probes_run_in_the_given_container_and_contain_no_secret() {
     for engine in ENGINES {
         let probes = engine.probes(&Workload::default(), &pod("db-0"), &container);
         let ids: BTreeSet<_> = probes.iter().map(|probe| probe.id).collect();
-        assert_eq!(ids.len(), probes.len(), "{}", engine.name());
+        assert_eq!(ids.len(), probes.len(), "{}", engine.name);
         for probe in probes {
-            assert_eq!(probe.container, container, "{}", engine.name());
+            assert_eq!(probe.container, container, "{}", engine.name);
             // A command without a shell expands no variables, so it must not contain any.
             let is_plain = probe.argv.iter().all(|word| !word.contains('$'));
-            assert!(probe.argv[..2] == ["sh", "-c"] || is_plain, "{}: {:?}", engine.name(), probe.argv);
+            assert!(probe.argv[..2] == ["sh", "-c"] || is_plain, "{}: {:?}", engine.name, probe.argv);
         }
     }
 }
@@ -360,12 +353,12 @@ fn complete_outputs() -> Vec<(&'static str, &'static str, String)> {
 fn output_with_sections_is_used_only_if_it_is_complete() {
     for (engine, name, complete) in complete_outputs() {
         let engine = by_name(engine).expect("in the list");
-        let read = |text: &str| read(engine, &[pod(name)], &[probe_stdout(name, engine.name(), text)]);
+        let read = |text: &str| read(engine, &[pod(name)], &[probe_stdout(name, engine.name, text)]);
         for end in (0..complete.len()).filter(|end| complete.is_char_boundary(*end)) {
-            assert_eq!(read(&complete[..end]).members[0].role.value(), None, "{} cut at {end}", engine.name());
+            assert_eq!(read(&complete[..end]).members[0].role.value(), None, "{} cut at {end}", engine.name);
             // If only one command was cut off, its section is invalid and the others are used. Parsing that many outputs takes long.
             if end % 7 == 0 {
-                assert_eq!(read(&format!("{}\n# end\n", &complete[..end])).members.len(), 1, "{}", engine.name());
+                assert_eq!(read(&format!("{}\n# end\n", &complete[..end])).members.len(), 1, "{}", engine.name);
             }
         }
     }
@@ -377,7 +370,7 @@ fn other_systems_are_not_recognised_by_their_ports() {
         let mut workload = Workload::default();
         let container = ContainerSpec { image: image.to_owned(), ports: ports.to_vec(), ..ContainerSpec::default() };
         workload.template.containers = vec![container];
-        recognise(&workload, None).0.name()
+        recognise(&workload, None).0.name
     };
     let cases: [(&str, &[u16], &str); 3] = [
         ("pingcap/pd:v8.5.3", &[2379, 2380], "etcd"),

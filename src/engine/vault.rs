@@ -10,13 +10,12 @@ use super::fingerprint::Fingerprint;
 use super::operation::Parameter::Text;
 use super::operation::operations;
 use super::script::change_argv;
+use super::script::single_probe;
 use super::sections::Sections;
-use super::system::{System, single_probe};
-use super::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember, host};
-use super::{ProbeAnswers, Removal, RemovalRequest};
+use super::voting_group::{MemberReport, RaftRole, RoleNames, VoterRemoval, VotingGroup, VotingMember, host};
+use super::{Engine, RemovalMethod, Resync};
 use crate::model::{Code, Finding, Known, Pod, ProbeOutput, Severity, Topology, Workload};
 use crate::phrase::kubectl;
-use crate::plan::Undo;
 
 /// How a workload is recognised as Vault.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -56,17 +55,22 @@ operations! {
 }
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "Vault",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| single_probe(ID, container, SCRIPT),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
-    removal,
-    judge: |check, answers| voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).judge(check),
-    leader_transfer_hint: "run `vault operator step-down` in the active server's pod: the others elect a new one",
-    no_resync_reason: "a server with an empty volume must be joined and unsealed manually",
-    is_verified: false,
+    // An active server steps down by itself when it is stopped.
+    removal: RemovalMethod::Voter(VoterRemoval {
+        read: |pods, outputs| voting_group(pods, &read_all(pods, outputs)),
+        command_name: "raft remove-peer",
+        command: |member| REMOVE_PEER.with(&[&member.id]),
+        stale_volume_reason: Some("a removed peer can rejoin only with an empty volume"),
+    }),
+    leader_transfer_hint: Some("run `vault operator step-down` in the active server's pod: the others elect a new one"),
+    resync: Resync::Never("a server with an empty volume must be joined and unsealed manually"),
+    ..Engine::UNKNOWN
 };
 
 /// Vault's terms for the roles.
@@ -184,19 +188,6 @@ fn sealed_finding(workload: &Workload, pod: &str, program: &str) -> Finding {
         why: "it serves no requests and does not count for the quorum until it is unsealed".to_owned(),
         next: Some(kubectl("exec -it -n {} {} -- {} operator unseal", &[&workload.meta.namespace, &pod, &program])),
     }
-}
-
-/// An active server steps down by itself when it is stopped.
-fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let why = "a removed peer can rejoin only with an empty volume".to_owned();
-    let undo = Undo::Impossible { why: why.clone() };
-    let removal = voting_group(answers.pods, &read_all(answers.pods, answers.outputs)).remove_after_pod_gone(
-        request,
-        "raft remove-peer",
-        |member| REMOVE_PEER.with(&[&member.id]),
-        undo,
-    );
-    Removal { stale_volume_reason: Some(why), ..removal }
 }
 
 fn voting_group<'a>(pods: &[&'a Pod], answers: &[Result<Answer, String>]) -> VotingGroup<'a> {

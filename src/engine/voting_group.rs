@@ -5,38 +5,20 @@
 
 mod removal;
 
+pub(super) use removal::VoterRemoval;
+
 use super::RemovalRequest;
 use super::removal::{last_pod, other_cluster};
-use crate::model::{self, Code, Finding, Known, Member, Pod, PodName, Role, Severity, Topology, Workload};
+use super::shortage::check_remaining_voters;
+use crate::model::{
+    self, Code, CopyState, Finding, Known, Member, Part, PartCopy, Pod, PodName, Role, Severity, Topology, Workload,
+};
 use crate::phrase::count;
 use crate::plan::{Objection, ObjectionKind};
-
-/// Smaller clusters do not survive the loss of a member.
-const SAFE_SIZE: usize = 3;
 
 /// Whether `part` of the voters are a majority.
 pub(super) fn is_majority(part: usize, voters: usize) -> bool {
     part * 2 > voters
-}
-
-/// Returns a reason if too few voters would remain; `noun` is the engine's term for one of them.
-pub(super) fn majority_lost(remaining: usize, voters: usize, noun: &str) -> Option<String> {
-    let total = count(voters, noun);
-    (!is_majority(remaining, voters))
-        .then(|| format!("{remaining} of {total} would remain; a quorum needs {}", voters / 2 + 1))
-}
-
-/// Objects to a cluster that cannot survive the loss of a member, unless it is removed completely.
-pub(super) fn quorum_at_risk(remaining: usize) -> Option<Objection> {
-    (0 < remaining && remaining < SAFE_SIZE).then(|| {
-        Objection::new(
-            "quorum",
-            ObjectionKind::Permanent,
-            format!("{} would remain", count(remaining, "member")),
-            format!("at least {SAFE_SIZE} members must remain to survive the loss of one"),
-        )
-        .allow("quorum")
-    })
 }
 
 /// Finds the members without a leader among those that responded; `responders` has a flag for each.
@@ -230,21 +212,20 @@ impl<'a> VotingGroup<'a> {
         }
     }
 
-    /// Returns a reason if the voters that are up are not a quorum, or may not be.
-    fn quorum_loss(&self, remaining: &[&VotingMember], voters: usize) -> Option<Known<String>> {
-        let (mut up, mut unknown) = (0, Vec::new());
-        for member in remaining {
-            match self.is_reachable(member) {
-                Known::Value(is_up) => up += usize::from(is_up),
-                Known::Unknown(why) => unknown.push(format!("it is unknown whether {} is up ({why})", member.name)),
-            }
-        }
-        let why = majority_lost(up, voters, "voter")?;
-        let quorum_possible = is_majority(up + unknown.len(), voters);
-        Some(unknown.into_iter().next().filter(|_| quorum_possible).map_or(Known::Value(why), Known::Unknown))
+    fn voters(&self) -> Part {
+        let vote = |member: &VotingMember| PartCopy {
+            pod: self.report_of(member).map(|report| report.pod.name()),
+            state: match self.is_reachable(member) {
+                Known::Value(is_up) => is_up.into(),
+                Known::Unknown(why) => {
+                    CopyState::Unknown(format!("it is unknown whether {} is up ({why})", member.name))
+                }
+            },
+        };
+        Part::voters("voter", self.listed().iter().filter(|member| member.is_voter).map(vote))
     }
 
-    /// The reasons not to take a member down: it still counts as a voter, but cannot vote.
+    /// The reasons not to take down a member that is not known to be in the cluster.
     fn objections(&self) -> Vec<model::MemberBlocker> {
         // A member that did not respond has an unknown role, which is an objection already.
         let responding = self.reports.iter().filter(|report| report.role.is_ok());
@@ -253,16 +234,9 @@ impl<'a> VotingGroup<'a> {
                 Some(("quorum", Known::Value("it has no leader".to_owned())))
             }
             Known::Unknown(why) => Some(("quorum", Known::unknown(format!("its vote is unknown ({why})")))),
-            Known::Value(Membership::Removed) => None,
+            Known::Value(Membership::Listed(_) | Membership::Removed) => None,
             Known::Value(Membership::OtherCluster) => {
                 Some(("lastCopy", Known::Value("it is not in the cluster of the other members".to_owned())))
-            }
-            Known::Value(Membership::Listed(member)) => {
-                let voters = || self.listed().iter().filter(|member| member.is_voter);
-                let others: Vec<&VotingMember> =
-                    voters().filter(|member| !self.belongs_to(member, report.pod)).collect();
-                let quorum_loss = member.is_voter.then(|| self.quorum_loss(&others, voters().count())).flatten();
-                quorum_loss.map(|why| ("quorum", why))
             }
         };
         let to_blocker = |report: &MemberReport<'_>| {
@@ -272,20 +246,9 @@ impl<'a> VotingGroup<'a> {
         responding.filter_map(to_blocker).collect()
     }
 
-    /// For engines whose members are removed manually: returns a reason if the member list still contains the member.
-    pub(super) fn listed_by_others(&self, request: &RemovalRequest<'_>) -> Known<Option<String>> {
-        let Some(own) = self.report(&request.name) else { return Known::unknown("pod not found") };
-        self.membership(own).map(|found| match found {
-            Membership::Listed(member) => Some(format!("the other members still list {}", member.name)),
-            Membership::OtherCluster => Some(other_cluster(&request.name).measured),
-            Membership::Removed => None,
-        })
-    }
-
-    /// The voters that remain after a removal, including those of other StatefulSets.
-    pub(super) fn remaining_voters(&self, request: &RemovalRequest<'_>) -> Vec<&VotingMember> {
-        let remains = |member: &&VotingMember| self.report_of(member).is_none_or(|report| request.remains(report.pod));
-        self.listed().iter().filter(|member| member.is_voter).filter(remains).collect()
+    /// The number of voters that remain after a removal, including those of other StatefulSets.
+    pub(super) fn count_remaining_voters(&self, request: &RemovalRequest<'_>) -> usize {
+        self.voters().without(|pod| request.removes(pod)).copies.len()
     }
 
     /// The reasons not to remove a member: the remaining voters need a quorum among themselves.
@@ -302,19 +265,11 @@ impl<'a> VotingGroup<'a> {
                 return vec![Objection::new("quorum", ObjectionKind::Unknown, measured, rule)];
             }
         }
-        let remaining = self.remaining_voters(request);
-        if remaining.is_empty() {
+        if self.count_remaining_voters(request) == 0 {
             let rule = "the last voter cannot be removed: all data would be lost";
             return vec![Objection::new("quorum", ObjectionKind::Permanent, "no voter would remain", rule)];
         }
-        if let Some(objection) = last_pod(request) {
-            return vec![objection];
-        }
-        let quorum_loss = self.quorum_loss(&remaining, remaining.len()).map(|why| match why {
-            Known::Value(why) => Objection::new("quorum", ObjectionKind::Transient, why, rule),
-            Known::Unknown(why) => Objection::new("quorum", ObjectionKind::Unknown, why, rule),
-        });
-        quorum_loss.into_iter().chain(quorum_at_risk(remaining.len())).collect()
+        last_pod(request).map_or_else(|| check_remaining_voters(&self.voters(), request), |objection| vec![objection])
     }
 
     /// Builds the topology, as far as it is the same for all engines.
@@ -328,11 +283,16 @@ impl<'a> VotingGroup<'a> {
             members.into_iter().filter(|member| self.report_of(member).is_none()).map(|member| member.name).collect()
         };
         let unlisted = self.reports.iter().filter(|one| one.role != Ok(RaftRole::NoLeader) && self.is_unlisted(one));
+        let member = |report| Member {
+            is_removed: self.membership(report).map(|membership| matches!(membership, Membership::Removed)),
+            ..self.member(report)
+        };
         Topology {
             version,
-            members: self.reports.iter().map(|report| self.member(report)).collect(),
+            members: self.reports.iter().map(member).collect(),
             cluster: self.summary(),
             members_without_pod: self.members.clone().map(without_pod),
+            parts: vec![self.voters()],
             objections: self.objections(),
             findings: leaderless_findings(workload, "member", "leader", &responders)
                 .into_iter()

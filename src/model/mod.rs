@@ -6,6 +6,7 @@ mod known;
 mod meta;
 mod names;
 mod node;
+mod part;
 mod pod;
 mod related_objects;
 mod scheduling;
@@ -27,6 +28,7 @@ pub use node::{
     FENCE_TAINT, Node, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, RELOCATION_TAINT, Taint, ZONE_LABEL, fence_taint,
     relocation_taint_value,
 };
+pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pod::{ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
 pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION};
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{Finding, Known, PodName};
+use super::{Finding, Known, Part, PodName};
 
 /// The detected engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -38,7 +38,10 @@ pub struct Topology {
     pub title: Option<String>,
     /// A summary of the cluster in the engine's terms: "cluster logs green, elected master es-1".
     pub cluster: Option<String>,
-    /// Engine-specific reasons not to take a member down.
+    /// The data and the votes that members share. The same part may be listed as each of its members reports it.
+    #[serde(skip)]
+    pub parts: Vec<Part>,
+    /// Reasons not to take a member down that do not follow from the copies of a part.
     pub objections: Vec<MemberBlocker>,
     /// Engine-specific findings.
     pub findings: Vec<Finding>,
@@ -57,6 +60,7 @@ impl Topology {
             upstream: None,
             title: None,
             cluster: None,
+            parts: Vec::new(),
             objections: Vec::new(),
             findings: Vec::new(),
         }
@@ -139,6 +143,8 @@ pub struct Member {
     pub followers: Option<Vec<String>>,
     /// Whether it stores data; arbiters and coordinating nodes do not.
     pub stores_data: Known<bool>,
+    /// Whether it has neither data nor a vote any more. Engines whose members are removed manually report this.
+    pub is_removed: Known<bool>,
 }
 
 impl Member {
@@ -164,6 +170,7 @@ impl Member {
             slot: None,
             followers: None,
             stores_data: Known::Value(true),
+            is_removed: Known::unknown(why),
         }
     }
 }

@@ -61,7 +61,7 @@ pub(super) fn promotion_preconditions(
     pods: Vec<PodName>,
 ) -> Vec<Check> {
     let exist = (!pods.is_empty()).then_some(Check::Exist { pods });
-    let fenced = (!has_failover_manager(situation)).then(|| fenced_check(situation, failed));
+    let fenced = (!situation.has_failover_manager()).then(|| fenced_check(situation, failed));
     exist.into_iter().chain(fenced).collect()
 }
 
@@ -155,11 +155,6 @@ fn format_lost_transactions(loss: &DataLoss) -> String {
     loss.transactions.value().map_or_else(|| "an unknown number of".to_owned(), ToString::to_string)
 }
 
-/// Whether a failover manager decides who accepts writes, so that the old primary may start again at any time.
-fn has_failover_manager(situation: &Situation<'_>) -> bool {
-    situation.with_answers(|answers| situation.engine.has_failover_manager(answers))
-}
-
 /// Deletes the pod of the failed primary after the promotion. The failover manager makes it a replica when it returns.
 pub(super) fn delete_after_failover(
     situation: &Situation<'_>,
@@ -185,7 +180,7 @@ pub(super) fn fence(
     restart_risk: Option<String>,
 ) -> Vec<Step> {
     // The undo of this run must not remove the fence of an earlier one.
-    let taint = (!has_failover_manager(situation) && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
+    let taint = (!situation.has_failover_manager() && !is_fenced(situation, failed)).then(|| set_fence(failed, true));
     let delete_step = situation.pod(&failed.pod).map(|pod| {
         let pod_ref = ObjectRef::of(&pod.meta);
         let gone = Check::PodGone { pod: pod_ref.clone() };
@@ -310,7 +305,7 @@ pub(super) fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Op
             kubectl("uncordon {}", &[&node])
         ));
     }
-    (!has_failover_manager(situation)).then(|| {
+    (!situation.has_failover_manager()).then(|| {
         format!(
             "while {pod} is fenced, no other pod can be scheduled on node/{node} either; do not delete the node: it would register \
              again without the fence, and {pod} would start as a second primary"

@@ -3,7 +3,7 @@
 use super::Situation;
 use crate::analyze::report::{Row, RowClaim};
 use crate::engine::Removal;
-use crate::model::{Known, Lag, Member, PodName, Role, SyncState};
+use crate::model::{Known, Member, Needs, Part, PodName, Role};
 use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{Objection, ObjectionKind};
 
@@ -25,8 +25,7 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
     match primaries.as_slice() {
         [primary] => {
             objections.extend(members.check_primary_remains(primary));
-            objections.extend(members.check_replica_remains());
-            objections.extend(members.check_sync_replicas());
+            objections.extend(situation.topology.parts.iter().filter_map(|part| members.check_replicas(part)));
         }
         [] if situation.topology.is_peer_cluster() => {}
         [] if members.has_roles() && !members.follows_external_primary() => objections.push(no_primary()),
@@ -72,9 +71,8 @@ impl Members<'_, '_> {
         if self.situation.topology.upstream.is_some() {
             return true;
         }
-        let remaining = |member: &Member| self.remains(member);
         let members = &self.situation.topology.members;
-        members.iter().any(|member| member.role == Known::Value(Role::StandbyLeader) && remaining(member))
+        members.iter().any(|member| member.role == Known::Value(Role::StandbyLeader) && self.remains(&member.pod))
     }
 
     /// Whether no member remains in any StatefulSet.
@@ -82,12 +80,8 @@ impl Members<'_, '_> {
         self.situation.remaining(self.replicas).next().is_none()
     }
 
-    fn remains(&self, member: &Member) -> bool {
-        self.situation.remaining(self.replicas).any(|row| row.pod == member.pod)
-    }
-
-    fn remaining_replicas(&self) -> impl Iterator<Item = &Row> {
-        self.situation.remaining(self.replicas).filter(|row| row.role == Known::Value(Role::Replica))
+    fn remains(&self, pod: &PodName) -> bool {
+        self.situation.remaining(self.replicas).any(|row| row.pod == *pod)
     }
 
     /// An unknown engine has no roles. With any other one, a member with an unknown role may be the primary.
@@ -120,7 +114,7 @@ impl Members<'_, '_> {
 
     /// The primary can only be removed last, when scaling to zero.
     fn check_primary_remains(&self, primary: &Member) -> Option<Objection> {
-        if self.remains(primary) {
+        if self.remains(&primary.pod) {
             return None;
         }
         let lowest = self.situation.workload.pod_name(self.situation.workload.first_ordinal);
@@ -141,8 +135,8 @@ impl Members<'_, '_> {
     /// How to make a remaining member the primary.
     fn switchover_hint(&self) -> String {
         let hint = format!("first make a member with a lower ordinal than {} the primary", self.lowest_removed_pod());
-        if !self.situation.engine.supports_switchover() {
-            return self.situation.engine.leader_transfer_hint().map_or(hint.clone(), |how| format!("{hint}: {how}"));
+        if self.situation.engine.promoter.is_none() {
+            return self.situation.engine.leader_transfer_hint.map_or(hint.clone(), |how| format!("{hint}: {how}"));
         }
         let set = self.situation.workload;
         format!(
@@ -156,61 +150,34 @@ impl Members<'_, '_> {
         self.situation.workload.pod_name(first).to_string()
     }
 
-    /// If the primary remains, an up-to-date replica must remain, too.
-    fn check_replica_remains(&self) -> Option<Objection> {
-        let removed = self.situation.removed(self.replicas).any(|row| row.role == Known::Value(Role::Replica));
-        if self.is_last() || !removed {
-            return None;
-        }
-        let mut lagging: Option<&Row> = None;
-        for row in self.remaining_replicas() {
-            match row.lag.as_ref().and_then(|lag| lag.bytes.value()) {
-                Some(lag) if *lag <= self.situation.max_lag_bytes => return None,
-                None if row.lag.as_ref().is_some_and(Lag::is_short_delay) => return None,
-                Some(_) | None => lagging = lagging.or(Some(row)),
-            }
-        }
-        let Some(row) = lagging else {
-            return Some(
-                Objection::new(
-                    "lastReplica",
-                    ObjectionKind::Permanent,
-                    "only the primary would remain",
-                    "the primary must keep at least one replica",
-                )
-                .allow("no-replica"),
-            );
+    /// If the primary remains, it must keep an up-to-date replica, and those that its commits wait for. The engine judges other parts,
+    /// because it may move their copies.
+    fn check_replicas(&self, part: &Part) -> Option<Objection> {
+        let remaining = part.without(|pod| !self.remains(pod));
+        let shortage = remaining.shortage(|_| false).filter(|_| !self.is_last())?;
+        let (kind, cause) = match shortage.cause {
+            _ if remaining.copies.len() < shortage.needed => (ObjectionKind::Permanent, None),
+            Known::Value(lag) => (ObjectionKind::Transient, lag),
+            Known::Unknown(why) => (ObjectionKind::Unknown, Some(why)),
         };
-        let lag = row.lag.as_ref().map(|lag| &lag.bytes);
-        let (kind, measured) = match lag {
-            Some(Known::Value(lag)) => {
-                (ObjectionKind::Transient, format!("{} is {} behind the primary", row.pod, bytes(*lag)))
+        let removes_replica = self.situation.removed(self.replicas).any(|row| part.is_on(&row.pod));
+        match part.needs {
+            Needs::Replica if removes_replica && kind == ObjectionKind::Permanent => {
+                let rule = "the primary must keep at least one replica";
+                Some(Objection::new("lastReplica", kind, "only the primary would remain", rule).allow("no-replica"))
             }
-            Some(Known::Unknown(why)) => (ObjectionKind::Unknown, format!("lag of {} unknown ({why})", row.pod)),
-            None => (ObjectionKind::Unknown, format!("lag of {} unknown", row.pod)),
-        };
-        let rule =
-            format!("a remaining replica must be at most {} behind (--max-lag)", bytes(self.situation.max_lag_bytes));
-        Some(Objection::new("lag", kind, measured, rule).allow("lag"))
-    }
-
-    /// Commits must not hang: enough synchronous replicas must remain.
-    fn check_sync_replicas(&self) -> Option<Objection> {
-        let rule = self.situation.topology.sync.as_ref().filter(|rule| rule.wanted > 0)?;
-        if self.is_last() {
-            return None;
+            Needs::Replica if removes_replica => {
+                let measured = cause.unwrap_or_else(|| "no remaining replica is ready and replicates".to_owned());
+                Some(Objection::new("lag", kind, measured, "a remaining replica must be up to date").allow("lag"))
+            }
+            Needs::Confirmations(needed) => {
+                let left = || format!("{} would remain", count(shortage.remaining, "synchronous replica"));
+                let rule = format!("commits wait for {needed} ({})", self.situation.topology.sync.as_ref()?.setting);
+                let objection = Objection::new("syncStandby", kind, cause.unwrap_or_else(left), rule);
+                Some(objection.hint("change this setting first, or keep more replicas"))
+            }
+            Needs::Replica | Needs::Quorum | Needs::Copy | Needs::Writable(..) => None,
         }
-        let is_synchronous = |row: &&Row| !matches!(row.sync, None | Some(SyncState::Async));
-        let left = self.remaining_replicas().filter(is_synchronous).count();
-        (left < rule.wanted as usize).then(|| {
-            Objection::new(
-                "syncStandby",
-                ObjectionKind::Permanent,
-                format!("{} would remain", count(left, "synchronous replica")),
-                format!("commits wait for {} ({})", rule.wanted, rule.setting),
-            )
-            .hint("change this setting first, or keep more replicas")
-        })
     }
 }
 

@@ -135,7 +135,7 @@ pub fn promote(
     }
     let mut objections = failover::check_data_loss(&parts, request);
     if request.verify_write && parts.promotion.verify_write.is_none() {
-        let measured = format!("testing a write to {} is not supported", situation.engine.title());
+        let measured = format!("testing a write to {} is not supported", situation.engine.title);
         objections.push(
             Objection::new(
                 "noVerify",
@@ -162,7 +162,8 @@ pub fn measure_data_loss(situation: &Situation<'_>, to: &PodName, request: &Prom
     else {
         return None;
     };
-    let probe = situation.with_answers(|answers| situation.engine.measure_data_loss(answers, &engine_request))?;
+    let probe = situation
+        .with_answers(|answers| (situation.engine.promoter.as_ref()?.measure_data_loss)(answers, &engine_request))?;
     Some((server.pod.clone(), probe))
 }
 
@@ -306,7 +307,7 @@ fn is_standby_cluster(situation: &Situation<'_>) -> bool {
 
 /// The hint for an unresponsive primary.
 fn no_primary_hint(situation: &Situation<'_>) -> String {
-    if !situation.engine.supports_failover() {
+    if situation.engine.promoter.is_none() {
         return "bring the primary back; `kubectl stateful status` shows what is wrong".to_owned();
     }
     format!(
@@ -367,11 +368,11 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         return found;
     }
     if situation.topology.is_peer_cluster() {
-        let title = situation.topology.title.as_deref().unwrap_or(situation.engine.title());
+        let title = situation.topology.title.as_deref().unwrap_or(situation.engine.title);
         let measured = format!("{title} has no primary: all members are peers");
         let no_primary = Objection::new("peers", ObjectionKind::Permanent, measured, "only a replica can be promoted");
         let default_hint = "to move clients to another member, change the Service or proxy in front of it";
-        found.push(no_primary.hint(situation.engine.leader_transfer_hint().unwrap_or(default_hint)));
+        found.push(no_primary.hint(situation.engine.leader_transfer_hint.unwrap_or(default_hint)));
         return found;
     }
     let from = match request.failover {
@@ -412,7 +413,7 @@ fn check_roles_known(situation: &Situation<'_>, except: &[PodName]) -> Vec<Objec
 fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     let owner = situation.report.head.owner.as_ref()?;
     // Patroni itself decides who is the primary, also if an operator created the StatefulSet.
-    let switch = owner.switch.as_ref().filter(|_| situation.engine.name() != "patroni")?;
+    let switch = owner.switch.as_ref().filter(|_| situation.engine.name != "patroni")?;
     Some(
         Objection::new(
             "owner",

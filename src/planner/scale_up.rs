@@ -251,7 +251,7 @@ pub(super) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         return Verdict::not_yet(finding.message.clone());
     }
     match &member.role {
-        Known::Unknown(_) if situation.engine.name() == "generic" => Verdict::Holds,
+        Known::Unknown(_) if situation.engine.name == "generic" => Verdict::Holds,
         Known::Unknown(why) => Verdict::unknown(format!("the role of {pod} is unknown ({why})")),
         Known::Value(Role::Detached) => Verdict::not_yet(format!("{pod} is not in the cluster yet")),
         Known::Value(Role::Primary | Role::StandbyLeader) => Verdict::not_yet(format!("{pod} runs as a primary")),

@@ -20,7 +20,7 @@ pub struct Situation<'a> {
     /// The report of the StatefulSet, with the rows of the whole database.
     pub(super) report: Report,
     pub(super) topology: Topology,
-    pub(super) engine: &'static dyn Engine,
+    pub(super) engine: &'static Engine,
     /// The container given with `--container`.
     pub(super) container: Option<&'a str>,
     pub(super) max_lag_bytes: u64,
@@ -98,7 +98,7 @@ impl<'a> Situation<'a> {
 
     /// The primary of a replica's shard, if there are several primaries.
     pub(super) fn shard_primary_of(&self, to: &PodName) -> Option<PodName> {
-        self.with_answers(|answers| self.engine.shard_primary_of(answers, to))
+        self.with_answers(|answers| (self.engine.promoter.as_ref()?.shard_primary_of)(answers, to))
     }
 
     /// Whether there are several primaries, each for a shard, at least one of them with a replica.
@@ -115,10 +115,15 @@ impl<'a> Situation<'a> {
 
     /// Whether there is one primary without automatic failover: no shards, peers or failover manager.
     pub(super) fn has_manual_roles(&self) -> bool {
-        self.engine.supports_failover()
+        self.engine.promoter.is_some()
             && !self.is_sharded()
             && !self.topology.is_peer_cluster()
-            && !self.with_answers(|answers| self.engine.has_failover_manager(answers))
+            && !self.has_failover_manager()
+    }
+
+    /// Whether a failover manager decides who accepts writes, so that an old primary may start again at any time.
+    pub(super) fn has_failover_manager(&self) -> bool {
+        self.engine.promoter.as_ref().is_some_and(|promoter| self.with_answers(promoter.has_failover_manager))
     }
 
     /// The name with the namespace: `statefulset/db in shop`.

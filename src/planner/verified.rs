@@ -11,9 +11,9 @@ use crate::plan::{Goal, Objection, ObjectionKind, Plan, UNVERIFIED};
 /// # Errors
 /// If the engine was never tested and `unverified` is not set.
 pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan, Refusal> {
-    let is_untested = |engine: &&dyn Engine| match plan.goal {
-        Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } => !engine.is_verified(),
-        Goal::ScaleUp { .. } => !engine::is_addition_verified(*engine),
+    let is_untested = |engine: &&Engine| match plan.goal {
+        Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } => !engine.is_verified,
+        Goal::ScaleUp { .. } => !engine::is_addition_verified(engine),
         Goal::Finish { .. } | Goal::Undo { .. } => false,
     };
     let Some(engine) = engine::by_name(&plan.engine).filter(is_untested) else {
@@ -23,7 +23,7 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         plan.overrides.push(UNVERIFIED.to_owned());
         return Ok(plan);
     }
-    let title = engine.title();
+    let title = engine.title;
     let measured = format!("this operation was never tested on a real cluster of {title}");
     let rule = "untested operations need --unverified";
     let objection = Objection::new("unverified", ObjectionKind::Permanent, measured, rule)
@@ -53,16 +53,16 @@ mod tests {
     fn an_untested_operation_needs_an_override() {
         let goal = json!({"scaleDown": {"from": 3, "to": 2}});
         for engine in ENGINES {
-            let plan = plan(engine.name(), &goal);
+            let plan = plan(engine.name, &goal);
             let (without_flag, with_flag) = (
                 require_verified_engine(plan.clone(), false),
                 require_verified_engine(plan.clone(), true).expect("a plan"),
             );
-            assert_eq!(with_flag.is_unverified(), !engine.is_verified(), "{}", engine.name());
+            assert_eq!(with_flag.is_unverified(), !engine.is_verified, "{}", engine.name);
             match without_flag {
-                Ok(same) => assert!(engine.is_verified() && same == plan, "{}", engine.name()),
+                Ok(same) => assert!(engine.is_verified && same == plan, "{}", engine.name),
                 Err(refusal) => {
-                    assert!(!engine.is_verified(), "{}", engine.name());
+                    assert!(!engine.is_verified, "{}", engine.name);
                     assert_eq!(refusal.operation, "statefulset/db in shop, scale-down 3 -> 2");
                     assert!(refusal.objections[0].hint.as_ref().is_some_and(|hint| hint.contains("--unverified")));
                 }
@@ -73,8 +73,8 @@ mod tests {
     #[test]
     fn undo_never_needs_an_override() {
         for engine in ENGINES {
-            let undo = plan(engine.name(), &json!({"undo": {"of": "one"}}));
-            assert_eq!(require_verified_engine(undo.clone(), false), Ok(undo), "{}", engine.name());
+            let undo = plan(engine.name, &json!({"undo": {"of": "one"}}));
+            assert_eq!(require_verified_engine(undo.clone(), false), Ok(undo), "{}", engine.name);
         }
     }
 }

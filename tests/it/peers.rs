@@ -177,8 +177,8 @@ fn a_ring_during_a_decommission() {
     ca-3   yes     UL     29.89 MiB   4 (?)      data-ca-3   no (1,2,3)
 
     (1) ca-3 (UL) is joining, leaving or moving
-    (2) k1 would keep 0 of 1 replica; a quorum needs 1
-    (3) k2 and shop would keep 1 of 2 replicas; a quorum needs 2
+    (2) keyspace k1 would lose quorum: 0 of 1 replica would remain
+    (3) keyspaces k2 and shop would lose quorum: 1 of 2 replicas would remain
     (4) cluster role unknown (no response within 5s)
 
     WARNING  keyspace k1 of statefulset/ca has replication factor 1
@@ -208,8 +208,8 @@ fn a_ring_after_a_decommission() {
     ca-2   yes     UN               23.37 MiB   3 (?)      data-ca-2   no (1,2)
     ca-3   yes     decommissioned   -           3 (?)      data-ca-3   yes
 
-    (1) k1 would keep 0 of 1 replica; a quorum needs 1
-    (2) k2 and shop would keep 1 of 2 replicas; a quorum needs 2
+    (1) keyspace k1 would lose quorum: 0 of 1 replica would remain
+    (2) keyspaces k2 and shop would lose quorum: 1 of 2 replicas would remain
 
     WARNING  pod/ca-3 is decommissioned: it runs but is not in the ring
              it does not start again on the same volume; it can rejoin only with an
@@ -304,9 +304,9 @@ fn a_cluster_with_a_node_down() {
     os-3   yes     unknown   -          unknown    data-os-3   unknown (5)
 
     (1) cluster health is yellow: 4 shards unassigned
-    (2) it has the only active copy of shard idx[1]
+    (2) shard idx[1] would have no available copy
     (3) 1 of 3 voters would remain; a quorum needs 2
-    (4) it has the only active copy of shard idx[2]
+    (4) shard idx[2] would have no available copy
     (5) cluster role unknown (no response within 5s)
 
     WARNING  cluster health of statefulset/os is yellow: 4 of 12 shards unassigned,

@@ -65,7 +65,7 @@ fn the_table_lists_every_engine_and_every_cell_has_evidence() {
     let text = read("docs/support.md");
     let rows = rows(&text);
     let listed: BTreeSet<&str> = rows.iter().map(|(word, _)| *word).collect();
-    assert_eq!(listed, ENGINES.iter().map(|engine| engine.name()).collect());
+    assert_eq!(listed, ENGINES.iter().map(|engine| engine.name).collect());
     for (engine, cells) in &rows {
         for cell in cells {
             assert_eq!(cell_error(&text, engine, cell), None, "{engine}: {cell}");
@@ -78,7 +78,7 @@ fn only_engines_with_a_live_scale_down_test_count_as_verified() {
     let text = read("docs/support.md");
     for (engine, cells) in rows(&text) {
         let has_live_test = cells[SCALE_DOWN].starts_with("[live");
-        assert_eq!(by_name(engine).unwrap().is_verified(), has_live_test, "{engine}");
+        assert_eq!(by_name(engine).unwrap().is_verified, has_live_test, "{engine}");
     }
 }
 

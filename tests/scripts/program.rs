@@ -158,7 +158,9 @@ impl StatefulSet {
             replace_pod: None,
         };
         let mut outputs = self.run_probes();
-        if let Some(probe) = self.read(&outputs, |answers| self.engine.measure_data_loss(answers, &request)) {
+        if let Some(probe) =
+            self.read(&outputs, |answers| (self.engine.promoter.as_ref()?.measure_data_loss)(answers, &request))
+        {
             outputs.push(self.start_probe(from, &probe)());
         }
         self.read(&outputs, |answers| self.engine.promotion(answers, &request))

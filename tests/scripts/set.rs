@@ -39,7 +39,7 @@ pub(crate) struct Fixture {
 /// The members; the first one starts as the primary.
 pub(crate) struct StatefulSet {
     pub(super) fixture: &'static Fixture,
-    pub(super) engine: &'static dyn Engine,
+    pub(super) engine: &'static Engine,
     pub(super) workload: Workload,
     /// The pods as the API server would return them.
     pub(super) models: Vec<PodModel>,

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::analyze::context::DatabaseContext;
 use crate::analyze::index::Index;
 use crate::analyze::report::{Report, Row, Safe};
-use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, reports};
+use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES, analyse};
 use crate::model::*;
 
 pub(crate) const GIB: u64 = 1 << 30;
@@ -346,7 +346,7 @@ impl TestCluster {
         let database = DatabaseContext::new(&index, &[&self.snapshot.workloads[0]]);
         let recognised =
             Recognised { engine: self.engine.to_owned(), title: self.engine.to_owned(), by: "a test".to_owned() };
-        reports(&database, &recognised, &self.topology, &criteria).remove(0)
+        analyse(&database, &recognised, self.topology.clone(), &criteria).reports.remove(0)
     }
 
     pub(crate) fn findings(&self, code: Code) -> Vec<Finding> {

@@ -22,10 +22,7 @@ mod tests;
 pub(super) use nodetool::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
-use super::removal::no_resync;
-use super::{Engine, ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Objection, Verdict};
+use super::{Engine, RemovalMethod, Resync};
 
 /// How a workload is recognised as Cassandra. Port 9042 alone could also be YugabyteDB or Scylla.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -56,49 +53,14 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: Cassandra = Cassandra;
-
-/// Cassandra.
-pub(super) struct Cassandra;
-
-impl Engine for Cassandra {
-    fn name(&self) -> &'static str {
-        "cassandra"
-    }
-
-    fn title(&self) -> &'static str {
-        "Cassandra"
-    }
-
-    fn recognise(&self, workload: &Workload) -> Option<String> {
-        FINGERPRINT.recognise(workload)
-    }
-
-    fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        FINGERPRINT.container(pod)
-    }
-
-    fn probes(&self, _workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-        nodetool::probes(container)
-    }
-
-    fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        topology::topology(workload, pods, outputs)
-    }
-
-    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
-        Err(no_resync("a Cassandra node with an empty volume joins as a new node, unless replace_address is set"))
-    }
-
-    fn is_verified(&self) -> bool {
-        true
-    }
-
-    fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-        removal::removal(answers, request)
-    }
-
-    fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-        removal::judge(check, answers)
-    }
-}
+pub(super) const ENGINE: Engine = Engine {
+    name: "cassandra",
+    title: "Cassandra",
+    is_verified: true,
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| nodetool::probes(container),
+    read: topology::topology,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    resync: Resync::Never("a Cassandra node with an empty volume joins as a new node, unless replace_address is set"),
+    ..Engine::UNKNOWN
+};

@@ -3,7 +3,7 @@ use crate::engine::tests::{
     blockers_of, findings_of, judge, objection_texts, pod, probe_stdout, read, recorded_outputs, removal, roles,
     shown_states, without_pod,
 };
-use crate::engine::{Engine, ProbeAnswers, recognise};
+use crate::engine::{ProbeAnswers, recognise};
 use crate::model::{Answer, Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
 use crate::plan::{Check, EngineCheck, Measure, Verdict};
 
@@ -52,8 +52,8 @@ fn no_node_is_safe_to_stop_when_a_replication_factor_is_too_low() {
     assert_eq!(
         blockers_of(&topology, "ca-1"),
         [
-            "quorum: k1 would keep 0 of 1 replica; a quorum needs 1",
-            "quorum: k2 would keep 1 of 2 replicas; a quorum needs 2",
+            "quorum: keyspace k1 would lose quorum: 0 of 1 replica would remain",
+            "quorum: keyspace k2 would lose quorum: 1 of 2 replicas would remain",
         ]
     );
     let message = "keyspace k1 of statefulset/db has replication factor 1";
@@ -64,7 +64,7 @@ fn no_node_is_safe_to_stop_when_a_replication_factor_is_too_low() {
 fn system_auth_needs_a_quorum_only_when_logins_are_checked() {
     let checked =
         replace_in_recording("healthy", "ca-1", "authenticator default", "authenticator org.x.PasswordAuthenticator");
-    let expected = "quorum: system_auth would keep 0 of 1 replica; a quorum needs 1";
+    let expected = "quorum: keyspace system_auth would lose quorum: 0 of 1 replica would remain";
     assert_eq!(blockers_of(&read(&ENGINE, &pods(), &checked), "ca-1"), [expected]);
     let allowed =
         replace_in_recording("healthy", "ca-1", "authenticator default", "authenticator AllowAllAuthenticator");
@@ -284,7 +284,7 @@ fn cassandra_is_recognised_and_compatible_products_are_not() {
     ] {
         workload.template.containers = vec![spec];
         let (engine, recognised) = recognise(&workload, None);
-        assert_eq!((engine.name(), recognised.by.as_str()), ("cassandra", by));
+        assert_eq!((engine.name, recognised.by.as_str()), ("cassandra", by));
     }
     for spec in [
         container("yugabytedb/yugabyte:2.20", &[9000, 9042, 7000, 5433], &[]),
@@ -293,7 +293,7 @@ fn cassandra_is_recognised_and_compatible_products_are_not() {
         container("example/app", &[9042], &[]),
     ] {
         workload.template.containers = vec![spec.clone()];
-        assert_ne!(recognise(&workload, None).0.name(), "cassandra", "{}", spec.image);
+        assert_ne!(recognise(&workload, None).0.name, "cassandra", "{}", spec.image);
     }
     let helper =
         ContainerSpec { name: "server-system-logger".into(), ..container("k8ssandra/system-logger", &[], &[]) };

@@ -147,10 +147,12 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         cluster: summary(&probed_pods, &view),
         members_without_pod: members_without_pod(&view),
         listed_hosts: view.members.values().map(|member| member.node.address.clone()).collect(),
-        objections: probed_pods.iter().flat_map(|probed| objections::collect(probed, &probed_pods, &view)).collect(),
         findings: findings::collect(workload, &probed_pods, &view),
         ..Topology::unknown([], "")
     };
+    for probed in &probed_pods {
+        objections::add(&mut topology, probed, &probed_pods, &view);
+    }
     topology.objections.extend(unresponsive_peers(&topology.members, outputs));
     topology
 }

@@ -16,18 +16,11 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::answer::{one_line, stdout_of};
-use super::fingerprint::Fingerprint;
+use super::fingerprint::{Fingerprint, Recognition};
 use super::script::probe_argv;
-use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, postgres};
+use super::{Engine, Promoter, RemovalMethod, postgres};
 use crate::model::{ContainerName, Known, MemberBlocker, Pod, Probe, ProbeOutput, Role, Topology, Workload};
 use crate::phrase::count;
-use crate::plan::{EngineCheck, Verdict};
-
-/// The entry in the list of engines.
-pub(super) const ENGINE: Citus = Citus;
-
-/// The Citus engine.
-pub(super) struct Citus;
 
 /// Identifies the output of the query.
 const ID: &str = "citus";
@@ -120,16 +113,29 @@ impl NodeList {
     }
 }
 
-impl Engine for Citus {
-    fn name(&self) -> &'static str {
-        ID
-    }
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: ID,
+    title: "Citus, PostgreSQL",
+    // The coordinator and each worker have a primary of their own.
+    spans_statefulsets: false,
+    recognition: &Characteristics,
+    probes,
+    read,
+    removal: RemovalMethod::Steps(removal::removal, |check, answers| {
+        removal::judge(check, answers).unwrap_or_else(|| postgres::ENGINE.judge(check, answers))
+    }),
+    leader_transfer_hint: Some(
+        "every worker accepts writes for its own shards: move one with `SELECT citus_move_shard_placement(...)`",
+    ),
+    promoter: Some(Promoter { measure_data_loss: postgres::measure_data_loss, ..Promoter::new(promotion::promotion) }),
+    ..Engine::UNKNOWN
+};
 
-    fn title(&self) -> &'static str {
-        // Screens print the version after the title, and it is the PostgreSQL version.
-        "Citus, PostgreSQL"
-    }
+/// Recognises Citus.
+struct Characteristics;
 
+impl Recognition for Characteristics {
     fn recognise(&self, workload: &Workload) -> Option<String> {
         FINGERPRINT.recognise(workload)
     }
@@ -137,57 +143,24 @@ impl Engine for Citus {
     fn container(&self, pod: &Pod) -> Option<ContainerName> {
         postgres::container(pod)
     }
+}
 
-    /// The coordinator and each worker have a primary of their own.
-    fn spans_statefulsets(&self) -> bool {
-        false
-    }
+fn probes(_: &Workload, _: &Pod, container: &ContainerName) -> Vec<Probe> {
+    let metadata = Probe { id: ID, container: container.clone(), argv: probe_argv(PROBE_SCRIPT, &[STATEMENT]) };
+    vec![postgres::probe(container), metadata]
+}
 
-    fn probes(&self, _workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-        let metadata = Probe { id: ID, container: container.clone(), argv: probe_argv(PROBE_SCRIPT, &[STATEMENT]) };
-        vec![postgres::probe(container), metadata]
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let mut topology = postgres::ENGINE.read(workload, pods, outputs);
+    let list: Vec<Result<NodeList, String>> = pods.iter().map(|pod| NodeList::read(outputs, pod)).collect();
+    if topology.primaries().count() > 1 {
+        accept_group_primaries(&mut topology, &list);
     }
-
-    fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        let mut topology = postgres::ENGINE.read(workload, pods, outputs);
-        let list: Vec<Result<NodeList, String>> = pods.iter().map(|pod| NodeList::read(outputs, pod)).collect();
-        if topology.primaries().count() > 1 {
-            accept_group_primaries(&mut topology, &list);
-        }
-        let mut parts: Vec<String> = list.iter().flatten().map(NodeList::role).collect();
-        parts.dedup();
-        let version = list.iter().flatten().find_map(|metadata| metadata.version.as_deref());
-        topology.cluster = version.map(|version| format!("Citus {}: {}", one_line(version), parts.join(", ")));
-        topology
-    }
-
-    fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-        removal::removal(answers, request)
-    }
-
-    fn supports_switchover(&self) -> bool {
-        true
-    }
-
-    fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-        promotion::promotion(answers, request)
-    }
-
-    fn supports_failover(&self) -> bool {
-        true
-    }
-
-    fn measure_data_loss(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Option<Probe> {
-        postgres::ENGINE.measure_data_loss(answers, request)
-    }
-
-    fn leader_transfer_hint(&self) -> Option<&'static str> {
-        Some("every worker accepts writes for its own shards: move one with `SELECT citus_move_shard_placement(...)`")
-    }
-
-    fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-        removal::judge(check, answers).unwrap_or_else(|| postgres::ENGINE.judge(check, answers))
-    }
+    let mut parts: Vec<String> = list.iter().flatten().map(NodeList::role).collect();
+    parts.dedup();
+    let version = list.iter().flatten().find_map(|metadata| metadata.version.as_deref());
+    topology.cluster = version.map(|version| format!("Citus {}: {}", one_line(version), parts.join(", ")));
+    topology
 }
 
 /// Changes the role of primaries that are the only one of their Citus group: several of them in one StatefulSet are normal.

@@ -2,7 +2,7 @@
 
 use super::NodeList;
 use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
-use crate::engine::{Engine, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
+use crate::engine::{OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
 use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo};
 
 /// Timeout for a change of `pg_dist_node`, which waits for locks.

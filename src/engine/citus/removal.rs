@@ -4,7 +4,7 @@ use super::operations::{ADD_NODE, ALLOW_SHARDS, DRAIN, REMOVE_NODE};
 use super::{CitusNode, NodeList};
 use crate::engine::operation::Definition;
 use crate::engine::removal::none_remaining;
-use crate::engine::{Engine, ProbeAnswers, Removal, RemovalRequest, postgres};
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest, postgres};
 use crate::model::{ContainerName, Known, Pod, Role};
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict,

@@ -13,10 +13,11 @@ use std::collections::BTreeMap;
 
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
-use super::peers::{self, Peer, PeerObjection, peer_majority_lost};
+use super::peers::{self, Peer, PeerObjection};
+use super::script::single_probe;
 use super::sections::Sections;
-use super::system::{System, single_probe};
-use crate::model::{Known, Pod, ProbeOutput, Topology};
+use super::{Engine, RemovalMethod, Resync};
+use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput, Topology};
 use crate::phrase::{count, few};
 
 /// Name of the engine and ID of the probe.
@@ -35,17 +36,16 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "CockroachDB",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| single_probe(ID, container, SCRIPT),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "each range has its own leaseholder: `cockroach node drain ID` moves those of a node",
-    no_resync_reason: "replication to an empty CockroachDB node has not been tested",
-    is_verified: false,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some("each range has its own leaseholder: `cockroach node drain ID` moves those of a node"),
+    resync: Resync::Never("replication to an empty CockroachDB node has not been tested"),
+    ..Engine::UNKNOWN
 };
 
 /// A row of the node list, by column name.
@@ -118,17 +118,17 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let active = membership == "active";
         let ranges = own.number("gossiped_replicas").map(|number| count(number, "range"));
         Ok(Peer {
-            name: pod.meta.name.clone(),
             serves: own.is_live() && membership != "decommissioned",
             shown_as: Some(if own.is_live() { one_line(membership) } else { "not live".to_owned() })
                 .filter(|word| word != "active"),
             share: ranges,
-            connections: Known::unknown("not counted"),
             version: Known::or_unknown(
                 own.get("build").map(|build| one_line(build.trim_start_matches('v'))),
                 "not reported",
             ),
+            parts: vec![voters(&nodes, pods)],
             objections: if active { objections(own, &nodes) } else { Vec::new() },
+            ..Peer::named(pod.meta.name.clone())
         })
     });
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
@@ -140,6 +140,15 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     topology
 }
 
+/// The active nodes. The system ranges have a replica on up to five of them.
+fn voters(nodes: &[ListedNode<'_>], pods: &[&Pod]) -> Part {
+    let vote = |node: &ListedNode<'_>| {
+        let pod = pods.iter().find(|pod| node_of_pod(nodes, pod).is_some_and(|own| own.get("id") == node.get("id")));
+        PartCopy::new(pod.map(|pod| pod.name()), node.is_live())
+    };
+    Part::voters("node", nodes.iter().filter(|node| node.membership() == Some("active")).map(vote))
+}
+
 /// Objections against stopping a node: every range needs a majority of its replicas, so no range may lack a replica already.
 fn objections(own: &ListedNode<'_>, nodes: &[ListedNode<'_>]) -> Vec<PeerObjection> {
     let mut found = Vec::new();
@@ -148,8 +157,6 @@ fn objections(own: &ListedNode<'_>, nodes: &[ListedNode<'_>]) -> Vec<PeerObjecti
     if !down.is_empty() && own.is_live() {
         found.push(("memberDown", Known::Value(format!("{} not live", one_line(&few(&down))))));
     }
-    let up = active().filter(|node| node.is_live()).count();
-    found.extend(peer_majority_lost(up, active().count(), "node").map(|why| ("quorum", Known::Value(why))));
     for (column, state) in [("ranges_unavailable", "unavailable"), ("ranges_underreplicated", "under-replicated")] {
         let live = active().filter(|node| node.is_live());
         match live.map(|node| node.number(column)).sum::<Option<usize>>() {

@@ -45,7 +45,7 @@ fn with_one_node_down_no_other_is_safe_to_stop() {
         assert!(messages[0].starts_with("memberDown: ledger-crdb-2"), "{messages:?}");
         assert_eq!(
             messages[1..],
-            ["quorum: 1 of 3 nodes would remain; a quorum needs 2", "ranges: 122 ranges under-replicated"]
+            ["ranges: 122 ranges under-replicated", "quorum: 1 of 3 nodes would remain; a quorum needs 2"]
         );
     }
 }

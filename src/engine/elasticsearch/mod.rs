@@ -20,10 +20,7 @@ mod tests;
 pub(super) use operations::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
-use super::removal::no_resync;
-use super::{Engine, Maintenance, ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Objection, Verdict};
+use super::{Engine, RemovalMethod, Resync};
 
 /// How a workload is recognised as Elasticsearch or OpenSearch.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -60,53 +57,15 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: Elasticsearch = Elasticsearch;
-
-/// Elasticsearch and OpenSearch.
-pub(super) struct Elasticsearch;
-
-impl Engine for Elasticsearch {
-    fn name(&self) -> &'static str {
-        "elasticsearch"
-    }
-
-    fn title(&self) -> &'static str {
-        "Elasticsearch"
-    }
-
-    fn recognise(&self, workload: &Workload) -> Option<String> {
-        FINGERPRINT.recognise(workload)
-    }
-
-    fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        FINGERPRINT.container(pod)
-    }
-
-    fn probes(&self, _workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-        vec![node::probe(container)]
-    }
-
-    fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        topology::topology(workload, pods, outputs)
-    }
-
-    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
-        Err(no_resync("shards without a copy on another node would be lost with its volume"))
-    }
-
-    fn is_verified(&self) -> bool {
-        true
-    }
-
-    fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-        removal::removal(answers, request)
-    }
-
-    fn prepare_maintenance(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Maintenance {
-        maintenance::prepare_maintenance(answers, request)
-    }
-
-    fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-        removal::judge(check, answers)
-    }
-}
+pub(super) const ENGINE: Engine = Engine {
+    name: "elasticsearch",
+    title: "Elasticsearch",
+    is_verified: true,
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| vec![node::probe(container)],
+    read: topology::topology,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    maintenance: maintenance::prepare_maintenance,
+    resync: Resync::Never("shards without a copy on another node would be lost with its volume"),
+    ..Engine::UNKNOWN
+};

@@ -1,10 +1,8 @@
 //! Reasons not to stop a node: only copies of shards, votes, cluster health.
 
-use super::node::Coordination;
 use super::topology::{ClusterView, ProbedPod, responding_nodes};
-use crate::engine::voting_group::majority_lost;
-use crate::model::{Known, MemberBlocker};
-use crate::phrase::{count, few};
+use crate::model::{Known, MemberBlocker, Part, PartCopy};
+use crate::phrase::count;
 
 /// Collects the objections against stopping one node.
 struct Blockers<'s> {
@@ -37,8 +35,7 @@ pub(super) fn collect(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], vie
     }
     check_masters(probed_pods, &mut blockers);
     check_health(view, &mut blockers);
-    check_copies(view, &mut blockers);
-    check_votes(view, &mut blockers);
+    check_parts_known(view, &mut blockers);
     blockers.found
 }
 
@@ -77,39 +74,28 @@ fn shards_are(number: u64) -> String {
     format!("{} {}", count(number, "shard"), if number == 1 { "is" } else { "are" })
 }
 
-fn check_copies(view: &ClusterView, blockers: &mut Blockers<'_>) {
-    match &view.shards {
-        Known::Value(shards) => {
-            let last_copies = shards.only_active_on(blockers.probed.name());
-            if !last_copies.is_empty() {
-                let shards = if last_copies.len() == 1 { "shard" } else { "shards" };
-                blockers.add("lastCopy", format!("it has the only active copy of {shards} {}", few(&last_copies)));
-            }
-        }
-        Known::Unknown(why) => blockers.unknown("lastCopy", "the location of the shards is", why),
+fn check_parts_known(view: &ClusterView, blockers: &mut Blockers<'_>) {
+    if let Some(why) = view.shards.why() {
+        blockers.unknown("lastCopy", "the location of the shards is", why);
+    }
+    if let Some(why) = view.coordination.why().or(view.nodes.why()) {
+        blockers.unknown("quorum", "the voting configuration is", why);
+    } else if view.row(blockers.probed.name()).is_none() {
+        blockers.unknown("quorum", "whether the node votes is", "the master does not list this node");
     }
 }
 
-/// Checks that a majority of the voting nodes remains, in the current and in the next voting configuration.
-fn check_votes(view: &ClusterView, blockers: &mut Blockers<'_>) {
-    let (coordination, rows) = match (&view.coordination, &view.nodes) {
-        (Known::Value(coordination), Known::Value(rows)) => (coordination, rows),
-        (Known::Unknown(why), _) | (_, Known::Unknown(why)) => {
-            return blockers.unknown("quorum", "the voting configuration is", why);
-        }
-    };
-    let Some(own) = view.row(blockers.probed.name()) else {
-        let why = "the master does not list this node";
-        return blockers.unknown("quorum", "whether the node votes is", why);
-    };
-    let Coordination { last_committed_config, last_accepted_config, .. } = coordination;
-    for voters in [last_committed_config, last_accepted_config] {
-        if !voters.contains(&own.id) {
-            continue;
-        }
-        let remaining = voters.iter().filter(|id| **id != own.id && rows.iter().any(|row| row.id == **id)).count();
-        if let Some(why) = majority_lost(remaining, voters.len(), "voter") {
-            return blockers.add("quorum", why);
-        }
+/// Returns the shards, and the voters of the current and of the next voting configuration.
+pub(super) fn parts(probed_pods: &[ProbedPod<'_>], view: &ClusterView) -> Vec<Part> {
+    let pod_of = |node: &str| probed_pods.iter().find(|probed| probed.name() == node).map(|probed| probed.pod.name());
+    let mut parts = view.shards.value().map(|shards| shards.parts(pod_of)).unwrap_or_default();
+    if let (Known::Value(coordination), Known::Value(rows)) = (&view.coordination, &view.nodes) {
+        let vote = |id: &String| {
+            let row = rows.iter().find(|row| row.id == *id);
+            PartCopy::new(row.and_then(|row| pod_of(&row.name)), row.is_some())
+        };
+        let configurations = [&coordination.last_committed_config, &coordination.last_accepted_config];
+        parts.extend(configurations.map(|voters| Part::voters("voter", voters.iter().map(vote))));
     }
+    parts
 }

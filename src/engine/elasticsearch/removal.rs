@@ -5,7 +5,7 @@ use super::operations::{CLEAR_VOTING_EXCLUSIONS, EXCLUDE_FROM_VOTING, SET_EXCLUS
 use super::topology::{ClusterView, ProbedPod};
 use super::{maintenance, objections, watermark};
 use crate::engine::removal::{holds_if, last_pod};
-use crate::engine::voting_group::quorum_at_risk;
+use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known};
 use crate::phrase::count;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::node;
+use crate::model::{Needs, Part, PartCopy, PodName};
 use crate::phrase::{count, few};
 
 /// A row of `_cat/shards`: one copy of one shard.
@@ -62,18 +63,15 @@ impl Shards {
         many.map(|((index, _), number)| (index, number)).collect()
     }
 
-    /// Shards without an active copy on any other node: `index[0]`.
-    pub(super) fn only_active_on(&self, node: &str) -> Vec<String> {
-        let mut serving: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
-        let mut on_node: BTreeSet<(&str, &str)> = BTreeSet::new();
+    /// The shards, `index[0]`, with their copies.
+    pub(super) fn parts(&self, pod_of: impl Fn(&str) -> Option<PodName>) -> Vec<Part> {
+        let mut shards: BTreeMap<(&str, &str), Vec<PartCopy>> = BTreeMap::new();
         for copy in &self.copies {
-            let shard = (copy.index.as_str(), copy.shard.as_str());
-            on_node.extend((copy.node() == Some(node)).then_some(shard));
-            serving.entry(shard).or_default().extend(copy.node().filter(|_| copy.is_active()));
+            let copies = shards.entry((copy.index.as_str(), copy.shard.as_str())).or_default();
+            copies.extend(copy.node().map(|node| PartCopy::new(pod_of(node), copy.is_active())));
         }
-        let is_only_copy =
-            |shard: &&(&str, &str)| serving.get(*shard).is_none_or(|nodes| nodes.iter().all(|on| *on == node));
-        on_node.iter().filter(is_only_copy).map(|(index, shard)| format!("{index}[{shard}]")).collect()
+        let part = |((index, shard), copies)| Part::data("shard", format!("{index}[{shard}]"), Needs::Copy, copies);
+        shards.into_iter().map(part).collect()
     }
 
     /// Indices that have a shard without replicas.

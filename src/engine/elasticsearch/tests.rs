@@ -3,7 +3,7 @@ use crate::engine::tests::{
     blockers_of, findings_of, judge, objection_texts, plan_maintenance, pod, probe_stdout, read, recorded, removal,
     shown_states, without_pod,
 };
-use crate::engine::{Engine, Maintenance, recognise};
+use crate::engine::{Maintenance, recognise};
 use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
 use crate::plan::{Check, Effect, Step, Undo, Verdict};
 
@@ -86,7 +86,7 @@ fn a_node_with_the_only_copy_of_a_shard_is_not_safe_to_stop() {
     );
     let topology = read(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", &moved)]);
     assert!(
-        blockers_of(&topology, "os-1").contains(&"lastCopy: it has the only active copy of shard single[0]".to_owned())
+        blockers_of(&topology, "os-1").contains(&"lastCopy: shard single[0] would have no available copy".to_owned())
     );
 }
 
@@ -98,7 +98,7 @@ fn with_one_node_down_no_other_is_safe_to_stop() {
         blockers_of(&topology, "os-2"),
         [
             "health: cluster health is yellow: 4 shards unassigned",
-            "lastCopy: it has the only active copy of shard idx[2]",
+            "lastCopy: shard idx[2] would have no available copy",
             "quorum: 1 of 3 voters would remain; a quorum needs 2",
         ]
     );
@@ -232,13 +232,13 @@ fn both_products_are_recognised() {
         let mut workload = Workload::default();
         workload.template.containers = vec![spec];
         let (engine, recognised) = recognise(&workload, None);
-        assert_eq!((engine.name(), recognised.by.as_str()), ("elasticsearch", by));
+        assert_eq!((engine.name, recognised.by.as_str()), ("elasticsearch", by));
         assert_eq!(engine.read(&workload, &[], &[]).title.as_deref(), Some(title));
     }
     let mut workload = Workload::default();
     for image in ["kibana:8.14.0", "opensearch-dashboards:2", "quay.io/prometheuscommunity/elasticsearch-exporter"] {
         workload.template.containers = vec![container("it", image, &[], &[])];
-        assert_eq!(recognise(&workload, None).0.name(), "generic", "{image}");
+        assert_eq!(recognise(&workload, None).0.name, "generic", "{image}");
     }
 }
 

@@ -124,6 +124,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         members: probed_pods.iter().map(|probed| member(probed, &view)).collect(),
         cluster: responding_nodes(&probed_pods).next().map(|node| summary(node, &probed_pods, &view, product)),
         title: Some(product.title().to_owned()),
+        parts: objections::parts(&probed_pods, &view),
         objections: probed_pods.iter().flat_map(|probed| objections::collect(probed, &probed_pods, &view)).collect(),
         findings: findings::collect(workload, &probed_pods, &view, product),
         listed_hosts: view.nodes.value().into_iter().flatten().map(|row| row.name.clone()).collect(),

@@ -20,7 +20,7 @@ pub(super) use client::OPERATIONS;
 pub use client::{member_id_query, with_member_id};
 
 use super::fingerprint::Fingerprint;
-use super::system::System;
+use super::{Engine, RemovalMethod, Resync};
 
 /// How a workload is recognised as etcd.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -35,16 +35,20 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: "etcd",
     title: "etcd",
-    fingerprint: FINGERPRINT,
-    probes: client::probes,
+    recognition: &FINGERPRINT,
+    probes: |workload, _, container| client::probes(workload, container),
     read: topology::topology,
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "to move the leader anyway, run `etcdctl move-leader ID` in the leader's pod; `etcdctl member list` \
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "to move the leader anyway, run `etcdctl move-leader ID` in the leader's pod; `etcdctl member list` \
               shows the IDs",
-    no_resync_reason: "an etcd member cannot restart with an empty volume: it must be removed and added as a new member",
+    ),
+    resync: Resync::Never(
+        "an etcd member cannot restart with an empty volume: it must be removed and added as a new member",
+    ),
     is_verified: true,
+    ..Engine::UNKNOWN
 };

@@ -3,7 +3,7 @@ use crate::engine::tests::{
     blockers_of, findings_of, objection_texts, pod, probe_result, probe_stdout, read, recorded_outputs, removal, roles,
     shown_states, without_pod,
 };
-use crate::engine::{Engine, ProbeAnswers, recognise};
+use crate::engine::{ProbeAnswers, recognise};
 use crate::model::{Answer, Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
 use crate::plan::{Check, Effect, EngineCheck, Step, Undo, Verdict};
 
@@ -184,7 +184,7 @@ fn etcdctl_runs_without_a_shell_unless_variables_need_translation() {
             ContainerSpec { name: "etcd".into(), image: "etcd:3".to_owned(), env_names, ..ContainerSpec::default() };
         let mut workload = Workload::default();
         workload.template.containers = vec![spec];
-        assert_eq!(recognise(&workload, None).0.name(), "etcd");
+        assert_eq!(recognise(&workload, None).0.name, "etcd");
         ENGINE.probes(&workload, &pod("etcd-0"), &"etcd".into()).remove(0).argv
     };
     assert_eq!(argv(&["ETCDCTL_ENDPOINTS"])[0], "etcdctl");

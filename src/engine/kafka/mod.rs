@@ -13,7 +13,7 @@ mod topology;
 pub(super) use removal::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
-use super::system::System;
+use super::{Engine, RemovalMethod, Resync};
 
 /// How a workload is recognised as Kafka.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -41,16 +41,18 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: "kafka",
     title: "Kafka",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| answers::probes(container),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| answers::probes(container),
     read: topology::topology,
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "each partition has its own leader; `kafka-leader-election --election-type preferred` distributes the \
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "each partition has its own leader; `kafka-leader-election --election-type preferred` distributes the \
               leaders",
-    no_resync_reason: "a controller with an empty volume could elect a leader that lacks committed metadata",
+    ),
+    resync: Resync::Never("a controller with an empty volume could elect a leader that lacks committed metadata"),
     is_verified: true,
+    ..Engine::UNKNOWN
 };

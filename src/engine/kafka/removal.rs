@@ -3,12 +3,12 @@
 
 use super::answers::{Partition, ProbedPod, Voter, running_brokers};
 use super::assignment::{self, Racks, count_racks};
-use super::topology::in_sync;
+use super::topology::{controllers, in_sync};
 use crate::engine::operation::Parameter::{Json, Number, Word};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{holds_if, none_remaining};
 use crate::engine::script::change_argv;
-use crate::engine::voting_group::{majority_lost, quorum_at_risk};
+use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known};
 use crate::phrase::{count, few};
@@ -64,14 +64,11 @@ fn plan(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>) -> Result<R
         None => Removal::default(),
     };
     if let Some(voter) = voters.iter().find(|voter| voter.id == own.id) {
-        let is_being_removed =
-            |id: u32| probed_pods.iter().any(|probed| !request.remains(probed.pod) && probed.id() == Some(id));
-        removal.objections.extend(controller_objections(
-            voter,
-            voters,
-            &is_being_removed,
-            &running_brokers(probed_pods),
-        ));
+        removal.objections.extend(if voter.is_static() {
+            vec![static_quorum()]
+        } else {
+            check_remaining_voters(&controllers(voters, probed_pods), request)
+        });
         removal.before.push(admin.remove_controller(voter));
         removal.after.insert(0, admin.remove_rejoined_controller(voter));
     }
@@ -158,28 +155,13 @@ fn too_many_partitions(number: usize) -> Objection {
         .hint("move most of them first with `kafka-reassign-partitions`")
 }
 
-/// Returns the objections against removing a controller from the quorum.
-fn controller_objections(
-    own: &Voter<'_>,
-    voters: &[Voter<'_>],
-    is_being_removed: &impl Fn(u32) -> bool,
-    is_up: &impl Fn(u32) -> bool,
-) -> Vec<Objection> {
-    if own.is_static() {
-        let rule = "removing a controller needs a dynamic quorum (kraft.version 1)";
-        let measured = "the controller quorum is static (controller.quorum.voters)";
-        let fixed = Objection::new("voters", ObjectionKind::Permanent, measured, rule);
-        return vec![fixed.hint(
-            "remove it from controller.quorum.voters on every server and restart them, or run brokers and controllers \
-             in separate StatefulSets",
-        )];
-    }
-    let remaining = || voters.iter().filter(|voter| !is_being_removed(voter.id));
-    let up = remaining().filter(|voter| voter.is_fetching && is_up(voter.id)).count();
-    let minority = majority_lost(up, remaining().count(), "controller").map(|why| {
-        Objection::new("quorum", ObjectionKind::Transient, why, "a majority of the remaining controllers must be up")
-    });
-    minority.into_iter().chain(quorum_at_risk(remaining().count())).collect()
+fn static_quorum() -> Objection {
+    let rule = "removing a controller needs a dynamic quorum (kraft.version 1)";
+    let measured = "the controller quorum is static (controller.quorum.voters)";
+    Objection::new("voters", ObjectionKind::Permanent, measured, rule).hint(
+        "remove it from controller.quorum.voters on every server and restart them, or run brokers and controllers \
+         in separate StatefulSets",
+    )
 }
 
 /// Sends changes through a remaining broker.

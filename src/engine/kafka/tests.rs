@@ -39,7 +39,7 @@ fn a_broker_with_the_only_replica_of_a_partition_is_not_safe_to_stop() {
     assert_eq!(role_names(&topology), ["peer"; 3]);
     assert_eq!(topology.cluster.as_deref(), Some("6 partitions, 0 of them under-replicated"));
     assert_eq!(topology.members[0].share.as_deref(), Some("4 partitions"));
-    assert_eq!(blockers_of(&topology, "kafka-0"), ["lastCopy: r1[2] would have no in-sync replica"]);
+    assert_eq!(blockers_of(&topology, "kafka-0"), ["lastCopy: partition r1[2] would have no available copy"]);
 }
 
 #[test]
@@ -51,8 +51,8 @@ fn an_unresponsive_broker_does_not_count_as_in_sync() {
     assert_eq!(
         blockers_of(&topology, "kafka-0"),
         [
-            "lastCopy: r1[2] would have no in-sync replica",
-            "inSync: o[0], o[1] and o[2] would accept no writes (min.insync.replicas)",
+            "lastCopy: partition r1[2] would have no available copy",
+            "inSync: partitions o[0], o[1] and o[2] would accept no writes (min.insync.replicas)",
             "quorum: 1 of 3 controllers would remain; a quorum needs 2",
         ]
     );

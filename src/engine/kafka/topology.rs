@@ -1,10 +1,10 @@
 //! Members, objections and findings from the output of all brokers.
 
 use super::answers::{Partition, ProbedPod, Server, Voter, running_brokers};
-use crate::engine::peers::{self, Peer, PeerObjection, peer_majority_lost};
+use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
-use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
-use crate::phrase::{count, few};
+use crate::model::{Known, Needs, Part, PartCopy, Pod, ProbeOutput, Topology, Workload};
+use crate::phrase::count;
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = ProbedPod::all(pods, outputs);
@@ -13,16 +13,16 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
         let Server { id: broker_id, partitions, .. } = probed.server.as_ref().map_err(Clone::clone)?;
         let is_broker = partitions.is_some();
-        let partitions = partitions.as_deref().unwrap_or_default();
-        let number = partitions.iter().filter(|partition| partition.is_on(*broker_id)).count();
+        let own = partitions.iter().flatten().filter(|partition| partition.is_on(*broker_id));
+        let data = own.clone().flat_map(|partition| partition_parts(partition, &probed_pods, &is_up));
+        let quorum_error =
+            probed.voters.as_ref().err().map(|why| Known::unknown(format!("the controller quorum is unknown ({why})")));
         Ok(Peer {
-            name: broker_id.to_string(),
-            serves: true,
             shown_as: (!is_broker).then(|| "controller".to_owned()),
-            share: is_broker.then(|| count(number, "partition")),
-            connections: Known::unknown("not counted"),
-            version: Known::unknown("not reported"),
-            objections: objections(*broker_id, partitions, &probed.voters, &is_up),
+            share: is_broker.then(|| count(own.count(), "partition")),
+            parts: data.chain(probed.voters.iter().map(|voters| controllers(voters, &probed_pods))).collect(),
+            objections: quorum_error.map(|why| ("quorum", why)).into_iter().collect(),
+            ..Peer::named(broker_id.to_string())
         })
     });
     for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
@@ -48,36 +48,23 @@ pub(super) fn in_sync<'a>(
     partition.in_sync.iter().copied().filter(|id| is_up(*id))
 }
 
-/// Objections against stopping a broker: partitions without an in-sync replica or below `min.insync.replicas`, and the controller quorum.
-fn objections(
-    broker_id: u32,
-    partitions: &[Partition<'_>],
-    voters: &Result<Vec<Voter<'_>>, String>,
+fn copy_on(id: u32, is_in_sync: bool, probed_pods: &[ProbedPod<'_>]) -> PartCopy {
+    PartCopy::new(probed_pods.iter().find(|probed| probed.id() == Some(id)).map(|probed| probed.pod.name()), is_in_sync)
+}
+
+/// A partition needs one in-sync replica for reads, and `min.insync.replicas` for writes.
+fn partition_parts(
+    partition: &Partition<'_>,
+    probed_pods: &[ProbedPod<'_>],
     is_up: &impl Fn(u32) -> bool,
-) -> Vec<PeerObjection> {
-    let (mut lost, mut unwritable) = (Vec::new(), Vec::new());
-    for partition in partitions.iter().filter(|partition| partition.is_on(broker_id)) {
-        match in_sync(partition, is_up).filter(|id| *id != broker_id).count() {
-            0 => lost.push(partition.name()),
-            remaining if remaining < partition.min_in_sync => unwritable.push(partition.name()),
-            _ => {}
-        }
-    }
-    let mut found: Vec<PeerObjection> = Vec::new();
-    if !lost.is_empty() {
-        found.push(("lastCopy", Known::Value(format!("{} would have no in-sync replica", few(&lost)))));
-    }
-    if !unwritable.is_empty() {
-        let why = format!("{} would accept no writes (min.insync.replicas)", few(&unwritable));
-        found.push(("inSync", Known::Value(why)));
-    }
-    match voters {
-        Ok(voters) if voters.iter().any(|voter| voter.id == broker_id) => {
-            let up = voters.iter().filter(|voter| voter.is_fetching && is_up(voter.id)).count();
-            found.extend(peer_majority_lost(up, voters.len(), "controller").map(|why| ("quorum", Known::Value(why))));
-        }
-        Ok(_) => {}
-        Err(why) => found.push(("quorum", Known::unknown(format!("the controller quorum is unknown ({why})")))),
-    }
-    found
+) -> [Part; 2] {
+    let copy = |id: &u32| copy_on(*id, partition.in_sync.contains(id) && is_up(*id), probed_pods);
+    [Needs::Copy, Needs::Writable(partition.min_in_sync, "min.insync.replicas")]
+        .map(|needs| Part::data("partition", partition.name(), needs, partition.replicas.iter().map(copy)))
+}
+
+/// The controller quorum.
+pub(super) fn controllers(voters: &[Voter<'_>], probed_pods: &[ProbedPod<'_>]) -> Part {
+    let is_up = running_brokers(probed_pods);
+    Part::voters("controller", voters.iter().map(|one| copy_on(one.id, one.is_fetching && is_up(one.id), probed_pods)))
 }

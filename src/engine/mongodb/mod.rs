@@ -14,9 +14,10 @@ use serde_json::Value;
 
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
+use super::script::single_probe;
 use super::sections::Sections;
-use super::system::{System, single_probe};
-use crate::model::{Known, Lag, Member, MemberBlocker, Pod, ProbeOutput, Role, Sessions, Topology};
+use super::{Engine, RemovalMethod, Resync};
+use crate::model::{Known, Lag, Member, MemberBlocker, Part, PartCopy, Pod, ProbeOutput, Role, Sessions, Topology};
 use crate::phrase::count;
 
 /// How a workload is recognised as MongoDB.
@@ -35,17 +36,18 @@ const ID: &str = "mongodb";
 const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("probe.sh"));
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "MongoDB",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| single_probe(ID, container, SCRIPT),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read: |_, pods, outputs| read(pods, outputs),
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "run `rs.stepDown()` on the primary: an up-to-date secondary becomes the primary, or nothing changes",
-    no_resync_reason: "the initial sync of an empty MongoDB member has not been tested",
-    is_verified: false,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "run `rs.stepDown()` on the primary: an up-to-date secondary becomes the primary, or nothing changes",
+    ),
+    resync: Resync::Never("the initial sync of an empty MongoDB member has not been tested"),
+    ..Engine::UNKNOWN
 };
 
 /// Response to `hello`, which needs no login.
@@ -65,7 +67,6 @@ struct Hello {
 struct Status {
     set: String,
     members: Vec<MemberStatus>,
-    majority_vote_count: Option<usize>,
     voting_members_count: Option<usize>,
 }
 
@@ -162,6 +163,10 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let without_pod = status.members.iter().filter(|one| !one.is_up() && !has_pod(one));
         without_pod.map(|one| one_line(&one.name)).collect()
     };
+    let votes_unknown = |(pod, answer): (&Pod, &Answer)| {
+        let why = Known::Unknown(voters(pod, answer, &unresponsive).err()?);
+        Some(MemberBlocker { pod: pod.name(), code: "quorum", why })
+    };
     Topology {
         version: first.map_or_else(
             || Known::unknown(why.map_or("no pods", String::as_str)),
@@ -172,7 +177,8 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         listed_hosts: status.iter().flat_map(|status| &status.members).map(|member| member.name.clone()).collect(),
         cluster: status
             .map(|status| format!("replica set {}, {}", one_line(&status.set), count(status.members.len(), "member"))),
-        objections: answers().filter_map(|(pod, answer)| check_quorum(pod, answer, &unresponsive)).collect(),
+        parts: answers().filter_map(|(pod, answer)| voters(pod, answer, &unresponsive).ok()).collect(),
+        objections: answers().filter_map(votes_unknown).collect(),
         ..Topology::unknown([], "")
     }
 }
@@ -221,23 +227,15 @@ fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
     Lag::of_timestamps(primary.t.saturating_sub(own.t).saturating_mul(1000))
 }
 
-/// Returns an objection if too few votes to elect a primary would remain. Other members notice an unresponsive one only after some seconds, so
-/// members without a response do not count.
-fn check_quorum(pod: &Pod, answer: &Answer, unresponsive: &[&Pod]) -> Option<MemberBlocker> {
-    let objection = |why| Some(MemberBlocker { pod: pod.name(), code: "quorum", why });
-    let status = match &answer.status {
-        Ok(status) => status,
-        Err(why) => return objection(Known::unknown(format!("the voting members are unknown ({why})"))),
-    };
-    let (Some(needed), Some(voting)) = (status.majority_vote_count, status.voting_members_count) else {
-        return objection(Known::unknown("this version does not report how many votes elect a primary"));
-    };
-    if voting != status.members.len() {
-        return objection(Known::unknown("some members have no vote, and it is unknown which"));
+/// The voters as the member of a pod reports them, or why they are unknown. Other members notice an unresponsive one only after some
+/// seconds, so members without a response do not count.
+fn voters(pod: &Pod, answer: &Answer, unresponsive: &[&Pod]) -> Result<Part, String> {
+    let status = answer.status.as_ref().map_err(|why| format!("the voting members are unknown ({why})"))?;
+    let voting = status.voting_members_count.ok_or("this version does not report how many members vote")?;
+    if voting != status.members.len() || !status.members.iter().any(|one| one.is_self) {
+        return Err("some members have no vote, and it is unknown which".to_owned());
     }
-    let is_up = |one: &&MemberStatus| one.is_up() && !unresponsive.iter().any(|pod| one.belongs_to(pod));
-    let remaining = status.members.iter().filter(|one| !one.is_self).filter(is_up).count();
-    let why =
-        format!("{remaining} of {} would remain, and {needed} are needed to elect a primary", count(voting, "vote"));
-    (remaining < needed).then_some(why).and_then(|why| objection(Known::Value(why)))
+    let is_up = |one: &MemberStatus| one.is_up() && !unresponsive.iter().any(|pod| one.belongs_to(pod));
+    let vote = |one: &MemberStatus| PartCopy::new(one.is_self.then(|| pod.name()), is_up(one));
+    Ok(Part::voters("voter", status.members.iter().map(vote)))
 }

@@ -8,11 +8,10 @@ use crate::engine::operation::Parameter::{Host, Json, Word};
 use crate::engine::operation::operations;
 use crate::engine::removal::other_cluster;
 use crate::engine::script::change_argv;
-use crate::engine::voting_group::{is_majority, quorum_at_risk};
+use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::Pod;
-use crate::phrase::count;
-use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict};
+use crate::model::{Part, PartCopy, Pod};
+use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo, Verdict};
 
 /// A majority commits a new configuration within seconds, unless the primary changes meanwhile.
 const TIMEOUT: Timeout = Timeout::seconds(180);
@@ -56,10 +55,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             Ok(_) | Err(_) => Removal::default(),
         };
     };
-    let is_being_removed = |member: &ListedMember<'_>| {
-        answers.pods.iter().any(|pod| !request.remains(pod) && belongs_to(member.host, pod, answers))
+    let vote = |member: &ListedMember<'_>| {
+        let pod = answers.pods.iter().find(|pod| belongs_to(member.host, pod, answers));
+        PartCopy::new(pod.map(|pod| pod.name()), member.healthy)
     };
-    let objections = check_votes(members.iter().filter(|member| member.votes && !is_being_removed(member)));
+    let voters = Part::voters("voter", members.iter().filter(|member| member.votes).map(vote));
+    let objections = check_remaining_voters(&voters, request);
     let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
@@ -124,22 +125,6 @@ fn belongs_to(host: &str, pod: &Pod, answers: &ProbeAnswers<'_>) -> bool {
     // A compromised member could report the host of another one.
     let is_other_pod = answers.pods.iter().any(|other| other.meta.name != pod.meta.name && other.is_host(name));
     own.map_or_else(|| pod.is_host(name), |own| own.name == host && !is_other_pod)
-}
-
-/// Checks that the remaining members can elect a primary.
-fn check_votes<'s>(remaining: impl Iterator<Item = &'s ListedMember<'s>>) -> Vec<Objection> {
-    let remaining: Vec<&ListedMember<'_>> = remaining.collect();
-    let healthy = remaining.iter().filter(|member| member.healthy).count();
-    let quorum_loss = (!is_majority(healthy, remaining.len())).then(|| {
-        let measured = format!("{healthy} of {} available", count(remaining.len(), "remaining vote"));
-        Objection::new(
-            "votes",
-            ObjectionKind::Transient,
-            measured,
-            "a majority of the remaining members must elect a primary",
-        )
-    });
-    quorum_loss.into_iter().chain(quorum_at_risk(remaining.len())).collect()
 }
 
 /// Evaluates the checks of a removal. All other members must agree: a new configuration does not reach them at the same time.

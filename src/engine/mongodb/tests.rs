@@ -33,10 +33,7 @@ fn roles_lag_and_sessions_are_read() {
     assert_eq!(replica.sessions.value().map(|sessions| sessions.unclassified), Some(12));
     assert_eq!(topology.cluster.as_deref(), Some("replica set orders, 3 members"));
     // The third member is healthy for the others, but did not respond.
-    assert_eq!(
-        blockers_of(&topology, "orders-mongo-0"),
-        ["quorum: 1 of 3 votes would remain, and 2 are needed to elect a primary"]
-    );
+    assert_eq!(blockers_of(&topology, "orders-mongo-0"), ["quorum: 1 of 3 voters would remain; a quorum needs 2"]);
 }
 
 #[test]
@@ -52,7 +49,7 @@ fn the_lag_of_a_secondary_is_measured_as_time() {
 #[test]
 fn with_one_member_down_no_other_is_safe_to_stop() {
     let topology = read(&ENGINE, &pods(), &answers("rs-status-one-down"));
-    let expected = "quorum: 1 of 3 votes would remain, and 2 are needed to elect a primary";
+    let expected = "quorum: 1 of 3 voters would remain; a quorum needs 2";
     assert_eq!(
         (blockers_of(&topology, "orders-mongo-0"), blockers_of(&topology, "orders-mongo-1")),
         (vec![expected.to_owned()], vec![expected.to_owned()])
@@ -108,7 +105,7 @@ fn a_member_is_not_removed_when_the_others_could_not_elect_a_primary() {
     );
     assert_eq!(
         objection_texts(&plan)[0],
-        "votes: 1 of 2 remaining votes available (a majority of the remaining members must elect a primary)"
+        "quorum: 1 of 2 voters would remain; a quorum needs 2 (a majority of the remaining voters must be up)"
     );
     let unknown = removal_refusals(&ENGINE, &pods(), &answers("rs-status-healthy"), "orders-mongo-2");
     let why = "votes: the state of orders-mongo-2 in the cluster is unknown (no response for configuration)";

@@ -30,6 +30,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         upstream: None,
         title: Some(title(probed_pods).to_owned()),
         cluster: sizes.first().and_then(|size| Some(format!("cluster of {}, {PRIMARY}", (*size)?))),
+        parts: Vec::new(),
         objections: probed_pods.iter().flat_map(|target| objections(probed_pods, target)).collect(),
         findings: cluster_findings(workload, probed_pods)
             .into_iter()

@@ -41,6 +41,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         upstream: None,
         title: Some("MySQL, Group Replication".to_owned()),
         cluster: best_view(probed_pods).map(|rows| format!("group of {}", count(rows.len(), "member"))),
+        parts: Vec::new(),
         objections: probed_pods.iter().flat_map(|one| objections(probed_pods, one)).collect(),
         findings: cluster_findings(workload, probed_pods)
             .into_iter()

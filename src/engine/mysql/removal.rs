@@ -7,7 +7,7 @@
 use super::probed_pod::ProbedPod;
 use super::server::Server;
 use super::{findings, galera, group, read_pods, topology};
-use crate::engine::voting_group::quorum_at_risk;
+use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{self, Known, Member, Role};
 use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Verdict};

@@ -1,6 +1,6 @@
 use super::{MARIADB, MYSQL, probe};
 use crate::engine::tests::{pod, probe_result, probe_stdout, read, recorded, roles, without_pod};
-use crate::engine::{Engine, ProbeAnswers, RemovalRequest};
+use crate::engine::{ProbeAnswers, RemovalRequest};
 use crate::model::{
     Answer, Code, ContainerSpec, Finding, Known, Lag, Member, Pod, ProbeOutput, Role, Sessions, SyncState, Topology,
     Workload,
@@ -52,7 +52,7 @@ fn healthy_members_are_read_completely() {
         let topology = scene(folder, "healthy");
         assert_eq!(topology.version, Known::Value(version.to_owned()));
         assert_eq!(roles(&topology), PRIMARY_AND_TWO);
-        assert_eq!((&topology.title, &topology.sync, without_pod(&topology)), (&None, &None, Some(vec![])), "{folder}");
+        assert_eq!((&topology.sync, without_pod(&topology)), (&None, Some(vec![])), "{folder}");
         assert_eq!(topology.findings, [], "{folder}");
         let primary = &topology.members[0];
         let mut replicas = primary.followers.clone().unwrap();
@@ -452,7 +452,7 @@ fn a_refused_password_is_unknown_with_the_servers_error() {
 fn the_server_decides_between_mysql_and_mariadb() {
     let outputs = [answer(MARIA, "healthy", "db-0")];
     assert_eq!(read(&MYSQL, &pods(), &outputs).title.as_deref(), Some("MariaDB"));
-    assert_eq!(read(&MARIADB, &pods(), &outputs).title, None);
+    assert_eq!(read(&MARIADB, &pods(), &[answer(MY, "healthy", "db-0")]).title.as_deref(), Some("MySQL"));
 }
 
 #[test]

@@ -28,6 +28,7 @@ pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         upstream: None,
         title: None,
         cluster: None,
+        parts: Vec::new(),
         objections: Vec::new(),
         findings: findings::replication_findings(probed_pods, primary.as_ref().ok().map(|(_, server)| *server)),
         sync,

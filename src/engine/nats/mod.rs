@@ -15,7 +15,7 @@ mod tests;
 pub(super) use removal::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
-use super::system::System;
+use super::{Engine, RemovalMethod, Resync};
 
 /// How a workload is recognised as NATS.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -27,16 +27,18 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: "nats",
     title: "NATS",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| vec![server::probe(container)],
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| vec![server::probe(container)],
     read: topology::topology,
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "each stream has its own leader: `nats stream cluster step-down` moves it; `nats server cluster \
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "each stream has its own leader: `nats stream cluster step-down` moves it; `nats server cluster \
               step-down` moves the leader of the JetStream meta group",
-    no_resync_reason: "streams with a single replica would be lost",
+    ),
+    resync: Resync::Never("streams with a single replica would be lost"),
     is_verified: true,
+    ..Engine::UNKNOWN
 };

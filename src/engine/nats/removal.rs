@@ -67,7 +67,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         return Removal { objections, ..Removal::default() };
     };
     objections.extend((!answer.has_system_account).then(no_system_account));
-    objections.extend(too_few_servers(&probed_pods, group.remaining_voters(request).len()));
+    objections.extend(too_few_servers(&probed_pods, group.count_remaining_voters(request)));
     let (Some(container), Some(exec_target)) = (request.container.clone(), request.any_remaining_pod()) else {
         return Removal { objections, ..Removal::default() };
     };

@@ -1,46 +1,39 @@
-//! Objections from the streams of a server. Each stream has its own leader and number of replicas.
+//! The streams of the servers. Each stream has its own leader and number of replicas.
 
 use super::server::{Answer, Stream};
 use super::topology::ProbedPod;
 use crate::engine::answer::one_line;
-use crate::engine::voting_group::is_majority;
-use crate::model::{Known, MemberBlocker};
+use crate::model::{Known, MemberBlocker, Needs, Part, PartCopy, Topology};
 use crate::phrase::few;
 
-/// Returns the streams that would be unavailable or lost without each server.
-pub(super) fn objections(probed_pods: &[ProbedPod<'_>]) -> Vec<MemberBlocker> {
+/// Adds the streams of each server, and objects to stopping it unless all their replicas are current.
+pub(super) fn add_streams(topology: &mut Topology, probed_pods: &[ProbedPod<'_>]) {
     let all: Vec<&Answer> = probed_pods.iter().filter_map(|probed| probed.answer.as_ref().ok()).collect();
-    let known = probed_pods.iter().filter_map(|probed| Some((probed.pod, probed.answer.as_ref().ok()?)));
-    let objections = known.flat_map(|(pod, answer)| {
-        let reasons = objections_for(answer, &all).into_iter();
-        reasons.map(|(code, why)| MemberBlocker { pod: pod.name(), code, why })
-    });
-    objections.collect()
-}
-
-fn objections_for(own: &Answer, all: &[&Answer]) -> Vec<(&'static str, Known<String>)> {
-    let streams = match &own.streams {
-        Ok(streams) => streams,
-        Err(why) => return vec![("lastCopy", Known::unknown(format!("its streams are unknown ({why})")))],
-    };
-    let names = |predicate: &dyn Fn(&Stream) -> bool| -> Option<String> {
-        let names: Vec<String> = streams.iter().filter(|one| predicate(one)).map(|one| one_line(&one.name)).collect();
-        (!names.is_empty()).then(|| few(&names))
-    };
-    let single = names(&|one| one.replica_count() == 1);
-    let lagging = names(&|one| {
-        one.replica_count() > 1 && count_current_replicas(one, all).is_some_and(|current| current < one.replica_count())
-    });
-    let without_quorum =
-        names(&|one| one.replica_count() > 1 && !is_majority(one.replica_count() - 1, one.replica_count()));
-    let unknown = names(&|one| one.replica_count() > 1 && count_current_replicas(one, all).is_none());
-    let found = [
-        single.map(|names| ("lastCopy", Known::Value(format!("it has the only replica of {names}")))),
-        without_quorum.map(|names| ("quorum", Known::Value(format!("{names} would lose quorum")))),
-        lagging.map(|names| ("streams", Known::Value(format!("not all replicas of {names} are current")))),
-        unknown.map(|names| ("streams", Known::unknown(format!("no response from the leader of {names}")))),
-    ];
-    found.into_iter().flatten().collect()
+    for (pod, answer) in probed_pods.iter().filter_map(|probed| Some((probed.pod, probed.answer.as_ref().ok()?))) {
+        let mut object = |code, why| topology.objections.push(MemberBlocker { pod: pod.name(), code, why });
+        if let Err(why) = &answer.streams {
+            object("lastCopy", Known::unknown(format!("its streams are unknown ({why})")));
+        }
+        let (mut lagging, mut unknown) = (Vec::new(), Vec::new());
+        for stream in answer.streams.iter().flatten() {
+            let (name, replicas) = (one_line(&stream.name), stream.replica_count());
+            if replicas > 1 {
+                match count_current_replicas(stream, &all) {
+                    Some(current) if current < replicas => lagging.push(name.clone()),
+                    Some(_) => {}
+                    None => unknown.push(name.clone()),
+                }
+            }
+            let needs = if replicas > 1 { Needs::Quorum } else { Needs::Copy };
+            topology.parts.push(Part::data("stream", name, needs, PartCopy::counted(pod.name(), replicas, replicas)));
+        }
+        if !lagging.is_empty() {
+            object("streams", Known::Value(format!("not all replicas of {} are current", few(&lagging))));
+        }
+        if !unknown.is_empty() {
+            object("streams", Known::unknown(format!("no response from the leader of {}", few(&unknown))));
+        }
+    }
 }
 
 /// Number of replicas that are up to date. Only the leader of a stream knows it.

@@ -40,7 +40,10 @@ fn members_are_read_from_the_meta_leader() {
 #[test]
 fn a_server_with_the_only_replica_of_a_stream_is_not_safe_to_stop() {
     assert_eq!(blockers_of(&four_servers(&ALL), "nats-1"), [""; 0]);
-    assert_eq!(blockers_of(&four_servers(&ALL), "nats-3"), ["lastCopy: it has the only replica of CART0 and CART1"]);
+    assert_eq!(
+        blockers_of(&four_servers(&ALL), "nats-3"),
+        ["lastCopy: streams CART0 and CART1 would have no available copy"]
+    );
     let without_leader = blockers_of(&four_servers(&["nats-0", "nats-2", "nats-3"]), "nats-0");
     assert!(without_leader.contains(&"quorum? its vote is unknown (no response from the meta leader)".to_owned()));
 }

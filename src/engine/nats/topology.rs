@@ -98,7 +98,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
             add_details(member, answer);
         }
     }
-    topology.objections.extend(streams::objections(&probed_pods));
+    streams::add_streams(&mut topology, &probed_pods);
     let streams = probed_pods
         .iter()
         .filter_map(|probed| probed.answer.as_ref().ok())

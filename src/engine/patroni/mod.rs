@@ -19,32 +19,40 @@ pub(super) use operations::OPERATIONS;
 use std::collections::BTreeSet;
 
 use super::answer::one_line;
+use super::fingerprint::Recognition;
 use super::postgres::{self, ProbedPod, Server};
-use super::removal::no_resync;
-use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest};
+use super::{Engine, Promoter, RemovalMethod, Resync};
 use crate::model::{
-    Code, ContainerName, Finding, Known, Member, Pod, PodName, Probe, ProbeOutput, Role, Severity, SyncState, Topology,
-    Workload,
+    Code, ContainerName, Finding, Known, Member, Pod, ProbeOutput, Role, Severity, SyncState, Topology, Workload,
 };
-use crate::plan::{Check, EngineCheck, Objection, Verdict};
 use rest::{ApiState, ClusterMember, ClusterView};
 
-/// The entry in the list of engines.
-pub(super) const ENGINE: Patroni = Patroni;
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "patroni",
+    title: "Patroni, PostgreSQL",
+    is_verified: true,
+    recognition: &Characteristics,
+    probes: |_, _, container| vec![postgres::probe(container), rest::probe(container)],
+    read,
+    removal: RemovalMethod::Steps(
+        |answers, request| removal::removal(answers.topology, request),
+        |check, answers| removal::judge(check, answers.topology),
+    ),
+    resync: Resync::Never("it is unknown whether Patroni clones an empty member of this StatefulSet from its leader"),
+    promoter: Some(Promoter {
+        judge: |check, answers| promotion::judge(check, answers.topology),
+        measure_data_loss: postgres::measure_data_loss,
+        has_failover_manager: |_| true,
+        ..Promoter::new(promotion::promotion)
+    }),
+    ..Engine::UNKNOWN
+};
 
-/// The Patroni engine.
-pub(super) struct Patroni;
+/// Recognises Patroni.
+struct Characteristics;
 
-impl Engine for Patroni {
-    fn name(&self) -> &'static str {
-        "patroni"
-    }
-
-    fn title(&self) -> &'static str {
-        // Screens print the version after the title, and it is the PostgreSQL version.
-        "Patroni, PostgreSQL"
-    }
-
+impl Recognition for Characteristics {
     fn recognise(&self, workload: &Workload) -> Option<String> {
         recognise::recognise(workload)
     }
@@ -52,67 +60,27 @@ impl Engine for Patroni {
     fn container(&self, pod: &Pod) -> Option<ContainerName> {
         recognise::container(pod)
     }
+}
 
-    fn probes(&self, _workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-        vec![postgres::probe(container), rest::probe(container)]
-    }
-
-    fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        let api_states: Vec<_> = pods.iter().map(|pod| ApiState::read(outputs, pod)).collect();
-        let alias =
-            |api_state: &Result<ApiState, String>| api_state.as_ref().ok().and_then(ApiState::name).map(str::to_owned);
-        let probed = |(pod, api_state)| ProbedPod { pod, alias: alias(api_state), server: Server::read(outputs, pod) };
-        let probed_pods: Vec<_> = pods.iter().copied().zip(&api_states).map(probed).collect();
-        let mut topology = postgres::topology(&probed_pods);
-        let primary_known = topology.primaries().count() == 1;
-        let cluster = choose_member_list(&topology, &api_states);
-        for ((member, probed), api_state) in topology.members.iter_mut().zip(&probed_pods).zip(&api_states) {
-            merge_api_state(member, probed, api_state.as_ref().ok());
-            if !primary_known && member.sync.is_none() {
-                member.sync = cluster.and_then(|cluster| listed_sync(cluster, probed));
-            }
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let api_states: Vec<_> = pods.iter().map(|pod| ApiState::read(outputs, pod)).collect();
+    let alias =
+        |api_state: &Result<ApiState, String>| api_state.as_ref().ok().and_then(ApiState::name).map(str::to_owned);
+    let probed = |(pod, api_state)| ProbedPod { pod, alias: alias(api_state), server: Server::read(outputs, pod) };
+    let probed_pods: Vec<_> = pods.iter().copied().zip(&api_states).map(probed).collect();
+    let mut topology = postgres::topology(&probed_pods);
+    let primary_known = topology.primaries().count() == 1;
+    let cluster = choose_member_list(&topology, &api_states);
+    for ((member, probed), api_state) in topology.members.iter_mut().zip(&probed_pods).zip(&api_states) {
+        merge_api_state(member, probed, api_state.as_ref().ok());
+        if !primary_known && member.sync.is_none() {
+            member.sync = cluster.and_then(|cluster| listed_sync(cluster, probed));
         }
-        keep_slots_of_primaries(&mut topology);
-        topology.members_without_pod = members_without_pod(&topology, cluster, &probed_pods);
-        topology.findings.extend(findings(workload, &probed_pods, &api_states, cluster));
-        topology
     }
-
-    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
-        Err(no_resync("it is unknown whether Patroni clones an empty member of this StatefulSet from its leader"))
-    }
-
-    fn is_verified(&self) -> bool {
-        true
-    }
-
-    fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-        removal::removal(answers.topology, request)
-    }
-
-    fn supports_switchover(&self) -> bool {
-        true
-    }
-
-    fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-        promotion::promotion(answers, request)
-    }
-
-    fn supports_failover(&self) -> bool {
-        true
-    }
-
-    fn has_failover_manager(&self, _answers: &ProbeAnswers<'_>) -> bool {
-        true
-    }
-
-    fn measure_data_loss(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Option<Probe> {
-        postgres::measure_data_loss(answers, request)
-    }
-
-    fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-        promotion::judge(check, answers.topology).unwrap_or_else(|| removal::judge(check, answers.topology))
-    }
+    keep_slots_of_primaries(&mut topology);
+    topology.members_without_pod = members_without_pod(&topology, cluster, &probed_pods);
+    topology.findings.extend(findings(workload, &probed_pods, &api_states, cluster));
+    topology
 }
 
 /// Chooses the member list to use: the primary's, otherwise the first one.

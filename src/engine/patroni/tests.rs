@@ -1,6 +1,6 @@
 use super::ENGINE;
+use crate::engine::recognise;
 use crate::engine::tests::{judge, pod, probe_stdout, read, recorded, without_pod};
-use crate::engine::{Engine, recognise};
 use crate::model::{
     Code, ContainerSpec, Known, Member, Pod, ProbeOutput, Role, Sessions, Severity, SyncRule, SyncState, Topology,
     Workload,
@@ -245,7 +245,7 @@ fn patroni_is_recognised_before_postgresql() {
     ] {
         workload.template.containers = vec![spec];
         let (engine, recognised) = recognise(&workload, None);
-        assert_eq!((engine.name(), recognised.by.as_str()), ("patroni", by));
+        assert_eq!((engine.name, recognised.by.as_str()), ("patroni", by));
     }
     workload.template.labels.insert("application".to_owned(), "spilo".to_owned());
     assert_eq!(recognise(&workload, None).1.by, "label application=spilo");

@@ -19,10 +19,9 @@ mod tests;
 
 pub(super) use operations::OPERATIONS;
 
-use super::removal::no_resync;
-use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, RepairRequest};
-use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Objection, Operation, Verdict};
+use super::fingerprint::Recognition;
+use super::{Engine, Promoter, RemovalMethod, Resync};
+use crate::model::{ContainerName, Pod, ProbeOutput, Topology, Workload};
 
 pub(super) use addition::addition;
 pub(super) use probe::probe;
@@ -32,21 +31,33 @@ pub(super) use removal::{check_no_cascade, judge, streaming_check};
 pub(super) use server::Server;
 pub(super) use topology::{ProbedPod, topology};
 
-/// The entry in the list of engines.
-pub(super) const ENGINE: Postgres = Postgres;
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "postgres",
+    title: "PostgreSQL",
+    is_verified: true,
+    recognition: &Characteristics,
+    probes: |_, _, container| vec![probe(container)],
+    read,
+    removal: RemovalMethod::Steps(
+        |answers, request| removal::removal(answers.topology, request),
+        |check, answers| judge(check, answers.topology),
+    ),
+    resync: Resync::Never("PostgreSQL runs `initdb` on an empty volume, unless the image clones the primary"),
+    promoter: Some(Promoter {
+        judge: promotion::judge,
+        measure_data_loss,
+        repair: promotion::repair,
+        disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
+        ..Promoter::new(promotion::promotion)
+    }),
+    ..Engine::UNKNOWN
+};
 
-/// The PostgreSQL engine.
-pub(super) struct Postgres;
+/// Recognises PostgreSQL.
+struct Characteristics;
 
-impl Engine for Postgres {
-    fn name(&self) -> &'static str {
-        "postgres"
-    }
-
-    fn title(&self) -> &'static str {
-        "PostgreSQL"
-    }
-
+impl Recognition for Characteristics {
     fn recognise(&self, workload: &Workload) -> Option<String> {
         recognise::recognise(workload)
     }
@@ -54,56 +65,12 @@ impl Engine for Postgres {
     fn container(&self, pod: &Pod) -> Option<ContainerName> {
         container(pod)
     }
+}
 
-    fn probes(&self, _workload: &Workload, _pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-        vec![probe(container)]
-    }
-
-    fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        let probed_pods: Vec<_> =
-            pods.iter().map(|pod| ProbedPod { pod, alias: None, server: Server::read(outputs, pod) }).collect();
-        let mut topology = topology(&probed_pods);
-        topology.findings.extend(findings::missing_slots(workload, &probed_pods));
-        topology
-    }
-
-    fn resynced_when(&self, _answers: &ProbeAnswers<'_>, _member: &PodName) -> Result<Check, Objection> {
-        Err(no_resync("PostgreSQL runs `initdb` on an empty volume, unless the image clones the primary"))
-    }
-
-    fn is_verified(&self) -> bool {
-        true
-    }
-
-    fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-        removal::removal(answers.topology, request)
-    }
-
-    fn supports_switchover(&self) -> bool {
-        true
-    }
-
-    fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-        promotion::promotion(answers, request)
-    }
-
-    fn repair(&self, answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
-        promotion::repair(answers, request)
-    }
-
-    fn disconnect_clients(&self) -> Option<Operation> {
-        Some(operations::DISCONNECT_CLIENTS.with(&[]))
-    }
-
-    fn supports_failover(&self) -> bool {
-        true
-    }
-
-    fn measure_data_loss(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Option<Probe> {
-        measure_data_loss(answers, request)
-    }
-
-    fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-        promotion::judge(check, answers).unwrap_or_else(|| judge(check, answers.topology))
-    }
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let probed_pods: Vec<_> =
+        pods.iter().map(|pod| ProbedPod { pod, alias: None, server: Server::read(outputs, pod) }).collect();
+    let mut topology = topology(&probed_pods);
+    topology.findings.extend(findings::missing_slots(workload, &probed_pods));
+    topology
 }

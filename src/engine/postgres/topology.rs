@@ -65,6 +65,7 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         upstream: None,
         title: None,
         cluster: None,
+        parts: Vec::new(),
         objections: Vec::new(),
         findings: responding(probed_pods).flat_map(|(pod, server)| findings::server_findings(pod, server)).collect(),
         sync,

@@ -9,7 +9,7 @@ use crate::engine::answer::one_line;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::engine::voting_group::is_majority;
-use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
+use crate::model::{ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput};
 
 /// ID of the probe for the cluster status.
 const STATUS: &str = "rabbitmq";
@@ -112,13 +112,6 @@ pub(super) struct Replicas<'a> {
     pub(super) online: &'a [String],
 }
 
-impl Replicas<'_> {
-    /// Whether the online replicas on nodes that `remains` accepts are a majority.
-    pub(super) fn have_majority(&self, remains: impl Fn(&str) -> bool) -> bool {
-        is_majority(self.online.iter().filter(|node| remains(node)).count(), self.members.len())
-    }
-}
-
 impl Queue {
     /// Formats `vhost/name`, without the default virtual host.
     pub(super) fn display_name(&self) -> String {
@@ -147,19 +140,20 @@ impl Queue {
 
     /// Whether the queue accepts messages: a majority of its replicas is online, or its only node runs.
     pub(super) fn accepts_writes(&self, cluster: &ClusterView) -> bool {
-        self.replicas().map_or_else(|| cluster.is_running(&self.home), |replicas| replicas.have_majority(|_| true))
+        self.replicas().map_or_else(
+            || cluster.is_running(&self.home),
+            |replicas| is_majority(replicas.online.len(), replicas.members.len()),
+        )
     }
 
-    /// Whether it is a classic queue whose messages exist only on this node.
-    pub(super) fn is_only_on(&self, node: &str) -> bool {
-        self.durable && self.replicas().is_none() && self.home == node
-    }
-
-    /// Whether the queue would lose its quorum without a node.
-    pub(super) fn needs_for_quorum(&self, node: &str) -> bool {
-        self.replicas().is_some_and(|replicas| {
-            replicas.members.iter().any(|one| one == node) && !replicas.have_majority(|one| one != node)
-        })
+    /// The queue with its replicas; `None` for a classic queue that is not durable.
+    pub(super) fn part(&self, pod_of: impl Fn(&str) -> Option<PodName>) -> Option<Part> {
+        let (needs, online) = match self.replicas() {
+            Some(replicas) => (Needs::Quorum, replicas.online),
+            None => (self.durable.then_some(Needs::Copy)?, self.nodes()),
+        };
+        let copies = self.nodes().iter().map(|node| PartCopy::new(pod_of(node), online.contains(node)));
+        Some(Part::data("queue", self.display_name(), needs, copies))
     }
 }
 

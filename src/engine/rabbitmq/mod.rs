@@ -16,7 +16,7 @@ mod topology;
 pub(super) use removal::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
-use super::system::System;
+use super::{Engine, RemovalMethod, Resync};
 
 /// How a workload is recognised as RabbitMQ.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -28,15 +28,17 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: "rabbitmq",
     title: "RabbitMQ",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| answers::probes(container),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| answers::probes(container),
     read: topology::topology,
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "each queue has its own leader; `rabbitmq-queues rebalance all` distributes the leaders",
-    no_resync_reason: "the cluster does not accept a node with an empty volume: it still lists the old node",
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "each queue has its own leader; `rabbitmq-queues rebalance all` distributes the leaders",
+    ),
+    resync: Resync::Never("the cluster does not accept a node with an empty volume: it still lists the old node"),
     is_verified: true,
+    ..Engine::UNKNOWN
 };

@@ -4,14 +4,14 @@
 //! reset, because a node that was only forgotten does not start with its old data; after the reset it can join again as a new node.
 
 use super::answers::{ClusterView, ProbedPod, Queue};
-use super::topology::{has_several_clusters, is_removed};
+use super::topology::{has_several_clusters, is_removed, pod_of};
 use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{current_objections, holds_if, none_remaining, other_cluster};
 use crate::engine::script::change_argv;
-use crate::engine::voting_group::is_majority;
+use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{self, ContainerName};
+use crate::model::{self, ContainerName, Part};
 use crate::phrase::few;
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
@@ -22,9 +22,6 @@ const REPLICATION_TIMEOUT: Timeout = Timeout::seconds(60 * 60);
 
 /// A node transfers the leaders of its queues one after the other.
 const TIMEOUT: Timeout = Timeout::seconds(10 * 60);
-
-/// With fewer replicas a queue does not survive the loss of a node.
-const MIN_SAFE_REPLICAS: usize = 3;
 
 const SCRIPT: &str = concat!(include_str!("client.sh"), include_str!("change.sh"));
 
@@ -70,12 +67,14 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let Some(node) = own.map(|(own, _)| own).filter(is_own).or_else(|| cluster.node_of(pod)) else {
         return refused("no node in the cluster has the name of the pod");
     };
-    let remaining_nodes: Vec<&String> =
-        cluster.nodes().filter(|node| !is_pod_removed(&probed_pods, request, cluster, node)).collect();
+    let pod_of = |node: &str| pod_of(&probed_pods, cluster, node);
+    let remaining_nodes = cluster.nodes().filter(|node| pod_of(node).is_none_or(|pod| !request.removes(&pod))).count();
+    let hosted = queues.iter().filter(|queue| queue.nodes().contains(node)).filter_map(|queue| queue.part(pod_of));
+    let remaining_parts = hosted.map(|part| part.without(|pod| request.removes(pod)));
     // `check_replicas` has more detail on queues that are lost or lose their quorum.
     let applies = |one: &model::MemberBlocker| !matches!(one.code, "quorum" | "lastCopy") || one.why.value().is_none();
     let current = current_objections(answers, request, "the cluster must be healthy before a node is removed", applies);
-    let objections = current.chain(check_replicas(node, &remaining_nodes, queues)).collect();
+    let objections = current.chain(check_replicas(remaining_parts, remaining_nodes)).collect();
     let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
@@ -104,33 +103,16 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     }
 }
 
-/// Whether a node belongs to a pod that is removed: now, or later in the same plan.
-fn is_pod_removed(
-    probed_pods: &[ProbedPod<'_>],
-    request: &RemovalRequest<'_>,
-    cluster: &ClusterView,
-    node: &String,
-) -> bool {
-    let belongs_to = |probed: &ProbedPod<'_>| match &probed.cluster {
-        Ok((own, _)) => own == node,
-        Err(_) => cluster.node_of(probed.pod) == Some(node),
-    };
-    probed_pods.iter().any(|probed| !request.remains(probed.pod) && belongs_to(probed))
-}
-
-/// Returns an objection if queues would be lost or would have too few replicas.
-fn check_replicas(node: &str, remaining_nodes: &[&String], queues: &[Queue]) -> Vec<Objection> {
+/// Returns an objection if queues would be lost or would have too few replicas; `queues` have only their remaining replicas.
+fn check_replicas(queues: impl Iterator<Item = Part>, remaining_nodes: usize) -> Vec<Objection> {
     let (mut lost, mut without_quorum, mut under_replicated) = (Vec::new(), Vec::new(), Vec::new());
-    for queue in queues.iter().filter(|queue| queue.durable && queue.nodes().iter().any(|one| one == node)) {
-        let count_remaining = |nodes: &[String]| nodes.iter().filter(|one| remaining_nodes.contains(one)).count();
-        let (all, online) =
-            (count_remaining(queue.nodes()), queue.replicas().map_or(0, |replicas| count_remaining(replicas.online)));
-        if all == 0 {
-            lost.push(queue.display_name());
-        } else if !is_majority(online, all) {
-            without_quorum.push(queue.display_name());
-        } else if all < MIN_SAFE_REPLICAS {
-            under_replicated.push(queue.display_name());
+    for queue in queues {
+        if queue.copies.is_empty() {
+            lost.extend(queue.name);
+        } else if queue.shortage(|_| false).is_some() {
+            without_quorum.extend(queue.name);
+        } else if queue.copies.len() < SAFE_SIZE {
+            under_replicated.extend(queue.name);
         }
     }
     let mut found = Vec::new();
@@ -149,14 +131,14 @@ fn check_replicas(node: &str, remaining_nodes: &[&String], queues: &[Queue]) -> 
         found.push(Objection::new("quorum", ObjectionKind::Transient, measured, rule));
     }
     if !under_replicated.is_empty() {
-        let measured = format!("{} would have fewer than {MIN_SAFE_REPLICAS} replicas", few(&under_replicated));
+        let measured = format!("{} would have fewer than {SAFE_SIZE} replicas", few(&under_replicated));
         let under_replicated = Objection::new(
             "quorum",
             ObjectionKind::Permanent,
             measured,
             "a queue must survive the loss of one more node",
         );
-        let more = remaining_nodes.len() >= MIN_SAFE_REPLICAS;
+        let more = remaining_nodes >= SAFE_SIZE;
         let under_replicated = if more {
             under_replicated.hint("add another replica first: `rabbitmq-queues grow NODE all`")
         } else {

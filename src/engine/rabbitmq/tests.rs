@@ -41,7 +41,7 @@ fn in_a_healthy_cluster_every_node_without_a_classic_queue_is_safe_to_stop() {
     assert_eq!(topology.version, Known::Value("3.10.8".to_owned()));
     assert_eq!((role_names(&topology), topology.cluster.as_deref()), (vec!["peer"; 3], Some("3 of 3 nodes running")));
     assert_eq!(topology.members[2].share.as_deref(), Some("4 queues"));
-    let only = |queue: &str| vec![format!("lastCopy: it has the only replica of queue {queue}")];
+    let only = |queue: &str| vec![format!("lastCopy: queue {queue} would have no available copy")];
     let messages = ["mq-0", "mq-1", "mq-2"].map(|pod| blockers_of(&topology, pod));
     assert_eq!(messages, [only("lone"), vec![], only("far")]);
 }
@@ -53,8 +53,8 @@ fn a_node_that_queues_need_for_their_quorum_is_not_safe_to_stop() {
         blockers_of(&topology, "mq-0"),
         [
             "memberDown: rabbit@mq-2.mq not running",
-            "lastCopy: it has the only replica of queue lone",
-            "quorum: queues log, mail and orders would lose quorum",
+            "lastCopy: queue lone would have no available copy",
+            "quorum: queues log, mail and orders would lose quorum: 1 of 3 replicas would remain",
         ]
     );
     // A classic queue on the node that is down.
@@ -86,7 +86,7 @@ fn a_node_in_maintenance_mode_is_detached_and_no_other_is_safe_to_stop() {
     assert_eq!(role_names(&topology), ["peer", "peer", "detached"]);
     assert_eq!(topology.members[2].shown_as.as_deref(), Some("maintenance mode"));
     assert_eq!(blockers_of(&topology, "mq-1"), ["maintenance: rabbit@mq-2.mq in maintenance mode"]);
-    assert_eq!(blockers_of(&topology, "mq-2"), ["lastCopy: it has the only replica of queue far"]);
+    assert_eq!(blockers_of(&topology, "mq-2"), ["lastCopy: queue far would have no available copy"]);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::answers::{ClusterView, ProbedPod, Queue};
 use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer, PeerObjection};
 use crate::engine::unserved::data_without_writes;
-use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
+use crate::model::{Known, Pod, PodName, ProbeOutput, Topology, Workload};
 use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
@@ -12,7 +12,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let mut topology = peers::topology(pods, |pod| {
         let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
         match &probed.cluster {
-            Ok((own, cluster)) => Ok(peer(own, cluster, &probed.queues)),
+            Ok((own, cluster)) => Ok(peer(own, cluster, &probed.queues, &probed_pods)),
             Err(_) if is_removed(&probed_pods, pod) && !has_several_clusters(&probed_pods) => Ok(removed_peer(pod)),
             Err(why) => Err(why.clone()),
         }
@@ -31,18 +31,27 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     topology
 }
 
-fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>) -> Peer {
+fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, probed_pods: &[ProbedPod<'_>]) -> Peer {
     let in_maintenance = cluster.in_maintenance(own);
-    let number = |queues: &Vec<Queue>| queues.iter().filter(|queue| queue.nodes().iter().any(|one| one == own)).count();
+    let hosted = || queues.iter().flatten().filter(|queue| queue.nodes().iter().any(|node| node == own));
     Peer {
-        name: one_line(own),
         serves: !in_maintenance,
         shown_as: in_maintenance.then(|| "maintenance mode".to_owned()),
-        share: queues.as_ref().ok().map(|queues| count(number(queues), "queue")),
-        connections: Known::unknown("not counted"),
+        share: queues.is_ok().then(|| count(hosted().count(), "queue")),
         version: Known::or_unknown(cluster.version(own), "no version reported"),
-        objections: objections(own, cluster, queues),
+        parts: hosted().filter_map(|queue| queue.part(|node| pod_of(probed_pods, cluster, node))).collect(),
+        objections: objections(own, cluster, queues.as_ref().err()),
+        ..Peer::named(one_line(own))
     }
+}
+
+/// Finds the pod of a node: by the name that it reports, or by the name of the pod if it does not respond.
+pub(super) fn pod_of(probed_pods: &[ProbedPod<'_>], cluster: &ClusterView, node: &str) -> Option<PodName> {
+    let runs_node = |probed: &&ProbedPod<'_>| match &probed.cluster {
+        Ok((own, _)) => own == node,
+        Err(_) => cluster.node_of(probed.pod).is_some_and(|named| named == node),
+    };
+    probed_pods.iter().find(runs_node).map(|probed| probed.pod.name())
 }
 
 /// Whether the nodes that responded form several clusters. A node that none of them lists may then be a cluster of its own.
@@ -65,23 +74,10 @@ pub(super) fn is_removed(probed_pods: &[ProbedPod<'_>], pod: &Pod) -> bool {
 }
 
 fn removed_peer(pod: &Pod) -> Peer {
-    Peer {
-        name: pod.meta.name.clone(),
-        serves: false,
-        shown_as: Some("not in the cluster".to_owned()),
-        share: None,
-        connections: Known::unknown("not counted"),
-        version: Known::unknown("no version reported"),
-        objections: Vec::new(),
-    }
+    Peer { serves: false, shown_as: Some("not in the cluster".to_owned()), ..Peer::named(pod.meta.name.clone()) }
 }
 
-/// "queue mail", "queues mail and orders".
-fn queue_names(names: &[String]) -> String {
-    format!("{} {}", if names.len() == 1 { "queue" } else { "queues" }, few(names))
-}
-
-fn objections(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>) -> Vec<PeerObjection> {
+fn objections(own: &str, cluster: &ClusterView, queues_error: Option<&String>) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     let others = || cluster.nodes().filter(|node| *node != own);
     let down: Vec<&String> = others().filter(|node| !cluster.is_running(node)).collect();
@@ -98,21 +94,8 @@ fn objections(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, Stri
     if !cluster.alarms.is_empty() {
         found.push(("alarms", Known::Value(format!("{} in effect", count(cluster.alarms.len(), "alarm")))));
     }
-    match queues {
-        Ok(queues) => {
-            let single: Vec<String> =
-                queues.iter().filter(|queue| queue.is_only_on(own)).map(Queue::display_name).collect();
-            let why = || format!("it has the only replica of {}", queue_names(&single));
-            found.extend((!single.is_empty()).then(|| ("lastCopy", Known::Value(why()))));
-            let critical: Vec<String> =
-                queues.iter().filter(|queue| queue.needs_for_quorum(own)).map(Queue::display_name).collect();
-            let why = || format!("{} would lose quorum", queue_names(&critical));
-            found.extend((!critical.is_empty()).then(|| ("quorum", Known::Value(why()))));
-        }
-        Err(why) => {
-            let why = format!("it is unknown whether queues would lose their quorum ({why})");
-            found.push(("quorum", Known::Unknown(why)));
-        }
+    if let Some(why) = queues_error {
+        found.push(("quorum", Known::unknown(format!("it is unknown whether queues would lose their quorum ({why})"))));
     }
     found
 }

@@ -6,7 +6,7 @@ use super::nodes::{ListedNode, Nodes, SLOTS};
 use super::server::State;
 use super::topology::{ProbedPod, base_member};
 use super::{findings, objections};
-use crate::model::{Known, Member, Role, Topology, Workload};
+use crate::model::{Known, Member, Needs, Part, PartCopy, Role, Topology, Workload};
 use crate::phrase::{count, few};
 
 /// A node of the cluster.
@@ -125,14 +125,32 @@ impl<'s> ClusterView<'s> {
 /// Builds the topology from the nodes' answers.
 pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
     let view = ClusterView::of(probed_pods);
+    let members: Vec<Member> = probed_pods.iter().map(|probed| member(probed, probed_pods, &view)).collect();
     Topology {
-        members: probed_pods.iter().map(|probed| member(probed, probed_pods, &view)).collect(),
+        parts: shards(&view, &members),
+        members,
         cluster: summary(&view),
         members_without_pod: nodes_without_pod(&view),
         objections: probed_pods.iter().flat_map(|probed| objections::node_blockers(probed, &view)).collect(),
         findings: findings::cluster_findings(workload, probed_pods, &view),
         ..Topology::unknown([], "")
     }
+}
+
+/// The replicas of each master. One that has no link to its master may not have loaded the data yet.
+fn shards(view: &ClusterView<'_>, members: &[Member]) -> Vec<Part> {
+    let copy = |entry: &ClusterNode<'_>| {
+        let member = entry.pod.and_then(|at| members.get(at));
+        let is_linked = member.is_none_or(|member| member.receiving == Some(Known::Value(true)));
+        PartCopy::new(member.map(|member| member.pod.clone()), is_linked && entry.failure_reporters.is_empty())
+    };
+    let masters: BTreeSet<&str> = view.nodes.values().filter_map(|entry| entry.node.master.as_deref()).collect();
+    let shard = |master: &str| {
+        let name = view.nodes.get(master).map_or_else(|| short_id(master).to_owned(), |entry| view.display_name(entry));
+        let replicas = view.nodes.values().filter(|entry| entry.node.master.as_deref() == Some(master));
+        Part::data("master", name, Needs::Replica, replicas.map(copy))
+    };
+    masters.into_iter().map(shard).collect()
 }
 
 fn member(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], view: &ClusterView<'_>) -> Member {

@@ -25,94 +25,28 @@ mod tests;
 
 pub(super) use operations::OPERATIONS;
 
-use super::{Engine, ProbeAnswers, Promotion, PromotionRequest, Removal, RemovalRequest, RepairRequest};
-use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Objection, Verdict};
+use super::{Engine, Promoter, RemovalMethod, Resync};
 
-/// The engine for Redis and Valkey.
-pub(super) const ENGINE: Redis = Redis;
-
-/// Implements the engine for Redis and Valkey.
-pub(super) struct Redis;
-
-impl Engine for Redis {
-    fn name(&self) -> &'static str {
-        "redis"
-    }
-
-    fn title(&self) -> &'static str {
-        "Redis"
-    }
-
-    fn recognise(&self, workload: &Workload) -> Option<String> {
-        recognise::FINGERPRINT.recognise(workload)
-    }
-
-    fn container(&self, pod: &Pod) -> Option<ContainerName> {
-        recognise::FINGERPRINT.container(pod)
-    }
-
-    fn probes(&self, _workload: &Workload, pod: &Pod, container: &ContainerName) -> Vec<Probe> {
-        probe::probes(pod, container)
-    }
-
-    fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        topology::topology(workload, pods, outputs)
-    }
-
-    fn resynced_when(&self, answers: &ProbeAnswers<'_>, member: &PodName) -> Result<Check, Objection> {
-        resync::resynced_when(answers, member)
-    }
-
-    fn stays_primary(&self, primary: &super::MemberServer) -> Vec<Check> {
-        promotion::stays_primary(primary)
-    }
-
-    fn restart_risk(&self, answers: &ProbeAnswers<'_>, member: &PodName) -> Option<String> {
-        resync::restart_risk(answers, member)
-    }
-
-    fn is_verified(&self) -> bool {
-        true
-    }
-
-    fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-        removal::removal(answers, request)
-    }
-
-    fn supports_switchover(&self) -> bool {
-        true
-    }
-
-    fn promotion(&self, answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
-        promotion::promotion(answers, request)
-    }
-
-    fn repair(&self, answers: &ProbeAnswers<'_>, request: &RepairRequest<'_>) -> Option<Promotion> {
-        promotion::repair(answers, request)
-    }
-
-    fn shard_primary_of(&self, answers: &ProbeAnswers<'_>, candidate: &PodName) -> Option<PodName> {
-        promotion::shard_primary_of(answers, candidate)
-    }
-
-    fn disconnect_clients(&self) -> Option<crate::plan::Operation> {
-        Some(operations::DISCONNECT_CLIENTS.with(&[]))
-    }
-
-    fn supports_failover(&self) -> bool {
-        true
-    }
-
-    fn has_failover_manager(&self, answers: &ProbeAnswers<'_>) -> bool {
-        promotion::has_failover_manager(answers)
-    }
-
-    fn quorum_loss_hint(&self, answers: &ProbeAnswers<'_>) -> Option<&'static str> {
-        promotion::quorum_loss_hint(answers)
-    }
-
-    fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
-        promotion::judge(check, answers).unwrap_or_else(|| removal::judge(check, answers))
-    }
-}
+/// The entry in `ENGINES`.
+pub(super) const ENGINE: Engine = Engine {
+    name: "redis",
+    title: "Redis",
+    is_verified: true,
+    recognition: &recognise::FINGERPRINT,
+    probes: |_, pod, container| probe::probes(pod, container),
+    read: topology::topology,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    resync: Resync::When(resync::resynced_when),
+    restart_risk: resync::restart_risk,
+    promoter: Some(Promoter {
+        judge: promotion::judge,
+        repair: promotion::repair,
+        disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
+        shard_primary_of: promotion::shard_primary_of,
+        has_failover_manager: promotion::has_failover_manager,
+        stays_primary: promotion::stays_primary,
+        quorum_loss_hint: promotion::quorum_loss_hint,
+        ..Promoter::new(promotion::promotion)
+    }),
+    ..Engine::UNKNOWN
+};

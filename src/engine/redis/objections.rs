@@ -72,19 +72,9 @@ pub(super) fn node_blockers(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> V
     if !moving.is_empty() {
         blockers.add("slotsMoving", format!("slots are being migrated to or from {}", few(&moving)));
     }
-    match &node.master {
-        None if node.slots > 0 => blockers.add(
-            "primary",
-            format!("it is the master of {}: writes to them fail until a replica takes over", slots(node.slots)),
-        ),
-        Some(master) if view.replicas(master).all(|entry| entry.node.id == node.id) => {
-            let master_name = view
-                .nodes
-                .get(master.as_str())
-                .map_or_else(|| "its master".to_owned(), |entry| view.display_name(entry));
-            blockers.add("lastCopy", format!("{master_name} would have no replica"));
-        }
-        None | Some(_) => {}
+    if node.master.is_none() && node.slots > 0 {
+        let why = format!("it is the master of {}: writes to them fail until a replica takes over", slots(node.slots));
+        blockers.add("primary", why);
     }
     blockers.found
 }

@@ -1,6 +1,6 @@
 //! How Redis and Valkey are recognised, and which containers of a pod are the server and the sentinel.
 
-use crate::engine::fingerprint::Fingerprint;
+use crate::engine::fingerprint::{Fingerprint, Recognition};
 use crate::engine::postgres::split_name;
 use crate::model::{ContainerName, ContainerSpec, Pod};
 

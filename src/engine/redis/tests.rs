@@ -1,6 +1,6 @@
 use super::ENGINE;
 use crate::engine::tests::{blockers_of, findings_of, probe_result, probe_stdout, read, recorded, roles};
-use crate::engine::{Engine, ProbeAnswers, Removal, RemovalRequest};
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{
     Answer, Code, ContainerSpec, Known, Member, Pod, PodName, ProbeOutput, Role, Severity, Topology, Workload,
 };
@@ -157,7 +157,7 @@ fn a_member_that_may_be_the_master_must_not_restart_after_its_node_failed() {
         let (pods, outputs) = (pods("redis"), answers("healthy", responding));
         let (pods, outputs): (Vec<&Pod>, Vec<&ProbeOutput>) = (pods.iter().collect(), outputs.iter().collect());
         let topology = ENGINE.read(&Workload::default(), &pods, &outputs);
-        ENGINE.restart_risk(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology }, &member.into())
+        (ENGINE.restart_risk)(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology }, &member.into())
     };
     assert!(has_risk(&REDIS[1..], "redis-0").is_some());
     assert_eq!(has_risk(&REDIS[..2], "redis-2"), None);
@@ -256,7 +256,7 @@ fn cluster_nodes_are_shown_with_their_slots_or_their_master() {
     assert_eq!(findings_of(&topology), []);
     let master = "primary: it is the master of 5461 slots: writes to them fail until a replica takes over";
     assert_eq!(blockers_of(&topology, "shard-0"), [master]);
-    assert_eq!(blockers_of(&topology, "shard-5"), ["lastCopy: shard-1 would have no replica"]);
+    assert_eq!(blockers_of(&topology, "shard-5"), ["lastCopy: master shard-1 would have no replica"]);
     // Members that do not respond are unknown, whatever other nodes report about them.
     let topology = scene("healthy", &SHARD[..3]);
     assert_eq!(roles(&topology), [peer, peer, peer, None, None, None]);
@@ -294,7 +294,7 @@ fn a_node_is_removed_only_without_slots_and_when_all_others_have_forgotten_it() 
     assert_eq!(reported[0], "slots: shard-0 is the master of 5461 slots with 0 keys");
     assert_eq!(reported[1..], ["masters: 2 masters with slots would remain", "cascade: shard-0 has replicas: shard-4"]);
     let planned = removal(&outputs, "shard-5");
-    assert_eq!(objections(&planned), ["lastCopy: shard-1 would have no replica"]);
+    assert_eq!(objections(&planned), ["lastCopy: master shard-1 would have no replica"]);
     let [step] = planned.before.as_slice() else { panic!("{planned:?}") };
     let [crate::plan::Check::Engine(left)] = step.ensures.as_slice() else { panic!("{step:?}") };
     assert!(matches!(judge("shard", &outputs, left), Verdict::NotYet { .. }));

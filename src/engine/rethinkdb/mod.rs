@@ -16,11 +16,11 @@ use serde_json::Value;
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
 use super::peers::{self, Peer, PeerObjection};
+use super::script::single_probe;
 use super::sections::Sections;
-use super::system::{System, single_probe};
 use super::unserved::data_without_writes;
-use super::voting_group::is_majority;
-use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
+use super::{Engine, RemovalMethod, Resync};
+use crate::model::{Known, Needs, Part, PartCopy, Pod, ProbeOutput, Topology, Workload};
 use crate::phrase::{count, few};
 
 /// How a workload is recognised as RethinkDB.
@@ -39,17 +39,18 @@ const ID: &str = "rethinkdb";
 const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("probe.sh"));
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "RethinkDB",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| single_probe(ID, container, SCRIPT),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "each shard has its own primary: to move it, change primary_replica with `table.config().update`",
-    no_resync_reason: "a server with an empty volume joins as a new server without replicas",
-    is_verified: false,
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "each shard has its own primary: to move it, change primary_replica with `table.config().update`",
+    ),
+    resync: Resync::Never("a server with an empty volume joins as a new server without replicas"),
+    ..Engine::UNKNOWN
 };
 
 /// The four system tables.
@@ -203,52 +204,43 @@ impl Tables {
         Known::or_unknown(number.and_then(|number| u32::try_from(number).ok()), "not counted")
     }
 
-    /// Tables that would have no ready replica, or no majority of them, without a server. Other servers notice an unresponsive one only
-    /// after a while, so replicas on servers without a response do not count.
-    fn objections(&self, server: &str, unresponsive: &[&str]) -> Vec<PeerObjection> {
-        let unresponsive: Vec<&str> =
-            unresponsive.iter().filter_map(|pod| self.server(pod)).map(|server| server.name.as_str()).collect();
-        let (mut lost, mut without_quorum, mut unavailable) = (Vec::new(), Vec::new(), Vec::new());
+    /// The shards with a replica on a server: each needs a ready replica, and a quorum of those that vote. Other servers notice an
+    /// unresponsive one only after a while, so replicas on servers without a response do not count.
+    fn parts(&self, server: &str, answers: &Answers<'_>) -> Vec<Part> {
+        let copy = |replica: &Replica| {
+            let pod = answers.iter().find(|(pod, _)| self.server(pod).is_some_and(|one| one.name == replica.server));
+            let is_ready = replica.state == "ready" && pod.is_none_or(|(_, answer)| answer.is_ok());
+            PartCopy::new(pod.map(|(pod, _)| (*pod).into()), is_ready)
+        };
+        let mut parts = Vec::new();
         for table in &self.status {
-            if table.shards.is_none() {
-                unavailable.push(table.label());
-            }
             let config = self.config.iter().find(|one| (&one.db, &one.name) == (&table.db, &table.name));
             for (at, shard) in table.shards().enumerate() {
-                if !shard.replicas.iter().any(|replica| replica.server == server) {
-                    continue;
-                }
                 let config = config.and_then(|config| config.shards.get(at));
                 let votes = |replica: &&Replica| config.is_none_or(|config| config.has_vote(&replica.server));
-                let remaining = || {
-                    let ready = shard.replicas.iter().filter(|replica| replica.state == "ready");
-                    ready.filter(|replica| replica.server != server && !unresponsive.contains(&replica.server.as_str()))
-                };
-                if remaining().next().is_none() {
-                    lost.push(table.label());
-                } else if !is_majority(remaining().filter(votes).count(), shard.replicas.iter().filter(votes).count()) {
-                    without_quorum.push(table.label());
+                if shard.replicas.iter().any(|replica| replica.server == server) {
+                    let voting = shard.replicas.iter().filter(votes).map(copy);
+                    parts.push(Part::data("table", table.label(), Needs::Copy, shard.replicas.iter().map(copy)));
+                    parts.push(Part::data("table", table.label(), Needs::Quorum, voting));
                 }
             }
         }
-        lost.dedup();
-        without_quorum.dedup();
-        let objection = |code, names: &[String], why: &str| {
-            (!names.is_empty()).then(|| (code, Known::Value(format!("{} {why}", few(names)))))
-        };
-        let lost = objection("lastCopy", &lost, "would have no other ready replica");
-        let without_quorum = objection("quorum", &without_quorum, "would have no majority of ready replicas");
-        lost.into_iter()
-            .chain(without_quorum)
-            .chain(objection("unavailable", &unavailable, "not available: no replica responds"))
-            .collect()
+        parts
+    }
+
+    /// Objects if there are tables whose replicas are unknown.
+    fn check_available(&self) -> Option<PeerObjection> {
+        let names: Vec<String> = self.status.iter().filter(|table| table.shards.is_none()).map(Status::label).collect();
+        let why = || Known::Value(format!("{} not available: no replica responds", few(&names)));
+        (!names.is_empty()).then(|| ("unavailable", why()))
     }
 }
 
+/// The answer of each pod, by its name.
+type Answers<'a> = BTreeMap<&'a str, Result<Tables, String>>;
+
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let answers: BTreeMap<&str, Result<Tables, String>> =
-        pods.iter().map(|pod| (pod.meta.name.as_str(), Tables::read(outputs, pod))).collect();
-    let unresponsive: Vec<&str> = answers.iter().filter(|(_, tables)| tables.is_err()).map(|(pod, _)| *pod).collect();
+    let answers: Answers<'_> = pods.iter().map(|pod| (pod.meta.name.as_str(), Tables::read(outputs, pod))).collect();
     let mut topology = peers::topology(pods, |pod| {
         let tables = answers[pod.meta.name.as_str()].as_ref().map_err(Clone::clone)?;
         let server = tables.server(&pod.meta.name).ok_or("its server name is unknown")?;
@@ -257,13 +249,12 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         let primaries = shards().filter(|shard| shard.primary_replicas.contains(&server.name)).count();
         let copies = shards().flat_map(|shard| &shard.replicas).filter(|replica| replica.server == server.name).count();
         Ok(Peer {
-            name: one_line(&server.name),
-            serves: true,
-            shown_as: None,
             share: Some(format!("{}, {primaries} as primary", count(copies, "shard"))),
             connections: tables.clients(&server.name),
             version: Known::or_unknown(version, "no version reported"),
-            objections: tables.objections(&server.name, &unresponsive),
+            parts: tables.parts(&server.name, &answers),
+            objections: tables.check_available().into_iter().collect(),
+            ..Peer::named(one_line(&server.name))
         })
     });
     let reported = || answers.values().flatten();

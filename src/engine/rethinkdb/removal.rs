@@ -12,6 +12,7 @@ use crate::engine::operation::Parameter::{Optional, Word};
 use crate::engine::operation::operations;
 use crate::engine::removal::{holds_if, none_remaining};
 use crate::engine::script::change_argv;
+use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::phrase::{count, few};
 use crate::plan::{
@@ -20,9 +21,6 @@ use crate::plan::{
 
 /// Copying large tables takes hours.
 const DRAIN_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
-
-/// With fewer replicas a shard does not survive the loss of a server.
-const MIN_SAFE_REPLICAS: usize = 3;
 
 operations! {
     /// For each shard: the ID of its table, its primary replica, and lists of its replicas and non-voting replicas.
@@ -163,11 +161,10 @@ fn objections(tables: &Tables, moves: &[Move<'_>], hosted: &[String]) -> Vec<Obj
             "a remaining server must be able to take over its replica",
         ));
     }
-    let under_replicated = tables_where(|before, after| {
-        (1..before.voters().count().min(MIN_SAFE_REPLICAS)).contains(&after.voters().count())
-    });
+    let under_replicated =
+        tables_where(|before, after| (1..before.voters().count().min(SAFE_SIZE)).contains(&after.voters().count()));
     if !under_replicated.is_empty() {
-        let measured = format!("{} would have fewer than {MIN_SAFE_REPLICAS} replicas", few(&under_replicated));
+        let measured = format!("{} would have fewer than {SAFE_SIZE} replicas", few(&under_replicated));
         found.push(
             Objection::new(
                 "quorum",

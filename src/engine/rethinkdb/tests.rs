@@ -37,14 +37,14 @@ fn in_a_healthy_cluster_every_server_is_safe_to_stop() {
 fn with_one_server_down_no_other_server_of_its_tables_is_safe_to_stop() {
     let topology = topology_of("one-down", 2);
     assert_eq!(role_names(&topology), ["peer", "peer", "?"]);
-    assert_eq!(blockers_of(&topology, "s1"), ["quorum: app.t would have no majority of ready replicas"]);
+    assert_eq!(blockers_of(&topology, "s1"), ["quorum: table app.t would lose quorum: 1 of 3 replicas would remain"]);
 }
 
 #[test]
 fn replicas_on_an_unresponsive_server_do_not_count_as_ready() {
     assert_eq!(
         blockers_of(&topology_of("healthy", 2), "s1"),
-        ["quorum: app.t would have no majority of ready replicas"]
+        ["quorum: table app.t would lose quorum: 1 of 3 replicas would remain"]
     );
 }
 
@@ -63,7 +63,7 @@ fn a_server_with_the_only_ready_replica_is_not_safe_to_stop() {
     );
     assert_eq!(
         blockers_of(&read(&ENGINE, &pods(), &outputs), "s1"),
-        ["lastCopy: app.t would have no other ready replica"]
+        ["lastCopy: table app.t would have no available copy"]
     );
 }
 
@@ -155,7 +155,7 @@ fn non_voting_replicas_do_not_count_for_the_majority() {
     let outputs =
         replace_in_outputs(&answers("healthy", 3), "\"nonvoting_replicas\": []", "\"nonvoting_replicas\": [\"s3\"]");
     let topology = read(&ENGINE, &pods(), &outputs);
-    assert_eq!(blockers_of(&topology, "s1"), ["quorum: app.t would have no majority of ready replicas"]);
+    assert_eq!(blockers_of(&topology, "s1"), ["quorum: table app.t would lose quorum: 1 of 2 replicas would remain"]);
     assert_eq!(blockers_of(&topology, "s3"), [""; 0]);
     assert_eq!(objection_texts(&plan_removal(&outputs, &["s1", "s2"])), [""; 0]);
 }

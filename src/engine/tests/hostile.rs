@@ -169,7 +169,7 @@ fn build_snapshot(scene: &Scene, outputs: &[ProbeOutput]) -> Snapshot {
 }
 
 fn criteria(scene: &Scene) -> Criteria {
-    Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: Some(scene.engine.name().to_owned()) }
+    Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: Some(scene.engine.name.to_owned()) }
 }
 
 /// Renders everything that can be shown of a StatefulSet: its status, and plans for all operations.
@@ -265,7 +265,7 @@ fn enormous_output_gives_short_messages() {
                 *stdout = inflate(stdout, enormous);
             }
         }
-        let (max_bytes, engine) = (4 * enormous * outputs.len(), scene.engine.name());
+        let (max_bytes, engine) = (4 * enormous * outputs.len(), scene.engine.name);
         for rendered in render_all(scene, &outputs) {
             assert!(rendered.len() < max_bytes, "{engine}: {} bytes", rendered.len());
         }
@@ -319,7 +319,7 @@ fn for_every_engine<C: Strategy>(
     let config = ProptestConfig { failure_persistence: None, max_shrink_iters: 200, ..config };
     let failed = SCENES.iter().filter_map(|scene| {
         let error = TestRunner::new(config.clone()).run(cases, |case| holds(scene, case)).err()?;
-        Some(format!("{}: {error}", scene.engine.name()))
+        Some(format!("{}: {error}", scene.engine.name))
     });
     let failed: Vec<String> = failed.collect();
     assert!(failed.is_empty(), "{}", failed.join("\n"));

@@ -4,7 +4,7 @@ use super::*;
 
 /// The pods of a StatefulSet and their probe output.
 pub(crate) struct Scene {
-    pub(crate) engine: &'static dyn Engine,
+    pub(crate) engine: &'static Engine,
     pub(crate) pods: Vec<Pod>,
     pub(crate) outputs: Vec<ProbeOutput>,
 }
@@ -169,12 +169,12 @@ fn sectioned_scenes() -> Vec<Scene> {
 #[test]
 fn every_engine_has_a_scene_in_which_all_members_are_known() {
     let all = scenes();
-    let known: BTreeSet<&str> = all.iter().map(|scene| scene.engine.name()).chain(["generic"]).collect();
-    assert_eq!(known, ENGINES.iter().map(|engine| engine.name()).collect());
+    let known: BTreeSet<&str> = all.iter().map(|scene| scene.engine.name).chain(["generic"]).collect();
+    assert_eq!(known, ENGINES.iter().map(|engine| engine.name).collect());
     for scene in all {
         let topology = read(scene.engine, &scene.pods, &scene.outputs);
         let unknown: Vec<_> =
             topology.members.iter().filter_map(|member| Some((&member.pod, member.role.why()?))).collect();
-        assert_eq!(unknown, [], "{}", scene.engine.name());
+        assert_eq!(unknown, [], "{}", scene.engine.name);
     }
 }

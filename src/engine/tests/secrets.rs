@@ -17,7 +17,7 @@ fn no_value_of_a_member_becomes_part_of_a_statement() {
     let (mut refused, in_json) = (0, serde_json::to_string(MARKER).unwrap());
     for scene in SCENES.iter() {
         // Only the values that are in a plan can matter, so each of them is replaced, everywhere.
-        let operations = |plans: Vec<crate::plan::Plan>| -> Vec<Operation> {
+        let operations = |plans: Vec<crate::plan::Plan>| -> Vec<crate::plan::Operation> {
             let steps = plans
                 .iter()
                 .flat_map(|plan| &plan.steps)
@@ -65,9 +65,9 @@ fn a_snapshot_keeps_no_value_of_a_member_that_status_does_not_depend_on() {
             );
         }
         let mut redacted = redact(scene.engine, &workload, &pods, outputs.clone());
-        assert_eq!(read(&redacted), read(&outputs), "{}", scene.engine.name());
+        assert_eq!(read(&redacted), read(&outputs), "{}", scene.engine.name);
         for text in redacted.iter_mut().map(stdout) {
-            assert!(words(text).into_iter().all(|word| &text[word] != "SECRET"), "{}: {text}", scene.engine.name());
+            assert!(words(text).into_iter().all(|word| &text[word] != "SECRET"), "{}: {text}", scene.engine.name);
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The removal of a member whose vote counts until another member removes it from the cluster, after its pod is deleted.
 
 use super::{VotingGroup, VotingMember};
-use crate::engine::{Removal, RemovalRequest};
+use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::model::{Pod, ProbeOutput};
 use crate::phrase::count;
 use crate::plan::{
     Check, Effect, EngineCheck, Objection, ObjectionKind, Operation, Step, Timeout, Undo, Verdict, When,
@@ -10,36 +11,49 @@ use crate::plan::{
 /// Removing a member whose pod is deleted takes no time.
 const TIMEOUT: Timeout = Timeout::seconds(60);
 
-impl VotingGroup<'_> {
-    /// Plans the removal. `remove_member` makes the command, which runs in another member's pod; `command_name` is its name.
-    pub(in crate::engine) fn remove_after_pod_gone(
-        &self,
-        request: &RemovalRequest<'_>,
-        command_name: &str,
-        remove_member: impl Fn(&VotingMember) -> Operation,
-        undo: Undo,
-    ) -> Removal {
-        let mut objections = self.removal_objections(request);
-        let left = self.remaining_voters(request).len();
+/// How an engine removes a voter.
+pub(in crate::engine) struct VoterRemoval {
+    /// Reads the member list and the state of the members.
+    pub(in crate::engine) read: for<'a> fn(&[&'a Pod], &[&ProbeOutput]) -> VotingGroup<'a>,
+    /// The name of the command in plans.
+    pub(in crate::engine) command_name: &'static str,
+    /// Makes the command, which runs in another member's pod.
+    pub(in crate::engine) command: fn(&VotingMember) -> Operation,
+    /// Why a removed member cannot rejoin with its volume; `None` if it does so automatically.
+    pub(in crate::engine) stale_volume_reason: Option<&'static str>,
+}
+
+impl VoterRemoval {
+    /// Plans the removal.
+    pub(in crate::engine) fn plan(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+        let group = (self.read)(answers.pods, answers.outputs);
+        let stale_volume_reason = self.stale_volume_reason.map(str::to_owned);
+        let undo = match stale_volume_reason.clone() {
+            Some(why) => Undo::Impossible { why },
+            None => Undo::NotNeeded { why: "a server that restarts rejoins automatically".to_owned() },
+        };
+        let mut objections = group.removal_objections(request);
+        let left = group.count_remaining_voters(request);
         objections.extend((left < 2).then(|| {
             let rule = "at least two servers must remain: a single one cannot remove the other";
             Objection::new("voters", ObjectionKind::Permanent, format!("{} would remain", count(left, "server")), rule)
         }));
-        let member = self.report(&request.name).and_then(|own| self.member_of(own.pod));
+        let member = group.report(&request.name).and_then(|own| group.member_of(own.pod));
         let after = member.zip(request.any_remaining_pod()).map(|(member, (pod, container))| {
             let name = request.name.as_str();
             let params = [("pod", name), ("id", &member.id)];
             let removed = EngineCheck::new("removed", &params, format!("{name} is no longer in the member list"));
-            let description = format!("remove {name} from the member list ({command_name})");
-            let effect = Effect::Command { pod, container, description, operation: remove_member(member) };
+            let description = format!("remove {name} from the member list ({})", self.command_name);
+            let effect = Effect::Command { pod, container, description, operation: (self.command)(member) };
             Step { when: When::UnlessApplied, ..Step::observed(effect, Check::Engine(removed), undo, TIMEOUT) }
         });
-        Removal { objections, after: after.into_iter().collect(), ..Removal::default() }
+        Removal { objections, after: after.into_iter().collect(), stale_volume_reason, ..Removal::default() }
     }
 
     /// Evaluates whether a member was removed from the list.
-    pub(in crate::engine) fn judge(&self, check: &EngineCheck) -> Verdict {
-        let Some(members) = self.members.value() else { return Verdict::unknown("no server returns the member list") };
+    pub(in crate::engine) fn judge(&self, check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
+        let group = (self.read)(answers.pods, answers.outputs);
+        let Some(members) = group.members.value() else { return Verdict::unknown("no server returns the member list") };
         match check.code.as_str() {
             "removed" if members.iter().any(|member| member.id == check.param("id")) => {
                 Verdict::not_yet(format!("{} is still in the member list", check.param("pod")))

@@ -11,9 +11,10 @@ mod universe;
 pub(super) use removal::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
-use super::peers::{self, Peer, PeerObjection, peer_majority_lost};
-use super::system::{System, single_probe};
-use crate::model::{Known, Pod, ProbeOutput, Topology, Workload};
+use super::peers::{self, Peer, PeerObjection};
+use super::script::single_probe;
+use super::{Engine, RemovalMethod, Resync};
+use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput, Topology, Workload};
 use crate::phrase::{count, few};
 use universe::{ListedServer, Universe};
 
@@ -38,19 +39,20 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: ID,
     title: "YugabyteDB",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| single_probe(ID, container, SCRIPT),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "each tablet has its own leader, and so have the masters: `yb-admin master_leader_stepdown` moves the \
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "each tablet has its own leader, and so have the masters: `yb-admin master_leader_stepdown` moves the \
               leader of the masters, `yb-admin change_leader_blacklist ADD HOST:9100` moves the tablet leaders off a \
               server",
-    no_resync_reason: "a YugabyteDB server with an empty volume has not been tested",
-    is_verified: false,
+    ),
+    resync: Resync::Never("a YugabyteDB server with an empty volume has not been tested"),
+    ..Engine::UNKNOWN
 };
 
 fn read(_: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
@@ -84,7 +86,12 @@ fn peer(pod: &Pod, universe: &Universe<'_>) -> Result<Peer, String> {
         serves: row.is_alive(),
         shown_as: Some(shown_as),
         share: tablets,
-        objections: if server.is_some() { server_objections(row, universe) } else { master_objections(universe) },
+        parts: server
+            .and_then(|_| tablets_of(pod, universe))
+            .into_iter()
+            .chain(master.map(|_| masters(pod, universe)))
+            .collect(),
+        objections: server.map(|row| server_objections(row, universe)).unwrap_or_default(),
         ..unlisted_peer(pod, universe)
     })
 }
@@ -92,37 +99,29 @@ fn peer(pod: &Pod, universe: &Universe<'_>) -> Result<Peer, String> {
 /// A pod whose server is not registered with the masters.
 fn unlisted_peer(pod: &Pod, universe: &Universe<'_>) -> Peer {
     Peer {
-        name: pod.meta.name.clone(),
         serves: false,
         shown_as: Some("not registered".to_owned()),
-        share: None,
-        connections: Known::unknown("not counted"),
         version: universe.version.clone(),
-        objections: Vec::new(),
+        ..Peer::named(pod.meta.name.clone())
     }
 }
 
-/// Returns an objection if the masters would lose their quorum.
-fn master_objections(universe: &Universe<'_>) -> Vec<PeerObjection> {
-    let up = universe.masters.iter().filter(|row| row.is_alive()).count();
-    peer_majority_lost(up, universe.masters.len(), "master")
-        .map(|why| ("quorum", Known::Value(why)))
-        .into_iter()
-        .collect()
+fn masters(pod: &Pod, universe: &Universe<'_>) -> Part {
+    let vote = |row: &ListedServer<'_>| PartCopy::new(belongs_to(row, pod).then(|| pod.name()), row.is_alive());
+    Part::voters("master", universe.masters.iter().map(vote))
+}
+
+/// Any tablet of a server. The other replicas count as in sync, because [`server_objections`] has those that are not.
+fn tablets_of(pod: &Pod, universe: &Universe<'_>) -> Option<Part> {
+    let factor = *universe.replication_factor.as_ref().ok()?;
+    Some(Part::voters("tablet replica", PartCopy::counted(pod.name(), factor, factor)))
 }
 
 /// Objections against stopping a tablet server: every tablet needs a majority of its replicas, so all others must be available.
 fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<PeerObjection> {
     let mut found = Vec::new();
-    match &universe.replication_factor {
-        Ok(replication_factor) if *replication_factor < 3 => {
-            let why = format!(
-                "replication factor {replication_factor}: without this server some tablets would lose their quorum"
-            );
-            found.push(("quorum", Known::Value(why)));
-        }
-        Ok(_) => {}
-        Err(why) => found.push(("quorum", Known::unknown(format!("the replication factor is unknown ({why})")))),
+    if let Err(why) = &universe.replication_factor {
+        found.push(("quorum", Known::unknown(format!("the replication factor is unknown ({why})"))));
     }
     match &universe.under_replicated {
         Ok(0) => return found,

@@ -1,8 +1,8 @@
 use super::ENGINE;
+use crate::engine::ProbeAnswers;
 use crate::engine::tests::{
     blockers_of, pod, probe_stdout, read, removal, removal_refusals, replace_in_outputs, role_names, scene,
 };
-use crate::engine::{Engine, ProbeAnswers};
 use crate::model::{Known, Pod, ProbeOutput, Topology};
 use crate::plan::{EngineCheck, Verdict};
 
@@ -80,8 +80,8 @@ fn tables_of_older_releases_are_parsed() {
     assert_eq!(
         blockers_of(&topology, "yb-master-0"),
         [
-            "quorum: 1 of 3 masters would remain; a quorum needs 2",
             "memberUnknown? it is unknown whether yb-master-2 is up (no response for servers)",
+            "quorum: 1 of 3 masters would remain; a quorum needs 2",
         ]
     );
 }

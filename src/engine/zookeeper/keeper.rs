@@ -3,9 +3,10 @@
 //! Never tested against a real server: the responses in its tests were written from its documentation and source code.
 
 use super::server::ID;
-use super::topology::{ProbedPod, topology, voting_group};
+use super::topology::topology;
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::system::{System, manual_removal, no_checks, single_probe};
+use crate::engine::script::single_probe;
+use crate::engine::{Engine, RemovalMethod, Resync};
 
 /// How a workload is recognised as ClickHouse Keeper.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -40,23 +41,16 @@ const MANUAL_REMOVAL_HINT: &str = "run `reconfig remove NUMBER` in clickhouse-ke
                          otherwise remove it from raft_configuration on every server and restart them one by one";
 
 /// The entry in `ENGINES`.
-pub(in crate::engine) const KEEPER: System = System {
+pub(in crate::engine) const KEEPER: Engine = Engine {
     name: "clickhouse-keeper",
     title: "ClickHouse Keeper",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| single_probe(ID, container, SCRIPT),
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read: topology,
-    removal: |answers, request| {
-        manual_removal(
-            request,
-            voting_group(&ProbedPod::all(answers.pods, answers.outputs)).listed_by_others(request),
-            MANUAL_REMOVAL_HINT,
-        )
-    },
-    judge: no_checks,
-    leader_transfer_hint: "to change the leader anyway, send `rqld` to the server that should become the leader",
-    no_resync_reason: "a server with an empty volume could elect a leader that lacks committed transactions",
-    is_verified: false,
+    removal: RemovalMethod::Manual(MANUAL_REMOVAL_HINT),
+    leader_transfer_hint: Some("to change the leader anyway, send `rqld` to the server that should become the leader"),
+    resync: Resync::Never("a server with an empty volume could elect a leader that lacks committed transactions"),
+    ..Engine::UNKNOWN
 };
 
 #[cfg(test)]
@@ -97,7 +91,7 @@ mod tests {
     fn a_server_is_removable_once_the_others_do_not_list_it() {
         let mut outputs = answers(&["leader", "follower", "follower"]);
         let refusals = removal_refusals(&KEEPER, &pods(), &outputs, "keeper-2");
-        assert_eq!(refusals, ["stillMember: the other members still list server 3 (keeper-2.keeper)"]);
+        assert_eq!(refusals, ["stillMember: keeper-2 still has data or a vote"]);
         outputs =
             crate::engine::tests::replace_in_outputs(&outputs, "server.3=keeper-2.keeper:9234;participant;1\n", "");
         assert_eq!(removal_refusals(&KEEPER, &pods(), &outputs, "keeper-2"), [] as [&str; 0]);

@@ -18,7 +18,7 @@ pub(super) use keeper::KEEPER;
 pub(super) use removal::OPERATIONS;
 
 use super::fingerprint::Fingerprint;
-use super::system::System;
+use super::{Engine, RemovalMethod, Resync};
 
 /// How a workload is recognised as ZooKeeper. Port 2181 alone could also be ClickHouse Keeper.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -42,15 +42,17 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 };
 
 /// The entry in `ENGINES`.
-pub(super) const ENGINE: System = System {
+pub(super) const ENGINE: Engine = Engine {
     name: "zookeeper",
     title: "ZooKeeper",
-    fingerprint: FINGERPRINT,
-    probes: |_, container| vec![server::probe(container)],
+    recognition: &FINGERPRINT,
+    probes: |_, _, container| vec![server::probe(container)],
     read: topology::topology,
-    removal: removal::removal,
-    judge: removal::judge,
-    leader_transfer_hint: "to change the leader anyway, delete the leader's pod: the other servers elect a new one",
-    no_resync_reason: "a server with an empty volume could elect a leader that lacks committed transactions",
+    removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    leader_transfer_hint: Some(
+        "to change the leader anyway, delete the leader's pod: the other servers elect a new one",
+    ),
+    resync: Resync::Never("a server with an empty volume could elect a leader that lacks committed transactions"),
     is_verified: true,
+    ..Engine::UNKNOWN
 };

@@ -42,7 +42,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let remaining = probed_pods.iter().filter(|probed| request.remains(probed.pod));
     let servers: Vec<_> = remaining.filter_map(|probed| probed.server.as_ref().ok()).collect();
     objections.extend((!servers.iter().all(|server| server.reconfig_enabled)).then(reconfig_disabled));
-    let voters = group.remaining_voters(request).len();
+    let voters = group.count_remaining_voters(request);
     objections.extend((0 < voters && voters < MIN_VOTERS && member.is_voter).then(|| {
         let rule = format!("ZooKeeper needs at least {MIN_VOTERS} voters to reconfigure");
         Objection::new("voters", ObjectionKind::Permanent, format!("{voters} voter would remain"), rule)

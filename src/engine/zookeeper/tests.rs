@@ -3,7 +3,7 @@ use crate::engine::tests::{
     blockers_of, findings_of, objection_texts, pod, probe_stdout, read, recorded_outputs, removal, roles, shown_states,
     without_pod,
 };
-use crate::engine::{Engine, ProbeAnswers, Removal, recognise};
+use crate::engine::{ProbeAnswers, Removal, recognise};
 use crate::model::{Answer, Code, ContainerSpec, Known, ProbeOutput, Role, Severity, Topology, Workload};
 use crate::plan::{Effect, EngineCheck, Undo, Verdict};
 
@@ -154,7 +154,7 @@ fn zookeeper_is_recognised_and_related_images_are_not() {
     let mut workload = Workload::default();
     let mut name = |image: &str| {
         workload.template.containers = vec![ContainerSpec { image: image.to_owned(), ..ContainerSpec::default() }];
-        recognise(&workload, None).0.name()
+        recognise(&workload, None).0.name
     };
     for image in ["zookeeper:3.9", "bitnami/zookeeper:3.8", "confluentinc/cp-zookeeper:7"] {
         assert_eq!(name(image), "zookeeper", "{image}");

@@ -1,6 +1,5 @@
 //! Identifies the failed primary, its node, and the replicas that cannot be reached either.
 
-use super::has_failover_manager;
 use crate::analyze::{is_primary_label, pinned_node, selects_labels};
 use crate::engine::FailedPrimary;
 use crate::model::{Claim, ContainerName, Pod, PodName, Resource, Service, is_at};
@@ -15,8 +14,8 @@ pub(in crate::planner) fn find_failed_primary(
     situation: &Situation<'_>,
     request: &Promote,
 ) -> Result<FailedPrimary, Objection> {
-    if !situation.engine.supports_failover() {
-        let title = situation.engine.title();
+    if situation.engine.promoter.is_none() {
+        let title = situation.engine.title;
         let measured = format!("failover of {title} is not supported");
         let rule = "the failed primary must not be able to return as a second primary";
         return Err(Objection::new("noFailover", ObjectionKind::Permanent, measured, rule));
@@ -47,13 +46,15 @@ pub(in crate::planner) fn find_failed_primary(
             format!("{} do not respond", list(several)),
             "each of them may be the primary, or have the newest data",
         )
-        .hint(situation.with_answers(|answers| situation.engine.quorum_loss_hint(answers)).unwrap_or(
-            if situation.has_manual_roles() {
-                "bring other members back first; if no Service selects the primary, name it with --expected-primary"
-            } else {
-                "bring other members back first"
-            },
-        ))),
+        .hint(
+            situation
+                .with_answers(|answers| (situation.engine.promoter.as_ref()?.quorum_loss_hint)(answers))
+                .unwrap_or(if situation.has_manual_roles() {
+                    "bring other members back first; if no Service selects the primary, name it with --expected-primary"
+                } else {
+                    "bring other members back first"
+                }),
+        )),
     }
 }
 
@@ -166,7 +167,7 @@ pub(super) fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -
         pinned_node(snapshot, volume)
     };
     let mut nodes: Vec<Option<String>> = claims.iter().map(node_of).collect();
-    if has_failover_manager(situation) {
+    if situation.has_failover_manager() {
         let current_node = situation.pod(name).and_then(|pod| pod.node.as_ref()).map(ToString::to_string);
         nodes.extend(current_node.map(Some));
         nodes.retain(Option::is_some);
@@ -190,7 +191,7 @@ pub(super) fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -
             "the node must be tainted to fence the old primary in case it restarts",
         ));
     };
-    if set.template.scheduling.tolerates_everything() && !has_failover_manager(situation) {
+    if set.template.scheduling.tolerates_everything() && !situation.has_failover_manager() {
         let measured = format!("{name} tolerates all taints");
         let rule = "a taint must keep the failed primary from returning as a second primary";
         return Err(Objection::new("notFenceable", ObjectionKind::Permanent, measured, rule).hint(manually));

@@ -22,7 +22,7 @@ impl MaintenanceSteps {
     pub(super) fn of(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Self {
         let request = maintenance_request(situation, member);
         let Maintenance { objections: _, mut before, rejoined_when, after } =
-            situation.with_answers(|answers| situation.engine.prepare_maintenance(answers, &request));
+            situation.with_answers(|answers| (situation.engine.maintenance)(answers, &request));
         let healthy_when = all_healthy(situation, member);
         // If the member was not ready before, the undo does not wait for it.
         let healthy_after_undo = if member.row.state == PodState::Ready { healthy_when.clone() } else { Vec::new() };
@@ -54,7 +54,7 @@ impl MaintenanceSteps {
 /// The engine's objections to taking the member down.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let request = maintenance_request(situation, member);
-    situation.with_answers(|answers| situation.engine.prepare_maintenance(answers, &request)).objections
+    situation.with_answers(|answers| (situation.engine.maintenance)(answers, &request)).objections
 }
 
 /// Returns the checks that all members are ready and, if the engine reports it, have caught up.

@@ -194,7 +194,7 @@ fn check_persistence(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> O
 
 /// The node has failed before the member could save its latest data.
 fn check_restart(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
-    let risk = situation.with_answers(|answers| situation.engine.restart_risk(answers, &member.row.pod))?;
+    let risk = situation.with_answers(|answers| (situation.engine.restart_risk)(answers, &member.row.pod))?;
     Some(
         Objection::new("emptyPrimary", ObjectionKind::Permanent, risk, "replicas discard their data when they resync")
             .hint("run a failover first: `kubectl stateful promote --failover`")

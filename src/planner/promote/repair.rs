@@ -157,7 +157,7 @@ fn engine_steps(
         replicas: replicas.map(|pod| member_server(situation, pod).ok()).collect::<Option<_>>()?,
         has_leftovers,
     };
-    situation.with_answers(|answers| situation.engine.repair(answers, &request))
+    situation.with_answers(|answers| (situation.engine.promoter.as_ref()?.repair)(answers, &request))
 }
 
 /// Plans a repair without steps of the engine. Either the roles do not allow one, or a failover manager attaches the
@@ -203,7 +203,7 @@ fn common_steps(
         let undo = Undo::NotNeeded { why: "it was only needed for the abandoned run".to_owned() };
         crate::engine::is_cleanup(&operation).then(|| Step {
             effect: Effect::Command { pod, container, description, operation },
-            requires: situation.engine.stays_primary(primary),
+            requires: situation.engine.promoter.iter().flat_map(|promoter| (promoter.stays_primary)(primary)).collect(),
             ensures: Vec::new(),
             undo,
             ..confirm.clone()

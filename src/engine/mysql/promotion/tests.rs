@@ -3,8 +3,7 @@ use super::super::probe;
 use super::super::tests::{BOTH, MARIA, MY, NAMES, answer, pods};
 use crate::engine::tests::{allow_running, probe_stdout, recorded};
 use crate::engine::{
-    Engine, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest,
-    SwitchoverPath,
+    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, RepairRequest, SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
 use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Step, Undo, Verdict, When};
@@ -469,7 +468,7 @@ fn a_repair_rejoins_a_fenced_primary_with_the_credentials_of_a_replica_or_the_sa
             fenced: Some(&fenced),
             has_leftovers: false,
         };
-        let repair = MYSQL.repair(&answers, &request).expect("a repair");
+        let repair = super::repair(&answers, &request).expect("a repair");
         assert_eq!(objections(&repair), []);
         let after = repair.rejoin.expect("a helper").after;
         let Effect::PipeToNewPod { from, member, .. } = &after[0].effect else { panic!("{after:?}") };

@@ -4,8 +4,7 @@
 use super::super::ENGINE;
 use crate::engine::tests::{pod, probe_stdout, recorded};
 use crate::engine::{
-    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect,
-    SwitchoverPath,
+    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, SwitchoverPath,
 };
 use crate::model::{Answer, Known, Pod, ProbeOutput, Workload};
 use crate::plan::{Effect, EngineCheck, ObjectRef, Undo, Verdict};

@@ -6,7 +6,7 @@ use super::{check, promotion};
 use crate::engine::postgres::{ENGINE, probe};
 use crate::engine::tests::{pod, probe_stdout, recorded};
 use crate::engine::{
-    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
+    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, SwitchoverPath,
 };
 use crate::model::{ContainerSpec, Known, Pod, ProbeOutput, Workload};
 use crate::plan::{Check, Effect, EngineCheck, ObjectRef, Undo, Verdict};

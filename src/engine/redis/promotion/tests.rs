@@ -4,8 +4,8 @@ use super::super::ENGINE;
 use super::super::tests::{NODE, REDIS, SHARD, answers, pods};
 use crate::engine::tests::probe_stdout;
 use crate::engine::{
-    Engine as _, FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect,
-    RepairRequest, SwitchoverPath,
+    FailedPrimary, MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest, Redirect, RepairRequest,
+    SwitchoverPath,
 };
 use crate::model::{Answer, ClaimTemplate, ContainerSpec, Known, Pod, PodName, ProbeOutput, Workload};
 use crate::plan::{Effect, EngineCheck, ObjectRef, Step, Undo, Verdict};
@@ -176,7 +176,7 @@ fn a_cluster_replica_replaces_its_own_master() {
     let outputs = answers("healthy", &SHARD);
     let pairs: Vec<(String, String)> = with_answers("shard", &outputs, |probes| {
         let master_of =
-            |name: &&str| Some(((*name).to_owned(), ENGINE.shard_primary_of(probes, &PodName::from(*name))?.0));
+            |name: &&str| Some(((*name).to_owned(), super::shard_primary_of(probes, &PodName::from(*name))?.0));
         SHARD.iter().filter_map(master_of).collect()
     });
     assert_eq!(pairs.len(), 3, "{pairs:?}");
@@ -397,7 +397,7 @@ fn one_sentinel_can_run_a_failover_without_the_others() {
 fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
     let healthy = answers("healthy", &SHARD);
     let master_of =
-        |name: &str| with_answers("shard", &healthy, |probes| ENGINE.shard_primary_of(probes, &PodName::from(name)));
+        |name: &str| with_answers("shard", &healthy, |probes| super::shard_primary_of(probes, &PodName::from(name)));
     let pairs: Vec<(&str, PodName)> = SHARD.iter().filter_map(|name| Some((*name, master_of(name)?))).collect();
     let (to, from) = (pairs[0].0, pairs[0].1.as_str());
     let (other, _) = pairs[1];
@@ -434,7 +434,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
         *stdout = stdout.replace(" master - ", " master,fail - ");
     }
     assert_eq!(codes(&alone, to), ["majority"]);
-    let description = with_answers("shard", &alone, |probes| ENGINE.quorum_loss_hint(probes));
+    let description = with_answers("shard", &alone, super::quorum_loss_hint);
     assert!(description.is_some_and(|description| description.contains("CLUSTER FAILOVER TAKEOVER")));
     let check = EngineCheck::new("most-advanced", &[("pod", to), ("from", from)], "");
     let judged = with_answers("shard", &failing(DOWN, &[]), |probes| ENGINE.judge(&check, probes));
@@ -445,7 +445,7 @@ fn a_cluster_replica_replaces_a_failed_master_with_a_majority() {
 fn repair(outputs: &[ProbeOutput], replicas: &[&str], fenced: Option<&FailedPrimary>) -> Promotion {
     let (primary, replicas) = (member_server("redis-0"), replicas.iter().copied().map(member_server).collect());
     let request = RepairRequest { workload: &on_volumes(), primary, replicas, fenced, has_leftovers: true };
-    with_answers("redis", outputs, |answers| ENGINE.repair(answers, &request)).expect("a repair")
+    with_answers("redis", outputs, |answers| super::repair(answers, &request)).expect("a repair")
 }
 
 #[test]

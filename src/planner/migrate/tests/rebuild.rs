@@ -47,8 +47,8 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
     for (name, description) in [
         ("postgres", "initdb"),
         ("patroni", "Patroni clones"),
-        ("mysql", "initializes a new, empty server"),
-        ("mariadb", "initializes a new, empty server"),
+        ("mysql", "initializes a new, empty database"),
+        ("mariadb", "initializes a new, empty database"),
         ("cassandra", "replace_address"),
         ("elasticsearch", "without a copy on another node"),
         ("generic", "it is unknown whether"),

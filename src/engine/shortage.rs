@@ -1,0 +1,85 @@
+//! Applies the safety rule ([`Part::shortage`]) to stopping and to removing members, and describes the result.
+
+use std::collections::BTreeSet;
+
+use super::RemovalRequest;
+use crate::model::{Known, MemberBlocker, Needs, Part, PodName, Shortage, Topology};
+use crate::phrase::{count, few};
+use crate::plan::{Objection, ObjectionKind};
+
+/// Smaller clusters do not survive the loss of a member.
+pub(super) const SAFE_SIZE: usize = 3;
+
+/// Returns the reasons not to stop a member while all others stay as they are: those of the engine, and the parts that need it.
+#[must_use]
+pub fn blockers(topology: &Topology, pod: &PodName) -> Vec<MemberBlocker> {
+    let parts = topology.parts.iter().filter(|part| part.is_on(pod));
+    let short: Vec<_> = parts.filter_map(|part| Some((part, part.shortage(|other| other == pod)?))).collect();
+    let lost: BTreeSet<_> =
+        short.iter().filter(|(part, _)| part.needs == Needs::Copy).filter_map(|(part, _)| part.name.as_ref()).collect();
+    // Parts with the same shortage share one sentence.
+    let mut groups: Vec<(_, &Part, &Shortage, BTreeSet<&String>)> = Vec::new();
+    for (part, shortage) in &short {
+        if part.needs != Needs::Copy && part.name.as_ref().is_some_and(|name| lost.contains(name)) {
+            continue;
+        }
+        let key = describe(part, shortage, part.noun);
+        match groups.iter_mut().find(|(other, ..)| *other == key) {
+            Some((.., names)) => names.extend(&part.name),
+            None => groups.push((key, part, shortage, part.name.iter().collect())),
+        }
+    }
+    groups.sort_by_key(|(_, part, ..)| part.needs != Needs::Copy);
+    let of_parts = groups.into_iter().map(|(_, part, shortage, names)| {
+        let plural = if names.len() == 1 { "" } else { "s" };
+        let (code, why) = describe(part, shortage, &format!("{}{plural} {}", part.noun, few(&Vec::from_iter(names))));
+        MemberBlocker { pod: pod.clone(), code, why }
+    });
+    topology.objections.iter().filter(|one| one.pod == *pod).cloned().chain(of_parts).collect()
+}
+
+/// Returns the code and the reason; `subject` names the parts.
+fn describe(part: &Part, shortage: &Shortage, subject: &str) -> (&'static str, Known<String>) {
+    let (Shortage { remaining, needed, cause }, total) = (shortage, part.copies.len());
+    let (code, why) = match (part.needs, &part.name) {
+        (Needs::Quorum, None) => {
+            ("quorum", format!("{remaining} of {} would remain; a quorum needs {needed}", count(total, part.noun)))
+        }
+        (Needs::Quorum, Some(_)) => {
+            ("quorum", format!("{subject} would lose quorum: {remaining} of {} would remain", count(total, "replica")))
+        }
+        (Needs::Copy, _) => ("lastCopy", format!("{subject} would have no available copy")),
+        (Needs::Replica, _) if *cause != Known::Value(None) => ("lag", String::new()),
+        (Needs::Replica, None) => ("lastCopy", "no other replica is ready and up to date".to_owned()),
+        (Needs::Replica, Some(_)) => ("lastCopy", format!("{subject} would have no replica")),
+        (Needs::Writable(_, setting), _) => ("inSync", format!("{subject} would accept no writes ({setting})")),
+        (Needs::Confirmations(_), _) => {
+            ("syncStandby", format!("commits would hang: {remaining} of {needed} replicas would confirm"))
+        }
+    };
+    (code, cause.clone().map(|lag| lag.unwrap_or(why)))
+}
+
+/// Returns the reasons not to remove a voter: the remaining ones need a quorum among themselves, and must survive the loss of one.
+pub(super) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    let remaining = voters.without(|pod| request.removes(pod));
+    let rule = "a majority of the remaining voters must be up";
+    let quorum_loss = remaining.shortage(|_| false).map(|shortage| match describe(&remaining, &shortage, "") {
+        (code, Known::Value(why)) => Objection::new(code, ObjectionKind::Transient, why, rule),
+        (code, Known::Unknown(why)) => Objection::new(code, ObjectionKind::Unknown, why, rule),
+    });
+    quorum_loss.into_iter().chain(quorum_at_risk(remaining.copies.len())).collect()
+}
+
+/// Objects to a cluster that cannot survive the loss of a member, unless it is removed completely.
+pub(super) fn quorum_at_risk(remaining: usize) -> Option<Objection> {
+    (0 < remaining && remaining < SAFE_SIZE).then(|| {
+        Objection::new(
+            "quorum",
+            ObjectionKind::Permanent,
+            format!("{} would remain", count(remaining, "member")),
+            format!("at least {SAFE_SIZE} members must remain to survive the loss of one"),
+        )
+        .allow("quorum")
+    })
+}
