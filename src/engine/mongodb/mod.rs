@@ -153,9 +153,9 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let why = all.iter().find_map(|(_, answer)| answer.as_ref().err());
     // The version of the primary stands for all: a rolling upgrade ends with it.
     let first = answers().max_by_key(|(_, answer)| answer.hello.is_writable_primary);
+    let primary = answers().map(|(_, answer)| answer).find(|answer| answer.hello.is_writable_primary);
     // Only the primary's own position is current: the other members know a value that is seconds old.
-    let newest =
-        answers().find(|(_, answer)| answer.hello.is_writable_primary).and_then(|(_, answer)| answer.position());
+    let newest = primary.and_then(Answer::position);
     let status = answers().find_map(|(_, answer)| answer.status.as_ref().ok());
     let has_pod = |one: &MemberStatus| pods.iter().any(|pod| one.belongs_to(pod));
     let unresponsive: Vec<&Pod> = all.iter().filter(|(_, answer)| answer.is_err()).map(|(pod, _)| *pod).collect();
@@ -164,7 +164,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         without_pod.map(|one| one_line(&one.name)).collect()
     };
     let votes_unknown = |(pod, answer): (&Pod, &Answer)| {
-        let why = Known::Unknown(voters(pod, answer, &unresponsive).err()?);
+        let why = Known::Unknown(voters(pod, answer, primary, &unresponsive).err()?);
         Some(MemberBlocker { pod: pod.name(), code: "quorum", why })
     };
     Topology {
@@ -177,7 +177,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         listed_hosts: status.iter().flat_map(|status| &status.members).map(|member| member.name.clone()).collect(),
         cluster: status
             .map(|status| format!("replica set {}, {}", one_line(&status.set), count(status.members.len(), "member"))),
-        parts: answers().filter_map(|(pod, answer)| voters(pod, answer, &unresponsive).ok()).collect(),
+        parts: answers().filter_map(|(pod, answer)| voters(pod, answer, primary, &unresponsive).ok()).collect(),
         objections: answers().filter_map(votes_unknown).collect(),
         ..Topology::unknown([], "")
     }
@@ -229,13 +229,17 @@ fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
 
 /// The voters as the member of a pod reports them, or why they are unknown. Other members notice an unresponsive one only after some
 /// seconds, so members without a response do not count.
-fn voters(pod: &Pod, answer: &Answer, unresponsive: &[&Pod]) -> Result<Part, String> {
-    let status = answer.status.as_ref().map_err(|why| format!("the voting members are unknown ({why})"))?;
+fn voters(pod: &Pod, answer: &Answer, primary: Option<&Answer>, unresponsive: &[&Pod]) -> Result<Part, String> {
+    // An arbiter has no users, so no login can read its status. The primary's is used instead.
+    let instead = primary.filter(|_| answer.hello.arbiter_only && answer.status.is_err());
+    let is_own = |one: &MemberStatus| if instead.is_some() { one.belongs_to(pod) } else { one.is_self };
+    let status =
+        instead.unwrap_or(answer).status.as_ref().map_err(|why| format!("the voting members are unknown ({why})"))?;
     let voting = status.voting_members_count.ok_or("this version does not report how many members vote")?;
-    if voting != status.members.len() || !status.members.iter().any(|one| one.is_self) {
+    if voting != status.members.len() || !status.members.iter().any(is_own) {
         return Err("some members have no vote, and it is unknown which".to_owned());
     }
     let is_up = |one: &MemberStatus| one.is_up() && !unresponsive.iter().any(|pod| one.belongs_to(pod));
-    let vote = |one: &MemberStatus| PartCopy::new(one.is_self.then(|| pod.name()), is_up(one));
+    let vote = |one: &MemberStatus| PartCopy::new(is_own(one).then(|| pod.name()), is_up(one));
     Ok(Part::voters("voter", status.members.iter().map(vote)))
 }
