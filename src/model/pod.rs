@@ -42,8 +42,10 @@ pub struct Pod {
     pub deletion_grace_seconds: Option<i64>,
     /// Its IP address.
     pub ip: Option<String>,
-    /// The Services that select only this pod, if its database has several StatefulSets.
+    /// The Services that can select only this pod.
     pub service_names: Vec<String>,
+    /// The IP addresses of the Services that select this pod by name, and no other one later.
+    pub service_ips: Vec<String>,
 }
 
 impl Pod {
@@ -59,7 +61,9 @@ impl Pod {
         let mut labels = host.split('.');
         let is_service = labels.next().is_some_and(|first| self.service_names.iter().any(|name| name == first))
             && labels.next().is_none_or(|label| label == self.meta.namespace.as_str());
-        is_service || is_at(&self.meta.namespace, &self.meta.name, self.ip.as_deref(), host)
+        is_service
+            || self.service_ips.iter().any(|ip| ip == host)
+            || is_at(&self.meta.namespace, &self.meta.name, self.ip.as_deref(), host)
     }
 
     /// Returns a condition by its type.

@@ -229,6 +229,7 @@ impl From<Pod> for model::Pod {
                 .collect(),
             claims: spec.volumes.into_iter().filter_map(claim_of).collect(),
             service_names: Vec::new(),
+            service_ips: Vec::new(),
             deletion_grace_seconds: metadata.deletion_grace_period_seconds,
             ip: super::non_empty(status.pod_ip),
             meta: metadata.into(),
