@@ -3,7 +3,7 @@
 use super::Criteria;
 use super::context::DatabaseContext;
 use crate::engine;
-use crate::model::{Known, Member, Recognised, Resource, Topology};
+use crate::model::{Known, Member, ProbeOutput, Recognised, Resource, Topology};
 
 pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Recognised, Topology) {
     let context = database.first();
@@ -28,7 +28,19 @@ pub(super) fn read(database: &DatabaseContext<'_>, criteria: &Criteria) -> (Reco
     if let Some(title) = &topology.title {
         recognised.title.clone_from(title);
     }
+    if is_other_system(&recognised, &outputs) {
+        // The members stay unknown, and thereby unsafe: it may still be the engine, in an image without its client.
+        let by = format!("{}, but no client of {} in the container", recognised.by, recognised.title);
+        recognised = Recognised { by, ..engine::recognise(context.workload, Some("generic")).1 };
+    }
     (recognised, topology)
+}
+
+/// Whether ports are the only evidence of the engine, and no container has its client.
+fn is_other_system(recognised: &Recognised, outputs: &[&ProbeOutput]) -> bool {
+    recognised.by.starts_with("port")
+        && !outputs.is_empty()
+        && outputs.iter().all(|output| output.answer.is_program_missing())
 }
 
 fn explain_unknowns(member: &mut Member, why: &str) {

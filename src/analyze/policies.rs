@@ -1,6 +1,6 @@
 //! Retention policies that delete data, and databases whose data is not on a PVC.
 
-use super::context::SetContext;
+use super::context::{DatabaseContext, SetContext};
 use super::findings::{Findings, Kind, ObjectFinding};
 use crate::engine;
 use crate::model::{ClaimPolicy, Code, ContainerSpec, EphemeralKind, Recognised, Resource, Severity, Topology};
@@ -86,6 +86,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
 
 /// Reports a database whose data is deleted with its pod.
 pub(super) fn find_data_without_claim(
+    database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
     recognised: &Recognised,
     topology: &Topology,
@@ -96,7 +97,17 @@ pub(super) fn find_data_without_claim(
     else {
         return;
     };
-    let severity = if cache || node_directory || !is_certain { Severity::Warning } else { Severity::Critical };
+    // Arbiters and coordinating nodes have no PVCs, and run beside a StatefulSet that has some.
+    let severity = if !is_certain
+        && database.sets.iter().any(|set| !set.workload.claim_templates.is_empty())
+        && context.workload.claim_templates.is_empty()
+    {
+        Severity::Note
+    } else if cache || node_directory || !is_certain {
+        Severity::Warning
+    } else {
+        Severity::Critical
+    };
     let what = format!("stores the data of container {} ({})", container.name, container.image_base());
     let (predicate, why) = if !is_certain {
         (

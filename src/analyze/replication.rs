@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Criteria;
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
+use super::credentials;
 use super::findings::{Findings, Kind, ObjectFinding};
 use super::names;
 use super::slots;
@@ -23,13 +24,17 @@ struct ReplicationCheck<'s, 'a> {
 /// The replication state, combined from the reports of all members.
 pub(super) struct ReplicationState<'a> {
     pub(super) leadership: Leadership<'a>,
+    /// Whether the primary is unknown only because there are no credentials for it.
+    pub(super) is_primary_behind_login: bool,
     /// Members with another timeline or cluster ID than the primary, and a description of the difference.
     pub(super) diverged: Vec<(&'a Member, String)>,
 }
 
 impl<'a> ReplicationState<'a> {
     pub(super) fn new(database: &DatabaseContext<'_>, topology: &'a Topology) -> Self {
-        Self { leadership: leadership(database, topology), diverged: find_diverged(topology) }
+        let leadership = leadership(database, topology);
+        let is_primary_behind_login = matches!(&leadership, Leadership::NoneKnown(unknown) if is_primary_behind_login(database, topology, unknown));
+        Self { leadership, is_primary_behind_login, diverged: find_diverged(topology) }
     }
 
     /// How a member has diverged from the primary, if it has.
@@ -114,6 +119,12 @@ fn leadership<'a>(database: &DatabaseContext<'_>, topology: &'a Topology) -> Lea
     if unresponsive.is_empty() { Leadership::None } else { Leadership::NoneKnown(unresponsive) }
 }
 
+/// Whether nothing indicates a failed primary: all members of unknown role only require a login, and all others receive changes.
+fn is_primary_behind_login(database: &DatabaseContext<'_>, topology: &Topology, unknown: &[&Member]) -> bool {
+    unknown.iter().all(|member| credentials::missing_in(database, member).is_some())
+        && topology.members.iter().filter(|member| member.role.value().is_some()).all(is_receiving)
+}
+
 /// Finds members whose timeline or cluster ID differs from the primary's.
 fn find_diverged(topology: &Topology) -> Vec<(&Member, String)> {
     let mut leaders = topology.members.iter().filter(|member| is_leader(member));
@@ -180,6 +191,7 @@ impl ReplicationCheck<'_, '_> {
                         .why("every write fails"),
                 );
             }
+            Leadership::NoneKnown(_) if self.replication.is_primary_behind_login => {}
             Leadership::NoneKnown(unresponsive) => findings.add_merged(self.no_known_primary(unresponsive)),
         }
     }
@@ -322,6 +334,7 @@ fn roles_of(names: &[String]) -> String {
 
 /// Reports members that did not respond or reported only a part of their status.
 pub(super) fn find_unresponsive(
+    database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
     recognised: &Recognised,
     topology: &Topology,
@@ -337,6 +350,9 @@ pub(super) fn find_unresponsive(
         let mut outputs = context.index.outputs(pod).peekable();
         // If no member was queried, that is one finding: see `gaps`.
         if outputs.peek().is_none() && !context.index.has_read(Resource::Probes) {
+            continue;
+        }
+        if credentials::missing_in(database, member).is_some() {
             continue;
         }
         let failed = outputs.find_map(|output| match &output.answer {

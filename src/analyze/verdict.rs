@@ -29,6 +29,7 @@ pub(super) fn describe(
         Leadership::Several(primaries) if primaries.len() == 2 => "TWO PRIMARIES; ".to_owned(),
         Leadership::Several(primaries) => format!("{} PRIMARIES; ", primaries.len()),
         Leadership::None => "NO PRIMARY; ".to_owned(),
+        Leadership::NoneKnown(_) if replication.is_primary_behind_login => String::new(),
         Leadership::NoneKnown(_) => "NO KNOWN PRIMARY; ".to_owned(),
         Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => String::new(),
     };

@@ -199,7 +199,7 @@ fn output(query: &PendingProbe, answer: Answer) -> ProbeOutput {
         pod: query.pod.name(),
         pod_uid: query.pod.meta.uid.clone(),
         id: query.probe.id.to_owned(),
-        answer,
+        answer: answer.in_container(&query.probe.container),
     }
 }
 

@@ -36,7 +36,13 @@ user=$(env_or_file CLICKHOUSE_ADMIN_USER CLICKHOUSE_USER)
 password=$(env_or_file CLICKHOUSE_ADMIN_PASSWORD CLICKHOUSE_PASSWORD)
 export CLICKHOUSE_USER="${user:-default}" CLICKHOUSE_PASSWORD="$password"
 query() { clickhouse-client --connect_timeout 2 --query "$1"; }
-print_section version query 'SELECT version()' || exit
+print_section version query 'SELECT version()' || {
+  code=$?
+  if [ -z "$password" ] && query 'SELECT 1' 2>&1 </dev/null | grep -q -e AUTHENTICATION_FAILED -e REQUIRED_PASSWORD; then
+    no_credentials "the container has no CLICKHOUSE_PASSWORD"
+  fi
+  exit "$code"
+}
 print_section replicas query 'SELECT * FROM system.replicas FORMAT JSONEachRow'
 # A Distributed table has data only until it has sent them to other servers.
 print_section local query "SELECT (SELECT count() FROM system.tables WHERE (notEmpty(data_paths) OR total_rows > 0)

@@ -28,6 +28,8 @@ ok() { result ok "$@"; exit 0; }
 again() { result again "$@"; exit 1; }
 failed() { result failed "$@"; exit 1; }
 unknown() { result unknown "$@"; exit 1; }
+no_client() { failed "$@"; }
+no_credentials() { failed "$@"; }
 # Reports that the script is prepared and now waits for its counterpart in a coordinated pair.
 ready() { echo ready >&3; }
 # Reads the line that another command returned, as $received. No other program reads the standard input.

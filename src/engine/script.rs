@@ -5,8 +5,12 @@ use crate::model::{ContainerName, Probe, Script};
 /// Functions with which a script that changes something reports its result.
 const CHANGE_PRELUDE: &str = include_str!("result.sh");
 
-/// The same functions in a probe, whose result is its output.
-const PROBE_PRELUDE: &str = "failed() { printf '%s\\n' \"$*\" >&2; exit 1; }\nagain() { failed \"$@\"; }\n";
+/// The same functions in a probe, whose result is its output. [`crate::model::Answer`] reads the exit codes.
+const PROBE_PRELUDE: &str = r#"failed() { printf '%s\n' "$*" >&2; exit 1; }
+again() { failed "$@"; }
+no_client() { printf '%s\n' "$*" >&2; exit 127; }
+no_credentials() { printf '%s\n' "$*" >&2; exit 77; }
+"#;
 
 /// With a read-only root file system, only this is writable. Old versions of bash need it for here-documents.
 const SET_TMPDIR: &str = "export TMPDIR=/dev/shm\n";

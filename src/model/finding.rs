@@ -236,6 +236,8 @@ codes! {
     RunLeftover = "run-leftover";
     /// An engine did not respond.
     ProbeFailed = "probe-failed";
+    /// A server requires a login, and its container has no credentials.
+    CredentialsMissing = "credentials-missing";
     /// A resource could not be read.
     NotRead = "not-read";
 }

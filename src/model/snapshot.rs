@@ -403,7 +403,40 @@ pub enum Answer {
     Failed(String),
 }
 
+/// The start of the reason of a probe that found no credentials; the name of the container follows.
+const NO_CREDENTIALS: &str = "no credentials in container ";
+
 impl Answer {
+    /// The exit code of a probe whose server requires a login that the container does not provide (`EX_NOPERM`).
+    const NO_CREDENTIALS_EXIT_CODE: i32 = 77;
+
+    /// Replaces the answer of a probe that found no credentials by a reason that names the container.
+    #[must_use]
+    pub fn in_container(self, container: &ContainerName) -> Self {
+        match self {
+            Self::Ended { exit_code: Self::NO_CREDENTIALS_EXIT_CODE, .. } => {
+                Self::Failed(format!("{NO_CREDENTIALS}{container}"))
+            }
+            Self::Ended { .. } | Self::Failed(_) => self,
+        }
+    }
+
+    /// The container, if the probe found no credentials in it.
+    #[must_use]
+    pub fn container_without_credentials(&self) -> Option<&str> {
+        let Self::Failed(why) = self else { return None };
+        why.strip_prefix(NO_CREDENTIALS)
+    }
+
+    /// Whether the container has no program for the probe: the shell or the container runtime did not find it.
+    #[must_use]
+    pub fn is_program_missing(&self) -> bool {
+        match self {
+            Self::Ended { exit_code, .. } => *exit_code == 127,
+            Self::Failed(why) => why.contains("executable file not found"),
+        }
+    }
+
     /// Returns the error message of a failed command: the first line that is not a JSON log record, which some print before it.
     #[must_use]
     pub fn error_message(stderr: &str) -> Option<&str> {

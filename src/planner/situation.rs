@@ -35,8 +35,12 @@ impl<'a> Situation<'a> {
         let AnalysedDatabase { reports, topology } = Analysis::new(snapshot, criteria).database(&sets);
         let sets = sets.into_iter().zip(reports.iter().map(|report| report.head.clone())).collect();
         let rows = reports.iter().flat_map(|report| report.rows.clone()).collect();
-        let report = Report { rows, ..reports.into_iter().find(|report| report.head.uid == *uid)? };
-        let (engine, _) = engine::recognise(workload, criteria.engine.as_deref());
+        let mut report = Report { rows, ..reports.into_iter().find(|report| report.head.uid == *uid)? };
+        let (engine, recognised) = engine::recognise(workload, criteria.engine.as_deref());
+        // `status` shows a system without the engine's client as generic. That is a guess, and must not lift the engine's checks.
+        if report.head.engine.engine != recognised.engine {
+            report.head.engine = recognised;
+        }
         let max_lag_bytes = criteria.max_lag_bytes;
         Some(Self { snapshot, workload, sets, report, topology, engine, container, max_lag_bytes })
     }

@@ -60,6 +60,7 @@ esac
 { stderr=$(run_nodetool "$1" 2>&1 >&3 3>&-); } 3>&1
 code=$?
 if [ "$code" -eq 0 ]; then echo end; fi
+case $code$stderr in [!0]*'Credentials required'*) no_credentials "JMX requires a login" ;; esac
 printf '%s\n' "$stderr" | while read -r line; do
   case "$line" in '' | 'Picked up '* | 'NOTE: Picked up '*) ;; *) printf '%s\n' "$line" >&2 ;; esac
 done

@@ -61,7 +61,14 @@ find_base_url() {
     for scheme in http https; do
       base="$scheme://$host:$port"
       root=$(get "$base/" | tr -d '\r\n')
-      case "$root" in '{'*) return ;; esac
+      # OpenSearch rejects a login with plain text.
+      case "$root" in
+        *'missing authentication credentials'*) no_credentials "HTTP 401: the container has no password" ;;
+        Unauthorized)
+          if [ -z "$password" ]; then no_credentials "HTTP 401: the container has no password"; fi
+          failed "HTTP 401: the password of $user was rejected" ;;
+        '{'*) return ;;
+      esac
     done
   done
   again "no response on port $port"

@@ -255,3 +255,17 @@ fn the_tools_log_in_with_the_credentials_of_the_container() {
     assert!(output.contains(r#"username="c" password="d";"#), "{output}");
     assert_eq!(run_probe("kafka", "", &controller), "# roles controller # id 7 # end");
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_tools_use_the_stores_of_a_listener_with_tls() {
+    let tls = "listeners=CLIENT://:9092\nlistener.security.protocol.map=CLIENT:SASL_SSL\nsasl.enabled.mechanisms=PLAIN\n\
+               ssl.keystore.location=/other.jks\nlistener.name.client.ssl.keystore.location=/client.jks\n\
+               ssl.truststore.certificates=BEGIN \\\n  END";
+    let properties = "security.protocol=SASL_SSL ssl.endpoint.identification.algorithm= \
+                      ssl.truststore.certificates=BEGIN END ssl.keystore.location=/client.jks sasl.mechanism=PLAIN ";
+    let output = run_probe("kafka", "KAFKA_CLIENT_USER=one KAFKA_CLIENT_PASSWORD=secret", tls);
+    assert!(output.contains(properties), "{output}");
+    let output = run_probe("kafka", "", &tls.replace("SASL_SSL", "SSL"));
+    assert!(output.contains("security.protocol=SSL ssl.") && !output.contains("sasl"), "{output}");
+}

@@ -8,7 +8,8 @@ for server_config in "$started_with" /opt/kafka/config/server.properties /opt/bi
   /etc/kafka/kafka.properties /dev/null; do
   if [ -r "$server_config" ]; then break; fi
 done
-setting() { sed -n "s/^$1 *= *//p" "$server_config" | tail -n 1; }
+# Certificates in the file continue over several lines.
+setting() { sed -e :a -e '/\\$/{$!N;s/\\\n *//;ta' -e '}' "$server_config" | sed -n "s/^$1 *= *//p" | tail -n 1; }
 # Prints the first part of a list setting $1 that the group of the pattern $2 matches.
 list_entry() { setting "$1" | tr -d ' ' | tr ',' '\n' | sed -n "s|^$2\$|\\1|p" | head -n 1; }
 roles=$(setting process.roles)
@@ -26,9 +27,19 @@ else
     user=$(env_or_file KAFKA_CLIENT_USERS | cut -d , -f 1) password=$(env_or_file KAFKA_CLIENT_PASSWORDS | cut -d , -f 1)
   fi
 fi
+prefix=listener.name.$(printf %s "$listener" | tr '[:upper:]' '[:lower:]')
+# Prints the client properties for the listener's TLS: the server's own stores. Its certificate does not name 127.0.0.1.
+tls_properties() {
+  echo ssl.endpoint.identification.algorithm=
+  for key in truststore.location truststore.password truststore.type truststore.certificates keystore.location keystore.password \
+    keystore.type keystore.key keystore.certificate.chain key.password; do
+    value=$(setting "$prefix.ssl.$key")
+    value=${value:-$(setting "ssl.$key")}
+    if [ -n "$value" ]; then printf 'ssl.%s=%s\n' "$key" "$value"; fi
+  done
+}
 # Prints the client properties for the listener's SASL.
 sasl_properties() {
-  prefix=listener.name.$(printf %s "$listener" | tr '[:upper:]' '[:lower:]')
   mechanisms=$(setting "$prefix.sasl.enabled.mechanisms")
   case ${mechanisms:-$(setting sasl.enabled.mechanisms)} in
     *PLAIN*) mechanism=PLAIN module=plain.PlainLoginModule ;;
@@ -42,16 +53,17 @@ sasl_properties() {
   else
     login=$(setting "$prefix.plain.sasl.jaas.config" | sed -n 's/.* user_\([^=]*\)=\("[^"]*"\).*/username="\1" password=\2/p')
   fi
-  [ -n "$login" ] && printf '%s\n' security.protocol=SASL_PLAINTEXT "sasl.mechanism=$mechanism" \
+  [ -n "$login" ] && printf '%s\n' "sasl.mechanism=$mechanism" \
     "sasl.jaas.config=org.apache.kafka.common.security.$module required $login;"
 }
 # Without the right protocol, a tool gets no error and waits until its timeout.
 protocol=$(list_entry listener.security.protocol.map "$listener:\(.*\)")
+protocol=${protocol:-$listener}
 properties=
-case ${protocol:-$listener} in
-  SASL_PLAINTEXT) properties=$(sasl_properties) || failed "listener $listener requires SASL, and the container has no credentials for it" ;;
-  SSL | SASL_SSL) failed "listener $listener requires TLS, which is not supported" ;;
+case $protocol in
+  SASL_*) properties=$(sasl_properties) || no_credentials "listener $listener requires SASL, and the container has no credentials for it" ;;
 esac
+case $protocol in SSL | SASL_SSL) properties=$(tls_properties; printf %s "$properties") ;; esac
 # The tools read properties only from a regular file. It is in memory, and only this user can read it.
 tool() (
   name=$1 file=
@@ -59,7 +71,7 @@ tool() (
   if [ -n "$properties" ]; then
     file=$(mktemp) || exit
     trap 'rm -f "$file"' EXIT
-    printf '%s\n' "$properties" >"$file"
+    printf '%s\n' "security.protocol=$protocol" "$properties" >"$file"
   fi
   case $name in
     kafka-cluster) set -- "$@" "$bootstrap" ${file:+--config "$file"} ;;

@@ -1,7 +1,7 @@
 # Secrets are expanded inside the container and passed to the client in its environment only.
 # Connect only to the server of this container, whatever host an option file or a variable names.
 unset MYSQL_HOST
-client=$(command -v mariadb || command -v mysql) || failed "no mariadb or mysql client found"
+client=$(command -v mariadb || command -v mysql) || no_client "no mariadb or mysql client found"
 user=$(env_or_file MARIADB_ROOT_USER MYSQL_ROOT_USER)
 password=$(env_or_file MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD MARIADB_MASTER_ROOT_PASSWORD MYSQL_MASTER_ROOT_PASSWORD)
 # The Percona Operator for MySQL mounts a file.

@@ -21,6 +21,7 @@ server_info=$(read_server_info)
 code=$?
 # 2002: no server listens on the socket. Some servers have none.
 case $code$server_info in 1*'ERROR 2002 '*) server_host=127.0.0.1; server_info=$(read_server_info); code=$? ;; esac
+case $code$server_info in 1*'ERROR 1045 '*'(using password: NO)'*) no_credentials "$server_info" ;; esac
 if [ "$code" -ne 0 ]; then printf '%s\n' "$server_info" >&2; exit "$code"; fi
 tab=$(printf '\t')
 # Warnings of the client come first.

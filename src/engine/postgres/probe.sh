@@ -4,5 +4,12 @@ statement=$1
 query
 code=$?
 # Exit code 2: no connection. Some servers accept root over TCP only.
-if [ "$code" -eq 2 ]; then query -h 127.0.0.1; code=$?; fi
+if [ "$code" -eq 2 ]; then
+  { errors=$(query -h 127.0.0.1 2>&1 >&3); } 3>&1
+  code=$?
+  case $errors in
+    *'no password supplied'*) no_credentials "$errors" ;;
+    ?*) printf '%s\n' "$errors" >&2 ;;
+  esac
+fi
 exit "$code"

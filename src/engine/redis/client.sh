@@ -4,7 +4,7 @@ client=
 for program in redis-cli valkey-cli /opt/bitnami/redis/bin/redis-cli /opt/bitnami/valkey/bin/valkey-cli; do
   if command -v "$program" >/dev/null 2>&1; then client=$program; break; fi
 done
-if [ -z "$client" ]; then failed "no redis-cli or valkey-cli found"; fi
+if [ -z "$client" ]; then no_client "no redis-cli or valkey-cli found"; fi
 # Prints the first number. With a Service named redis, REDIS_PORT is not a number in its pods: tcp://10.0.0.1:6379.
 first_number() {
   for value in "$@"; do
@@ -41,11 +41,27 @@ if [ "$encrypted" = yes ]; then
 else
   cli() { $with_timeout "$client" -p "$port" "$@"; }
 fi
+# Prints the last value of the directive $1 in the server's configuration. The server overwrites its command line with the path.
+configured() {
+  cat /data/conf/redis.conf /data/conf/valkey.conf /etc/redis/redis.conf /etc/valkey/valkey.conf /usr/local/etc/redis/redis.conf \
+    /usr/local/etc/valkey/valkey.conf 2>/dev/null | sed -n "s/^$1  *//p" | tail -n 1 | sed "s/^\([\"']\)\(.*\)\1\$/\2/"
+}
+if [ -z "$password" ] && [ "$1" != sentinel ]; then
+  password=$(configured requirepass)
+  # The chart of the Valkey project has only hashes for its users, but its replicas log in to their master as the same user.
+  case $password$(configured masteruser) in '' | default) password=${password:-$(configured masterauth)} ;; esac
+  if [ -n "$password" ]; then
+    case $(cli PING 2>&1 </dev/null) in
+      *NOAUTH*) export REDISCLI_AUTH="$password" VALKEYCLI_AUTH="$password" ;;
+      *) password= ;;
+    esac
+  fi
+fi
 # Prints the output, or fails if it is empty or an authentication error: the client exits with 0 in both cases.
 print_reply() {
   case $1 in
     '') exit 1 ;;
-    *NOAUTH*) if [ -z "$password" ]; then echo 'NOAUTH: the container has no REDIS_PASSWORD' >&2; fi; exit 1 ;;
+    *NOAUTH*) if [ -z "$password" ]; then no_credentials 'NOAUTH: the container has no REDIS_PASSWORD'; fi; exit 1 ;;
   esac
   printf '%s\n' "$1"
 }

@@ -43,3 +43,45 @@ fn redis_uses_the_password_of_the_redis_ha_chart() {
     assert_eq!(login("AUTH=secret"), "secret");
     assert_eq!(login("AUTH=other REDIS_PASSWORD=secret"), "secret");
 }
+
+#[test]
+fn redis_uses_the_password_in_its_configuration_if_the_server_requires_one() {
+    let login = |configuration: &str, ping: &str| {
+        let client =
+            format!(r#"case "$*" in *PING) echo {ping}; exit ;; esac; echo "${{REDISCLI_AUTH-none}}" >&2; exit 1"#);
+        probe("redis", "", "/data/conf", &[("redis-cli", &client), ("valkey.conf", configuration)])
+    };
+    assert_eq!(login("requirepass old\nrequirepass \"a b\"\nmasterauth other", "NOAUTH"), "a b");
+    assert_eq!(login("masterauth secret\nmasteruser default", "NOAUTH"), "secret");
+    assert_eq!(login("masterauth secret\nmasteruser replication", "NOAUTH"), "none");
+    assert_eq!(login("masterauth secret", "PONG"), "none");
+}
+
+/// The exit code of the first probe of an engine with this client.
+fn exit_code(engine: &str, variables: &str, client: (&str, &str)) -> String {
+    let mut argv = by_name(engine).unwrap().probes(&Workload::default(), &pod("db-0"), &"main".into()).remove(0).argv;
+    argv[2] = format!("(\n{}\n) >/dev/null\necho $?", argv[2]);
+    probe_output(&argv, variables, &[], &[client])
+}
+
+#[test]
+fn a_probe_distinguishes_missing_credentials_from_rejected_ones_and_from_a_server_that_is_down() {
+    let mysql = r#"echo "ERROR 1045 (28000): Access denied (using password: $([ "$MYSQL_PWD" ] && echo YES || echo NO))"; exit 1"#;
+    let psql = r#"[ "$PGPASSWORD" ] || echo 'fe_sendauth: no password supplied' >&2; exit 2"#;
+    let nodetool =
+        r#"case "$*" in *-pwf*) ;; *) echo 'Authentication failed! Credentials required' >&2 ;; esac; exit 1"#;
+    for (engine, password, client, rejection) in [
+        ("mysql", "MYSQL_ROOT_PASSWORD=wrong", "mariadb", mysql),
+        ("postgres", "POSTGRES_PASSWORD=wrong", "psql", psql),
+        ("redis", "REDIS_PASSWORD=wrong", "redis-cli", "echo 'NOAUTH Authentication required.'"),
+        ("elasticsearch", "ELASTIC_PASSWORD=wrong", "curl", "echo Unauthorized"),
+        ("clickhouse", "CLICKHOUSE_PASSWORD=wrong", "clickhouse-client", "echo '(AUTHENTICATION_FAILED)' >&2; exit 4"),
+        ("cassandra", "JMX_PASSWORD=wrong", "nodetool", nodetool),
+    ] {
+        assert_eq!(exit_code(engine, "", (client, rejection)), "77", "{engine}");
+        let down = "echo 'connection refused' >&2; exit 2";
+        for code in [exit_code(engine, password, (client, rejection)), exit_code(engine, "", (client, down))] {
+            assert!(code != "77" && code != "0", "{engine}: {code}");
+        }
+    }
+}
