@@ -73,8 +73,9 @@ fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> ObjectFinding {
         let severity = if has_operator { Severity::Note } else { Severity::Warning };
         return finding(severity).why("it selects only the primary: draining its node waits for a switchover");
     }
-    // It may count the pods of other StatefulSets, too.
-    let requires_all = i64::from(need) >= i64::from(pdb.expected_pods.max(context.workload.replicas));
+    // It may count the pods of other StatefulSets, too. Without that count, only a single StatefulSet can be judged.
+    let is_count_known = pdb.expected_pods > 0 || context.workload.database.is_none();
+    let requires_all = is_count_known && i64::from(need) >= i64::from(pdb.expected_pods.max(context.workload.replicas));
     let why = if requires_all {
         "it requires every pod: draining a node never finishes, even when all pods are healthy"
     } else {
