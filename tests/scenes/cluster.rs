@@ -130,6 +130,8 @@ pub(crate) struct Cluster {
     pub(crate) max_pods: usize,
     /// Whether the controllers of `scheduler.rs` run.
     pub(crate) has_scheduler: bool,
+    /// Whether nodes and addresses are assigned in the order in which pods are created. Otherwise they depend on the ordinal.
+    pub(crate) spreads_pods: bool,
     /// The data on the PVs.
     pub(crate) disks: Disks,
     objects: BTreeMap<String, Value>,
@@ -145,6 +147,7 @@ impl Cluster {
             used_bytes: 100 << 20,
             max_pods: usize::MAX,
             has_scheduler: false,
+            spreads_pods: false,
             disks: Disks::default(),
             objects: BTreeMap::new(),
             changes: 0,

@@ -115,7 +115,8 @@ impl Cluster {
 
     fn make_pod(&mut self, set: &Value, name: &str, ordinal: u64) {
         let template = &set["spec"]["template"];
-        let node = self.node_of(ordinal);
+        let turn = if self.spreads_pods { self.all("pods").len() as u64 } else { ordinal };
+        let node = self.node_of(turn);
         let mut spec = template["spec"].clone();
         let mut volumes = spec["volumes"].as_array().cloned().unwrap_or_default();
         for desired in set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten() {
@@ -141,7 +142,7 @@ impl Cluster {
             "metadata": {"name": name, "labels": labels, "ownerReferences": [controller(set)]},
             "spec": spec,
             "status": {
-                "phase": "Running", "podIP": format!("10.0.0.{}", ordinal + 1), "containerStatuses": containers,
+                "phase": "Running", "podIP": format!("10.0.0.{}", turn + 1), "containerStatuses": containers,
                 "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": START}],
             },
         });
@@ -174,7 +175,9 @@ impl Cluster {
         let expected: u64 = expected.map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1)).sum();
         let selected = self.all("pods").into_iter().filter(|pod| selects(&pod["metadata"]));
         let healthy = selected.filter(|pod| is_ready(pod)).count() as u64;
-        let min_available = pdb["spec"]["minAvailable"].as_u64();
+        let percent = pdb["spec"]["minAvailable"].as_str().and_then(|text| text.strip_suffix('%')?.parse::<u64>().ok());
+        let min_available =
+            pdb["spec"]["minAvailable"].as_u64().or(percent.map(|percent| (expected * percent).div_ceil(100)));
         let max_unavailable = pdb["spec"]["maxUnavailable"].as_u64();
         let desired =
             min_available.or_else(|| max_unavailable.map(|max_unavailable| expected.saturating_sub(max_unavailable)));

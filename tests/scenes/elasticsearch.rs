@@ -3,26 +3,29 @@
 use serde_json::{Value, json};
 
 use crate::assert_fixed;
-use crate::exec::{Call, fails, prints};
+use crate::exec::{fails, prints};
 use crate::report::{codes, finding, short};
 use crate::scene::Scene;
 
 /// The state of a cluster, the same for every node.
-struct Cluster {
-    version: Value,
-    /// Names and roles; the first three are the voting nodes.
-    nodes: Vec<(String, &'static str)>,
-    shards: Value,
+pub(crate) struct Cluster {
+    pub(crate) version: Value,
+    /// Names and roles; the first three with the role `m` are the voting nodes.
+    pub(crate) nodes: Vec<(String, &'static str)>,
+    pub(crate) shards: Value,
 }
 
 impl Cluster {
     /// The output of the engine's script: a name and a line of JSON for each request.
-    fn answer(&self, call: &Call) -> String {
+    pub(crate) fn answer(&self, pod: &str) -> String {
         let ids: Vec<String> = self.nodes.iter().map(|(name, _)| format!("id-{name}")).collect();
-        let voters = &ids[..3];
+        let eligible = self.nodes.iter().zip(&ids).filter(|((_, role), _)| role.contains('m')).map(|(_, id)| id);
+        let mut voters: Vec<&String> = eligible.take(3).collect();
+        // The voting configuration has an odd size.
+        voters.truncate(if voters.len() == 2 { 1 } else { 3 });
         let nodes =
             self.nodes.iter().zip(&ids).map(|((name, role), id)| json!({"id": id, "name": name, "node.role": role}));
-        let data = self.nodes.iter().filter(|(_, role)| *role != "m");
+        let data = self.nodes.iter().filter(|(_, role)| !["m", "i", "-"].contains(role));
         let disks = data.map(
             |(name, _)| json!({"node": name, "disk.indices": "1000", "disk.used": "2000", "disk.total": "100000000"}),
         );
@@ -34,19 +37,19 @@ impl Cluster {
             format!("{allocation}.threshold_enabled"): "true", format!("{allocation}.watermark.low"): "85%",
             format!("{allocation}.watermark.high"): "90%",
         });
-        let own = format!("id-{}", call.pod);
+        let own = format!("id-{pod}");
         let health = json!({
             "status": "green", "active_shards": self.shards.as_array().map(Vec::len), "relocating_shards": 0,
             "initializing_shards": 0, "unassigned_shards": 0, "number_of_nodes": self.nodes.len(),
         });
         let indices = json!({".opendistro_security": {"settings": {"index": {"auto_expand_replicas": "0-all"}}}});
         let answers = [
-            ("root", json!({"name": call.pod, "cluster_name": "logs", "cluster_uuid": "u", "version": self.version})),
+            ("root", json!({"name": pod, "cluster_name": "logs", "cluster_uuid": "u", "version": self.version})),
             (
                 "state",
                 json!({"cluster_uuid": "u", "master_node": ids[0], "metadata": {"cluster_coordination": coordination, "indices": indices}}),
             ),
-            ("stats", json!({"nodes": {own: {"name": call.pod, "http": {"current_open": 1}}}})),
+            ("stats", json!({"nodes": {own: {"name": pod, "http": {"current_open": 1}}}})),
             ("health", health),
             ("nodes", nodes.collect()),
             ("shards", self.shards.clone()),
@@ -59,12 +62,12 @@ impl Cluster {
     }
 
     fn serve(self, scene: &Scene) {
-        scene.exec(move |_, call| call.args().is_empty().then(|| prints(self.answer(call)))?);
+        scene.exec(move |_, call| call.args().is_empty().then(|| prints(self.answer(&call.pod)))?);
     }
 }
 
 /// A copy of a shard; `kind` is `p` (primary) or `r` (replica).
-fn shard(index: &str, number: u32, kind: &str, node: &str) -> Value {
+pub(crate) fn shard(index: &str, number: u32, kind: &str, node: &str) -> Value {
     json!({"index": index, "shard": number.to_string(), "prirep": kind, "state": "STARTED", "node": node})
 }
 

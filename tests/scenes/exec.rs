@@ -21,6 +21,7 @@ const CLOSE: u8 = 255;
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     pub(crate) pod: String,
+    pub(crate) container: String,
     pub(crate) argv: Vec<String>,
     /// Its standard input.
     pub(crate) stdin: String,
@@ -55,11 +56,16 @@ pub(crate) fn prints(stdout: impl Into<String>) -> Option<Answer> {
 }
 
 /// Fails with exit code 1 and this output on stderr.
-#[expect(clippy::unnecessary_wraps, reason = "`None` stands for an unexpected command")]
 pub(crate) fn fails(stderr: &str) -> Option<Answer> {
+    exits(1, stderr)
+}
+
+/// Fails with this exit code and this output on stderr.
+#[expect(clippy::unnecessary_wraps, reason = "`None` stands for an unexpected command")]
+pub(crate) fn exits(code: u8, stderr: &str) -> Option<Answer> {
     let status = json!({
-        "status": "Failure", "reason": "NonZeroExitCode", "message": "command terminated with exit code 1",
-        "details": {"causes": [{"reason": "ExitCode", "message": "1"}]},
+        "status": "Failure", "reason": "NonZeroExitCode", "message": format!("command terminated with exit code {code}"),
+        "details": {"causes": [{"reason": "ExitCode", "message": code.to_string()}]},
     });
     Some(Answer { status, stdout: String::new(), stderr: stderr.to_owned() })
 }

@@ -235,7 +235,7 @@ impl ServerState {
             return Some(unreachable(why));
         }
         let (argv, stdin) = restore_command(request.parameters("command"), stdin);
-        let call = Call { pod, argv, stdin };
+        let call = Call { pod, container: request.parameters("container").concat(), argv, stdin };
         let answer = (self.exec)(&mut self.cluster, &call);
         if answer.is_none() {
             self.unexpected.push(format!("command {:?} in {} with input {:?}", call.args(), call.pod, call.stdin));
