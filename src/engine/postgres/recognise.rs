@@ -96,7 +96,8 @@ pub(in crate::engine) fn container(pod: &Pod) -> Option<ContainerName> {
 }
 
 fn is_server_image(container: &ContainerSpec) -> bool {
-    split_name(container.image_base()).iter().any(|word| SERVER_WORDS.contains(&word.as_str()))
+    let image = container.image_base();
+    image == "harbor-db" || split_name(image).iter().any(|word| SERVER_WORDS.contains(&word.as_str()))
 }
 
 /// Whether the image or the container name is that of a sidecar or a tool.

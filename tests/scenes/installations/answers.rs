@@ -195,6 +195,7 @@ fn peer(kind: &str, all: &[Member], own: usize, args: &[&str]) -> Option<String>
 
 fn postgres(recording: &str, all: &[Member], standby_name: Option<&str>, source: &str) -> String {
     let mut state = recorded_json(recording);
+    state["standbys"].as_array_mut().unwrap().truncate(all.len() - 1);
     for standby in state["standbys"].as_array_mut().unwrap() {
         let ordinal = standby["application_name"].as_str().unwrap().rsplit('-').next().unwrap();
         let member = &all[ordinal.parse::<usize>().unwrap()];
@@ -203,7 +204,7 @@ fn postgres(recording: &str, all: &[Member], standby_name: Option<&str>, source:
     if state["in_recovery"] == true {
         state["wal_receiver"]["sender_host"] = json!(source);
     }
-    if standby_name.is_some() {
+    if standby_name.is_some() || all.len() == 1 {
         state["slots"] = json!([]);
     }
     let slot = |(at, member): (usize, &Member)| (format!("pg_{at}"), member.pod.replace('-', "_"));
