@@ -1,7 +1,8 @@
 //! Addition of a member: the types that engines share, and how the members of each engine join their cluster.
 
+use super::voting_group::non_member_finding;
 use super::{Engine, MemberServer, ProbeAnswers, etcd, postgres};
-use crate::model::{ClaimPolicy, PodName, Workload};
+use crate::model::{ClaimPolicy, Finding, Pod, PodName, Workload};
 use crate::phrase::kubectl;
 use crate::plan::{Objection, ObjectionKind, Step};
 
@@ -97,8 +98,27 @@ pub fn addition(engine: &Engine, answers: &ProbeAnswers<'_>, request: &AdditionR
         }
         _ => unknown,
     };
-    let manual_command = MANUAL_COMMANDS.iter().find(|(engine, _)| *engine == name).map(|(_, command)| *command);
-    Addition { manual_command, ..addition }
+    Addition { manual_command: manual_command(name), ..addition }
+}
+
+fn manual_command(engine: &str) -> Option<&'static str> {
+    MANUAL_COMMANDS.iter().find(|(name, _)| *name == engine).map(|(_, command)| *command)
+}
+
+/// The finding for a pod that runs outside its cluster, as after a removal and `kubectl scale`.
+pub(super) fn unlisted_member(engine: &str, pod: &PodName) -> Finding {
+    let command = manual_command(engine).map(|command| format!("; `{command}` adds it")).unwrap_or_default();
+    non_member_finding(pod, "is running but is not in the cluster", &format!("it is no copy of the data{command}"))
+}
+
+/// The findings for pods outside the cluster that keep restarting, if a removed member does not start on its volume.
+pub(super) fn restarting_non_members<'a>(workload: &Workload, outside: impl Iterator<Item = &'a Pod>) -> Vec<Finding> {
+    let pods: Vec<PodName> = outside.filter(|pod| pod.restarts() > 0).map(Pod::name).collect();
+    let next = scale_back_command(workload, &pods);
+    let why = "a decommissioned node does not start on its old volume; `kubectl stateful scale-up --delete-pvcs` adds it as a new one";
+    let finding =
+        |pod| Finding { next: next.clone(), ..non_member_finding(pod, "restarts and is not in the cluster", why) };
+    pods.iter().map(finding).collect()
 }
 
 /// Whether the addition of a member was tested on a real cluster, or needs nothing but Kubernetes.

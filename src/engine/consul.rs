@@ -65,7 +65,7 @@ const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "non-voter",
-    unlisted_hint: "it does not count for the quorum",
+    unlisted_hint: "it does not count for the quorum; `consul join` adds it",
 };
 
 /// ID of the probe.

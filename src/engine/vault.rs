@@ -78,7 +78,7 @@ const ROLE_NAMES: RoleNames = RoleNames {
     leader: "active",
     follower: "standby",
     learner: "non-voter",
-    unlisted_hint: "it was removed, and can rejoin only with an empty volume",
+    unlisted_hint: "it was removed, and can rejoin only with an empty volume: scale down, then run `kubectl stateful scale-up --delete-pvcs`",
 };
 
 /// The status of a server.

@@ -31,7 +31,7 @@ pub(super) fn leaderless_findings(
     let isolated = responders.iter().filter(|(_, has_leader)| !has_leader);
     if responders.iter().any(|(_, has_leader)| *has_leader) {
         let state = format!("is running but not in the cluster: it has no {leader}");
-        return isolated.map(|(pod, _)| non_member_finding(pod, &state, "its data is unavailable")).collect();
+        return isolated.map(|(pod, _)| non_member_finding(&pod.name(), &state, "its data is unavailable")).collect();
     }
     let subject = workload.database_display();
     let prefix = match responders.len() {
@@ -50,8 +50,8 @@ pub(super) fn leaderless_findings(
 }
 
 /// A pod whose member takes no part in the cluster.
-fn non_member_finding(pod: &Pod, state: &str, why: &str) -> Finding {
-    let subject = format!("pod/{}", pod.meta.name);
+pub(super) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Finding {
+    let subject = format!("pod/{pod}");
     Finding {
         severity: Severity::Warning,
         code: Code::PodWithoutMember,
@@ -326,7 +326,11 @@ impl<'a> VotingGroup<'a> {
 
     fn unlisted_finding(&self, report: &MemberReport<'_>) -> Finding {
         let state = if report.role.is_ok() { "is running but is" } else { "does not respond and is" };
-        non_member_finding(report.pod, &format!("{state} not in the member list"), self.role_names.unlisted_hint)
+        non_member_finding(
+            &report.pod.name(),
+            &format!("{state} not in the member list"),
+            self.role_names.unlisted_hint,
+        )
     }
 
     /// Summarises the cluster: "3 of 3 voters up, leader etcd-1".

@@ -3,7 +3,7 @@
 use super::description::Replication;
 use super::ring::{Liveness, Phase};
 use super::topology::{ProbedPod, RingMember, RingView};
-use crate::engine::addition::scale_back_command;
+use crate::engine::addition::restarting_non_members;
 use crate::model::{Code, Finding, Known, Severity, Workload};
 use crate::phrase::{agree, few};
 
@@ -120,16 +120,8 @@ fn check_restarting(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &R
     if view.members.is_empty() || view.members.values().any(|member| member.pod.is_none()) {
         return Vec::new();
     }
-    let is_outside = |probed: &&ProbedPod<'_>| {
-        let has_restarted = probed.pod.container_states.iter().any(|state| state.restarts > 0);
-        has_restarted && probed.ring.is_err() && view.member_of(probed).is_none()
-    };
-    let outside = probed_pods.iter().filter(is_outside);
-    let next = scale_back_command(workload, &outside.clone().map(|probed| probed.pod.name()).collect::<Vec<_>>());
-    let why = "a decommissioned node does not start on its old volume; `kubectl stateful scale-up --delete-pvcs` adds it as a new one";
-    let finding =
-        |probed| pod_finding(Severity::Warning, Code::PodWithoutMember, probed, "restarts and is not in the ring", why);
-    outside.map(|probed| Finding { next: next.clone(), ..finding(probed) }).collect()
+    let outside = probed_pods.iter().filter(|probed| probed.ring.is_err() && view.member_of(probed).is_none());
+    restarting_non_members(workload, outside.map(|probed| probed.pod))
 }
 
 fn check_cleanup(probed: &ProbedPod<'_>) -> Option<Finding> {

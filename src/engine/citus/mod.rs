@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use super::addition::unlisted_member;
 use super::answer::{one_line, stdout_of};
 use super::fingerprint::{Fingerprint, Recognition};
 use super::script::probe_argv;
@@ -67,13 +68,6 @@ struct CitusNode {
     nodename: String,
     nodeport: u16,
     shouldhaveshards: bool,
-}
-
-impl CitusNode {
-    /// Whether its host name is that of a pod, which may no longer exist.
-    fn is_at(&self, pod: &str) -> bool {
-        self.nodename.split('.').next() == Some(pod)
-    }
 }
 
 impl NodeList {
@@ -182,6 +176,7 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
             continue;
         }
         member.role = Known::Value(if local.nodes.is_empty() { Role::Detached } else { Role::Peer });
+        topology.findings.extend(local.nodes.is_empty().then(|| unlisted_member(ID, &member.pod)));
         member.shown_as = Some(local.role());
         member.share = Some(count(local.shards(), "shard"));
         // The groups are separate PostgreSQL clusters: their identifiers and timelines differ.

@@ -3,6 +3,7 @@
 use super::NodeList;
 use super::operations::{UPDATE_COORDINATOR, UPDATE_WORKER};
 use crate::engine::{OldPrimary, ProbeAnswers, Promotion, PromotionRequest, postgres};
+use crate::model::is_at;
 use crate::plan::{Check, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo};
 
 /// Timeout for a change of `pg_dist_node`, which waits for locks.
@@ -37,7 +38,7 @@ fn update_node_list(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) 
     let list = NodeList::read_coordinator(answers.outputs, pod)?;
     let node = list.nodes.iter().find(|node| node.groupid == list.group).ok_or("its group is not listed")?;
     let old = answers.pods.iter().find(|pod| pod.meta.name == from);
-    if !node.is_at(from) && !old.is_some_and(|old| old.is_host(&node.nodename)) {
+    if !is_at(&pod.meta.namespace, from, None, &node.nodename) && !old.is_some_and(|old| old.is_host(&node.nodename)) {
         return Ok(None);
     }
     let in_same_domain = node.nodename.strip_prefix(from).map(|domain| format!("{to}{domain}"));

@@ -109,6 +109,7 @@ fn a_removed_worker_is_not_a_second_coordinator() {
         (role_names(&topology)[2], topology.members[2].shown_as.as_deref()),
         ("detached", Some("not in cluster"))
     );
+    assert!(topology.findings[0].why.contains("citus_add_node"), "{:?}", topology.findings);
     assert_eq!(removal_refusals(&ENGINE, &pods(), &outputs, "worker-3"), [] as [&str; 0]);
 }
 

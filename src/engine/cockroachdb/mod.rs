@@ -11,13 +11,14 @@ pub(super) use removal::OPERATIONS;
 
 use std::collections::BTreeMap;
 
+use super::addition::restarting_non_members;
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
 use super::peers::{self, Peer, PeerObjection};
 use super::script::single_probe;
 use super::sections::Sections;
 use super::{Engine, RemovalMethod, Resync};
-use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput, Topology};
+use crate::model::{Known, Part, PartCopy, Pod, ProbeOutput, Topology, Workload};
 use crate::phrase::{count, few};
 
 /// Name of the engine and ID of the probe.
@@ -41,7 +42,7 @@ pub(super) const ENGINE: Engine = Engine {
     title: "CockroachDB",
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
-    read: |_, pods, outputs| read(pods, outputs),
+    read,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
     leader_transfer_hint: Some("each range has its own leaseholder: `cockroach node drain ID` moves those of a node"),
     resync: Resync::Never("replication to an empty CockroachDB node has not been tested"),
@@ -110,7 +111,7 @@ fn node_of_pod<'n, 'a>(nodes: &'n [ListedNode<'a>], pod: &Pod) -> Option<&'n Lis
     nodes.iter().filter(|node| node.belongs_to(pod)).max_by_key(|node| (node.is_live(), node.number("id")))
 }
 
-fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let mut topology = peers::topology(pods, |pod| {
         let nodes = nodes(outputs, pod)?;
         let own = node_of_pod(&nodes, pod).ok_or("no node has the address of the pod")?;
@@ -133,6 +134,11 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     });
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
     let listed = pods.iter().find_map(|pod| nodes(outputs, pod).ok());
+    let is_decommissioned = |pod: &&Pod| {
+        let node = listed.as_ref().and_then(|nodes| node_of_pod(nodes, pod));
+        node.is_some_and(|node| node.membership() == Some("decommissioned")) && nodes(outputs, pod).is_err()
+    };
+    topology.findings.extend(restarting_non_members(workload, pods.iter().copied().filter(is_decommissioned)));
     topology.cluster = listed.map(|nodes| {
         let members = || nodes.iter().filter(|node| node.membership() != Some("decommissioned"));
         format!("{} of {} live", members().filter(|node| node.is_live()).count(), count(members().count(), "node"))

@@ -28,6 +28,18 @@ fn read_all(name: &str) -> Topology {
 }
 
 #[test]
+fn a_decommissioned_node_that_restarts_is_reported() {
+    let mut pods = pods_of_bank(4);
+    let mut outputs = outputs_of("node-status-all-csv-after-decommission");
+    outputs.truncate(2);
+    for pod in &mut pods {
+        pod.container_states.push(crate::model::ContainerState { restarts: 3, ..Default::default() });
+    }
+    let messages: Vec<String> = read(&ENGINE, &pods, &outputs).findings.into_iter().map(|one| one.message).collect();
+    assert_eq!(messages, ["pod/ledger-crdb-2 restarts and is not in the cluster"]);
+}
+
+#[test]
 fn in_a_healthy_cluster_every_node_is_safe_to_stop() {
     let topology = read_all("node-status-all-csv-healthy");
     assert_eq!(topology.version, Known::Value("24.1.8".to_owned()));

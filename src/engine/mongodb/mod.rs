@@ -12,6 +12,7 @@ pub(super) use removal::OPERATIONS;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::addition::unlisted_member;
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
 use super::script::single_probe;
@@ -167,7 +168,14 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         let why = Known::Unknown(voters(pod, answer, primary, &unresponsive).err()?);
         Some(MemberBlocker { pod: pod.name(), code: "quorum", why })
     };
+    let is_unlisted = |(pod, answer): &(&Pod, &Answer)| {
+        let members = primary.and_then(|primary| primary.status.as_ref().ok()).map(|status| &status.members);
+        let Hello { is_writable_primary, secondary, arbiter_only, .. } = answer.hello;
+        !(is_writable_primary || secondary || arbiter_only)
+            && members.is_some_and(|members| !members.iter().any(|one| one.belongs_to(pod)))
+    };
     Topology {
+        findings: answers().filter(is_unlisted).map(|(pod, _)| unlisted_member(ID, &pod.name())).collect(),
         version: first.map_or_else(
             || Known::unknown(why.map_or("no pods", String::as_str)),
             |(_, answer)| answer.version.clone(),

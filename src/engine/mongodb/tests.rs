@@ -23,6 +23,17 @@ fn answers(status: &str) -> Vec<ProbeOutput> {
 }
 
 #[test]
+fn a_member_that_the_primary_does_not_list_is_reported_with_the_command_that_adds_it() {
+    let findings_with = |name: &str| {
+        let hello = scene("mongodb/documented", &[("hello", "hello-not-initiated")]);
+        let outputs = [answers("rs-status-healthy"), vec![probe_stdout(name, "mongodb", &hello)]].concat();
+        read(&ENGINE, &[pod("orders-mongo-0"), pod(name)], &outputs).findings
+    };
+    assert_eq!(findings_with("orders-mongo-2"), []);
+    assert_eq!(findings_with("orders-mongo-3")[0].why, "it is no copy of the data; `rs.add(HOST)` adds it");
+}
+
+#[test]
 fn roles_lag_and_sessions_are_read() {
     let topology = read(&ENGINE, &pods(), &answers("rs-status-healthy"));
     assert_eq!(topology.version, Known::Value("7.0.14".to_owned()));

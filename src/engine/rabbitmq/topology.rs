@@ -1,6 +1,7 @@
 //! Members, objections and findings from the output of all nodes.
 
 use super::answers::{ClusterView, ProbedPod, Queue};
+use crate::engine::addition::unlisted_member;
 use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer, PeerObjection};
 use crate::engine::unserved::data_without_writes;
@@ -27,6 +28,12 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let queues = answers
         .flat_map(|(cluster, queues)| queues.iter().map(|queue| (queue.display_name(), queue.accepts_writes(cluster))));
     topology.findings.extend(data_without_writes(workload, queues));
+    // A node that was reset and does not find its peers starts a cluster of its own.
+    let is_alone = |probed: &&ProbedPod<'_>| probed.cluster.as_ref().is_ok_and(|(_, own)| own.nodes().count() == 1);
+    if has_several_clusters(&probed_pods) {
+        let alone = probed_pods.iter().filter(is_alone);
+        topology.findings.extend(alone.map(|probed| unlisted_member("rabbitmq", &probed.pod.name())));
+    }
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
     topology
 }

@@ -10,7 +10,7 @@ const ROLE_NAMES: RoleNames = RoleNames {
     leader: "leader",
     follower: "follower",
     learner: "observer",
-    unlisted_hint: "it follows without a vote and does not count for the quorum",
+    unlisted_hint: "it follows without a vote and does not count for the quorum; `reconfig -add` adds it",
 };
 
 /// A pod and the output of its server.

@@ -84,17 +84,17 @@ pub(in crate::planner) fn are_new_volumes_unused(snapshot: &Snapshot, plan: &Pla
         return Verdict::unknown(gap.to_string());
     }
     let (member, source) = (&relocation.member, &relocation.source.node.name);
-    let back = format!("`undo --allow {OLD_VOLUME}` restarts {member} with the older data on {source}");
+    let undo_to_old = format!("`undo --allow {OLD_VOLUME}` restarts {member} with the older data on {source}");
     match (Objects { snapshot, plan, relocation }).newest_data() {
         _ if plan.allows(OLD_VOLUME) => Verdict::Holds,
         NewestData::Old => Verdict::Holds,
         NewestData::Replaced(_) if plan.allows(CURRENT_VOLUME) => Verdict::Holds,
         NewestData::New => Verdict::broken(format!(
-            "{member} may have written data on {} that its old volumes lack; `resume` keeps that data, {back}",
+            "{member} may have written data on {} that its old volumes lack; `resume` keeps that data, {undo_to_old}",
             relocation.target.node.name
         )),
         NewestData::Replaced(claim) => Verdict::broken(format!(
-            "another user has replaced pvc/{}, and {member} may have started without its data; {back}, `undo --allow {CURRENT_VOLUME}` \
+            "another user has replaced pvc/{}, and {member} may have started without its data; {undo_to_old}, `undo --allow {CURRENT_VOLUME}` \
              keeps the current volume",
             claim.meta.name
         )),
