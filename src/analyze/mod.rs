@@ -49,6 +49,7 @@ pub use grouping::{group_all, group_by_links, group_by_objects};
 pub(crate) use index::selects_labels;
 pub(crate) use owners::gitops_owner;
 pub use owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
+pub(crate) use replication::find_diverged;
 pub(crate) use writes::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 
 use crate::model::{Node, Recognised, Snapshot, Topology, Volume, Workload};

@@ -126,7 +126,7 @@ fn is_primary_behind_login(database: &DatabaseContext<'_>, topology: &Topology, 
 }
 
 /// Finds members whose timeline or cluster ID differs from the primary's.
-fn find_diverged(topology: &Topology) -> Vec<(&Member, String)> {
+pub(crate) fn find_diverged(topology: &Topology) -> Vec<(&Member, String)> {
     let mut leaders = topology.members.iter().filter(|member| is_leader(member));
     let (Some(leader), None) = (leaders.next(), leaders.next()) else { return Vec::new() };
     let differs = |member: &Member| {

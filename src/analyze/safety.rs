@@ -9,7 +9,7 @@ use super::replication::{Leadership, ReplicationState};
 use super::report::{Blocker, PodState, Rollout, Safe};
 use super::rollout;
 use crate::engine;
-use crate::model::{Known, Member, PodManagement, Role, Topology};
+use crate::model::{Known, Member, Needs, PodManagement, Role, Topology};
 
 /// The inputs of the safety checks.
 pub(super) struct SafetyCheck<'s, 'a> {
@@ -171,7 +171,8 @@ impl SafetyCheck<'_, '_> {
             return;
         }
         match role {
-            Some(Known::Value(_)) => {
+            Some(Known::Value(role)) => {
+                self.check_terminating_peers(*role, blockers);
                 for blocker in engine::blockers(self.topology, &ordinal.name) {
                     match blocker.why {
                         Known::Value(why) => blockers.add_unsafe(blocker.code, why),
@@ -181,6 +182,19 @@ impl SafetyCheck<'_, '_> {
             }
             Some(Known::Unknown(why)) => self.check_ready_quorum(ordinal, why, blockers),
             None => self.check_ready_quorum(ordinal, "not a member of the cluster", blockers),
+        }
+    }
+
+    /// A terminating member still responds, so the engine counts it as a copy and a voter.
+    fn check_terminating_peers(&self, role: Role, blockers: &mut Blockers) {
+        let has_quorum = role == Role::Peer || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
+        let is_counted = |other: &&OrdinalContext<'_>| {
+            let role = self.member(other).and_then(|member| member.role.value());
+            other.state == PodState::Terminating && role.is_some_and(|role| *role != Role::Detached)
+        };
+        if let Some(other) = self.database.ordinals().find(is_counted).filter(|_| has_quorum && role != Role::Detached)
+        {
+            blockers.add_unsafe("memberDown", format!("{} is terminating", other.name));
         }
     }
 

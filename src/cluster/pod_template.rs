@@ -96,14 +96,14 @@ pub(super) fn configuration_volume(volume: &Value) -> Option<Value> {
     (!copy.is_empty()).then(|| pick(volume, &["name"]).into_iter().chain(copy).collect())
 }
 
-/// A template with every privilege, and its only container.
 impl Cluster {
     /// Reads the commands, arguments and literal variables (`NAME=VALUE`) of a pod template. Snapshots omit them: they may contain secrets.
     pub(crate) async fn launch_settings(&self, workload: &WorkloadRef) -> Result<Vec<String>, ClusterError> {
         let set = self.read_statefulset(workload).await?;
         let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
         let mut settings = Vec::new();
-        for container in items(&set["spec"]["template"]["spec"]["containers"]) {
+        let spec = &set["spec"]["template"]["spec"];
+        for container in [items(&spec["initContainers"]), items(&spec["containers"])].concat() {
             let words = [items(&container["command"]), items(&container["args"])].concat();
             settings.extend(words.iter().filter_map(Value::as_str).map(str::to_owned));
             let assignment = |one: &Value| Some(format!("{}={}", one["name"].as_str()?, one["value"].as_str()?));
@@ -113,6 +113,7 @@ impl Cluster {
     }
 }
 
+/// A template with every privilege, and its only container.
 #[cfg(test)]
 pub(super) fn privileged_template() -> Value {
     let context = json!({

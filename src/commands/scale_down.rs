@@ -60,6 +60,7 @@ pub struct Args {
 /// The values of `--allow` that apply to scaling down.
 const OVERRIDES: &[&str] = &[
     "autoscaler",
+    "diverged",
     "few-masters",
     "free-space",
     "gitops",

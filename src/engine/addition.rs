@@ -130,7 +130,7 @@ pub fn is_addition_verified(engine: &Engine) -> bool {
 /// Whether an addition needs [`AdditionRequest::launch_settings`].
 #[must_use]
 pub fn needs_launch_settings(engine: &Engine) -> bool {
-    engine.name == "etcd"
+    ["etcd", "postgres"].contains(&engine.name)
 }
 
 /// The command that stops pods which are no members. `None` if it would also stop a member, or delete PVCs.

@@ -4,7 +4,9 @@
 use super::fingerprint::Recognition;
 use super::removal::no_checks;
 use super::{Engine, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, answer, hooks};
-use crate::model::{ContainerName, Known, Lag, Member, Pod, Probe, ProbeOutput, Role, Topology, Workload};
+use crate::model::{
+    ContainerName, Known, Lag, Member, Part, PartCopy, Pod, Probe, ProbeOutput, Role, Topology, Workload,
+};
 use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, Step, Timeout, Undo, When};
 
 /// Labels in which operators and sidecars publish a member's role.
@@ -67,7 +69,14 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         let lag = lag.filter(|_| role == Known::Value(Role::Replica));
         Member { role, lag, ..Member::unknown(pod.name(), why) }
     };
-    Topology { members: pods.iter().map(member).collect(), ..Topology::unknown([], why) }
+    let members: Vec<Member> = pods.iter().map(member).collect();
+    // It is unknown how peers share their data, so a quorum of all ordinals must remain.
+    let is_peer = |member: &Member| member.role == Known::Value(Role::Peer);
+    let vote = |(member, pod): (&Member, &&Pod)| PartCopy::new(Some(pod.name()), is_peer(member) && pod.is_ready());
+    let missing = (pods.len()..workload.replicas as usize).take(pods.len()).map(|_| PartCopy::new(None, false));
+    let peers = || Part::voters("member", members.iter().zip(pods).map(vote).chain(missing));
+    let parts = members.iter().any(is_peer).then(peers).into_iter().collect();
+    Topology { members, parts, ..Topology::unknown([], why) }
 }
 
 /// ID of the probe for the role.
@@ -194,6 +203,15 @@ mod tests {
         let mut pod = Pod::default();
         pod.meta.labels.insert(label.to_owned(), value.to_owned());
         role(&pod)
+    }
+
+    #[test]
+    fn the_only_peer_is_not_safe_to_stop() {
+        use crate::engine::tests::{blockers_of, pod, probe_stdout};
+        let mut workload = Workload { replicas: 1, ..Workload::default() };
+        workload.meta.annotations.insert(hooks::ROLE.to_owned(), "role".to_owned());
+        let topology = read(&workload, &[&pod("q-0")], &[&probe_stdout("q-0", ROLE_ID, "peer")]);
+        assert_eq!(blockers_of(&topology, "q-0"), ["quorum: 0 of 1 member would remain; a quorum needs 1"]);
     }
 
     #[test]

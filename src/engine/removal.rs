@@ -176,6 +176,14 @@ pub(super) fn none_remaining(left: usize, noun: &str, state: &str) -> Verdict {
 }
 
 impl Removal {
+    /// Creates a removal whose only step takes the member out of its cluster. Its result is checked again before the pod and the PVCs are
+    /// deleted: another user may add the member again in the meantime.
+    pub(super) fn in_one_step(step: Option<Step>, objections: Vec<Objection>) -> Self {
+        let removed_when: Vec<Check> = step.iter().flat_map(|step| step.ensures.clone()).collect();
+        let still_empty = removed_when.first().cloned();
+        Self { objections, before: step.into_iter().collect(), still_empty, removed_when, ..Self::default() }
+    }
+
     /// Makes the result of an engine that cannot remove members.
     #[must_use]
     pub fn unknown(title: &str) -> Self {

@@ -63,12 +63,16 @@ fn describe(part: &Part, shortage: &Shortage, subject: &str) -> (&'static str, K
 /// Returns the reasons not to remove a voter: the remaining ones need a quorum among themselves, and must survive the loss of one.
 pub(super) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>) -> Vec<Objection> {
     let remaining = voters.without(|pod| request.removes(pod));
-    let rule = "a majority of the remaining voters must be up";
-    let quorum_loss = remaining.shortage(|_| false).map(|shortage| match describe(&remaining, &shortage, "") {
+    let quorum_loss = check_quorum(&remaining, |_| false, "a majority of the remaining voters must be up");
+    quorum_loss.into_iter().chain(quorum_at_risk(remaining.copies.len())).collect()
+}
+
+/// Returns an objection if the voters have no quorum while some are stopped.
+pub(super) fn check_quorum(voters: &Part, is_stopped: impl Fn(&PodName) -> bool, rule: &str) -> Option<Objection> {
+    Some(match describe(voters, &voters.shortage(is_stopped)?, "") {
         (code, Known::Value(why)) => Objection::new(code, ObjectionKind::Transient, why, rule),
         (code, Known::Unknown(why)) => Objection::new(code, ObjectionKind::Unknown, why, rule),
-    });
-    quorum_loss.into_iter().chain(quorum_at_risk(remaining.copies.len())).collect()
+    })
 }
 
 /// Objects to a cluster that cannot survive the loss of a member, unless it is removed completely.

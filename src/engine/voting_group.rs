@@ -9,7 +9,7 @@ pub(super) use removal::VoterRemoval;
 
 use super::RemovalRequest;
 use super::removal::{last_pod, other_cluster};
-use super::shortage::check_remaining_voters;
+use super::shortage::{check_quorum, check_remaining_voters};
 use crate::model::{
     self, Code, CopyState, Finding, Known, Member, Part, PartCopy, Pod, PodName, Role, Severity, Topology, Workload,
 };
@@ -270,6 +270,16 @@ impl<'a> VotingGroup<'a> {
             return vec![Objection::new("quorum", ObjectionKind::Permanent, "no voter would remain", rule)];
         }
         last_pod(request).map_or_else(|| check_remaining_voters(&self.voters(), request), |objection| vec![objection])
+    }
+
+    /// The reasons not to remove a member whose pod is deleted first: until it is removed, it counts as a voter that is down.
+    pub(super) fn removal_objections_after_stop(&self, request: &RemovalRequest<'_>) -> Vec<Objection> {
+        let (voters, mut objections) = (self.voters(), self.removal_objections(request));
+        if voters.is_on(&request.name) && objections.iter().all(|one| one.allow.is_some()) {
+            let rule = "the other voters need a quorum to remove a member whose pod is deleted";
+            objections.extend(check_quorum(&voters, |pod| *pod == request.name, rule));
+        }
+        objections
     }
 
     /// Builds the topology, as far as it is the same for all engines.

@@ -1,6 +1,7 @@
 //! Checks the roles and the disk space of the members that remain after a scale-down.
 
 use super::Situation;
+use crate::analyze::find_diverged;
 use crate::analyze::report::{Row, RowClaim};
 use crate::engine::Removal;
 use crate::model::{Known, Member, Needs, Part, PodName, Role};
@@ -22,6 +23,7 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
         );
         objections.push(objection.hint("`kubectl stateful status` shows how to separate the StatefulSets"));
     }
+    objections.extend(members.check_not_diverged());
     match primaries.as_slice() {
         [primary] => {
             objections.extend(members.check_primary_remains(primary));
@@ -110,6 +112,18 @@ impl Members<'_, '_> {
             .allow("unknown-role")
         });
         remaining.chain(removed).collect()
+    }
+
+    fn check_not_diverged(&self) -> Vec<Objection> {
+        let diverged = find_diverged(&self.situation.topology).into_iter();
+        let removed = diverged.filter(|(one, _)| self.situation.removed(self.replicas).any(|row| row.pod == one.pod));
+        let objection = |(member, how): (&Member, String)| {
+            let rule = "a member that may have unreplicated transactions cannot be removed";
+            Objection::new("diverged", ObjectionKind::Permanent, format!("{} {how}", member.pod), rule)
+                .hint("save the data that you need from it first")
+                .allow("diverged")
+        };
+        removed.map(objection).collect()
     }
 
     /// The primary can only be removed last, when scaling to zero.

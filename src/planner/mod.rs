@@ -53,6 +53,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
         "current-volume",
         "the member keeps the volume that it got when its PVC was replaced; its earlier one is retained",
     ),
+    ("diverged", "transactions that exist only on the removed member are lost"),
     ("downtime", "clients wait while the primary or the only member is down"),
     ("errant", "transactions that exist only on a replica spread to the other members, or stop their replication"),
     ("events", "scheduled events do not run on the new primary, and may still run on the old one"),

@@ -48,11 +48,22 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         if let Undo::Impossible { why } = &step.undo {
             notes.push(format!("{} cannot be undone: {why}", step.effect));
         }
+        // Without its volume, a removed member is a new one, and may start a second primary or cluster.
+        if matches!((&run.plan.goal, &step.effect), (Goal::ScaleDown { .. }, Effect::DeleteClaim { .. }))
+            && when == When::Always
+        {
+            notes.push("members without their PVCs stay removed: `scale-up` adds them as new ones".to_owned());
+            break;
+        }
         steps.extend(step.reversed().map(|reversed| {
             Step {
                 // `kubectl apply` may have restored the replicas already.
                 when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
-                requires: undo_preconditions(step, when).into_iter().chain(roles_unchanged(run)).collect(),
+                requires: undo_preconditions(step, when)
+                    .into_iter()
+                    .chain(claims_kept(&run.plan, step))
+                    .chain(roles_unchanged(run))
+                    .collect(),
                 ensures: unless_scaled_down(&run.plan, &reversed.ensures),
                 timeout: step.timeout.max(MIN_STEP_TIMEOUT),
                 ..reversed
@@ -158,6 +169,15 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
         None
     };
     replicas_unchanged.cloned().into_iter().chain(unused).chain(kept).chain(still_replicating).collect()
+}
+
+/// The check that a member which the undo of this step starts again still has its PVCs.
+fn claims_kept(plan: &Plan, step: &Step) -> Option<Check> {
+    let (Effect::SetReplicas { .. }, [_, Check::SafeToRemove { pod }, ..]) = (&step.effect, &step.requires[..]) else {
+        return None;
+    };
+    let own = plan.claims.iter().filter(|claim| claim.name.ends_with(&format!("-{pod}")));
+    Some(Check::ClaimsKept { claims: own.cloned().collect() })
 }
 
 /// The checks that a rebuilt member replicates. They are repeated before every attempt, so they must end when the undo has evicted it.

@@ -64,3 +64,36 @@ fn streams_of_the_same_name_in_two_accounts_are_distinguished() {
     let safe = &row(&report, "nats-0")["safe"];
     assert_fixed("streams of the same name in two accounts are confused", safe["answer"] == "no", safe);
 }
+
+#[test]
+fn server_that_has_disabled_jetstream_may_still_have_streams() {
+    let scene = Scene::new("nats", "nats:2.10.27-alpine", 4);
+    scene.exec(|_, call| {
+        let recording = recorded(&format!("nats/2.10.27/four-{}.txt", call.pod));
+        let (server, rest) = recording.split_once("# streams\n")?;
+        let disabled =
+            format!("{server}# streams\n{{\"disabled\": true}}\n# system\n{}", rest.split_once("# system\n")?.1);
+        prints(if call.pod == "nats-3" { disabled } else { recording })
+    });
+    assert_eq!(row(&scene.status("nats"), "nats-3")["safe"]["answer"], "unknown");
+    let refused = scene.run(&["scale-down", "nats", "--by", "1", "--delete-pvcs", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("JetStream is disabled"), "{refused:?}");
+}
+
+#[test]
+fn server_is_not_stopped_if_the_others_could_not_remove_it() {
+    let scene = Scene::new("nats", "nats:2.10.27-alpine", 3);
+    // nats-3 is down, and still a voter.
+    scene.exec(|_, call| {
+        let recording = recorded(&format!("nats/2.10.27/four-{}.txt", call.pod));
+        let (server, rest) = recording.strip_prefix("# server\n")?.split_once("# streams\n")?;
+        let mut server: Value = serde_json::from_str(server).unwrap();
+        let voters = server["jetstream"]["meta"].get_mut("replicas").and_then(Value::as_array_mut);
+        for voter in voters.into_iter().flatten().filter(|voter| voter["name"] == "nats-3") {
+            voter["offline"] = json!(true);
+        }
+        prints(format!("# server\n{server:#}\n# streams\n{{}}\n# system\n{}", rest.split_once("# system\n")?.1))
+    });
+    let refused = scene.run(&["scale-down", "nats", "--by", "1", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("2 of 4 voters would remain"), "{refused:?}");
+}

@@ -60,3 +60,36 @@ fn members_are_not_probed_while_a_step_waits_for_a_pod() {
     assert_eq!(count("/db-0/exec"), probes);
     migration.interrupt().expect_exit(130);
 }
+
+#[test]
+fn diverged_standby_is_removed_only_with_an_override() {
+    let scene = postgres();
+    scene.exec(|_, call| {
+        let mut server: Value =
+            serde_json::from_str(&recorded(&format!("postgres/17/promote-{}.json", call.pod))).unwrap();
+        if call.pod == "db-2" {
+            server["system_identifier"] = json!("1");
+        }
+        prints(server.to_string())
+    });
+    let down = ["scale-down", "db", "--by", "1", "--delete-pvcs", "--dry-run"];
+    let refused = scene.run(&down).expect_exit(4);
+    assert!(refused.contains("db-2 has the data of a different cluster"), "{refused:?}");
+    scene.run(&[&down[..], &["--allow", "diverged"]].concat()).expect_exit(0);
+}
+
+#[test]
+fn disconnected_standby_is_no_remaining_replica() {
+    let scene = postgres();
+    scene.exec(|_, call| {
+        let mut server: Value =
+            serde_json::from_str(&recorded(&format!("postgres/17/promote-{}.json", call.pod))).unwrap();
+        server["standbys"].as_array_mut()?.retain(|row| row["application_name"] != "db-1");
+        if call.pod == "db-1" {
+            server["wal_receiver"] = Value::Null;
+        }
+        prints(server.to_string())
+    });
+    let refused = scene.run(&["scale-down", "db", "--by", "1", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("no remaining replica is ready and replicates"), "{refused:?}");
+}

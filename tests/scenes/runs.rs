@@ -42,9 +42,19 @@ fn delete_pvcs_deletes_only_the_pvcs_of_removed_pods() {
     assert!(done.contains("done; deleted pvc/data-q-2 and pvc/data-q-1"), "{done:?}");
     assert_eq!(scene.names("persistentvolumeclaims"), ["data-q-0"]);
 
-    let undo = scene.run(&["undo", "q", "--yes"]).expect_exit(0);
-    assert!(undo.contains("cannot be undone"), "{undo:?}");
-    assert_eq!(scene.names("pods"), ["q-0", "q-1", "q-2"]);
+    let undo = scene.run(&["undo", "q", "--yes"]).expect_exit(4);
+    assert!(undo.contains("`scale-up` adds them as new ones"), "{undo:?}");
+    assert_eq!(scene.names("pods"), ["q-0"]);
+}
+
+#[test]
+fn undo_starts_no_member_whose_pvc_another_user_has_deleted() {
+    let scene = three_replicas();
+    scene.run(&SCALE_DOWN).expect_exit(0);
+    scene.cluster(|cluster| cluster.delete("persistentvolumeclaims/data-q-1", &json!({}), 0)).unwrap();
+    let undo = scene.run(&["undo", "q", "--yes"]).expect_exit(4);
+    assert!(undo.contains("pvc/data-q-1 was deleted"), "{undo:?}");
+    assert_eq!(scene.names("pods"), ["q-0"]);
 }
 
 #[test]

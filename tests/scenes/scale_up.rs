@@ -232,6 +232,13 @@ fn plain_postgres_image_would_start_a_second_primary() {
 }
 
 #[test]
+fn template_that_has_never_created_a_standby_may_start_a_second_primary() {
+    let scene = postgres_without_slot();
+    scale(&scene, "db", 1);
+    assert_refused(&scene, &[&DB_UP[..], &["--delete-pvcs"]].concat(), "starts a second primary");
+}
+
+#[test]
 fn orphaned_pvc_is_deleted_only_after_its_name_is_typed() {
     let (scene, _) = etcd("existing", 2, 2);
     let running = scene.start_on_terminal(&ETCD_UP[..5]);

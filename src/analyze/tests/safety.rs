@@ -157,6 +157,15 @@ fn without_roles_no_pod_is_safe_to_stop() {
 }
 
 #[test]
+fn a_peer_is_not_safe_to_stop_while_another_one_is_terminating() {
+    let cluster = TestCluster::with(|cluster| {
+        cluster.topology.members.iter_mut().for_each(|member| member.role = Known::Value(Role::Peer));
+        cluster.pod(2).meta.deleting = ago(10);
+    });
+    assert!(cluster.safe(0).contains("memberDown"), "{}", cluster.safe(0));
+}
+
+#[test]
 fn a_role_from_a_label_does_not_prove_an_up_to_date_replica() {
     let cluster = TestCluster::with(|cluster| {
         for member in &mut cluster.topology.members {

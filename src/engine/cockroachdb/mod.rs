@@ -116,7 +116,6 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
         let nodes = nodes(outputs, pod)?;
         let own = node_of_pod(&nodes, pod).ok_or("no node has the address of the pod")?;
         let membership = own.membership().unwrap_or_default();
-        let active = membership == "active";
         let ranges = own.number("gossiped_replicas").map(|number| count(number, "range"));
         Ok(Peer {
             serves: own.is_live() && membership != "decommissioned",
@@ -128,7 +127,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
                 "not reported",
             ),
             parts: vec![voters(&nodes, pods)],
-            objections: if active { objections(own, &nodes) } else { Vec::new() },
+            objections: if membership == "decommissioned" { Vec::new() } else { objections(own, &nodes) },
             ..Peer::named(pod.meta.name.clone())
         })
     });

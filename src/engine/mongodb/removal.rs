@@ -89,11 +89,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         undo,
         TIMEOUT,
     );
-    Removal {
-        objections,
-        before: vec![Step { requires: vec![Check::SafeToRemove { pod: name.into() }], ..remove }],
-        ..Removal::default()
-    }
+    Removal::in_one_step(Some(Step { requires: vec![Check::SafeToRemove { pod: name.into() }], ..remove }), objections)
 }
 
 /// A member of the configuration.

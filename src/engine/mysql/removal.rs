@@ -6,7 +6,7 @@
 
 use super::probed_pod::ProbedPod;
 use super::server::Server;
-use super::{findings, galera, group, read_pods, topology};
+use super::{findings, galera, group, read_pods};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{self, Known, Member, Role};
@@ -22,7 +22,12 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     if servers().any(Server::is_galera) {
         galera_removal(&probed_pods, probed, request)
     } else if servers().any(Server::is_group_member) {
-        group_removal(&probed_pods, probed, request)
+        let mut removal = group_removal(&probed_pods, probed, request);
+        // A member of the group may be ahead of the primary only because it was probed later.
+        if probed.server.as_ref().is_ok_and(|server| group::role(server) == Role::Detached) {
+            removal.objections.extend(check_no_errant_transactions(answers, &probed_pods, probed));
+        }
+        removal
     } else {
         replica_removal(answers, &probed_pods, probed)
     }
@@ -34,7 +39,7 @@ fn replica_removal(answers: &ProbeAnswers<'_>, probed_pods: &[ProbedPod<'_>], pr
     let objections = member
         .and_then(check_no_cascade)
         .into_iter()
-        .chain(check_no_errant_transactions(probed_pods, probed))
+        .chain(check_no_errant_transactions(answers, probed_pods, probed))
         .collect();
     Removal { objections, ..Removal::default() }
 }
@@ -53,12 +58,15 @@ fn check_no_cascade(member: &Member) -> Option<Objection> {
     })
 }
 
-fn check_no_errant_transactions(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>) -> Option<Objection> {
+fn check_no_errant_transactions(
+    answers: &ProbeAnswers<'_>,
+    probed_pods: &[ProbedPod<'_>],
+    probed: &ProbedPod<'_>,
+) -> Option<Objection> {
     let server = probed.server.as_ref().ok()?;
-    let mut primaries = probed_pods
-        .iter()
-        .filter_map(|one| one.server.as_ref().ok())
-        .filter(|one| topology::role(probed_pods, one) == Role::Primary && one.id != server.id);
+    let is_primary = |one: &&ProbedPod<'_>| answers.topology.primaries().any(|member| member.pod == one.pod.name());
+    let others = probed_pods.iter().filter(|one| one.name() != probed.name());
+    let mut primaries = others.filter(is_primary).filter_map(|one| one.server.as_ref().ok());
     let (Some(primary), None) = (primaries.next(), primaries.next()) else { return None };
     let gtids = findings::errant_transactions(primary, server)?;
     Some(

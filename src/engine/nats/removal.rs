@@ -46,7 +46,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Some((_, Err(why))) => return unknown(why),
         None => return unknown("pod not found"),
     };
-    let mut objections = group.removal_objections(request);
+    let mut objections = group.removal_objections_after_stop(request);
     // The removal itself moves streams that have their only replica here.
     let applies =
         |one: &model::MemberBlocker| one.code != "quorum" && (one.code != "lastCopy" || one.why.value().is_none());

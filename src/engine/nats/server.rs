@@ -72,6 +72,9 @@ const ACCOUNTS_PER_PAGE: usize = 1024;
 
 #[derive(Deserialize)]
 struct Streams {
+    /// Whether JetStream is off. A server turns it off by itself when its disk is full.
+    #[serde(default)]
+    disabled: bool,
     /// The number of streams of all accounts, including those that are not listed.
     #[serde(default, rename = "streams")]
     total: usize,
@@ -130,7 +133,10 @@ impl Answer {
         let of_account = |Account { name, stream_detail }| {
             stream_detail.into_iter().map(move |stream| Stream { account: name.clone(), ..stream })
         };
-        let all = |Streams { total, account_details }| {
+        let all = |Streams { disabled, total, account_details }| {
+            if disabled && !pod.claims.is_empty() {
+                return Err("JetStream is disabled, and its volume may have streams".to_owned());
+            }
             // With fewer accounts, the numbers differ only while a stream is created or deleted.
             let may_be_cut_off = account_details.len() >= ACCOUNTS_PER_PAGE;
             let listed: Vec<Stream> = account_details.into_iter().flat_map(of_account).collect();

@@ -210,12 +210,9 @@ impl ClusterAdmin<'_> {
             "put {} into maintenance mode: clients reconnect to other nodes (rabbitmq-upgrade drain)",
             self.name
         );
-        Step::observed(
-            self.run(&NODE, &["drain"], description),
-            self.check("drained", "is in maintenance mode"),
-            undo,
-            TIMEOUT,
-        )
+        let drained = self.check("drained", "is in maintenance mode");
+        let step = Step::observed(self.run(&NODE, &["drain"], description), drained, undo, TIMEOUT);
+        Step { requires: vec![Check::SafeToRemove { pod: self.name.into() }], ..step }
     }
 
     /// Removes the node from the cluster and resets it, so that it can join again as a new node.

@@ -52,8 +52,7 @@ pub(super) fn removal(
         );
         objections.push(cascade.hint("make them replicate from another master first (`CLUSTER REPLICATE`)"));
     }
-    let before = removal_step(request, probed, &nodes.myself);
-    Removal { objections, before: before.into_iter().collect(), drains_data: true, ..Removal::default() }
+    Removal { drains_data: true, ..Removal::in_one_step(removal_step(request, probed, &nodes.myself), objections) }
 }
 
 /// Returns the blockers for stopping the node, which apply to its removal, too. Its slots are handled in `check_no_slots`.

@@ -28,7 +28,11 @@ pub(super) fn min_replicas_violation(master: &Server, without: &[&ProbedPod<'_>]
     let Some(good) = master.good_replicas else {
         return Some(Known::unknown("the number of connected replicas is unknown"));
     };
-    let listed = |probed: &&&ProbedPod<'_>| master.followers.iter().any(|follower| probed.is_host(&follower.host));
+    // Behind a proxy, the master lists its replicas under other addresses.
+    let listed = |probed: &&&ProbedPod<'_>| {
+        master.followers.iter().any(|follower| probed.is_host(&follower.host))
+            || probed.server().and_then(|server| server.upstream.as_ref()).is_some_and(|upstream| upstream.is_up)
+    };
     let left = good.saturating_sub(u32::try_from(without.iter().filter(listed).count()).unwrap_or(u32::MAX));
     let why =
         format!("writes would be refused: {left} of {required} required replicas would remain (min-replicas-to-write)");
@@ -53,7 +57,10 @@ pub(super) fn node_blockers(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> V
     // A node that does not respond has an unknown role, which is an objection already.
     let Some(node) = probed.node() else { return Vec::new() };
     if probed.nodes().is_some_and(super::nodes::Nodes::is_alone) {
-        return Vec::new();
+        if node.slots > 0 {
+            blockers.add("lastCopy", format!("it is a cluster of its own with {}", slots(node.slots)));
+        }
+        return blockers.found;
     }
     let down = view.pods_reporting_down();
     if !down.is_empty() {

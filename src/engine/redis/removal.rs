@@ -114,9 +114,11 @@ fn check_sentinel_quorum(
         ));
     }
     let known = monitored.others.len() + 1;
-    let removed_count =
-        removed_pods.iter().filter(|one| one.sentinel.is_some() && monitored.lists_sentinel(one)).count();
-    let left = known - removed_count;
+    // Behind a proxy, sentinels list each other under other addresses.
+    let is_counted =
+        |one: &&&ProbedPod<'_>| one.sentinel.as_ref().is_some_and(|own| own.is_ok() || monitored.lists_sentinel(one));
+    let removed_count = removed_pods.iter().filter(is_counted).count();
+    let left = known.saturating_sub(removed_count);
     if removed_count > 0 && (left < monitored.quorum as usize || !is_majority(left, known)) {
         let measured = format!("{} of {known} would remain", count(left, "sentinel"));
         let rule = format!("a failover needs a majority of the sentinels, and the quorum of {}", monitored.quorum);

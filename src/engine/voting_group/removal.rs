@@ -32,7 +32,7 @@ impl VoterRemoval {
             Some(why) => Undo::Impossible { why },
             None => Undo::NotNeeded { why: "a server that restarts rejoins automatically".to_owned() },
         };
-        let mut objections = group.removal_objections(request);
+        let mut objections = group.removal_objections_after_stop(request);
         let left = group.count_remaining_voters(request);
         objections.extend((left < 2).then(|| {
             let rule = "at least two servers must remain: a single one cannot remove the other";

@@ -51,7 +51,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let step = request
         .any_remaining_pod()
         .map(|exec_target| remove_server(exec_target, pod, member, address.map(String::as_str)));
-    Removal { objections, before: step.into_iter().collect(), ..Removal::default() }
+    Removal::in_one_step(step, objections)
 }
 
 fn reconfig_disabled() -> Objection {
