@@ -29,7 +29,17 @@ pub(super) fn replica_parts(database: &DatabaseContext<'_>, topology: &Topology,
     // An external primary has a copy of all data. Without any role, nothing is known to be a replica.
     let has_replicas =
         !matches!(replication.leadership, Leadership::Peers | Leadership::External | Leadership::Unknown);
-    let replicas = has_replicas.then(|| part(Needs::Replica, &|member| Some(lag_state(member, max_lag_bytes))));
+    // A cascading replica falls behind when its source stops, and its source counts otherwise.
+    let is_cascading = |member: &Member| {
+        let others =
+            topology.members.iter().filter(|one| one.pod != member.pod && one.role == Known::Value(Role::Replica));
+        let mut pods = others.filter_map(|one| database.ordinal_of(&one.pod)?.pod);
+        member.source.as_deref().is_some_and(|source| pods.any(|pod| pod.is_host(source)))
+    };
+    let state = |member: &Member| {
+        Some(if is_cascading(member) { CopyState::Unavailable } else { lag_state(member, max_lag_bytes) })
+    };
+    let replicas = has_replicas.then(|| part(Needs::Replica, &state));
     synchronous.into_iter().chain(replicas).collect()
 }
 

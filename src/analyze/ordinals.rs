@@ -130,9 +130,10 @@ pub(super) fn find_orphaned(
     let listed = if shown.len() <= 3 { phrase::list(&shown) } else { names::list(&names) };
     let noun = if orphaned.len() == 1 { "pvc/" } else { "PVCs " };
     let is = if orphaned.len() == 1 { "is" } else { "are" };
-    let idle = context.workload.replicas == 0;
-    let has_own_primary = !idle && topology.upstream.is_none();
+    let has_own_primary =
+        (context.workload.replicas > 0 || !topology.members.is_empty()) && topology.upstream.is_none();
     let primary = orphaned.iter().find(|orphaned| has_own_primary && may_be_primary(context, topology, orphaned));
+    let idle = context.workload.replicas == 0 && primary.is_none();
     let removable =
         !idle && primary.is_none() && orphaned.iter().all(|orphaned| is_removable(context, topology, orphaned));
     let old = if orphaned.len() == 1 { "this old data" } else { "their old data" };

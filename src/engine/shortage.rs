@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::RemovalRequest;
-use crate::model::{Known, MemberBlocker, Needs, Part, PodName, Shortage, Topology};
+use crate::model::{CopyState, Known, MemberBlocker, Needs, Part, PodName, Shortage, Topology};
 use crate::phrase::{count, few};
 use crate::plan::{Objection, ObjectionKind};
 
@@ -64,7 +64,15 @@ fn describe(part: &Part, shortage: &Shortage, subject: &str) -> (&'static str, K
 pub(super) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>) -> Vec<Objection> {
     let remaining = voters.without(|pod| request.removes(pod));
     let quorum_loss = check_quorum(&remaining, |_| false, "a majority of the remaining voters must be up");
-    quorum_loss.into_iter().chain(quorum_at_risk(remaining.copies.len())).collect()
+    let total = remaining.copies.len();
+    let up = remaining.copies.iter().filter(|copy| copy.state == CopyState::InSync).count();
+    let degraded = || {
+        let measured = format!("only {up} of the {} that would remain are known to be up", count(total, voters.noun));
+        let rule = "the remaining voters must survive the loss of one more";
+        Objection::new("quorum", ObjectionKind::Transient, measured, rule).allow("quorum")
+    };
+    let is_degraded = total >= SAFE_SIZE && up <= total / 2 + 1;
+    quorum_loss.or_else(|| is_degraded.then(degraded)).into_iter().chain(quorum_at_risk(total)).collect()
 }
 
 /// Returns an objection if the voters have no quorum while some are stopped.

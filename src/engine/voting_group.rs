@@ -177,7 +177,9 @@ impl<'a> VotingGroup<'a> {
         if let Some(member) = self.member_of(report.pod) {
             return Known::Value(Membership::Listed(member));
         }
-        if report.id.is_none() && members.iter().any(|member| self.report_of(member).is_none()) {
+        if report.id.is_none()
+            && members.iter().any(|member| self.report_of(member).is_none() && !self.is_missing_pod(member))
+        {
             return Known::unknown(UNMATCHED);
         }
         let leaders = self.reports.iter().filter(|one| one.role == Ok(RaftRole::Leader)).count();
@@ -190,6 +192,17 @@ impl<'a> VotingGroup<'a> {
             Ok(RaftRole::NoLeader) | Err(_) => false,
         };
         Known::Value(if has_leader { Membership::OtherCluster } else { Membership::Removed })
+    }
+
+    /// Whether an entry has the name of another ordinal of these StatefulSets, whose pod is missing.
+    fn is_missing_pod(&self, member: &VotingMember) -> bool {
+        let pods = || self.reports.iter().map(|report| report.pod.meta.name.as_str());
+        let set_of = |pod: &str| Some(pod.rsplit_once('-').filter(|(_, end)| end.parse::<u32>().is_ok())?.0.to_owned());
+        let mut names = member.hosts.iter().filter_map(|host| host.split('.').next());
+        names.any(|name| {
+            pods().all(|pod| pod != name)
+                && set_of(name).is_some_and(|set| pods().any(|pod| set_of(pod) == Some(set.clone())))
+        })
     }
 
     /// Returns the report of a pod.

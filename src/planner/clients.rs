@@ -153,12 +153,13 @@ fn routes_writes_to(situation: &Situation<'_>, service: &Service, primary: &Pod)
         && (is_for_writes(service) || !all.filter_map(|one| one.selector.get(POD_NAME_LABEL)).any(is_sibling))
 }
 
-/// A label in the selector of a StatefulSet stays on its pods, whatever their roles are.
+/// Every new pod has the labels of its template, whatever its role is.
 fn check_fixed_label(situation: &Situation<'_>, service: &Service, from: &Pod, to: &Pod) -> Option<Objection> {
-    service.selector.iter().find(|(key, value)| is_primary_label(key, value) && is_in_selector(situation, key))?;
+    let template = &situation.set_of(&from.meta.name).template.labels;
+    service.selector.iter().find(|(key, value)| is_primary_label(key, value) && template.get(*key) == Some(value))?;
     (selects_labels(service, &from.meta.labels) && !selects_labels(service, &to.meta.labels)).then(|| {
         let (name, from) = (&service.meta.name, &from.meta.name);
-        let measured = format!("service/{name} selects the StatefulSet of {from}, by a label that cannot be moved");
+        let measured = format!("service/{name} selects the StatefulSet of {from}, by a label of its pod template");
         Objection::new("clients", ObjectionKind::Permanent, measured, "clients must reach the new primary")
             .hint(format!("make it select only {POD_NAME_LABEL}={from}"))
             .allow("clients")
@@ -366,9 +367,16 @@ pub(super) fn sessions_note(situation: &Situation<'_>, from: &PodName) -> Option
     ))
 }
 
-/// The labels that only the primary has. Those in the StatefulSet's selector must not change.
+/// The labels that only the primary has, or that send writes to both. Those in the StatefulSet's selector must not change.
 fn role_labels<'p>(situation: &Situation<'_>, from: &'p Pod, candidate: &Pod) -> Vec<&'p str> {
-    let differs = |key: &str| from.meta.labels.get(key) != candidate.meta.labels.get(key);
+    let is_selected = |key: &str| {
+        let mut services = situation.snapshot.services.iter().filter(|one| one.meta.namespace == from.meta.namespace);
+        services.any(|service| service.selector.contains_key(key) && selects_labels(service, &from.meta.labels))
+    };
+    let differs = |key: &str| {
+        from.meta.labels.get(key) != candidate.meta.labels.get(key)
+            || (is_selected(key) && situation.has_manual_roles())
+    };
     let primary_labels = from.meta.labels.iter().filter(|(key, value)| is_primary_label(key, value));
     primary_labels.map(|(key, _)| key.as_str()).filter(|key| differs(key) && !is_in_selector(situation, key)).collect()
 }
@@ -411,6 +419,10 @@ fn swap_label_steps(key: &str, from: &Pod, to: &Pod) -> Vec<Step> {
         from: value(pod),
         to: value(other),
     };
+    if value(from) == value(to) {
+        let remove = Effect::Label { pod: ObjectRef::of(&from.meta), key: key.to_owned(), from: value(from), to: None };
+        return Vec::from_iter(routing_step(&remove));
+    }
     [label(from, to), label(to, from)].iter().filter_map(routing_step).collect()
 }
 

@@ -3,7 +3,7 @@
 mod failed_primary;
 
 pub(super) use self::failed_primary::{
-    check_sources, check_unreachable, find_failed_primary, unreachable_note, unreachable_replicas,
+    check_scaled_away, check_sources, check_unreachable, find_failed_primary, unreachable_note, unreachable_replicas,
 };
 use self::failed_primary::{locate_failed_primary, unresponsive};
 use super::Situation;

@@ -388,6 +388,7 @@ fn workload_objections(situation: &Situation<'_>, request: &Promote) -> Vec<Obje
         Some(failed) => {
             found.extend(failover::check_unreachable(situation, &failed));
             found.extend(failover::check_sources(situation, &failed));
+            found.extend(failover::check_scaled_away(situation, request));
         }
         None => found.extend(check_roles_known(situation, &[])),
     }

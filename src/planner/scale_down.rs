@@ -164,7 +164,10 @@ fn own_claims<'r>(situation: &Situation<'_>, row: &'r Row) -> Vec<&'r RowClaim> 
 pub(super) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectRef]) -> Verdict {
     let is_kept = |planned: &ObjectRef| match snapshot.claim(&planned.uid) {
         Known::Value(Some(claim)) if claim.meta.deleting.is_none() => Verdict::Holds,
-        Known::Value(_) => Verdict::broken(format!("pvc/{} was deleted since the run started", planned.name)),
+        Known::Value(_) => Verdict::broken(format!(
+            "pvc/{} was deleted since the run started: another volume may have the only copy now",
+            planned.name
+        )),
         Known::Unknown(why) => Verdict::unknown(why),
     };
     claims.iter().map(is_kept).fold(Verdict::Holds, Verdict::and)

@@ -7,8 +7,8 @@ use crate::engine::MemberServer;
 use crate::model::{NodeName, PodName};
 use crate::phrase::kubectl;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, FORMAT, Goal, Plan, Progress, Run, RunId, Step, Timeout, UNVERIFIED, Undo,
-    When,
+    AppliedWhen, Check, Effect, EngineCheck, FORMAT, Goal, ObjectRef, Plan, Progress, Run, RunId, Step, Timeout,
+    UNVERIFIED, Undo, When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -61,7 +61,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
                 when: if matches!(step.effect, Effect::SetReplicas { .. }) { When::UnlessApplied } else { when },
                 requires: undo_preconditions(step, when)
                     .into_iter()
-                    .chain(claims_kept(&run.plan, step))
+                    .chain(claims_kept(run, step))
                     .chain(roles_unchanged(run))
                     .collect(),
                 ensures: unless_scaled_down(&run.plan, &reversed.ensures),
@@ -171,13 +171,16 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     replicas_unchanged.cloned().into_iter().chain(unused).chain(kept).chain(still_replicating).collect()
 }
 
-/// The check that a member which the undo of this step starts again still has its PVCs.
-fn claims_kept(plan: &Plan, step: &Step) -> Option<Check> {
-    let (Effect::SetReplicas { .. }, [_, Check::SafeToRemove { pod }, ..]) = (&step.effect, &step.requires[..]) else {
-        return None;
+/// The check before a removed member starts again. Without its own PVC it is a new member. If another one has lost its PVC, the member
+/// may have the last copy of the data, and would discard it in a resync.
+fn claims_kept(run: &Run, step: &Step) -> Option<Check> {
+    let is_deleted = |planned: &ObjectRef| {
+        let deletes =
+            |step: &Step| matches!(&step.effect, Effect::DeleteClaim { claim, .. } if claim.uid == planned.uid);
+        run.plan.steps.iter().enumerate().any(|(index, step)| deletes(step) && run.progress(index) == Progress::Done)
     };
-    let own = plan.claims.iter().filter(|claim| claim.name.ends_with(&format!("-{pod}")));
-    Some(Check::ClaimsKept { claims: own.cloned().collect() })
+    let claims = || run.plan.claims.iter().filter(|claim| !is_deleted(claim)).cloned().collect();
+    matches!(step.effect, Effect::SetReplicas { from, to } if to < from).then(|| Check::ClaimsKept { claims: claims() })
 }
 
 /// The checks that a rebuilt member replicates. They are repeated before every attempt, so they must end when the undo has evicted it.

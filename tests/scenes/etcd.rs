@@ -62,3 +62,27 @@ fn member_that_rejoins_during_its_removal_is_removed_again() {
         (&members, output),
     );
 }
+
+#[test]
+fn removal_beside_a_voter_without_a_pod_needs_an_override_and_completes() {
+    let scene = Scene::new("etcd", "etcd:3.6.4", 3);
+    let mut members: Vec<Value> = (0..4).zip(100..).map(|(at, id)| member(at, id)).collect();
+    scene.exec(move |_, call| {
+        let (args, own) = (call.args(), 100 + call.ordinal());
+        let header = json!({"cluster_id": 7, "member_id": own});
+        if args.iter().any(|one| one.contains("remove") || one.starts_with("etcd-2")) {
+            members.retain(|member| member["name"] != "etcd-2");
+            return prints("{}");
+        }
+        if members.iter().all(|member| member["ID"] != own) {
+            return fails("connection refused");
+        }
+        let status = json!({"header": header, "version": "3.6.4", "leader": 100, "raftAppliedIndex": 9});
+        let list = json!({"header": header, "members": members});
+        prints(if args.contains(&"list") { list } else { json!([{"Endpoint": "", "Status": status}]) }.to_string())
+    });
+    let down = ["scale-down", "etcd", "--by", "1", "--yes", "--timeout", "20s"];
+    let refused = scene.run(&down).expect_exit(4);
+    assert!(refused.contains("only 2 of the 3 voters that would remain are known to be up"), "{refused:?}");
+    scene.run(&[&down[..], &["--allow", "quorum"]].concat()).expect_exit(0);
+}

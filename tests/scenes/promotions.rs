@@ -246,6 +246,14 @@ pub(crate) fn redis_state(call: &Call, masters: &[usize]) -> String {
 }
 
 #[test]
+fn no_switchover_while_sentinels_outside_the_database_monitor_it() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    scene.exec(|_, call| prints(redis_state(call, &[0]).replace("== end", "== sentinels\n3\n== end")));
+    let refused = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("sentinels outside the pods of this database monitor redis-0"), "{refused:?}");
+}
+
+#[test]
 fn a_fenced_member_does_not_resync_from_a_primary_that_may_have_started_empty() {
     const REPAIR: [&str; 5] = ["promote", "redis", "--to", "1", "--dry-run"];
     let scene = killed_redis_failover("yes");

@@ -48,13 +48,15 @@ fn delete_pvcs_deletes_only_the_pvcs_of_removed_pods() {
 }
 
 #[test]
-fn undo_starts_no_member_whose_pvc_another_user_has_deleted() {
-    let scene = three_replicas();
-    scene.run(&SCALE_DOWN).expect_exit(0);
-    scene.cluster(|cluster| cluster.delete("persistentvolumeclaims/data-q-1", &json!({}), 0)).unwrap();
-    let undo = scene.run(&["undo", "q", "--yes"]).expect_exit(4);
-    assert!(undo.contains("pvc/data-q-1 was deleted"), "{undo:?}");
-    assert_eq!(scene.names("pods"), ["q-0"]);
+fn undo_starts_no_member_after_another_user_has_deleted_a_pvc() {
+    for claim in ["data-q-0", "data-q-1"] {
+        let scene = three_replicas();
+        scene.run(&SCALE_DOWN).expect_exit(0);
+        scene.cluster(|cluster| cluster.remove(&format!("persistentvolumeclaims/{claim}")));
+        let undo = scene.run(&["undo", "q", "--yes"]).expect_exit(4);
+        assert!(undo.contains(&format!("pvc/{claim} was deleted")), "{undo:?}");
+        assert_eq!(scene.names("pods"), ["q-0"]);
+    }
 }
 
 #[test]

@@ -12,4 +12,6 @@ case $clients in
     grep -vc -e ' name=kubectl-stateful ' -e ' name=sentinel-' -e ' flags=[^ ]*[SM]' ;;
   *) printf '%s\n' "$clients" ;;
 esac
+echo '== sentinels'
+printf '%s\n' "$clients" | grep -c ' name=sentinel-.*-cmd '
 echo '== end'

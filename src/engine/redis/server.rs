@@ -49,6 +49,8 @@ pub(super) struct Server {
     pub(super) failed_to_write: Option<&'static str>,
     /// Number of client connections.
     pub(super) clients: Known<u32>,
+    /// Whether sentinels are connected to it.
+    pub(super) is_monitored: bool,
     /// Number of keys.
     pub(super) keys: Known<u64>,
     /// The cluster state that it reports.
@@ -157,6 +159,7 @@ impl Server {
             has_aof: setting(parts, "appendonly", |value| Some(value == "yes")) == Known::Value(true),
             failed_to_write: failed_to_write(&persistence),
             clients: number(parts, "clients"),
+            is_monitored: number::<u32>(parts, "sentinels").value().is_some_and(|sentinels| *sentinels > 0),
             keys: number(parts, "keys"),
             state: parse_section(cluster("cluster"), State::of),
             nodes: parse_section(cluster("nodes"), Nodes::read),

@@ -1,6 +1,6 @@
 //! Identifies the failed primary, its node, and the replicas that cannot be reached either.
 
-use crate::analyze::{is_primary_label, pinned_node, selects_labels};
+use crate::analyze::{POD_NAME_LABEL, is_for_writes, is_primary_label, pinned_node, selects_labels};
 use crate::engine::FailedPrimary;
 use crate::model::{Claim, ContainerName, Pod, PodName, Resource, Service, is_at};
 use crate::phrase::{kubectl, list};
@@ -39,7 +39,7 @@ pub(in crate::planner) fn find_failed_primary(
             "all members respond, and none is the primary",
             "failover needs a primary that does not respond",
         )
-        .hint("run `promote` without --failover: it loses no data")),
+        .hint("run `promote` without --failover: it promotes only a member that has all data")),
         (several, None) => Err(Objection::new(
             "unresponsive",
             ObjectionKind::Unknown,
@@ -123,6 +123,23 @@ pub(in crate::planner) fn check_sources(situation: &Situation<'_>, failed: &PodN
         let hint = "scale up if the primary was scaled away, or annotate its StatefulSet (docs/databases.md); an IP address may be that of a member's former pod";
         Some(Objection::new("upstream", ObjectionKind::Permanent, measured, rule).hint(hint).allow(UNKNOWN_ROLE))
     })
+}
+
+/// Refuses a failover if the primary may be a member that was scaled away, and not the one that does not respond.
+pub(in crate::planner) fn check_scaled_away(situation: &Situation<'_>, request: &Promote) -> Option<Objection> {
+    let namespace = &situation.workload.meta.namespace;
+    let services = situation.snapshot.services.iter().filter(|service| service.meta.namespace == *namespace);
+    let selected = services.filter(|service| is_for_writes(service)).filter_map(|one| one.selector.get(POD_NAME_LABEL));
+    let is_scaled_away = |pod: &&String| {
+        let set = situation.set_of(pod);
+        set.ordinal_of(pod).is_some_and(|ordinal| !set.ordinals().contains(&ordinal))
+    };
+    let promoted = request.last_promoted.iter().filter(|_| situation.has_manual_roles()).map(|pod| &pod.0);
+    let pod = selected.chain(promoted).find(is_scaled_away)?;
+    let measured = format!("{pod} may have been the primary, and was scaled away");
+    let rule = "its volume may have the newest data, and it is not fenced";
+    let hint = format!("start {pod} again with `kubectl scale`");
+    Some(Objection::new("upstream", ObjectionKind::Permanent, measured, rule).hint(hint).allow(UNKNOWN_ROLE))
 }
 
 /// Whether a Service selects a member, even one without a pod, and no other pod.

@@ -44,6 +44,13 @@ struct Switchover<'a> {
 
 /// Returns the objections and steps for promoting a replica.
 pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'_>) -> Promotion {
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let monitored = probed_pods.iter().find(|probed| probed.server().is_some_and(|server| server.is_monitored));
+    if let Some(probed) = monitored.filter(|_| !has_failover_manager(answers)) {
+        let measured = format!("sentinels outside the pods of this database monitor {}", probed.name());
+        let hint = "run `SENTINEL FAILOVER` on one of them; it can lose the last writes";
+        return Promotion::none(measured, "they would choose another master, and writes would be lost", Some(hint));
+    }
     if let OldPrimary::Failed(failed) = &request.old_primary {
         return failover::promotion(answers, request, failed);
     }
