@@ -96,6 +96,7 @@ pub(super) struct Coordination {
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Exclusion {
+    pub(super) node_id: String,
     pub(super) node_name: String,
 }
 

@@ -7,7 +7,7 @@ use super::{maintenance, objections, watermark};
 use crate::engine::removal::{holds_if, last_pod};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known};
+use crate::model::{ContainerName, Known, PodName};
 use crate::phrase::count;
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, Measure, ObjectRef, Objection, ObjectionKind, Operation, Step, Timeout,
@@ -44,7 +44,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     };
     let excluded =
         view.settings.value().map(|settings| other_excluded_nodes(settings, probed.name())).unwrap_or_default();
-    let admin = ClusterAdmin { pod, container, node: probed.name(), excluded };
+    let admin = ClusterAdmin { pod, container, removed_pod: &request.name, node: probed.name(), excluded };
     let is_master_eligible = view.row(probed.name()).is_some_and(|row| row.roles.contains('m'));
     let vote = is_master_eligible.then(|| admin.exclude_from_voting());
     Removal {
@@ -113,7 +113,8 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
         found.push(Objection::new("master", ObjectionKind::Permanent, "no master-eligible node would remain", rule));
     }
     let removes_master = rows.iter().any(|row| removed.contains(&row.name.as_str()) && row.roles.contains('m'));
-    found.extend(removes_master.then(|| quorum_at_risk(masters)).flatten());
+    let measured = format!("{} would remain", count(masters, "master-eligible node"));
+    found.extend(quorum_at_risk(masters).filter(|_| removes_master).map(|risk| Objection { measured, ..risk }));
     found
 }
 
@@ -175,6 +176,8 @@ fn other_excluded_nodes<'s>(settings: &'s Settings, node: &str) -> Vec<&'s str> 
 struct ClusterAdmin<'a> {
     pod: ObjectRef,
     container: ContainerName,
+    removed_pod: &'a PodName,
+    /// The `node.name` of that pod.
     node: &'a str,
     /// Other nodes that are excluded from shard allocation.
     excluded: Vec<&'a str>,
@@ -204,7 +207,7 @@ impl ClusterAdmin<'_> {
         let is_included = self.check("included", "is no longer excluded from shard allocation");
         Step {
             when: When::Always,
-            requires: vec![Check::SafeToRemove { pod: self.node.into() }],
+            requires: vec![Check::SafeToRemove { pod: self.removed_pod.clone() }],
             effect: self.set_exclusions(format!("exclude {} from shard allocation (exclude._name)", self.node), &names),
             applied_when: AppliedWhen::Observed(is_excluded.clone()),
             ensures: vec![is_excluded, self.is_empty()],
@@ -281,10 +284,14 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
             })
         }),
         "voting-excluded" | "voting-included" => view.coordination.value().map(|coordination| {
-            let excluded = coordination.voting_config_exclusions.iter().any(|one| one.node_name == name);
-            holds_if(excluded == (check.code == "voting-excluded"), || {
+            let exclusion = coordination.voting_config_exclusions.iter().find(|one| one.node_name == name);
+            let changed = holds_if(exclusion.is_some() == (check.code == "voting-excluded"), || {
                 format!("the voting exclusion of {name} has not changed yet")
-            })
+            });
+            // The exclusion is listed at once. The node keeps its vote until the other nodes can replace it.
+            let mut voters = coordination.last_committed_config.iter().chain(&coordination.last_accepted_config);
+            let has_vote = exclusion.is_some_and(|exclusion| voters.any(|id| *id == exclusion.node_id));
+            changed.and(holds_if(!has_vote, || format!("{name} is still in the voting configuration")))
         }),
         "empty" => view.shards.value().zip(view.health.value()).map(|(shards, health)| {
             let left = shards.count_on(name);

@@ -5,7 +5,7 @@ use crate::engine::tests::{
 };
 use crate::engine::{Maintenance, recognise};
 use crate::model::{Code, ContainerSpec, Known, Pod, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{Check, Effect, Step, Undo, Verdict};
+use crate::plan::{Check, Effect, EngineCheck, Step, Undo, Verdict};
 
 fn pods() -> [Pod; 3] {
     ["os-1", "os-2", "os-3"].map(pod)
@@ -401,6 +401,27 @@ fn the_checks_compare_the_setting_with_the_desired_value() {
     };
     assert_eq!(verdicts(""), [false, true]);
     assert_eq!(verdicts(&format!(r#""{key}":"primaries""#)), [true, false]);
+}
+
+#[test]
+fn an_excluded_node_is_not_removed_while_it_still_votes() {
+    let check = EngineCheck::new("voting-excluded", &[("node", "os-3")], "");
+    let verdict = |text: &str| judge(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", text)], &check);
+    let excluded = text("left-behind", "os-1");
+    assert_eq!(verdict(&excluded), Verdict::Holds);
+    for configuration in ["last_committed_config", "last_accepted_config"] {
+        let start = format!(r#""{configuration}":["#);
+        let votes = excluded.replace(&start, &format!(r#"{start}"klb9A-X1TOi5EsesIZr5IA","#));
+        assert_eq!(verdict(&votes), Verdict::not_yet("os-3 is still in the voting configuration"));
+    }
+}
+
+#[test]
+fn a_removal_checks_the_pod_of_a_node_with_another_name() {
+    let outputs = ["os-1", "os-2", "os-3"]
+        .map(|pod| probe_stdout(pod, "elasticsearch", &text("healthy", pod).replace("os-3", "third")));
+    let removal = removal(&ENGINE, &pods(), &outputs, "os-3", &["os-1", "os-2"]);
+    assert_eq!(removal.before[0].requires, [Check::SafeToRemove { pod: "os-3".into() }]);
 }
 
 #[cfg(target_os = "linux")]
