@@ -148,7 +148,11 @@ impl Members<'_, '_> {
 
     /// How to make a remaining member the primary.
     fn switchover_hint(&self) -> String {
-        let hint = format!("first make a member with a lower ordinal than {} the primary", self.lowest_removed_pod());
+        let hint = if self.replicas == 0 && !self.is_last() {
+            "first make a member of another StatefulSet the primary".to_owned()
+        } else {
+            format!("first make a member with a lower ordinal than {} the primary", self.lowest_removed_pod())
+        };
         if self.situation.engine.promoter.is_none() {
             return self.situation.engine.leader_transfer_hint.map_or(hint.clone(), |how| format!("{hint}: {how}"));
         }
