@@ -16,12 +16,20 @@ fn scale_down(namespace: &Namespace, set: &str, flags: &[&str]) -> crate::suppor
 fn opensearch(namespace: &Namespace, words: &[&str]) -> String {
     let curl = ["curl", "-s", "-H", "Content-Type: application/json"];
     let words: Vec<&str> = curl.iter().chain(words).copied().collect();
-    namespace.exec("os-0", &words).ok()
+    namespace.exec("os-data-0", &words).ok()
 }
 
 /// Returns the value of a setting; an empty one resets it.
 fn value(text: &str) -> serde_json::Value {
     if text.is_empty() { serde_json::Value::Null } else { text.into() }
+}
+
+/// Whether the cluster has this number of nodes, and each data node is safe to stop.
+fn is_green(report: &serde_json::Value, nodes: usize) -> bool {
+    let is_safe = |row: &serde_json::Value| row["safe"]["answer"] == "yes" || row["pod"].to_string().contains("master");
+    report["head"]["ready"] == nodes
+        && rows(report).len() == nodes
+        && rows(report).iter().all(|row| row["role"]["value"] == "peer" && is_safe(row))
 }
 
 /// Migrates a node. Without a delay, as configured here, its shards would be allocated to the other nodes at once.
@@ -31,9 +39,7 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
         opensearch(namespace, &["-XPUT", "localhost:9200/shop/_settings", "-d", &settings]);
     };
     index("0s");
-    let well = |report: &serde_json::Value| {
-        rows(report).len() == 3 && rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
-    };
+    let well = |report: &serde_json::Value| is_green(report, 4);
     namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", well);
     let places = || {
         let output = opensearch(namespace, &["localhost:9200/_cat/shards/shop?h=shard,node"]);
@@ -41,38 +47,36 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
     };
     let settings = || opensearch(namespace, &["localhost:9200/_cluster/settings?flat_settings=true"]);
     let before = (places(), settings());
-    assert!(before.0.iter().any(|place| place.ends_with("os-2")), "{before:?}");
-    let done = migrate_member(namespace, "os-2", &LONG_PROBE_TIMEOUT);
+    assert!(before.0.iter().any(|place| place.ends_with("os-data-2")), "{before:?}");
+    let done = migrate_member(namespace, "os-data-2", &LONG_PROBE_TIMEOUT);
     assert_eq!((places(), settings()), before, "the same shards on every node, and no changed setting: {done}");
     namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green again", well);
     let count = opensearch(namespace, &["localhost:9200/shop/_count"]);
     assert!(count.contains("\"count\":200") && count.contains("\"failed\":0"), "{count}");
     index("");
-    proves(format!("OpenSearch's os-2 was migrated with its shards, and none was allocated to other nodes: {done}"));
+    proves(format!(
+        "OpenSearch's os-data-2 was migrated with its shards, and none was allocated to other nodes: {done}"
+    ));
 }
 
 #[test]
 fn opensearch_shards_move_before_a_node_is_removed() {
     let namespace = Namespace::new("opensearch");
-    namespace.start(&workload("opensearch"), "os", 3);
-    let green = |report: &serde_json::Value| {
-        rows(report).len() == 3 && rows(report).iter().all(|row| row["role"]["value"] == "peer")
-    };
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "three nodes in one cluster", green);
+    namespace.start(&workload("opensearch"), "os-data", 3);
+    namespace.wait_for_ready_pods("os-master", 2);
+    namespace.is_listed_as("os 5/5 5/5 4/5");
+    a_cluster_manager_is_removed(&namespace);
     opensearch(
         &namespace,
         &["-XPUT", "localhost:9200/shop", "-d", r#"{"settings":{"number_of_shards":3,"number_of_replicas":2}}"#],
     );
     let lines = (0..200).map(|n| format!("{{\"index\":{{}}}}\n{{\"n\":{n}}}\n")).collect::<Vec<_>>().concat();
     opensearch(&namespace, &["-XPOST", "localhost:9200/shop/_bulk?refresh=true", "--data-binary", &lines]);
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", |report| {
-        rows(report).iter().all(|row| row["safe"]["answer"] == "yes")
-    });
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green", |report| is_green(report, 4));
 
-    let refused = scale_down(&namespace, "os", &["--by", "1", "--yes"]);
-    assert_eq!(refused.code, 4, "{refused:?}");
-    assert!(refused.stderr.contains("index shop needs 3 data nodes"), "{}", refused.stderr);
-    proves("if an index has as many copies as there are nodes, no node is removed");
+    let down = ["scale-down", "os-data", "--by", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
+    namespace.refuses(&down, &["2 data nodes would remain", "index shop needs 3 data nodes"]);
+    proves("if an index has as many copies as there are data nodes, none of them is removed");
 
     opensearch(&namespace, &["-XPUT", "localhost:9200/shop/_settings", "-d", r#"{"index":{"number_of_replicas":1}}"#]);
     let marks = |[enabled, low, high]: [&str; 3]| {
@@ -83,36 +87,45 @@ fn opensearch_shards_move_before_a_node_is_removed() {
         opensearch(&namespace, &["-XPUT", "localhost:9200/_cluster/settings", "-d", &body.to_string()]);
     };
     marks(["true", "1%", "99%"]);
-    namespace.refuses(
-        &["scale-down", "os", "--by", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]],
-        &["of shards must move", "low 1%, high 99%"],
-    );
+    namespace.refuses(&down, &["of shards must move", "low 1%, high 99%"]);
     marks(["", "", ""]);
     proves("a node is not removed if its shards would exceed the disk watermarks of the others");
 
     a_node_is_migrated_with_its_shards(&namespace);
 
-    eventually("2 replicas", || {
-        let result = scale_down(&namespace, "os", &["--by", "1", "--allow", "quorum", "--yes"]);
-        if result.code == 0 { Ok(()) } else { Err(result.stderr) }
-    });
+    namespace.changes(&[&down[..], &["--yes"]].concat());
     let count = opensearch(&namespace, &["localhost:9200/shop/_count"]);
     assert!(count.contains("\"count\":200") && count.contains("\"failed\":0"), "{count}");
-    let settings = opensearch(&namespace, &["localhost:9200/_cluster/settings"]);
+    assert_no_exclusions(&namespace);
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "two data nodes", |report| is_green(report, 3));
+    proves("OpenSearch 3 -> 2 data nodes: every document exists, and no exclusion remains");
+
+    namespace.changes(&["undo", "os-master", "--yes"]);
+    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "three data nodes again", |report| is_green(report, 4));
+    proves("OpenSearch 2 -> 3 data nodes: undo adds the node again, by the name of the other StatefulSet");
+}
+
+#[track_caller]
+fn assert_no_exclusions(namespace: &Namespace) {
+    let settings = opensearch(namespace, &["localhost:9200/_cluster/settings"]);
     assert!(!settings.contains("exclude"), "{settings}");
     let voters =
-        opensearch(&namespace, &["localhost:9200/_cluster/state/metadata?filter_path=**.voting_config_exclusions"]);
+        opensearch(namespace, &["localhost:9200/_cluster/state/metadata?filter_path=**.voting_config_exclusions"]);
     assert!(voters.contains("\"voting_config_exclusions\":[]"), "{voters}");
-    namespace.until_with("os", &LONG_PROBE_TIMEOUT, "two nodes", |report| {
-        rows(report).len() == 2 && report["head"]["ready"] == 2
-    });
-    proves("OpenSearch 3 -> 2: every document exists, and no exclusion remains");
+}
 
-    let undone = namespace.stateful(&["undo", "os", "--yes"]);
-    assert_eq!(undone.code, 0, "{}", undone.stderr);
-    let report = namespace.until_with("os", &LONG_PROBE_TIMEOUT, "three nodes again", green);
-    assert_eq!(report["head"]["ready"], 3, "{}", short(&report));
-    proves("OpenSearch 2 -> 3: undo adds the node again, and it can vote and hold shards");
+/// Removes the only voter: the cluster survives only if its vote has moved first.
+fn a_cluster_manager_is_removed(namespace: &Namespace) {
+    namespace.until_with("os-data", &LONG_PROBE_TIMEOUT, "only the voter is not safe to stop", |report| {
+        is_green(report, 5) && row(report, "os-master-1")["safe"].to_string().contains("0 of 1 voter would remain")
+    });
+    let down = ["scale-down", "os-master", "--by", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
+    namespace.refuses(&down, &["1 master-eligible node would remain", "--allow quorum"]);
+    namespace.changes(&[&down[..], &["--allow", "quorum", "--yes"]].concat());
+    assert_no_exclusions(namespace);
+    let last = [&down[..], &["--allow", "quorum", "--to-zero"]].concat();
+    namespace.refuses(&last, &["no master-eligible node would remain"]);
+    proves("OpenSearch 2 -> 1 cluster managers: the vote moves first; data nodes do not count for the quorum");
 }
 
 fn cql(namespace: &Namespace, statement: &str) -> String {

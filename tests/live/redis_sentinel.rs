@@ -1,9 +1,9 @@
-//! Redis with Sentinel: status, scale-down and switchovers.
+//! Redis with Sentinel in two StatefulSets: status, scale-down and switchovers.
 
 use serde_json::Value;
 
 use crate::redis::{WRITERS, has_master, redis_cli};
-use crate::support::{Namespace, codes, eventually, proves, there_and_back, workload};
+use crate::support::{Namespace, Running, codes, eventually, proves, there_and_back, with_read_set, workload};
 
 /// Returns a field of the master, as the sentinel of a pod reports it.
 fn sentinel(namespace: &Namespace, pod: &str, field: &str) -> String {
@@ -20,49 +20,61 @@ fn is_healthy(report: &Value, master: &str) -> bool {
 #[test]
 fn switchovers_and_scale_down_with_sentinel_lose_no_data() {
     let namespace = Namespace::new("sentinel");
-    namespace.start(&workload("redis-sentinel"), "node", 3);
+    let manifest = workload("redis-sentinel").replace("node-1 node-2", "node-read-0 node-read-1");
+    namespace.start(&with_read_set(&manifest), "node-read", 2);
     namespace.until("node", "a master, two replicas and three sentinels", |report| {
         is_healthy(report, "node-0") && codes(report).is_empty()
     });
-    namespace.screen("node");
-    proves("three sentinels and their master are shown, without findings");
+    namespace.is_listed_as("node 3/3 node-0");
+    proves("three sentinels and their master are shown as one database, without findings");
     a_replica_is_removed_and_added_again(&namespace);
     switches_over(&namespace);
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     redis_cli(namespace, "node-0", "SET kept 1");
-    namespace.changes(&["scale-down", "node", "--replicas", "2", "--yes"]);
-    for pod in ["node-0", "node-1"] {
+    // The last sentinel needs seconds to find the others again, so the run is still unfinished.
+    let running = Running::begin_until(namespace, &["scale-down", "node-read", "--by", "1", "--yes"], "2/3 make");
+    running.signal("-INT");
+    assert_ne!(running.end().code, 0);
+    eventually("a blocked promotion", || {
+        let blocked = namespace.stateful(&["promote", "node", "--to", "node-read-0", "--yes"]);
+        assert_ne!(blocked.code, 0, "{blocked:?}");
+        if blocked.stderr.contains("of statefulset/node-read is unfinished") { Ok(()) } else { Err(blocked.stderr) }
+    });
+    namespace.changes(&["resume", "node", "--yes"]);
+    proves("an unfinished run of one StatefulSet blocks the other one, and is resumed by its name");
+    for pod in ["node-0", "node-read-0"] {
         assert_eq!(sentinel(namespace, pod, "num-slaves"), "1", "{pod}");
         assert_eq!(sentinel(namespace, pod, "num-other-sentinels"), "1", "{pod}");
         assert_eq!(redis_cli(namespace, pod, "GET kept"), "1", "{pod}");
     }
-    proves("3 -> 2: both sentinels no longer list node-2, and still list each other and the replica");
+    proves("3 -> 2: both sentinels no longer list node-read-1, and still list each other and the replica");
 
-    let down = ["scale-down", "node", "--replicas", "1", "--allow", "no-replica"];
+    let down = ["scale-down", "node-read", "--replicas", "0", "--to-zero", "--allow", "no-replica"];
     namespace.refuses(&down, &["1 sentinel of 2 would remain", "the quorum of 2"]);
     proves("a sentinel that is needed for the quorum is not removed");
 
     namespace.changes(&["undo", "node", "--yes"]);
-    namespace.until("node", "node-2 is back", |report| is_healthy(report, "node-0"));
-    eventually("the sentinels list node-2", || {
+    namespace.until("node", "node-read-1 is back", |report| is_healthy(report, "node-0"));
+    eventually("the sentinels list node-read-1", || {
         let listed = |pod| ["num-slaves", "num-other-sentinels"].map(|field| sentinel(namespace, pod, field));
-        let all = ["node-0", "node-1", "node-2"].map(listed);
+        let all = ["node-0", "node-read-0", "node-read-1"].map(listed);
         if all.as_flattened().iter().all(|number| number == "2") { Ok(()) } else { Err(format!("{all:?}")) }
     });
-    proves("undo adds node-2 again, and every sentinel lists it");
+    proves("undo adds node-read-1 again, and every sentinel lists it");
 }
 
 fn switches_over(namespace: &Namespace) {
-    redis_cli(namespace, "node-1", "CONFIG SET replica-priority 0");
-    namespace.refuses(&["promote", "node", "--to", "1"], &["replica-priority of node-1 is 0"]);
-    redis_cli(namespace, "node-1", "CONFIG SET replica-priority 100");
-    let members = ["node-0", "node-1", "node-2"];
-    let master =
-        "-h $(redis-cli -h node-2.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster 2>/dev/null | head -n 1)";
-    let loops = WRITERS.begin(namespace, "node-2", master, &members);
-    let turns = there_and_back("node-0", "node-1", 2);
+    redis_cli(namespace, "node-read-0", "CONFIG SET replica-priority 0");
+    namespace.refuses(&["promote", "node", "--to", "node-read-0"], &["replica-priority of node-read-0 is 0"]);
+    redis_cli(namespace, "node-read-0", "CONFIG SET replica-priority 100");
+    let down = ["scale-down", "node", "--by", "1", "--to-zero"];
+    namespace.refuses(&down, &["node-0 is the primary", "a member of another StatefulSet"]);
+    let members = ["node-0", "node-read-0", "node-read-1"];
+    let master = "-h $(redis-cli -h node-read-1.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster 2>/dev/null | head -n 1)";
+    let loops = WRITERS.begin(namespace, "node-0", master, &members);
+    let turns = there_and_back("node-0", "node-read-0", 2);
     for (from, to) in turns.iter().copied() {
         let done = namespace.changes(&["promote", "node", "--to", to, "--expected-primary", from, "--yes"]);
         assert!(!done.combined().contains("not-a-secret"), "{done:?}");
@@ -70,6 +82,6 @@ fn switches_over(namespace: &Namespace) {
         namespace.until("node", "all replicas up to date", |report| is_healthy(report, to));
         assert!(redis_cli(namespace, to, "CONFIG GET replica-priority").ends_with("100"));
     }
-    let safe = loops.end_without_loss("node-1", &members, &|pod| WRITERS.read(namespace, pod));
-    proves(format!("{} switchovers by sentinels: {safe}", turns.len()));
+    let safe = loops.end_without_loss("node-read-0", &members, &|pod| WRITERS.read(namespace, pod));
+    proves(format!("{} switchovers by sentinels between the StatefulSets: {safe}", turns.len()));
 }

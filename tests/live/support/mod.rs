@@ -221,7 +221,7 @@ impl Namespace {
         )
     }
 
-    /// Returns the report for one StatefulSet.
+    /// Returns the report for the database of a StatefulSet.
     #[track_caller]
     pub(crate) fn report(&self, set: &str, flags: &[&str]) -> Value {
         self.try_report(set, flags).unwrap_or_else(|seen| panic!("no report: {}", truncate(&seen)))
@@ -231,10 +231,10 @@ impl Namespace {
         let arguments: Vec<&str> = ["status", set, "-o", "json"].into_iter().chain(flags.iter().copied()).collect();
         let result = self.stateful(&arguments);
         let json: Result<Value, _> = serde_json::from_str(&result.stdout);
-        json.map(|list| list["items"][0].clone()).map_err(|error| format!("{error}: {}", result.combined()))
+        json.map(|list| database_report(&list)).map_err(|error| format!("{error}: {}", result.combined()))
     }
 
-    /// Waits until the report for one StatefulSet fulfils a condition, and returns it.
+    /// Waits until the report for the database of a StatefulSet fulfils a condition, and returns it.
     #[track_caller]
     pub(crate) fn until(&self, set: &str, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
         self.until_with(set, &[], what, holds)
@@ -270,11 +270,38 @@ impl Namespace {
         screen
     }
 
+    /// Proves that the lists have one line for the database, and waits until it begins with these cells.
+    #[track_caller]
+    pub(crate) fn is_listed_as(&self, cells: &str) {
+        // Without probes: the terminating pods of an earlier test may not respond.
+        let all = run("kubectl-stateful", &["status", "-A"]).ok();
+        assert_eq!(all.lines().filter(|line| line.starts_with(&format!("{} ", self.name))).count(), 1, "{all}");
+        eventually(cells, || {
+            let list = self.stateful(&["status", "--probe", "--probe-timeout", "60s"]);
+            let words: Vec<&str> = list.stdout.lines().skip(1).flat_map(str::split_whitespace).collect();
+            if words.join(" ").starts_with(cells) { Ok(()) } else { Err(list.combined()) }
+        });
+    }
+
     /// Runs SQL in a pod.
     #[track_caller]
     pub(crate) fn sql(&self, pod: &str, statement: &str) -> String {
         self.exec(pod, &["psql", "-U", "postgres", "-XAtqc", statement]).ok()
     }
+}
+
+/// Combines the items of a list, one for each StatefulSet of a database: their rows, findings and ready pods.
+fn database_report(list: &Value) -> Value {
+    let mut report = list["items"][0].clone();
+    for other in list["items"].as_array().into_iter().flatten().skip(1) {
+        for field in ["rows", "findings"] {
+            report[field] =
+                [&report, other].iter().filter_map(|one| one[field].as_array()).flatten().cloned().collect();
+        }
+        let ready: Option<u64> = [&report, other].iter().map(|one| one["head"]["ready"].as_u64()).sum();
+        report["head"]["ready"] = ready.into();
+    }
+    report
 }
 
 impl Drop for Namespace {
