@@ -50,6 +50,9 @@ pub struct Args {
     /// Maximum lag at which a remaining replica counts as up to date, in bytes
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
     max_lag: Size,
+    /// Maximum rate at which a Kafka broker sends or receives reassigned partitions, in bytes per second [default: no limit]
+    #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
+    throttle: Option<u64>,
     /// Timeout of each step [default: the pod's grace period plus 5m]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     step_timeout: Option<Duration>,
@@ -74,6 +77,12 @@ const OVERRIDES: &[&str] = &[
     "unknown-seeds",
 ];
 
+/// Parses a number of bytes per second. With 0, no data would ever move.
+fn parse_rate(text: &str) -> Result<u64, String> {
+    let Size(rate) = super::status::parse_size(text)?;
+    if rate == 0 { Err("it must be more than 0".to_owned()) } else { Ok(rate) }
+}
+
 /// Scales down a StatefulSet.
 ///
 /// # Errors
@@ -95,6 +104,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         delete_pvcs: args.delete_pvcs,
         allowed: args.allow.clone(),
         step_timeout: args.step_timeout.map(to_timeout),
+        throttle: args.throttle,
     };
     let build_plan =
         async || build_plan(&change, &input, &criteria, &request, &input.read(context, &cluster, &criteria).await?);

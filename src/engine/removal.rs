@@ -47,6 +47,8 @@ pub struct RemovalRequest<'a> {
     pub container: Option<ContainerName>,
     /// The remaining pods, each with the container in which to run commands, if known.
     pub remaining: Vec<(&'a Pod, Option<ContainerName>)>,
+    /// The limit for moving its data to the remaining members, in bytes per second.
+    pub throttle: Option<u64>,
 }
 
 impl RemovalRequest<'_> {
@@ -102,6 +104,8 @@ pub struct Removal {
     pub bytes_to_move: Option<Known<u64>>,
     /// Whether the member is drained before its pod is deleted, so that its volume has no data left.
     pub drains_data: bool,
+    /// Whether the steps apply [`RemovalRequest::throttle`].
+    pub supports_throttle: bool,
     /// If set, why its volume must not be reused. Its PVC must then be deleted before scaling up.
     pub stale_volume_reason: Option<String>,
 }

@@ -117,6 +117,7 @@ fn with_request<T>(
     let remaining = all.iter().filter(|pod| remaining.contains(&pod.meta.name.as_str())).map(|pod| (*pod, container()));
     let workload = Workload::default();
     let request = RemovalRequest {
+        throttle: None,
         workload: &workload,
         name: removed.into(),
         container: container(),

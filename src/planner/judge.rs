@@ -462,7 +462,7 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
     }
     let replicas = set.replicas.saturating_sub(1);
     let mut objections = scale_down_objections(situation, replicas, allowed);
-    objections.extend(without_overridden(scale_down::removal(situation, pod, replicas).objections, allowed));
+    objections.extend(without_overridden(scale_down::removal(situation, pod, replicas, None).objections, allowed));
     // `kubectl apply` may have restored a policy that deletes the PVCs which the plan keeps.
     let deletes_claims = plan.steps.iter().any(|step| matches!(step.effect, Effect::DeleteClaim { .. }));
     objections.extend(super::objections::check_retention_policy(situation).filter(|_| !deletes_claims));

@@ -35,6 +35,8 @@ pub struct ScaleDown {
     pub allowed: Vec<String>,
     /// The timeout of each step, if set.
     pub step_timeout: Option<Timeout>,
+    /// The limit for moving data to the remaining members, in bytes per second (`--throttle`).
+    pub throttle: Option<u64>,
 }
 
 /// Plans a scale-down.
@@ -51,7 +53,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
     }
     let (mut steps, mut notes, mut needs_scale_up) = (Vec::new(), Vec::new(), false);
     for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
-        let removal = removal(situation, &row.pod, to);
+        let removal = removal(situation, &row.pod, to, request.throttle);
         needs_scale_up |= removal.stale_volume_reason.is_some() || !removal.after.is_empty();
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
@@ -85,7 +87,8 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
         );
     }
     for row in situation.removed(request.to) {
-        for objection in without_overridden(removal(situation, &row.pod, request.to).objections, &request.allowed) {
+        let removal = removal(situation, &row.pod, request.to, request.throttle);
+        for objection in without_overridden(removal.objections, &request.allowed) {
             if !found.contains(&objection) {
                 found.push(objection);
             }
@@ -95,13 +98,18 @@ fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> 
 }
 
 /// Asks the engine how to remove a member so that the first `replicas` ordinals remain.
-pub(super) fn removal(situation: &Situation<'_>, pod: &PodName, replicas: u32) -> Removal {
+pub(super) fn removal(situation: &Situation<'_>, pod: &PodName, replicas: u32, throttle: Option<u64>) -> Removal {
     let remaining_pods = situation.remaining(replicas).filter_map(|row| situation.pod(&row.pod));
     let remaining = remaining_pods.map(|pod| (pod, situation.container(pod))).collect();
     let container = situation.pod(pod).and_then(|pod| situation.container(pod));
-    let request = RemovalRequest { workload: situation.workload, name: pod.clone(), container, remaining };
+    let request = RemovalRequest { workload: situation.workload, name: pod.clone(), container, remaining, throttle };
     let mut removal = situation.with_answers(|answers| situation.engine.removal(answers, &request));
     removal.objections.extend(members::check_free_space(situation, pod, &removal, replicas));
+    if throttle.is_some() && !removal.supports_throttle {
+        let measured = format!("--throttle is not supported for {}", situation.engine.title);
+        let objection = Objection::new("throttle", ObjectionKind::Permanent, measured, "a limit is never ignored");
+        removal.objections.push(objection.hint("omit --throttle"));
+    }
     removal
 }
 

@@ -27,6 +27,7 @@ pub(crate) fn plan(cluster: &FakeCluster) -> Plan {
         delete_pvcs: false,
         allowed: vec!["no-drain".to_owned()],
         step_timeout: None,
+        throttle: None,
     };
     scale_down(&situation, &request, RunId("one".to_owned()), snapshot.taken_at).unwrap()
 }

@@ -40,7 +40,7 @@ fn situation(snapshot: &Snapshot) -> Situation<'_> {
 /// Plans a scale-down by one member with these overrides.
 fn plan_scale_down(snapshot: &Snapshot, allowed: &[&str]) -> Result<Plan, Refusal> {
     let allowed = ["no-drain"].iter().chain(allowed).map(|word| (*word).to_owned()).collect();
-    let request = ScaleDown { to: 2, to_zero: false, delete_pvcs: false, allowed, step_timeout: None };
+    let request = ScaleDown { to: 2, to_zero: false, delete_pvcs: false, allowed, step_timeout: None, throttle: None };
     scale_down(&situation(snapshot), &request, RunId("one".to_owned()), snapshot.taken_at)
 }
 

@@ -98,7 +98,8 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
         bytes_per_second: None,
         verify_all: false,
     };
-    let removal = ScaleDown { to: 2, to_zero: false, delete_pvcs: true, allowed: Vec::new(), step_timeout: None };
+    let removal =
+        ScaleDown { to: 2, to_zero: false, delete_pvcs: true, allowed: Vec::new(), step_timeout: None, throttle: None };
     let planned = match command {
         Command::ScaleDown => planner::scale_down(&situation, &removal, id, now),
         Command::Switchover(path, _) => promote(path, None),

@@ -1,19 +1,26 @@
-//! Kafka: brokers are migrated, drained, removed and added again, and do not respond.
+//! Kafka with controllers and brokers in two StatefulSets: servers are migrated, drained, removed and added again, and do not respond.
 
 use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
-use crate::support::{Namespace, codes, proves, row, rows, short, workload};
+use crate::support::{Namespace, codes, eventually, proves, row, rows, short, workload};
 
 /// The first query in each pod starts a JVM, and the machine is busy.
 const LONG_PROBE_TIMEOUT: [&str; 2] = ["--probe-timeout", "60s"];
 
-const DOWN: [&str; 6] = ["scale-down", "kafka", "--replicas", "2", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
+const BROKER: &str = "kafka-broker-0";
+
+/// The controller that is also a broker.
+const COMBINED: &str = "kafka-controller-2";
+
+fn scale_down<'a>(set: &'a str, flags: &[&'a str]) -> Vec<&'a str> {
+    [&["scale-down", set, "--by", "1"], &LONG_PROBE_TIMEOUT[..], flags].concat()
+}
 
 fn is_healthy(report: &Value) -> bool {
     let cluster = report["head"]["cluster"].as_str().unwrap_or_default();
-    report["head"]["ready"] == 3
+    report["head"]["ready"] == 5
         && cluster.ends_with(", 0 of them under-replicated")
         && rows(report).iter().all(|row| row["role"]["value"] == "peer" && row["safe"]["answer"] == "yes")
 }
@@ -45,81 +52,117 @@ fn has(namespace: &Namespace, pod: &str, number: u32) {
 
 /// Counts the voting controllers.
 fn voters(namespace: &Namespace) -> usize {
-    let told = tool(namespace, "kafka-0", "metadata-quorum", "describe --replication");
+    let told = tool(namespace, BROKER, "metadata-quorum", "describe --replication");
     told.lines().filter(|line| line.contains("Leader") || line.contains("Follower")).count()
 }
 
-/// Starts three brokers in the controller quorum, with a topic that has two replicas.
+/// Starts three controllers and three brokers, with a topic that has two replicas.
 fn start() -> Namespace {
     let namespace = Namespace::new("kafka");
-    namespace.start(&workload("kafka"), "kafka", 3);
-    tool(&namespace, "kafka-0", "topics", "--create --topic orders --partitions 3 --replication-factor 2");
+    namespace.start(&workload("kafka"), "kafka-broker", 2);
+    // The third broker may register later.
+    let create = "/opt/kafka/bin/kafka-topics.sh --bootstrap-server 127.0.0.1:9092 --create --if-not-exists --topic wide \
+                  --replication-factor 3";
+    eventually("a topic on three brokers", || {
+        let created = namespace.exec(BROKER, &["bash", "-c", create]);
+        if created.code == 0 { Ok(()) } else { Err(created.combined()) }
+    });
+    // Each pair of brokers shares a partition.
+    tool(&namespace, BROKER, "topics", "--create --topic orders --replica-assignment 100:101,101:2,2:100");
     // Right after the start, a probe may time out.
     let settled = |report: &Value| is_healthy(report) && codes(report).is_empty();
-    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", settled);
-    write(&namespace, "kafka-0", 0..100);
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "five servers in sync", settled);
+    write(&namespace, BROKER, 0..100);
     namespace
 }
 
 #[test]
 fn kafka_brokers_are_migrated_drained_and_added_again() {
     let namespace = start();
+    namespace.is_listed_as("kafka 5/5 5/5 any");
+    unsafe_changes_are_refused(&namespace);
     a_broker_is_migrated(&namespace);
-    a_broker_is_drained_and_added_again(&namespace);
-    brokers_do_not_respond(&namespace);
+    a_controller_is_removed_and_added_again(&namespace);
+    servers_do_not_respond(&namespace);
+    a_broker_is_drained(&namespace);
+}
+
+fn unsafe_changes_are_refused(namespace: &Namespace) {
+    let promote = ["promote", "kafka", "--to", BROKER, LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
+    namespace.refuses(&promote, &["has no primary", "kafka-leader-election"]);
+    let stuck = ["wide[0] already on all 2 brokers that would remain", "2 controllers would remain"];
+    namespace.refuses(&scale_down("kafka-controller", &[]), &stuck);
+    tool(namespace, BROKER, "topics", "--delete --topic wide");
+    proves("a server is not removed if its partitions cannot move, or if the quorum would be too small");
 }
 
 fn a_broker_is_migrated(namespace: &Namespace) {
-    let promote = ["promote", "kafka", "--to", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
-    namespace.refuses(&promote, &["has no primary", "kafka-leader-election"]);
-    let done = migrate_member(namespace, "kafka-1", &LONG_PROBE_TIMEOUT);
-    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", is_healthy);
-    has(namespace, "kafka-1", 100);
+    let done = migrate_member(namespace, "kafka-broker-1", &LONG_PROBE_TIMEOUT);
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "five servers in sync", is_healthy);
+    has(namespace, "kafka-broker-1", 100);
     proves(format!("a broker is migrated with its partitions: {done}"));
 }
 
-fn a_broker_is_drained_and_added_again(namespace: &Namespace) {
-    tool(namespace, "kafka-0", "topics", "--create --topic wide --partitions 1 --replication-factor 3");
-    let stuck = ["wide[0] already on all 2 brokers that would remain", "2 members would remain"];
-    namespace.refuses(&DOWN, &stuck);
-    tool(namespace, "kafka-0", "topics", "--delete --topic wide");
-    proves("a broker is not removed if its partitions cannot move, or if the quorum would be too small");
-
-    namespace.changes(&[&DOWN[..], &["--allow", "quorum", "--yes"]].concat());
-    assert_eq!(voters(namespace), 2);
-    has(namespace, "kafka-0", 100);
-    let report = namespace.report("kafka", &LONG_PROBE_TIMEOUT);
-    assert_eq!(report["head"]["ready"], 2, "{}", short(&report));
-    write(namespace, "kafka-1", 100..200);
-    proves("3 -> 2: two controllers vote, and every message exists on two brokers");
-
-    namespace.changes(&["undo", "kafka", "--yes"]);
-    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", is_healthy);
-    assert_eq!(voters(namespace), 3);
-    let topic = tool(namespace, "kafka-2", "topics", "--describe --topic orders");
-    assert!(topic.contains("Replicas: 2") || topic.contains(",2"), "{topic}");
-    has(namespace, "kafka-2", 200);
-    proves("2 -> 3: kafka-2 votes again, has its partitions back, and has the new messages");
+/// Whether a pod is not safe to stop because of the controller quorum.
+fn is_needed_for_quorum(report: &Value, pod: &str) -> bool {
+    let safe = &row(report, pod)["safe"];
+    safe["answer"] == "no" && safe.to_string().contains("controllers would remain; a quorum needs 2")
 }
 
-fn brokers_do_not_respond(namespace: &Namespace) {
+/// Returns the description of the topic, which must have no throttle.
+#[track_caller]
+fn unthrottled_topic(namespace: &Namespace) -> String {
+    let topic = tool(namespace, BROKER, "topics", "--describe --topic orders");
+    assert!(!topic.contains("throttled"), "{topic}");
+    topic
+}
+
+fn a_controller_is_removed_and_added_again(namespace: &Namespace) {
+    namespace.changes(&scale_down("kafka-controller", &["--allow", "quorum", "--throttle", "10MiB", "--yes"]));
+    assert_eq!(voters(namespace), 2);
+    unthrottled_topic(namespace);
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "only the brokers are safe to stop", |report| {
+        report["head"]["ready"] == 4
+            && ["kafka-controller-0", "kafka-controller-1"].iter().all(|pod| is_needed_for_quorum(report, pod))
+            && [BROKER, "kafka-broker-1"].iter().all(|pod| row(report, pod)["safe"]["answer"] == "yes")
+    });
+    write(namespace, BROKER, 100..200);
+    proves("3 -> 2 controllers: neither is safe to stop, the partitions have moved, and the throttle is removed");
+
+    namespace.changes(&["undo", "kafka-broker", "--yes"]);
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "five servers in sync", is_healthy);
+    assert_eq!(voters(namespace), 3);
+    let topic = unthrottled_topic(namespace);
+    assert!(topic.contains("Replicas: 2") || topic.contains(",2"), "{topic}");
+    proves("2 -> 3 controllers: the third one votes again, and has its partitions back without a throttle");
+}
+
+fn servers_do_not_respond(namespace: &Namespace) {
     let is_server = |name: &str, _: &str| name == "java";
     let mut frozen = Vec::new();
-    for hangs in ["kafka-1", "kafka-2"] {
+    for hangs in [COMBINED, "kafka-controller-1"] {
         frozen.extend(freeze(namespace, hangs, is_server));
-        // An unresponsive broker delays the probes of the others.
-        let report = namespace.until_with("kafka", &["--probe-timeout", "25s"], "an unresponsive broker", |report| {
+        // An unresponsive server delays the probes of the others.
+        let report = namespace.until_with("kafka", &["--probe-timeout", "10s"], "an unresponsive server", |report| {
             row(report, hangs)["role"]["unknown"].is_string()
         });
         assert!(codes(&report).contains(&"probe-failed"), "{}", short(&report));
         assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
-        let down = ["scale-down", "kafka", "--replicas", "2", "--yes", "--probe-timeout", "25s"];
-        let refused = namespace.stateful(&down);
-        assert!(refused.code == 4 && refused.stderr.contains("role of "), "{refused:?}");
+        let refused =
+            namespace.stateful(&["scale-down", "kafka-broker", "--by", "1", "--yes", "--probe-timeout", "10s"]);
+        assert!(refused.code == 4 && refused.stderr.contains("role of kafka-controller"), "{refused:?}");
     }
-    proves("with one or two unresponsive brokers, no pod is safe to stop");
+    proves("with one or two unresponsive servers, no pod of either StatefulSet is safe to stop");
     thaw(&frozen);
-    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "three brokers in sync", is_healthy);
-    has(namespace, "kafka-1", 200);
-    proves("the brokers find each other again, with every message");
+    namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "five servers in sync", is_healthy);
+    proves("the servers find each other again");
+}
+
+fn a_broker_is_drained(namespace: &Namespace) {
+    namespace.changes(&scale_down("kafka-broker", &["--yes"]));
+    assert_eq!(voters(namespace), 3);
+    let topic = unthrottled_topic(namespace);
+    assert!(!topic.contains(" 101") && !topic.contains(",101"), "{topic}");
+    has(namespace, COMBINED, 200);
+    proves("2 -> 1 brokers: its partitions have moved to both StatefulSets, and every message exists");
 }

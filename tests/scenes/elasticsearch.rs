@@ -161,3 +161,11 @@ fn coordinating_nodes_need_no_pvc() {
     scene.exec(|_, _| fails("connection refused"));
     assert_eq!(finding(&scene.status("os"), "data-without-pvc")["severity"], "warning");
 }
+
+#[test]
+fn throttle_is_refused_instead_of_ignored() {
+    let scene = Scene::new("os", "opensearchproject/opensearch:3.6.0", 4);
+    opensearch(4, &[]).serve(&scene);
+    let output = scene.run(&["scale-down", "os", "--by", "1", "--throttle", "1MiB", "--dry-run"]).expect_exit(4);
+    assert!(output.contains("--throttle is not supported"), "{output:?}");
+}

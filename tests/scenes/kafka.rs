@@ -1,6 +1,7 @@
 //! Kafka: full brokers, failed controllers.
 
 use std::fmt::Write as _;
+use std::sync::{Arc, Mutex};
 
 use crate::assert_fixed;
 use crate::exec::{prints, sections};
@@ -100,4 +101,58 @@ fn failed_controller_of_another_zone_does_not_count_for_the_quorum() {
     let report = scene.status("kafka-a");
     let safe = &row(&report, "kafka-a-0")["safe"];
     assert_fixed("a controller that failed an hour ago counts for the quorum", safe["answer"] != "yes", safe);
+}
+
+/// Answers for four brokers. Returns the changes that they receive; a reassignment ends at once.
+fn brokers_with_throttles(scene: &Scene, mut is_throttled: bool) -> Arc<Mutex<Vec<String>>> {
+    let changes = Arc::<Mutex<Vec<String>>>::default();
+    let (received, mut copies) = (Arc::clone(&changes), "0,1,3");
+    scene.exec(move |_, call| match call.args()[..] {
+        ["kafka"] => {
+            let throttle =
+                "leader.replication.throttled.replicas=0:0,0:1,0:3,follower.replication.throttled.replicas=0:2";
+            let topics = format!(
+                "Topic: big\tTopicId: x\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: {}\n\
+                 \tTopic: big\tPartition: 0\tLeader: 0\tReplicas: {copies}\tIsr: {copies}",
+                if is_throttled { throttle } else { "" }
+            );
+            prints(sections([("topics", topics.as_str()), ("id", &call.ordinal().to_string())]))
+        }
+        ["kafka-voters"] => {
+            let all = [0, 1, 2].map(|id| (id, 100, 0, 5, if id == 0 { "Leader" } else { "Follower" }));
+            prints(sections([("voters", voters(&all).as_str())]))
+        }
+        ["reassign", _, plan, rate] => {
+            (is_throttled, copies) = (true, if plan.contains("[0,1,2]") { "0,1,2" } else { "0,1,3" });
+            received.lock().unwrap().push(format!("{copies} at {rate}"));
+            prints("")
+        }
+        [action @ ("remove-throttle" | "unregister"), ..] => {
+            is_throttled &= action != "remove-throttle";
+            received.lock().unwrap().push(action.to_owned());
+            prints("")
+        }
+        _ => None,
+    });
+    changes
+}
+
+const THROTTLED: [&str; 7] = ["scale-down", "kafka", "--by", "1", "--throttle", "1MiB", "--yes"];
+
+#[test]
+fn throttle_is_removed_after_the_reassignment_and_after_its_undo() {
+    let scene = Scene::new("kafka", IMAGE, 4);
+    let changes = brokers_with_throttles(&scene, false);
+    scene.run(&THROTTLED).expect_exit(0);
+    scene.run(&["undo", "kafka", "--yes"]).expect_exit(0);
+    let expected = ["0,1,2 at 1048576", "remove-throttle", "unregister", "0,1,3 at 1048576", "remove-throttle"];
+    assert_eq!(*changes.lock().unwrap(), expected);
+}
+
+#[test]
+fn throttle_of_another_user_is_not_overwritten() {
+    let scene = Scene::new("kafka", IMAGE, 4);
+    brokers_with_throttles(&scene, true);
+    let output = scene.run(&THROTTLED).expect_exit(4);
+    assert!(output.contains("the replication of big is already throttled"), "{output:?}");
 }

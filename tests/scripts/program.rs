@@ -268,6 +268,7 @@ impl StatefulSet {
         let container = |model: &PodModel| Some(model.containers[0].name.clone());
         let (removed, remaining) = self.models.split_last().unwrap();
         let request = RemovalRequest {
+            throttle: None,
             workload: &self.workload,
             name: removed.name(),
             container: container(removed),

@@ -35,6 +35,8 @@ pub(super) struct Partition<'a> {
     pub(super) min_in_sync: usize,
     /// Whether it is being reassigned.
     pub(super) is_reassigning: bool,
+    /// Whether its topic has throttled replicas.
+    pub(super) is_throttled: bool,
 }
 
 impl Partition<'_> {
@@ -148,12 +150,15 @@ fn ids(text: &str) -> Option<Vec<u32>> {
 
 /// Parses the output: one line per topic, followed by one line per partition.
 fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
-    let mut min_in_sync = 1;
+    let (mut min_in_sync, mut is_throttled) = (1, false);
     let mut found = Vec::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
         if let Some(settings) = cell(line, "Configs") {
             let configured = settings.split(',').find_map(|setting| setting.strip_prefix("min.insync.replicas="));
             min_in_sync = configured.and_then(|number| number.parse().ok()).unwrap_or(1);
+            let mut throttled =
+                settings.split(',').filter_map(|one| one.split_once(".replication.throttled.replicas="));
+            is_throttled = throttled.any(|(_, replicas)| !replicas.is_empty());
             continue;
         }
         let partition = || {
@@ -163,7 +168,7 @@ fn partitions(text: &str) -> Result<Vec<Partition<'_>>, String> {
             let is_reassigning = ["Adding Replicas", "Removing Replicas"]
                 .iter()
                 .any(|key| cell(line, key).is_some_and(|ids| !ids.is_empty()));
-            Some(Partition { topic, number, has_leader, replicas, in_sync, min_in_sync, is_reassigning })
+            Some(Partition { topic, number, has_leader, replicas, in_sync, min_in_sync, is_reassigning, is_throttled })
         };
         found.push(partition().ok_or_else(|| format!("unexpected output: {}", one_line(line)))?);
     }

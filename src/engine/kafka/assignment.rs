@@ -43,7 +43,7 @@ pub(super) fn drain_broker<'a>(
     if unmovable.is_empty() { Ok(moved) } else { Err(unmovable) }
 }
 
-/// Formats an assignment for `kafka-reassign-partitions`.
+/// Formats an assignment for `kafka-reassign-partitions`. `change.sh` relies on the order of the keys.
 pub(super) fn json<'a>(assignment: impl Iterator<Item = (&'a Partition<'a>, &'a [u32])>) -> String {
     let one = |(partition, replicas): (&Partition<'_>, &[u32])| json!({"topic": partition.topic, "partition": partition.number, "replicas": replicas});
     json!({"version": 1, "partitions": assignment.map(one).collect::<Vec<_>>()}).to_string()

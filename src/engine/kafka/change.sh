@@ -1,15 +1,32 @@
-# Changes what the cluster stores about broker ID: COMMAND ID [ARGUMENT]. Every command can be repeated.
+# Changes what the cluster stores about broker ID: COMMAND ID [ARGUMENT...]. Every command can be repeated.
 action=$1 id=$2
 is_voter() {
   attempt tool kafka-metadata-quorum describe --replication
   printf '%s\n' "$output" | grep -Eq "^${id}[[:space:]].*(Leader|Follower)"
 }
-case $action in
-reassign)
+# Writes the reassignment $1 to $plan, without the topics that were deleted since it was planned: the tool would refuse all of it.
+write_plan() {
+  attempt tool kafka-topics --list
   plan=$(mktemp)
   trap 'rm -f "$plan"' EXIT
-  printf %s "$3" >"$plan"
-  attempt tool kafka-reassign-partitions --reassignment-json-file "$plan" --additional --execute
+  printf '%s\n' "$output" | sed 's/.*/"topic":"&"}/' >"$plan"
+  partitions=$(printf '%s\n' "$1" | grep -o '{"partition":[^}]*}' | grep -F -f "$plan" | tr '\n' ,)
+  printf '{"partitions":[%s],"version":1}' "${partitions%,}" >"$plan"
+}
+case $action in
+reassign)
+  write_plan "$3"
+  if [ -z "$partitions" ]; then ok; fi
+  attempt tool kafka-reassign-partitions --reassignment-json-file "$plan" --additional --execute ${4:+--throttle "$4"}
+  ;;
+remove-throttle)
+  write_plan "$3"
+  attempt tool kafka-reassign-partitions --reassignment-json-file "$plan" --verify
+  # During a reassignment, the tool succeeds without removing anything.
+  case $output in
+    *'Clearing topic-level throttles'*) ;;
+    *) again "partitions are still being reassigned" ;;
+  esac
   ;;
 remove-controller)
   if is_voter; then

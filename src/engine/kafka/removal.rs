@@ -1,6 +1,8 @@
 //! Removes a broker: moves its partitions to other brokers and removes it from the controller quorum; unregisters it once its pod is
 //! gone.
 
+use std::collections::BTreeSet;
+
 use super::answers::{Partition, ProbedPod, Voter, running_brokers};
 use super::assignment::{self, Racks, count_racks};
 use super::topology::{controllers, in_sync};
@@ -10,8 +12,8 @@ use crate::engine::removal::{holds_if, none_remaining};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
-use crate::model::{ContainerName, Known};
-use crate::phrase::{count, few};
+use crate::model::{ContainerName, Known, Part};
+use crate::phrase::{bytes, count, few};
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout,
     Undo, Verdict, When,
@@ -30,6 +32,9 @@ const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("to
 
 operations! {
     REASSIGN = "kafka.reassign" (Number, Json) => |args| change_argv(SCRIPT, &["reassign", args[0], args[1]]);
+    REASSIGN_THROTTLED = "kafka.reassign-throttled" (Number, Json, Number)
+        => |args| change_argv(SCRIPT, &["reassign", args[0], args[1], args[2]]);
+    REMOVE_THROTTLE = "kafka.remove-throttle" (Number, Json) => |args| change_argv(SCRIPT, &["remove-throttle", args[0], args[1]]);
     REMOVE_CONTROLLER = "kafka.remove-controller" (Number, Word) => |args| change_argv(SCRIPT, &["remove-controller", args[0], args[1]]);
     ADD_CONTROLLER = "kafka.add-controller" (Number) => |args| change_argv(SCRIPT, &["add-controller", args[0]]);
     UNREGISTER = "kafka.unregister" (Number) => |args| change_argv(SCRIPT, &["unregister", args[0]]);
@@ -39,10 +44,11 @@ operations! {
 
 /// Returns the steps and objections of a removal.
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    plan(&ProbedPod::all(answers.pods, answers.outputs), request).unwrap_or_else(|why| {
+    let removal = plan(&ProbedPod::all(answers.pods, answers.outputs), request).unwrap_or_else(|why| {
         let rule = "the cluster state must be known";
         Removal { objections: vec![Objection::new("cluster", ObjectionKind::Unknown, why, rule)], ..Removal::default() }
-    })
+    });
+    Removal { supports_throttle: true, ..removal }
 }
 
 /// Plans a removal, or returns why the cluster state is unknown.
@@ -51,7 +57,12 @@ fn plan(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>) -> Result<R
     let own = own.server.as_ref().map_err(|why| format!("the broker ID of {} is unknown ({why})", request.name))?;
     let remaining = || probed_pods.iter().filter(|probed| request.remains(probed.pod));
     if remaining().any(|probed| probed.id().is_none()) {
-        return Err("not all remaining brokers report their ID".to_owned());
+        return Err("not all remaining servers report their ID".to_owned());
+    }
+    if own.partitions.is_some() && remaining().next().is_some() && remaining().all(|one| one.partitions().is_none()) {
+        let rule = "controllers store no partitions, and serve no clients";
+        let last = Objection::new("lastBroker", ObjectionKind::Permanent, "no broker would remain", rule);
+        return Ok(Removal { objections: vec![last], ..Removal::default() });
     }
     // Only a broker can reassign partitions.
     let can_send = |probed: &&ProbedPod<'_>| own.partitions.is_none() || probed.partitions().is_some();
@@ -64,11 +75,7 @@ fn plan(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>) -> Result<R
         None => Removal::default(),
     };
     if let Some(voter) = voters.iter().find(|voter| voter.id == own.id) {
-        removal.objections.extend(if voter.is_static() {
-            vec![static_quorum()]
-        } else {
-            check_remaining_voters(&controllers(voters, probed_pods), request)
-        });
+        removal.objections.extend(controller_objections(voter, &controllers(voters, probed_pods), request));
         removal.before.push(admin.remove_controller(voter));
         removal.after.insert(0, admin.remove_rejoined_controller(voter));
     }
@@ -103,7 +110,8 @@ fn drain(
         let to = assignment::json(moved.iter().map(|(partition, replicas)| (*partition, replicas.as_slice())));
         let original = assignment::json(moved.iter().map(|(partition, _)| (*partition, partition.replicas.as_slice())));
         objections.extend((to.len() > MAX_PLAN_BYTES).then(|| too_many_partitions(moved.len())));
-        before.push(admin.reassign(moved.len(), &to, &original));
+        objections.extend(request.throttle.and_then(|_| already_throttled(partitions)));
+        before = admin.with_throttle_removal(admin.reassign(moved.len(), &to, &original), &original);
     }
     Ok(Removal {
         objections,
@@ -138,6 +146,21 @@ fn under_replicated(partitions: &[Partition<'_>], is_up: &impl Fn(u32) -> bool) 
     })
 }
 
+fn throttled_topics(partitions: &[Partition<'_>]) -> Vec<String> {
+    let topics: BTreeSet<&str> = partitions.iter().filter(|one| one.is_throttled).map(|one| one.topic).collect();
+    topics.into_iter().map(crate::engine::answer::one_line).collect()
+}
+
+/// Returns an objection if another user has set a throttle: its rate would be overwritten, and then removed.
+fn already_throttled(partitions: &[Partition<'_>]) -> Option<Objection> {
+    let topics = throttled_topics(partitions);
+    (!topics.is_empty()).then(|| {
+        let measured = format!("the replication of {} is already throttled", few(&topics));
+        Objection::new("throttle", ObjectionKind::Permanent, measured, "an existing throttle is not overwritten")
+            .hint("remove it with `kafka-reassign-partitions --verify`, or omit --throttle")
+    })
+}
+
 fn too_few_brokers(unmovable: &[String], left: usize) -> Objection {
     let rule = "each replica of a partition needs its own broker";
     Objection::new(
@@ -155,13 +178,25 @@ fn too_many_partitions(number: usize) -> Objection {
         .hint("move most of them first with `kafka-reassign-partitions`")
 }
 
-fn static_quorum() -> Objection {
-    let rule = "removing a controller needs a dynamic quorum (kraft.version 1)";
-    let measured = "the controller quorum is static (controller.quorum.voters)";
-    Objection::new("voters", ObjectionKind::Permanent, measured, rule).hint(
-        "remove it from controller.quorum.voters on every server and restart them, or run brokers and controllers \
-         in separate StatefulSets",
-    )
+/// Returns the objections against removing a controller from the quorum.
+fn controller_objections(own: &Voter<'_>, voters: &Part, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    if own.is_static() {
+        let rule = "removing a controller needs a dynamic quorum (kraft.version 1)";
+        let measured = "the controller quorum is static (controller.quorum.voters)";
+        let fixed = Objection::new("voters", ObjectionKind::Permanent, measured, rule);
+        return vec![fixed.hint("remove it from controller.quorum.voters on every server and restart them")];
+    }
+    let remaining = voters.without(|pod| request.removes(pod)).copies.len();
+    if remaining == 0 {
+        let rule = "only controllers can change the cluster metadata";
+        return vec![Objection::new("lastController", ObjectionKind::Permanent, "no controller would remain", rule)];
+    }
+    let mut objections = check_remaining_voters(voters, request);
+    // Brokers are members too, but have no vote.
+    for too_few in objections.iter_mut().filter(|one| one.kind == ObjectionKind::Permanent) {
+        too_few.measured = format!("{} would remain", count(remaining, "controller"));
+    }
+    objections
 }
 
 /// Sends changes through a remaining broker.
@@ -182,39 +217,69 @@ impl ClusterAdmin<'_> {
         self.check("empty", "has no partitions")
     }
 
-    fn operation(&self, definition: &Definition, argument: Option<&str>) -> Operation {
+    fn operation(&self, definition: &Definition, arguments: &[&str]) -> Operation {
         let id = self.id.to_string();
-        definition.with(&std::iter::once(id.as_str()).chain(argument).collect::<Vec<_>>())
+        definition.with(&[&[id.as_str()], arguments].concat())
     }
 
-    fn run(&self, definition: &Definition, argument: Option<&str>, description: String) -> Effect {
+    fn run(&self, definition: &Definition, arguments: &[&str], description: String) -> Effect {
         Effect::Poll {
             pod: self.pod.clone(),
             container: self.container.clone(),
             description,
-            operation: self.operation(definition, argument),
+            operation: self.operation(definition, arguments),
         }
     }
 
     /// Moves the broker's partitions to the remaining brokers.
     fn reassign(&self, number: usize, to: &str, original: &str) -> Step {
         let (name, partitions) = (&self.request.name, count(number, "partition"));
-        let move_back = self.run(&REASSIGN, Some(original), format!("move {partitions} back to {name}"));
+        let move_to = |plan: &str, description: String| match self.request.throttle {
+            Some(rate) => {
+                let description = format!("{description}, throttled to {}/s", bytes(rate));
+                self.run(&REASSIGN_THROTTLED, &[plan, &rate.to_string()], description)
+            }
+            None => self.run(&REASSIGN, &[plan], description),
+        };
+        let move_back = move_to(original, format!("move {partitions} back to {name}"));
         let resynced = self.check("in-sync", "is in sync for all its partitions");
         let empty = self.is_empty();
         Step {
             when: When::Always,
             requires: vec![Check::SafeToRemove { pod: name.clone() }],
-            effect: self.run(
-                &REASSIGN,
-                Some(to),
-                format!("move {partitions} of {name} to other brokers (kafka-reassign-partitions)"),
-            ),
+            effect: move_to(to, format!("move {partitions} of {name} to other brokers (kafka-reassign-partitions)")),
             applied_when: AppliedWhen::Observed(empty.clone()),
             ensures: vec![empty],
             undo: Undo::by(move_back, AppliedWhen::Idempotent, vec![resynced]),
             timeout: DRAIN_TIMEOUT,
         }
+    }
+
+    /// A throttle outlasts its reassignment, and slows down every replica that falls behind. It is removed after the reassignment, and by
+    /// the undo of a step before it, because the partitions move back with the throttle, too.
+    fn with_throttle_removal(&self, reassign: Step, plan: &str) -> Vec<Step> {
+        if self.request.throttle.is_none() {
+            return vec![reassign];
+        }
+        let params = [("pod", self.request.name.as_str()), ("id", &self.id.to_string())];
+        let unthrottled = Check::Engine(EngineCheck::new("unthrottled", &params, "no topic is throttled"));
+        let description = "remove the replication throttle (kafka-reassign-partitions --verify)";
+        let remove = self.run(&REMOVE_THROTTLE, &[plan], description.to_owned());
+        let step = |effect, undo| Step {
+            when: When::Always,
+            requires: Vec::new(),
+            effect,
+            applied_when: AppliedWhen::Idempotent,
+            ensures: vec![unthrottled.clone()],
+            undo,
+            timeout: TIMEOUT,
+        };
+        let check = Effect::Wait { description: "check that no replication throttle is set".to_owned() };
+        vec![
+            step(check, Undo::by(remove.clone(), AppliedWhen::Idempotent, vec![unthrottled.clone()])),
+            reassign,
+            step(remove, Undo::NotNeeded { why: "the throttle is only needed while partitions move".to_owned() }),
+        ]
     }
 
     /// Removes the server from the controller quorum. Only the server itself can add itself again, by then in another pod.
@@ -227,12 +292,12 @@ impl ClusterAdmin<'_> {
             member: name.clone(),
             container: self.request.container.clone().unwrap_or_else(|| self.container.clone()),
             description: format!("add {name} to the controller quorum again (add-controller)"),
-            operation: self.operation(&ADD_CONTROLLER, None),
+            operation: self.operation(&ADD_CONTROLLER, &[]),
         };
         Step::observed(
             self.run(
                 &REMOVE_CONTROLLER,
-                Some(voter.directory),
+                &[voter.directory],
                 format!("remove {name} from the controller quorum (kafka-metadata-quorum remove-controller)"),
             ),
             not_voter,
@@ -246,7 +311,7 @@ impl ClusterAdmin<'_> {
         let description = format!("make sure that {} has not rejoined the controller quorum", self.request.name);
         Step {
             when: When::UnlessApplied,
-            effect: self.run(&REMOVE_CONTROLLER, Some(voter.directory), description),
+            effect: self.run(&REMOVE_CONTROLLER, &[voter.directory], description),
             undo: Undo::NotNeeded { why: "it only repeats an earlier step".to_owned() },
             ..self.remove_controller(voter)
         }
@@ -257,7 +322,7 @@ impl ClusterAdmin<'_> {
         Step {
             when: When::Always,
             requires: Vec::new(),
-            effect: self.run(&UNREGISTER, None, format!("unregister {} (kafka-cluster unregister)", self.request.name)),
+            effect: self.run(&UNREGISTER, &[], format!("unregister {} (kafka-cluster unregister)", self.request.name)),
             applied_when: AppliedWhen::Idempotent,
             ensures: vec![self.is_empty()],
             undo: Undo::NotNeeded { why: "it registers itself when it starts".to_owned() },
@@ -287,6 +352,10 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
                 "partition",
                 &format!("not in sync on {pod} yet"),
             )
+        }),
+        "unthrottled" => others.find_map(ProbedPod::partitions).map(|partitions| {
+            let topics = throttled_topics(partitions);
+            holds_if(topics.is_empty(), || format!("the replication of {} is throttled", few(&topics)))
         }),
         code @ ("not-voter" | "voter") => others.find_map(|probed| probed.voters.as_ref().ok()).map(|voters| {
             let votes = voters.iter().any(|voter| voter.id == id);

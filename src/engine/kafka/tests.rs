@@ -82,7 +82,7 @@ fn a_removal_needs_brokers_for_all_replicas_and_a_dynamic_quorum() {
     );
     let outputs = replace_in_outputs(&dynamic_quorum(), "Isr: 2,3", "Isr: 2");
     let refusals = removal_refusals(&ENGINE, &pods(), &outputs, "kafka-2");
-    assert_eq!(refusals, ["inSync: o[0] under-replicated or being reassigned", "quorum: 2 members would remain"]);
+    assert_eq!(refusals, ["inSync: o[0] under-replicated or being reassigned", "quorum: 2 controllers would remain"]);
 }
 
 #[test]
@@ -157,6 +157,37 @@ fn a_controller_that_cannot_be_listed_does_not_count_as_removed() {
     assert_eq!(remove("echo '3 x 1 Follower'"), Outcome::Done(String::new()));
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn deleted_topics_are_left_out_of_a_reassignment() {
+    use crate::engine::tests::programs::run;
+    use crate::model::Outcome;
+    let removal = removal(&ENGINE, &pods(), &dynamic_quorum(), "kafka-2", &["kafka-0", "kafka-1"]);
+    let Effect::Poll { operation, .. } = &removal.before[0].effect else { panic!("{}", removal.before[0].effect) };
+    let argv = crate::engine::argv(operation).unwrap();
+    let reassign = |list: &str| {
+        let print_plan = r#"echo "Error: $(cat "$3")"; exit 1"#;
+        run(&argv, &[("kafka-topics.sh", list), ("kafka-reassign-partitions.sh", print_plan)])
+    };
+    let plan = r#"Error: {"partitions":[{"partition":1,"replicas":[1],"topic":"r1"}],"version":1}"#;
+    assert_eq!(reassign("echo r1; echo other"), Outcome::Again(plan.to_owned()));
+    assert_eq!(reassign("echo r"), Outcome::Done(String::new()));
+    assert_eq!(reassign("echo 'Error: timeout'; exit 1"), Outcome::Again("Error: timeout".to_owned()));
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_throttle_is_removed_only_if_the_tool_reports_it() {
+    use crate::engine::tests::programs::run;
+    use crate::model::Outcome;
+    let argv = crate::engine::argv(&super::removal::REMOVE_THROTTLE.with(&["3", "{}"])).unwrap();
+    let verify = |line: &str| {
+        run(&argv, &[("kafka-topics.sh", "echo o"), ("kafka-reassign-partitions.sh", &format!("echo '{line}'"))])
+    };
+    assert_eq!(verify("Clearing topic-level throttles on topic o"), Outcome::Done(String::new()));
+    assert!(matches!(verify("Reassignment of partition o-0 is still in progress."), Outcome::Again(_)));
+}
+
 /// Output of servers with IDs from 0, given by their further sections. One partition has replicas on brokers 0 and 3.
 fn servers(sections: [&str; 4]) -> (Vec<Pod>, Vec<ProbeOutput>) {
     let pods: Vec<Pod> = (0..4).map(|id| pod(&format!("kafka-{id}"))).collect();
@@ -201,6 +232,16 @@ fn a_controller_without_a_broker_votes_and_gets_no_partitions() {
     assert_ne!(judge(&ENGINE, &pods, &outputs, &empty), Verdict::Holds);
     let down: Vec<ProbeOutput> = outputs.into_iter().filter(|output| output.id == "kafka").collect();
     assert_eq!(role_names(&read(&ENGINE, &pods, &down)), ["?", "?", "peer", "peer"]);
+}
+
+#[test]
+fn the_last_broker_and_the_last_controller_are_not_removed() {
+    let (pods, outputs) = servers(["", CONTROLLER, CONTROLLER, ""]);
+    let refusals = |pod, remaining: &[&str]| -> Vec<String> {
+        removal(&ENGINE, &pods, &outputs, pod, remaining).objections.into_iter().map(|one| one.measured).collect()
+    };
+    assert_eq!(refusals("kafka-3", &["kafka-1", "kafka-2"]), ["no broker would remain"]);
+    assert_eq!(refusals("kafka-1", &["kafka-0", "kafka-3"]), ["no controller would remain"]);
 }
 
 #[test]

@@ -337,7 +337,8 @@ fn removal(folder: &str, scene: &str, names: &[&str]) -> (Vec<(&'static str, Str
     let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
     let workload = Workload::default();
     let remaining = pods[..2].iter().map(|pod| (*pod, None)).collect();
-    let request = RemovalRequest { workload: &workload, name: "db-2".into(), container: None, remaining };
+    let request =
+        RemovalRequest { throttle: None, workload: &workload, name: "db-2".into(), container: None, remaining };
     let removal = MYSQL.removal(&answers, &request);
     let checks = removal
         .removed_when
@@ -376,7 +377,13 @@ fn a_member_with_replicas_or_errant_transactions_is_not_removed() {
     let topology = MYSQL.read(&Workload::default(), &pods, &outputs);
     let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
     let workload = Workload::default();
-    let request = RemovalRequest { workload: &workload, name: "db-2".into(), container: None, remaining: Vec::new() };
+    let request = RemovalRequest {
+        throttle: None,
+        workload: &workload,
+        name: "db-2".into(),
+        container: None,
+        remaining: Vec::new(),
+    };
     let objections = MYSQL.removal(&answers, &request).objections;
     let cascade = objections.iter().find(|one| one.code == "cascade").unwrap();
     assert_eq!(cascade.measured, "db-2 has replicas: db-1");

@@ -65,7 +65,10 @@ fn removal(outputs: &[ProbeOutput], removed: &str) -> Removal {
         pods.iter().filter(|pod| pod.meta.name != removed).map(|pod| (*pod, Some("redis".into()))).collect();
     let workload = Workload { service: "headless".to_owned(), ..Workload::default() };
     let name = PodName::from(removed);
-    ENGINE.removal(&answers, &RemovalRequest { workload: &workload, name, container: Some("redis".into()), remaining })
+    ENGINE.removal(
+        &answers,
+        &RemovalRequest { throttle: None, workload: &workload, name, container: Some("redis".into()), remaining },
+    )
 }
 
 fn objections(removal: &Removal) -> Vec<String> {

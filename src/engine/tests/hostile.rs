@@ -218,7 +218,14 @@ fn plan_all(situation: &Situation<'_>, scene: &Scene) -> Vec<Result<Plan, Refusa
     let allowed: Vec<String> = ALLOWED.iter().map(|(word, _)| (*word).to_owned()).collect();
     let id = || RunId("one".to_owned());
     let to = u32::try_from(scene.pods.len() - 1).expect("few");
-    let fewer = ScaleDown { to, to_zero: true, delete_pvcs: false, allowed: allowed.clone(), step_timeout: None };
+    let fewer = ScaleDown {
+        to,
+        to_zero: true,
+        delete_pvcs: false,
+        allowed: allowed.clone(),
+        step_timeout: None,
+        throttle: None,
+    };
     let mut plans = vec![scale_down(situation, &fewer, id(), now())];
     let member = scene.pods.last().expect("a pod").name();
     for failover in [None, Some(AcceptedLoss::Any)] {

@@ -61,6 +61,7 @@ fn removal_objections(states: &str, members: Vec<VotingMember>, remaining: usize
         pod.meta.uid = pod.meta.name.as_str().into();
     }
     let request = RemovalRequest {
+        throttle: None,
         workload: &Workload::default(),
         name: format!("db-{}", states.len() - 1).as_str().into(),
         container: None,

@@ -70,5 +70,5 @@ fn maintenance_request<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<
     let remaining =
         others.filter_map(|row| situation.pod(&row.pod)).map(|pod| (pod, situation.container(pod))).collect();
     let container = situation.pod(name).and_then(|pod| situation.container(pod));
-    RemovalRequest { workload: situation.workload, name: name.clone(), container, remaining }
+    RemovalRequest { workload: situation.workload, name: name.clone(), container, remaining, throttle: None }
 }
