@@ -1,9 +1,12 @@
 //! Probes of a broker and their output: partitions and the controller quorum.
 
+use std::collections::BTreeSet;
+
 use crate::engine::answer::one_line;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
+use crate::phrase::few;
 
 /// ID of the probe for partitions.
 const TOPICS: &str = "kafka";
@@ -83,6 +86,18 @@ pub(super) struct Server<'a> {
     pub(super) rack: Option<&'a str>,
     /// The partitions of the cluster; `None` for a controller without a broker.
     pub(super) partitions: Option<Vec<Partition<'a>>>,
+    /// The topics with a partition on its volumes, one in each line.
+    stored_topics: &'a str,
+}
+
+impl Server<'_> {
+    /// Why its partitions are unknown, if it stores topics that the probe's user may not describe.
+    pub(super) fn hidden_topics(&self) -> Option<String> {
+        let listed: BTreeSet<&str> = self.partitions.iter().flatten().map(|partition| partition.topic).collect();
+        let is_hidden = |topic: &&str| !listed.contains(topic) && *topic != "__cluster_metadata";
+        let hidden: Vec<String> = self.stored_topics.lines().filter(is_hidden).map(one_line).collect();
+        (!hidden.is_empty()).then(|| format!("it stores {}, which the login may not describe (ACLs)", few(&hidden)))
+    }
 }
 
 /// A pod and the output of its server.
@@ -116,7 +131,13 @@ impl<'a> ProbedPod<'a> {
                 Some(partitions(sections.text("topics")?)?)
             };
             let optional = |name| sections.text(name).ok().map(str::trim);
-            Ok(Server { id, cluster: optional("cluster"), rack: optional("rack"), partitions })
+            Ok(Server {
+                id,
+                cluster: optional("cluster"),
+                rack: optional("rack"),
+                partitions,
+                stored_topics: optional("stored").unwrap_or_default(),
+            })
         });
         Self { pod, server, voters }
     }

@@ -5,7 +5,17 @@ else
   if [ "$roles" = controller ]; then
     printf '# roles\ncontroller\n'
   else
+    # Prints the topics that have a partition on this broker's volumes.
+    stored_topics() {
+      directories=$(setting log.dirs)
+      printf '%s\n' "${directories:-$(setting log.dir)}" | tr -d ' ' | tr ',' '\n' | while read -r directory; do
+        for log in "$directory"/*-[0-9]*/partition.metadata; do printf '%s\n' "${log#"$directory"/}"; done
+      done | sed -n 's|-[0-9][0-9]*/partition.metadata$||p' | sort -u
+    }
+    before=$(stored_topics)
     print_section topics tool kafka-topics --describe || exit
+    # ACLs hide topics without an error. One that was created or deleted meanwhile is not in both lists.
+    printf '# stored\n%s\n' "$(printf '%s\n' "$before" "$(stored_topics)" | sort | uniq -d)"
   fi
   # The start command may have changed the variables, so the ID on the volume comes first.
   on_volume() {

@@ -55,6 +55,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
 fn plan(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>) -> Result<Removal, String> {
     let own = probed_pods.iter().find(|probed| probed.pod.meta.name == request.name.0).ok_or("pod not found")?;
     let own = own.server.as_ref().map_err(|why| format!("the broker ID of {} is unknown ({why})", request.name))?;
+    if let Some(why) = own.hidden_topics() {
+        return Err(format!("the partitions of {} are unknown: {why}", request.name));
+    }
     let remaining = || probed_pods.iter().filter(|probed| request.remains(probed.pod));
     if remaining().any(|probed| probed.id().is_none()) {
         return Err("not all remaining servers report their ID".to_owned());
@@ -110,6 +113,8 @@ fn drain(
         let to = assignment::json(moved.iter().map(|(partition, replicas)| (*partition, replicas.as_slice())));
         let original = assignment::json(moved.iter().map(|(partition, _)| (*partition, partition.replicas.as_slice())));
         objections.extend((to.len() > MAX_PLAN_BYTES).then(|| too_many_partitions(moved.len())));
+        let removed = probed_pods.iter().filter(|probed| !request.remains(probed.pod) && probed.partitions().is_some());
+        objections.extend((removed.count() > 1).then(one_broker_per_run));
         objections.extend(request.throttle.and_then(|_| already_throttled(partitions)));
         before = admin.with_throttle_removal(admin.reassign(moved.len(), &to, &original), &original);
     }
@@ -170,6 +175,12 @@ fn too_few_brokers(unmovable: &[String], left: usize) -> Objection {
         rule,
     )
     .hint("reduce the number of replicas first: `kafka-reassign-partitions` with a shorter replica list")
+}
+
+fn one_broker_per_run() -> Objection {
+    let rule = "each reassignment depends on the result of the one before";
+    Objection::new("brokers", ObjectionKind::Permanent, "several brokers would be removed in one run", rule)
+        .hint("remove one at a time, with --by 1")
 }
 
 fn too_many_partitions(number: usize) -> Objection {
@@ -294,16 +305,14 @@ impl ClusterAdmin<'_> {
             description: format!("add {name} to the controller quorum again (add-controller)"),
             operation: self.operation(&ADD_CONTROLLER, &[]),
         };
-        Step::observed(
-            self.run(
-                &REMOVE_CONTROLLER,
-                &[voter.directory],
-                format!("remove {name} from the controller quorum (kafka-metadata-quorum remove-controller)"),
-            ),
-            not_voter,
-            Undo::by(add_controller, AppliedWhen::Observed(is_voter.clone()), vec![is_voter]),
-            TIMEOUT,
-        )
+        let description = format!("remove {name} from the controller quorum (kafka-metadata-quorum remove-controller)");
+        let effect = self.run(&REMOVE_CONTROLLER, &[voter.directory], description);
+        let undo = Undo::by(add_controller, AppliedWhen::Observed(is_voter.clone()), vec![is_voter]);
+        // Other controllers may have failed during the drain.
+        Step {
+            requires: vec![Check::SafeToRemove { pod: name.clone() }],
+            ..Step::observed(effect, not_voter, undo, TIMEOUT)
+        }
     }
 
     /// With `controller.quorum.auto.join.enable`, a removed controller adds itself again until its pod is deleted.
@@ -311,6 +320,7 @@ impl ClusterAdmin<'_> {
         let description = format!("make sure that {} has not rejoined the controller quorum", self.request.name);
         Step {
             when: When::UnlessApplied,
+            requires: Vec::new(),
             effect: self.run(&REMOVE_CONTROLLER, &[voter.directory], description),
             undo: Undo::NotNeeded { why: "it only repeats an earlier step".to_owned() },
             ..self.remove_controller(voter)

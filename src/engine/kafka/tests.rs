@@ -310,3 +310,23 @@ fn the_tools_use_the_stores_of_a_listener_with_tls() {
     let output = run_probe("kafka", "", &tls.replace("SASL_SSL", "SSL"));
     assert!(output.contains("security.protocol=SSL ssl.") && !output.contains("sasl"), "{output}");
 }
+
+#[test]
+fn a_broker_with_topics_that_acls_hide_is_neither_safe_to_stop_nor_removed() {
+    let stores = |topics| replace_in_outputs(&dynamic_quorum(), "# id\n3", &format!("# stored\n{topics}\n# id\n3"));
+    let hidden = "it stores payroll, which the login may not describe (ACLs)";
+    let mentions = |reasons: Vec<String>| reasons.iter().any(|reason| reason.contains("(ACLs)"));
+    assert!(!mentions(blockers_of(&read(&ENGINE, &pods(), &stores("__cluster_metadata\no")), "kafka-2")));
+    assert!(
+        blockers_of(&read(&ENGINE, &pods(), &stores("o\npayroll")), "kafka-2").contains(&format!("lastCopy? {hidden}"))
+    );
+    assert!(mentions(removal_refusals(&ENGINE, &pods(), &stores("o\npayroll"), "kafka-2")));
+}
+
+#[test]
+fn two_brokers_are_not_drained_in_one_run() {
+    let single = replace_in_outputs(&dynamic_quorum(), "Replicas: 2,3\tIsr: 2,3", "Replicas: 3\tIsr: 3");
+    let single = replace_in_outputs(&single, "Replicas: 3,1\tIsr: 3,1", "Replicas: 1\tIsr: 1");
+    let objections = removal(&ENGINE, &pods(), &single, "kafka-2", &["kafka-0"]).objections;
+    assert!(objections.iter().any(|objection| objection.code == "brokers"), "{objections:?}");
+}

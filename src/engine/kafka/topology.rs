@@ -11,17 +11,18 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let is_up = running_brokers(&probed_pods);
     let mut topology = peers::topology(pods, |pod| {
         let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
-        let Server { id: broker_id, partitions, .. } = probed.server.as_ref().map_err(Clone::clone)?;
+        let server @ Server { id: broker_id, partitions, .. } = probed.server.as_ref().map_err(Clone::clone)?;
         let is_broker = partitions.is_some();
         let own = partitions.iter().flatten().filter(|partition| partition.is_on(*broker_id));
         let data = own.clone().flat_map(|partition| partition_parts(partition, &probed_pods, &is_up));
         let quorum_error =
             probed.voters.as_ref().err().map(|why| Known::unknown(format!("the controller quorum is unknown ({why})")));
+        let hidden = server.hidden_topics().map(|why| ("lastCopy", Known::Unknown(why)));
         Ok(Peer {
             shown_as: (!is_broker).then(|| "controller".to_owned()),
             share: is_broker.then(|| count(own.count(), "partition")),
             parts: data.chain(probed.voters.iter().map(|voters| controllers(voters, &probed_pods))).collect(),
-            objections: quorum_error.map(|why| ("quorum", why)).into_iter().collect(),
+            objections: quorum_error.map(|why| ("quorum", why)).into_iter().chain(hidden).collect(),
             ..Peer::named(broker_id.to_string())
         })
     });
