@@ -97,13 +97,19 @@ pub(super) fn configuration_volume(volume: &Value) -> Option<Value> {
 }
 
 impl Cluster {
-    /// Reads the commands, arguments and literal variables (`NAME=VALUE`) of a pod template. Snapshots omit them: they may contain secrets.
-    pub(crate) async fn launch_settings(&self, workload: &WorkloadRef) -> Result<Vec<String>, ClusterError> {
+    /// Reads the commands, arguments and literal variables (`NAME=VALUE`) of the init containers of a pod template, and of the container
+    /// `server`. Snapshots omit them: they may contain secrets.
+    pub(crate) async fn launch_settings(
+        &self,
+        workload: &WorkloadRef,
+        server: &str,
+    ) -> Result<Vec<String>, ClusterError> {
         let set = self.read_statefulset(workload).await?;
         let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
         let mut settings = Vec::new();
         let spec = &set["spec"]["template"]["spec"];
-        for container in [items(&spec["initContainers"]), items(&spec["containers"])].concat() {
+        let servers = items(&spec["containers"]).into_iter().filter(|container| container["name"] == server);
+        for container in items(&spec["initContainers"]).into_iter().chain(servers) {
             let words = [items(&container["command"]), items(&container["args"])].concat();
             settings.extend(words.iter().filter_map(Value::as_str).map(str::to_owned));
             let assignment = |one: &Value| Some(format!("{}={}", one["name"].as_str()?, one["value"].as_str()?));

@@ -11,6 +11,7 @@ use crate::analyze::DEFAULT_MAX_LAG_BYTES;
 use crate::cluster::{Cluster, parse_duration};
 use crate::engine::{self, SELF_JOIN};
 use crate::failure::{Failure, FailureKind};
+use crate::model::Pod;
 use crate::plan::WorkloadRef;
 use crate::planner::{ScaleUp, scale_up};
 
@@ -77,7 +78,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         Some(1..=MAX_ADDED) => {}
         Some(added) => return Err(usage(format!("one run adds at most {MAX_ADDED} members, not {added}"))),
     }
-    let needs_settings = engine::needs_launch_settings(engine::recognise(&workload, criteria.engine.as_deref()).0);
+    let (engine, _) = engine::recognise(&workload, criteria.engine.as_deref());
+    let template = Pod { containers: workload.template.containers.clone(), ..Pod::default() };
+    let server = engine::container(engine, &workload, &template, input.container.as_deref());
+    let server = server.filter(|_| engine::needs_launch_settings(engine));
     let build_plan = async || {
         let snapshot = input.read(context, &cluster, &criteria).await?;
         let replicas = input.situation(&snapshot, &criteria)?.replicas();
@@ -86,7 +90,10 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             return Err(Failure::new(FailureKind::Refused, message));
         }
         // Read after the snapshot: if the template changes in between, the revision in the plan is outdated and stops the run.
-        let launch_settings = if needs_settings { cluster.launch_settings(&workload_ref).await? } else { Vec::new() };
+        let launch_settings = match &server {
+            Some(server) => cluster.launch_settings(&workload_ref, server.as_str()).await?,
+            None => Vec::new(),
+        };
         let (allowed, step_timeout) = (args.allow.clone(), args.step_timeout.map(to_timeout));
         let request = ScaleUp { to, delete_pvcs: args.delete_pvcs, allowed, step_timeout, launch_settings };
         let now = (context.now)();

@@ -21,7 +21,7 @@ pub struct AdditionRequest<'a> {
     pub reuses_volume: bool,
     /// The current members.
     pub servers: &'a [MemberServer],
-    /// The commands, arguments and variables (`NAME=VALUE`) of the pod template, if [`needs_launch_settings`]. They may contain secrets.
+    /// The commands, arguments and variables (`NAME=VALUE`) of the server and the init containers, if [`needs_launch_settings`]. They may contain secrets.
     pub launch_settings: &'a [String],
 }
 

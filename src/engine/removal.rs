@@ -152,6 +152,13 @@ pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
     })
 }
 
+/// The reason not to remove several members if the plan lists where the data of each one goes.
+pub(super) fn one_per_run() -> Objection {
+    let rule = "where the data of a member goes depends on the removal before";
+    Objection::new("onePerRun", ObjectionKind::Permanent, "several members with data would be removed in one run", rule)
+        .hint("remove one at a time, with --by 1")
+}
+
 /// Converts the member's blockers that `applies` accepts into objections. Measured blockers are transient.
 pub(super) fn current_objections<'a>(
     answers: &'a ProbeAnswers<'_>,

@@ -235,6 +235,12 @@ fn plain_postgres_image_would_start_a_second_primary() {
 fn template_that_has_never_created_a_standby_may_start_a_second_primary() {
     let scene = postgres_without_slot();
     scale(&scene, "db", 1);
+    let mut containers = scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();
+    containers
+        .as_array_mut()
+        .unwrap()
+        .push(json!({"name": "backup", "image": "postgres:17", "command": ["pg_basebackup"]}));
+    scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"containers": containers}}}}));
     assert_refused(&scene, &[&DB_UP[..], &["--delete-pvcs"]].concat(), "starts a second primary");
 }
 

@@ -14,6 +14,14 @@ pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: 
         found.extend(member_down(probed_pods, member));
         found.extend(membership_change(workload, probed_pods, member));
     }
+    found.extend(view.split.as_ref().map(|split| Finding {
+        severity: Severity::Critical,
+        code: Code::PodWithoutMember,
+        subject: workload.database_display(),
+        message: format!("the nodes of {} form several rings: {split}", workload.database_display()),
+        why: "each ring has its own data; a node that is its own only seed starts a new ring".to_owned(),
+        next: None,
+    }));
     for probed in probed_pods {
         found.extend(check_serving(probed));
         found.extend(check_listed(probed, view));

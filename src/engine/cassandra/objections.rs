@@ -35,6 +35,9 @@ pub(super) fn add(topology: &mut Topology, probed: &ProbedPod<'_>, probed_pods: 
         return;
     }
     let mut blockers = Blockers { probed, topology };
+    if let Some(split) = &view.split {
+        blockers.add("clusters", split.clone());
+    }
     check_other_nodes(probed, probed_pods, view, &mut blockers);
     let described =
         probed_pods.iter().filter(|other| !other.is_out_of_service()).find_map(|other| other.description.value());

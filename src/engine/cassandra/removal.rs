@@ -44,6 +44,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         };
     }
     let mut objections = objections(probed, &probed_pods, &view, request);
+    let rule = "all nodes must be in one ring";
+    objections.extend(view.split.iter().map(|split| Objection::new("clusters", ObjectionKind::Transient, split, rule)));
     objections.extend(seeds::objections(probed, &probed_pods, request));
     let decommission = request.container.clone().and_then(|container| decommission_step(probed, container));
     let load = view.member_of(probed).and_then(|member| member.node.load.as_deref()).map(bytes);

@@ -8,18 +8,28 @@ use crate::plan::{Objection, ObjectionKind};
 
 const REQUIREMENT: &str = "a starting node must reach a seed";
 
-/// Returns an objection if the only seed of a remaining node is the one that is removed.
+/// Returns an objection if a remaining node would have no seed left.
 pub(super) fn objections(
     probed: &ProbedPod<'_>,
     probed_pods: &[ProbedPod<'_>],
     request: &RemovalRequest<'_>,
 ) -> Vec<Objection> {
+    let set = request.workload;
+    let is_removed = |seed: &String| {
+        let ordinal = seed.split(['.', ':']).next().and_then(|name| set.ordinal_of(name));
+        probed_pods.iter().any(|one| !request.remains(one.pod) && belongs_to(seed, one.pod))
+            || ordinal.is_some_and(|ordinal| ordinal >= set.ordinals().end)
+    };
     let (mut dependent, mut unknown) = (Vec::new(), Vec::new());
     for other in probed_pods.iter().filter(|other| request.remains(other.pod)) {
         let name = other.pod.meta.name.as_str();
         match &other.info {
             Known::Value(info) => match &info.seeds {
-                Known::Value(seeds) if seeds.iter().all(|seed| belongs_to(seed, probed.pod)) => dependent.push(name),
+                Known::Value(seeds)
+                    if seeds.iter().all(is_removed) && seeds.iter().any(|seed| belongs_to(seed, probed.pod)) =>
+                {
+                    dependent.push(name);
+                }
                 Known::Value(_) => {}
                 Known::Unknown(why) => unknown.push((name, why)),
             },

@@ -34,6 +34,16 @@ fn replace_in_recording(name: &str, pod: &str, from: &str, to: &str) -> Vec<Prob
 }
 
 #[test]
+fn nodes_in_separate_rings_are_not_safe_to_stop() {
+    let third = "UN  127.0.0.23  30.89 KiB  16      100.0%            7631e44e-0641-4f76-bca6-e35bb0fd4f89  rack1\n";
+    let outputs =
+        [replace_in_recording("healthy", "ca-1", third, ""), answers("healthy", "ca-2"), answers("healthy", "ca-3")];
+    let topology = read(&ENGINE, &pods(), &outputs.concat());
+    assert_eq!(blockers_of(&topology, "ca-2"), ["clusters: the ring of ca-1 does not have 127.0.0.23"]);
+    assert_eq!(topology.findings[0].severity, Severity::Critical);
+}
+
+#[test]
 fn in_a_healthy_ring_every_node_is_safe_to_stop() {
     let topology = scene("healthy", &["ca-1", "ca-2", "ca-3"]);
     assert_eq!(topology.version, Known::Value("5.0.6".to_owned()));

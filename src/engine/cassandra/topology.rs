@@ -93,6 +93,8 @@ impl RingMember<'_> {
 pub(super) struct RingView<'s> {
     /// The members by host ID.
     pub(super) members: BTreeMap<&'s str, RingMember<'s>>,
+    /// Which node does not list which other one, if they form several rings.
+    pub(super) split: Option<String>,
 }
 
 impl<'s> RingView<'s> {
@@ -120,7 +122,11 @@ impl<'s> RingView<'s> {
                 }
             }
         }
-        Self { members }
+        let split = views().find_map(|(probed, ring)| {
+            let (_, missing) = members.iter().find(|(id, member)| member.is_normal() && ring.node(id).is_none())?;
+            Some(format!("the ring of {} does not have {}", probed.pod.meta.name, missing.node.address))
+        });
+        Self { members, split }
     }
 
     pub(super) fn member_of(&self, probed: &ProbedPod<'_>) -> Option<&RingMember<'s>> {

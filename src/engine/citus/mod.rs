@@ -21,7 +21,7 @@ use super::fingerprint::{Fingerprint, Recognition};
 use super::script::probe_argv;
 use super::{Engine, Promoter, RemovalMethod, postgres};
 use crate::model::{ContainerName, Known, MemberBlocker, Pod, Probe, ProbeOutput, Role, Topology, Workload};
-use crate::phrase::count;
+use crate::phrase::{count, few};
 
 /// Identifies the output of the query.
 const ID: &str = "citus";
@@ -41,7 +41,10 @@ const STATEMENT: &str = "SELECT json_build_object(
     'nodes', (SELECT coalesce(json_agg(node), '[]') FROM pg_dist_node AS node),
     'shards', (SELECT coalesce(json_object_agg(groupid, number), '{}') FROM (
         SELECT groupid, count(*) AS number FROM pg_dist_placement JOIN pg_dist_shard USING (shardid)
-        JOIN pg_dist_partition USING (logicalrelid) WHERE partmethod <> 'n' GROUP BY 1) AS held))";
+        JOIN pg_dist_partition USING (logicalrelid)
+        WHERE partmethod <> 'n' OR (repmodel <> 't' AND colocationid <> 0) GROUP BY 1) AS held),
+    'databases', (SELECT coalesce(json_agg(datname), '[]') FROM pg_database
+        WHERE NOT datistemplate AND datname NOT IN (current_database(), 'postgres')))";
 
 const FINGERPRINT: Fingerprint = Fingerprint {
     labels: &[],
@@ -58,6 +61,9 @@ struct NodeList {
     group: i32,
     nodes: Vec<CitusNode>,
     shards: BTreeMap<String, usize>,
+    /// The other databases of the server. Each has its own metadata.
+    #[serde(default)]
+    databases: Vec<String>,
 }
 
 /// A row of `pg_dist_node`.
@@ -86,6 +92,11 @@ impl NodeList {
     fn read_coordinator(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let list = Self::read(outputs, pod)?;
         if list.nodes.is_empty() { Err(format!("{} lists no other nodes", pod.meta.name)) } else { Ok(list) }
+    }
+
+    /// Why the server may have shards that were not counted.
+    fn other_databases(&self) -> Option<String> {
+        (!self.databases.is_empty()).then(|| one_line(&format!("the shards in {} are unknown", few(&self.databases))))
     }
 
     /// Whether it is the coordinator: group 0 with metadata. A removed worker has group 0, too, but no metadata.
@@ -181,6 +192,8 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
         member.share = Some(count(local.shards(), "shard"));
         // The groups are separate PostgreSQL clusters: their identifiers and timelines differ.
         (member.system_id, member.timeline) = (None, None);
+        let unknown = local.other_databases().map(Known::Unknown);
+        objections.extend(unknown.map(|why| MemberBlocker { pod: member.pod.clone(), code: "lastCopy", why }));
         let why = match local.shards() {
             _ if local.is_coordinator() => "the coordinator: clients connect to it".to_owned(),
             0 => continue,

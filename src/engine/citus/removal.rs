@@ -3,7 +3,7 @@
 use super::operations::{ADD_NODE, ALLOW_SHARDS, DRAIN, REMOVE_NODE};
 use super::{CitusNode, NodeList};
 use crate::engine::operation::Definition;
-use crate::engine::removal::none_remaining;
+use crate::engine::removal::{last_pod, none_remaining};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest, postgres};
 use crate::model::{ContainerName, Known, Pod, Role};
 use crate::plan::{
@@ -40,6 +40,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
             "clients connect to the coordinator",
         ));
     }
+    let other_databases = local.other_databases().filter(|_| !is_replica).map(|why| {
+        Objection::new("databases", ObjectionKind::Unknown, why, "only the shards of one database are moved")
+            .allow("no-drain")
+    });
     // A primary can be listed under the name of a Service. A standby is listed only if queries may read from it.
     let group = (!is_replica && !local.nodes.is_empty()).then_some(local.group);
     let cluster = match answers
@@ -50,7 +54,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         Err(why) => return unknown(&why),
     };
     let is_this_pod = |node: &&CitusNode| pod.is_host(&node.nodename) || group == Some(node.groupid);
-    let Some(node) = cluster.nodes.iter().find(is_this_pod) else { return postgres::ENGINE.removal(answers, request) };
+    let Some(node) = cluster.nodes.iter().find(is_this_pod) else {
+        let mut removal = postgres::ENGINE.removal(answers, request);
+        removal.objections.extend(other_databases);
+        return removal;
+    };
     if is_replica {
         let remove = crate::phrase::command("SELECT citus_remove_node('{}', {})", &[&node.nodename, &node.nodeport]);
         let objection =
@@ -66,7 +74,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let hint = "run `SELECT citus_set_node_property(HOST, PORT, 'shouldhaveshards', true)` on the coordinator for another worker";
         Objection::new("lastCopy", ObjectionKind::Permanent, measured, "the shards must move to another worker").hint(hint)
     });
-    let objections = objection.into_iter().collect();
+    let objections = objection.into_iter().chain(last_pod(request)).chain(other_databases).collect();
     let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };

@@ -122,3 +122,13 @@ fn errors_on_the_coordinator_are_raised_here() {
         "{statement}"
     );
 }
+
+#[test]
+fn a_worker_is_not_removed_without_a_drain_of_all_its_shards() {
+    let codes = |outputs: &[ProbeOutput], remaining: &[&str]| -> Vec<&str> {
+        removal(&ENGINE, &pods(), outputs, "worker-3", remaining).objections.iter().map(|one| one.code).collect()
+    };
+    assert!(codes(&answers("healthy"), &[]).contains(&"lastPod"));
+    let other_database = replace_in_outputs(&answers("healthy"), "\"shards\"", "\"databases\": [\"crm\"], \"shards\"");
+    assert_eq!(codes(&other_database, &["worker-1", "worker-2"]), ["databases"]);
+}

@@ -66,6 +66,12 @@ impl<'a> ListedNode<'a> {
         address.rsplit_once(':').map_or(address, |(host, _)| host)
     }
 
+    /// Its ID, by which commands name it, and its host if that is known.
+    fn name(&self) -> String {
+        let host = self.get("address").map(|_| format!(" ({})", self.host())).unwrap_or_default();
+        one_line(&format!("node {}{host}", self.get("id").unwrap_or_default()))
+    }
+
     /// Whether the node is live. The spelling depends on the version.
     fn is_live(&self) -> bool {
         matches!(self.get("is_live"), Some("true" | "t"))
@@ -77,7 +83,7 @@ impl<'a> ListedNode<'a> {
     }
 
     fn belongs_to(&self, pod: &Pod) -> bool {
-        pod.is_host(self.host())
+        self.get("address").is_some() && pod.is_host(self.host())
     }
 }
 
@@ -99,7 +105,9 @@ fn nodes<'a>(outputs: &[&'a ProbeOutput], pod: &Pod) -> Result<Vec<ListedNode<'a
     let node = |line| {
         let cells = cells(line);
         let node = ListedNode(columns.iter().copied().zip(cells.iter().copied()).collect());
-        let is_complete = cells.len() == columns.len() && node.membership().is_some() && node.get("address").is_some();
+        // The cluster forgets the address of a node that has been down for long.
+        let is_named = node.get("address").is_some() || (node.get("id").is_some() && !node.is_live());
+        let is_complete = cells.len() == columns.len() && node.membership().is_some() && is_named;
         if is_complete { Ok(node) } else { Err(format!("unexpected output: {}", one_line(line))) }
     };
     let nodes = lines.map(node).collect::<Result<Vec<_>, _>>()?;
@@ -133,11 +141,15 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     });
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
     let listed = pods.iter().find_map(|pod| nodes(outputs, pod).ok());
-    let is_decommissioned = |pod: &&Pod| {
-        let node = listed.as_ref().and_then(|nodes| node_of_pod(nodes, pod));
-        node.is_some_and(|node| node.membership() == Some("decommissioned")) && nodes(outputs, pod).is_err()
-    };
-    topology.findings.extend(restarting_non_members(workload, pods.iter().copied().filter(is_decommissioned)));
+    if let Some(listed) = &listed {
+        let members = || listed.iter().filter(|node| node.membership() != Some("decommissioned"));
+        let dead = members().filter(|node| !node.is_live() && !pods.iter().any(|pod| node.belongs_to(pod)));
+        let dead: Vec<String> = dead.map(ListedNode::name).collect();
+        let is_outside =
+            |pod: &&Pod| dead.is_empty() && nodes(outputs, pod).is_err() && !members().any(|node| node.belongs_to(pod));
+        topology.findings.extend(restarting_non_members(workload, pods.iter().copied().filter(is_outside)));
+        topology.members_without_pod = Known::Value(dead);
+    }
     topology.cluster = listed.map(|nodes| {
         let members = || nodes.iter().filter(|node| node.membership() != Some("decommissioned"));
         format!("{} of {} live", members().filter(|node| node.is_live()).count(), count(members().count(), "node"))
@@ -158,9 +170,9 @@ fn voters(nodes: &[ListedNode<'_>], pods: &[&Pod]) -> Part {
 fn objections(own: &ListedNode<'_>, nodes: &[ListedNode<'_>]) -> Vec<PeerObjection> {
     let mut found = Vec::new();
     let active = || nodes.iter().filter(|node| node.membership() == Some("active"));
-    let down: Vec<&str> = active().filter(|node| !node.is_live()).map(ListedNode::host).collect();
+    let down: Vec<String> = active().filter(|node| !node.is_live()).map(ListedNode::name).collect();
     if !down.is_empty() && own.is_live() {
-        found.push(("memberDown", Known::Value(format!("{} not live", one_line(&few(&down))))));
+        found.push(("memberDown", Known::Value(format!("{} not live", few(&down)))));
     }
     for (column, state) in [("ranges_unavailable", "unavailable"), ("ranges_underreplicated", "under-replicated")] {
         let live = active().filter(|node| node.is_live());

@@ -40,6 +40,21 @@ fn a_decommissioned_node_that_restarts_is_reported() {
 }
 
 #[test]
+fn a_node_without_an_address_is_a_member_until_it_is_decommissioned() {
+    let with_node = |membership: &str| {
+        let row = format!(
+            "4,NULL,NULL,NULL,NULL,NULL,NULL,false,false,{}false,{membership},false\n# end",
+            "NULL,".repeat(11)
+        );
+        read(&ENGINE, &pods(), &replace_in_outputs(&outputs_of("node-status-all-csv-healthy"), "# end", &row))
+    };
+    let (removed, dead) = (with_node("decommissioned"), with_node("active"));
+    assert_eq!((role_names(&removed), blockers_of(&removed, "ledger-crdb-0")), (vec!["peer"; 3], vec![]));
+    assert_eq!(dead.members_without_pod, Known::Value(vec!["node 4".to_owned()]));
+    assert_eq!(blockers_of(&dead, "ledger-crdb-0")[0], "memberDown: node 4 not live");
+}
+
+#[test]
 fn in_a_healthy_cluster_every_node_is_safe_to_stop() {
     let topology = read_all("node-status-all-csv-healthy");
     assert_eq!(topology.version, Known::Value("24.1.8".to_owned()));
@@ -54,7 +69,7 @@ fn with_one_node_down_no_other_is_safe_to_stop() {
         let topology = read_all(name);
         assert_eq!(role_names(&topology), ["peer", "peer", "detached"], "{name}");
         let messages = blockers_of(&topology, "ledger-crdb-0");
-        assert!(messages[0].starts_with("memberDown: ledger-crdb-2"), "{messages:?}");
+        assert!(messages[0].starts_with("memberDown: node 3 (ledger-crdb-2"), "{messages:?}");
         assert_eq!(
             messages[1..],
             ["ranges: 122 ranges under-replicated", "quorum: 1 of 3 nodes would remain; a quorum needs 2"]

@@ -8,7 +8,7 @@ use crate::engine::removal::{holds_if, last_pod};
 use crate::engine::shortage::quorum_at_risk;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{ContainerName, Known, PodName};
-use crate::phrase::count;
+use crate::phrase::{count, few};
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, Measure, ObjectRef, Objection, ObjectionKind, Operation, Step, Timeout,
     Undo, Verdict, When,
@@ -36,6 +36,7 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let mut objections = current_objections(probed, &probed_pods, &view);
     let removed: Vec<&str> = probed_pods.iter().filter(|one| !request.remains(one.pod)).map(ProbedPod::name).collect();
     objections.extend(too_few_nodes(&removed, &view));
+    objections.extend(check_all_available(&view));
     objections.extend(check_settings(probed.name(), &view));
     objections.extend(watermark::objection(probed.name(), &removed, &view));
     objections.extend(last_pod(request));
@@ -79,6 +80,15 @@ fn current_objections(probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>], vie
             Known::Unknown(why) => unknown(why),
         })
         .collect()
+}
+
+/// The shards of a node that is down are unassigned, so it appears to be empty.
+fn check_all_available(view: &ClusterView) -> Option<Objection> {
+    let lost = view.shards.value()?.unavailable();
+    (!lost.is_empty()).then(|| {
+        let (measured, rule) = (format!("no active copy of {}", few(&lost)), "the node may have the only copy");
+        Objection::new("lastCopy", ObjectionKind::Transient, measured, rule)
+    })
 }
 
 /// Each copy of a shard needs its own data node: with fewer nodes than copies, a node never becomes empty.

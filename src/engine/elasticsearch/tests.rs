@@ -27,6 +27,18 @@ fn shares(topology: &Topology) -> Vec<Option<&str>> {
 }
 
 #[test]
+fn a_node_that_is_down_is_not_removed_while_a_shard_has_no_active_copy() {
+    let is_refused = |state: &str| {
+        let copy = r#""shard":"1","prirep":"p","state":"#;
+        let text = text("one-down", "os-1").replace(&format!(r#"{copy}"STARTED""#), &format!(r#"{copy}"{state}""#));
+        let removal =
+            removal(&ENGINE, &pods(), &[probe_stdout("os-1", "elasticsearch", &text)], "os-3", &["os-1", "os-2"]);
+        removal.objections.iter().any(|one| one.measured == "no active copy of idx[1]" && one.allow.is_none())
+    };
+    assert!(is_refused("UNASSIGNED") && !is_refused("STARTED"));
+}
+
+#[test]
 fn in_a_healthy_cluster_every_node_is_safe_to_stop() {
     let topology = scene("healthy", &["os-1", "os-2", "os-3"]);
     assert_eq!(topology.version, Known::Value("2.19.1".to_owned()));

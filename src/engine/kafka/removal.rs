@@ -8,7 +8,7 @@ use super::assignment::{self, Racks, count_racks};
 use super::topology::{controllers, in_sync};
 use crate::engine::operation::Parameter::{Json, Number, Word};
 use crate::engine::operation::{Definition, operations};
-use crate::engine::removal::{holds_if, none_remaining};
+use crate::engine::removal::{holds_if, none_remaining, one_per_run};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -114,7 +114,7 @@ fn drain(
         let original = assignment::json(moved.iter().map(|(partition, _)| (*partition, partition.replicas.as_slice())));
         objections.extend((to.len() > MAX_PLAN_BYTES).then(|| too_many_partitions(moved.len())));
         let removed = probed_pods.iter().filter(|probed| !request.remains(probed.pod) && probed.partitions().is_some());
-        objections.extend((removed.count() > 1).then(one_broker_per_run));
+        objections.extend((removed.count() > 1).then(one_per_run));
         objections.extend(request.throttle.and_then(|_| already_throttled(partitions)));
         before = admin.with_throttle_removal(admin.reassign(moved.len(), &to, &original), &original);
     }
@@ -175,12 +175,6 @@ fn too_few_brokers(unmovable: &[String], left: usize) -> Objection {
         rule,
     )
     .hint("reduce the number of replicas first: `kafka-reassign-partitions` with a shorter replica list")
-}
-
-fn one_broker_per_run() -> Objection {
-    let rule = "each reassignment depends on the result of the one before";
-    Objection::new("brokers", ObjectionKind::Permanent, "several brokers would be removed in one run", rule)
-        .hint("remove one at a time, with --by 1")
 }
 
 fn too_many_partitions(number: usize) -> Objection {

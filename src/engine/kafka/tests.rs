@@ -273,7 +273,16 @@ fn the_id_on_the_volume_is_preferred_to_a_variable() {
     let configuration = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\nbroker.rack=a\n\
                          listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT";
     let output = run_probe("kafka", "KAFKA_NODE_ID=0", configuration);
-    assert_eq!(output, "# topics --bootstrap-server=127.0.0.1:9092 # id 7 # rack a # end");
+    assert!(output.ends_with("# id 7 # rack a # end"), "{output}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_topics_on_the_volume_are_listed_without_deleted_ones() {
+    let logs = r#"for log in pay-roll-0 pay-roll-1 old-0.1f-delete; do mkdir -p "$TEST/$log"; : >"$TEST/$log/partition.metadata"; done
+        echo "log.dirs=/missing,$TEST" >>"$TEST/server.properties""#;
+    let output = run_probe("kafka", logs, "listeners=PLAINTEXT://:9092");
+    assert!(output.contains("# stored pay-roll # id"), "{output}");
 }
 
 #[cfg(target_os = "linux")]
@@ -328,5 +337,5 @@ fn two_brokers_are_not_drained_in_one_run() {
     let single = replace_in_outputs(&dynamic_quorum(), "Replicas: 2,3\tIsr: 2,3", "Replicas: 3\tIsr: 3");
     let single = replace_in_outputs(&single, "Replicas: 3,1\tIsr: 3,1", "Replicas: 1\tIsr: 1");
     let objections = removal(&ENGINE, &pods(), &single, "kafka-2", &["kafka-0"]).objections;
-    assert!(objections.iter().any(|objection| objection.code == "brokers"), "{objections:?}");
+    assert!(objections.iter().any(|objection| objection.code == "onePerRun"), "{objections:?}");
 }

@@ -184,3 +184,15 @@ fn a_removed_node_is_recognised_by_the_node_list_of_the_others() {
     let removal = removal(&ENGINE, &pods(), &outputs, "mq-2", &["mq-0", "mq-1"]);
     assert_eq!((removal.objections, removal.before, removal.after), (vec![], vec![], vec![]));
 }
+
+#[test]
+fn a_network_partition_is_critical() {
+    let partition = r#""partitions":{"rabbit@mq-0.mq":["rabbit@mq-2.mq"]}"#;
+    let outputs = answers("cluster_status-one-down", "queues-healthy", 2);
+    let outputs = crate::engine::tests::replace_in_outputs(&outputs, r#""partitions":{}"#, partition);
+    let topology = read(&ENGINE, &pods(), &outputs);
+    let is_partition = |(severity, _, message): &(Severity, Code, &str)| {
+        *severity == Severity::Critical && message.contains("network partition")
+    };
+    assert!(findings_of(&topology).iter().any(is_partition), "{:?}", topology.findings);
+}

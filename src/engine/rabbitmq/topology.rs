@@ -5,7 +5,7 @@ use crate::engine::addition::unlisted_member;
 use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer, PeerObjection};
 use crate::engine::unserved::data_without_writes;
-use crate::model::{Known, Pod, PodName, ProbeOutput, Topology, Workload};
+use crate::model::{Code, Finding, Known, Pod, PodName, ProbeOutput, Severity, Topology, Workload};
 use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
@@ -28,6 +28,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let queues = answers
         .flat_map(|(cluster, queues)| queues.iter().map(|queue| (queue.display_name(), queue.accepts_writes(cluster))));
     topology.findings.extend(data_without_writes(workload, queues));
+    topology.findings.extend(network_partition(workload, &probed_pods));
     // A node that was reset and does not find its peers starts a cluster of its own.
     let is_alone = |probed: &&ProbedPod<'_>| probed.cluster.as_ref().is_ok_and(|(_, own)| own.nodes().count() == 1);
     if has_several_clusters(&probed_pods) {
@@ -36,6 +37,24 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     }
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
     topology
+}
+
+/// Reports a network partition with the nodes on its smallest side.
+fn network_partition(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+    let views = probed_pods.iter().filter_map(|probed| Some(&probed.cluster.as_ref().ok()?.1));
+    let running = |cluster: &ClusterView| cluster.nodes().filter(|node| cluster.is_running(node)).cloned().collect();
+    let minority: Vec<String> =
+        views.filter(|cluster| !cluster.partitions.is_empty()).map(running).min_by_key(Vec::len)?;
+    let subject = workload.database_display();
+    Some(Finding {
+        severity: Severity::Critical,
+        code: Code::MemberDown,
+        message: format!("{subject} has a network partition: {} cut off", one_line(&few(&minority))),
+        subject,
+        why: "it does not end by itself; a node that is restarted rejoins, and loses what it has accepted since"
+            .to_owned(),
+        next: None,
+    })
 }
 
 fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, probed_pods: &[ProbedPod<'_>]) -> Peer {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{Config, ID, SCRIPT, ShardConfig, Tables, label};
 use crate::engine::operation::Parameter::{Optional, Word};
 use crate::engine::operation::operations;
-use crate::engine::removal::{holds_if, none_remaining};
+use crate::engine::removal::{holds_if, none_remaining, one_per_run};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -75,7 +75,8 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     let targets: Vec<&str> =
         remaining.filter_map(|pod| tables.server(&pod.meta.name)).map(|server| server.name.as_str()).collect();
     let moves = plan_moves(&tables.config, server, &targets);
-    let objections = objections(&tables, &moves, &hosted);
+    let mut objections = objections(&tables, &moves, &hosted);
+    objections.extend((answers.pods.iter().filter(|pod| !request.remains(pod)).count() > 1).then(one_per_run));
     let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };

@@ -127,13 +127,15 @@ fn server_objections(own: &ListedServer<'_>, universe: &Universe<'_>) -> Vec<Pee
         Ok(0) => return found,
         Ok(some) => found.push(("tablets", Known::Value(format!("{} too few replicas", tablets_have(*some))))),
         // A server that was removed stays in the list as dead, which does not matter when no tablet lacks a replica.
-        Err(_) => {
+        Err(why) => {
             let servers = universe.servers.iter().flatten();
             let dead: Vec<&str> =
                 servers.filter(|row| !row.is_alive() && row.uuid != own.uuid).map(|row| row.address).collect();
-            if !dead.is_empty() {
-                found.push(("memberDown", Known::Value(format!("{} not alive", few(&dead)))));
-            }
+            found.push(if dead.is_empty() {
+                ("tablets", Known::unknown(format!("it is unknown whether tablets have too few replicas ({why})")))
+            } else {
+                ("memberDown", Known::Value(format!("{} not alive", few(&dead))))
+            });
         }
     }
     found

@@ -71,7 +71,10 @@ fn tables_of_older_releases_are_parsed() {
         ("servers", "list_all_tablet_servers-healthy-old-columns"),
         ("universe", "get_universe_config-fresh"),
     ];
-    assert_eq!(read(&ENGINE, &servers(3), &answers(&servers(3), &old)).objections, []);
+    assert_eq!(
+        blockers_of(&read(&ENGINE, &servers(3), &answers(&servers(3), &old)), "yb-tserver-0"),
+        ["tablets? it is unknown whether tablets have too few replicas (no response for health)"]
+    );
     let lost = [("masters", "list_all_masters-one-down-unknown-uuid")];
     let masters = pods("yb-master", 11, 3);
     let topology = read(&ENGINE, &masters, &answers(&masters, &lost));

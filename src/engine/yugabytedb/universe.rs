@@ -149,8 +149,10 @@ impl<'a> Universe<'a> {
     }
 }
 
-/// Counts the lines with a tablet ID; table names can contain spaces.
+/// Counts the lines with a tablet ID; table names can contain spaces. A tablet that has moved away stays as a tombstone, which is shut down.
 fn tablets(text: &str) -> usize {
     let is_id = |field: &str| field.len() == 32 && field.bytes().all(|letter| letter.is_ascii_hexdigit());
-    text.lines().filter(|line| line.split_whitespace().any(is_id)).count()
+    text.lines()
+        .filter(|line| line.split_whitespace().any(is_id) && !line.split_whitespace().any(|field| field == "SHUTDOWN"))
+        .count()
 }
