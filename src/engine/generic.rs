@@ -73,6 +73,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     // It is unknown how peers share their data, so a quorum of all ordinals must remain.
     let is_peer = |member: &Member| member.role == Known::Value(Role::Peer);
     let vote = |(member, pod): (&Member, &&Pod)| PartCopy::new(Some(pod.name()), is_peer(member) && pod.is_ready());
+    // With as many pods missing as present, the quorum is lost, however large `replicas` is.
     let missing = (pods.len()..workload.replicas as usize).take(pods.len()).map(|_| PartCopy::new(None, false));
     let peers = || Part::voters("member", members.iter().zip(pods).map(vote).chain(missing));
     let parts = members.iter().any(is_peer).then(peers).into_iter().collect();
