@@ -109,7 +109,10 @@ impl Cluster {
         let mut settings = Vec::new();
         let spec = &set["spec"]["template"]["spec"];
         let servers = items(&spec["containers"]).into_iter().filter(|container| container["name"] == server);
-        for container in items(&spec["initContainers"]).into_iter().chain(servers) {
+        // With this policy it is a sidecar.
+        let init =
+            items(&spec["initContainers"]).into_iter().filter(|container| container["restartPolicy"] != "Always");
+        for container in init.chain(servers) {
             let words = [items(&container["command"]), items(&container["args"])].concat();
             settings.extend(words.iter().filter_map(Value::as_str).map(str::to_owned));
             let assignment = |one: &Value| Some(format!("{}={}", one["name"].as_str()?, one["value"].as_str()?));

@@ -70,6 +70,12 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
             }
         }));
     }
+    // An undo that cannot start the member is refused before it changes anything, so that `resume` remains possible.
+    let kept =
+        steps.iter().flat_map(|step| &step.requires).find(|check| matches!(check, Check::ClaimsKept { .. })).cloned();
+    if let Some((first, kept)) = steps.first_mut().zip(kept).filter(|(first, kept)| !first.requires.contains(kept)) {
+        first.requires.push(kept);
+    }
     steps.extend(disconnect_from_candidate(run));
     Plan {
         format: FORMAT,

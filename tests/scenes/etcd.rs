@@ -86,3 +86,18 @@ fn removal_beside_a_voter_without_a_pod_needs_an_override_and_completes() {
     assert!(refused.contains("only 2 of the 3 voters that would remain are known to be up"), "{refused:?}");
     scene.run(&[&down[..], &["--allow", "quorum"]].concat()).expect_exit(0);
 }
+
+#[test]
+fn answer_of_another_member_is_not_taken_for_that_of_the_pod() {
+    let scene = Scene::new("etcd", "etcd:3.6.4", 3);
+    scene.exec(|_, call| {
+        let header = json!({"cluster_id": 7, "member_id": 100});
+        let status = json!({"header": header, "version": "3.6.4", "leader": 100, "raftAppliedIndex": 9});
+        let list = json!({"header": header, "members": [member(0, 100), member(1, 101), member(2, 102)]});
+        prints(
+            if call.args().contains(&"list") { list } else { json!([{"Endpoint": "", "Status": status}]) }.to_string(),
+        )
+    });
+    let refused = scene.run(&["scale-down", "etcd", "--by", "1", "--allow", "quorum", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("etcdctl reached etcd-0 instead"), "{refused:?}");
+}

@@ -225,14 +225,22 @@ fn pvc_of_a_pod_that_a_service_for_writes_selects_is_not_deleted() {
 }
 
 #[test]
-fn plain_postgres_image_would_start_a_second_primary() {
-    let scene = postgres_without_slot();
-    scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"initContainers": null}}}}));
-    assert_refused(&scene, &[&DB_UP[..], &["--delete-pvcs"]].concat(), "starts a second primary");
+fn postgres_template_must_show_that_it_clones_the_primary() {
+    let (scene, up) = (postgres_without_slot(), [&DB_UP[..4], &["--delete-pvcs", "--dry-run"]].concat());
+    let with_init = |policy: Option<&str>| {
+        let init =
+            json!([{"name": "copy", "image": "postgres:17", "command": ["pg_basebackup"], "restartPolicy": policy}]);
+        scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"initContainers": init}}}}));
+    };
+    assert_refused(&scene, &up, "starts a second primary");
+    with_init(Some("Always"));
+    assert_refused(&scene, &up, "starts a second primary");
+    with_init(None);
+    scene.run(&up).expect_exit(0);
 }
 
 #[test]
-fn template_that_has_never_created_a_standby_may_start_a_second_primary() {
+fn backup_sidecar_does_not_clone_the_primary() {
     let scene = postgres_without_slot();
     scale(&scene, "db", 1);
     let mut containers = scene.object("statefulsets/db")["spec"]["template"]["spec"]["containers"].clone();

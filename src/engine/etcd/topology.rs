@@ -59,17 +59,23 @@ pub(super) fn member_list<'p>(probed_pods: &'p [ProbedPod<'_>]) -> Result<&'p [L
 
 /// Determines the voting members from the most current member list.
 pub(super) fn voting_group<'a>(probed_pods: &[ProbedPod<'a>]) -> VotingGroup<'a> {
-    let report = |probed: &ProbedPod<'a>| MemberReport {
-        pod: probed.pod,
-        id: probed.status.as_ref().ok().map(|status| hex(status.header.member_id)),
-        role: probed.role(),
+    let members: Known<Vec<VotingMember>> = member_list(probed_pods)
+        .map_or_else(Known::unknown, |rows| Known::Value(rows.iter().map(voting_member).collect()));
+    let report = |probed: &ProbedPod<'a>| {
+        let id = probed.status.as_ref().ok().map(|status| hex(status.header.member_id));
+        let member = members.value().into_iter().flatten().find(|member| Some(&member.id) == id.as_ref());
+        let is_at = |pod: &Pod| member.is_some_and(|member| member.hosts.iter().any(|host| pod.is_host(host)));
+        // ETCDCTL_ENDPOINTS may name a Service, or another member.
+        match probed_pods.iter().find(|other| is_at(other.pod) && !is_at(probed.pod)) {
+            Some(other) => MemberReport {
+                pod: probed.pod,
+                id: None,
+                role: Err(format!("etcdctl reached {} instead", other.pod.meta.name)),
+            },
+            None => MemberReport { pod: probed.pod, id, role: probed.role() },
+        }
     };
-    VotingGroup {
-        reports: probed_pods.iter().map(report).collect(),
-        members: member_list(probed_pods)
-            .map_or_else(Known::unknown, |rows| Known::Value(rows.iter().map(voting_member).collect())),
-        role_names: &ROLE_NAMES,
-    }
+    VotingGroup { reports: probed_pods.iter().map(report).collect(), members, role_names: &ROLE_NAMES }
 }
 
 fn voting_member(row: &ListedMember) -> VotingMember {

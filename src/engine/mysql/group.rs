@@ -150,6 +150,11 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
     let not_online: Vec<_> = remaining().filter(|row| row.state != ONLINE).collect();
     let online = remaining().count() - not_online.len();
     let mut found = Vec::new();
+    let is_apart =
+        |(probed, server): &(&ProbedPod<'_>, &Server)| role(server) == Role::Peer && row_of(rows, probed).is_none();
+    if let Some((probed, _)) = responding(probed_pods).find(is_apart) {
+        found.push(blocker("clusters", Known::Value(format!("{} accepts writes in another group", probed.name()))));
+    }
     if let Some(row) = not_online.first() {
         let why = format!("{} is {}", one_line(&row.host), row.state.to_lowercase());
         found.push(blocker("quorum", Known::Value(why)));

@@ -68,13 +68,23 @@ fn check_no_errant_transactions(
     let others = probed_pods.iter().filter(|one| one.name() != probed.name());
     let mut primaries = others.filter(is_primary).filter_map(|one| one.server.as_ref().ok());
     let (Some(primary), None) = (primaries.next(), primaries.next()) else { return None };
-    let gtids = findings::errant_transactions(primary, server)?;
+    let rule = "a member with the only copy of data cannot be removed";
+    let member = answers.topology.member(&probed.pod.name())?;
+    let gtids = if member.receiving == Some(Known::Value(true)) {
+        findings::errant_transactions(primary, server)?
+    } else if let Some(gtids) = server.difference(primary) {
+        // It cannot be ahead only because it was probed later.
+        Some(gtids).filter(|gtids| !gtids.is_empty())?
+    } else {
+        let measured = format!("{} does not replicate, and its transactions cannot be compared", probed.name());
+        return Some(Objection::new("errant", ObjectionKind::Unknown, measured, rule).allow("diverged"));
+    };
     Some(
         Objection::new(
             "errant",
             ObjectionKind::Permanent,
             format!("{} has errant transactions that the primary does not have: {gtids}", probed.name()),
-            "a member with the only copy of data cannot be removed",
+            rule,
         )
         .hint("apply them on the primary, or re-clone the member"),
     )
@@ -92,7 +102,9 @@ fn remaining_voters(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>,
 
 fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
     let mut objections: Vec<_> = group::objections(probed_pods, probed).into_iter().map(to_objection).collect();
-    objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, Server::is_group_member)));
+    objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, |server| {
+        server.is_group_member() && group::role(server) != Role::Detached
+    })));
     let uuid = probed.server.as_ref().ok().and_then(Server::uuid);
     let description = format!("the remaining members no longer list {} in their group", probed.name());
     let left = uuid.map(|uuid| Check::Engine(EngineCheck::new("left-group", &[("member", uuid)], description)));

@@ -1,10 +1,9 @@
 //! Addition of a standby. On an empty volume, the pod template clones the primary and creates the slot.
 
 use super::promotion::{create_slots, replicate_from, streams_from};
-use super::recognise::is_server_image;
 use super::server::Server;
 use crate::engine::{Addition, AdditionRequest, MemberServer, OldVolume, ProbeAnswers, SELF_JOIN};
-use crate::model::{PodName, Role, Topology, Uid};
+use crate::model::{PodName, Role, Uid};
 use crate::plan::{AppliedWhen, Check, ObjectRef, Objection, ObjectionKind, Step, When};
 
 /// Plans the addition of a standby.
@@ -23,7 +22,7 @@ pub(in crate::engine) fn addition(answers: &ProbeAnswers<'_>, request: &Addition
         None => OldVolume::Unknown(format!("{} has no slot {own_slot}, and may have removed WAL", primary.pod.name)),
     });
     if !request.reuses_volume {
-        addition.objections.extend(check_clones(topology, request));
+        addition.objections.extend(check_clones(request.launch_settings));
         return addition;
     }
     let standbys: Vec<_> = topology.members.iter().filter(|one| one.role.value() == Some(&Role::Replica)).collect();
@@ -65,15 +64,10 @@ fn primary_with_address<'a>(
 /// Commands and variables with which a pod template clones the primary.
 const CLONE_SETTINGS: &[&str] = &["pg_basebackup", "REPMGR_PRIMARY_HOST=", "_REPLICATION_MODE=slave"];
 
-/// Refuses unless the template is known to clone the primary: it names a way to do so, or it runs a script and has created a standby before.
-fn check_clones(topology: &Topology, request: &AdditionRequest<'_>) -> Option<Objection> {
-    let (set, template) = (request.workload, &request.workload.template);
-    let names_clone = request.launch_settings.iter().any(|one| CLONE_SETTINGS.iter().any(|word| one.contains(word)));
-    let runs_script = !template.init_mounts.is_empty()
-        || template.containers.iter().any(|one| is_server_image(one) && !one.uses_image_entrypoint);
-    let mut standbys = topology.members.iter().filter(|one| one.role.value() == Some(&Role::Replica));
-    let is_known = names_clone || (runs_script && standbys.any(|one| set.ordinal_of(one.pod.as_str()).is_some()));
-    (!is_known).then(|| {
+/// Refuses unless the template names a way to clone the primary. A script in an image or a ConfigMap may do anything.
+fn check_clones(launch_settings: &[String]) -> Option<Objection> {
+    let clones = launch_settings.iter().any(|one| CLONE_SETTINGS.iter().any(|word| one.contains(word)));
+    (!clones).then(|| {
         let measured = "nothing shows that the pod template clones the primary";
         let rule = "on an empty volume, the image runs `initdb` and starts a second primary";
         Objection::new("newCluster", ObjectionKind::Permanent, measured, rule).allow(SELF_JOIN)

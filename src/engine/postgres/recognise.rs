@@ -95,7 +95,7 @@ pub(in crate::engine) fn container(pod: &Pod) -> Option<ContainerName> {
         .map(|container| container.name.clone())
 }
 
-pub(super) fn is_server_image(container: &ContainerSpec) -> bool {
+fn is_server_image(container: &ContainerSpec) -> bool {
     let image = container.image_base();
     image == "harbor-db" || split_name(image).iter().any(|word| SERVER_WORDS.contains(&word.as_str()))
 }
