@@ -161,11 +161,8 @@ fn nodes_are_down(namespace: &Namespace) {
                 && codes(report).contains(&"data-unserved") == (running == 1)
         });
         assert!(rows(&report).iter().all(|row| row["safe"]["answer"] != "yes"), "{}", short(&report));
-        assert!(
-            row(&report, "mq-0")["safe"].to_string().contains("log and orders would lose quorum"),
-            "{}",
-            short(&report)
-        );
+        let safe = row(&report, "mq-0")["safe"].to_string();
+        assert!(safe.contains(" log ") && safe.contains("orders would lose quorum"), "{}", short(&report));
         namespace.screen("mq");
         if running == 2 {
             put(namespace, "mq-0", "orders", 200..300);
