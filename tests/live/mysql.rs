@@ -231,7 +231,8 @@ fn a_disconnected_replica_reports_the_error(family: Family, namespace: &Namespac
     assert_eq!(row_of["role"]["value"], "replica", "{}", short(&report));
     assert!(row_of["lag"]["bytes"]["unknown"].is_string(), "{}", short(&report));
     namespace.screen(family.set);
-    namespace.refuses(&["scale-down", family.set, "--replicas", "2"], &["lag of", "unknown (disconnected)"]);
+    namespace
+        .refuses(&["scale-down", family.set, "--replicas", "2"], &["no remaining replica is ready and replicates"]);
     family.sql(namespace, pod, &family.log_in.replace("PASSWORD'", "not-a-secret-either'"));
     namespace.until(family.set, "the replica is connected again", |report| family.is_healthy(report));
     proves("a disconnected replica has unknown lag, and the error is reported");
