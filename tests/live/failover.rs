@@ -188,7 +188,7 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
 
     drop(dead);
     eventually("db-0 is deleted from its node, and not scheduled again", || {
-        let phase = namespace.field("pod/db-0", "{.status.phase} {.spec.nodeName}");
+        let phase = namespace.kubectl(&["get", "pod/db-0", "-o", "jsonpath={.status.phase} {.spec.nodeName}"]).stdout;
         if phase.trim() == "Pending" { Ok(()) } else { Err(phase) }
     });
     writer.until_more();
