@@ -64,7 +64,7 @@ fn primary_with_address<'a>(
 /// Commands and variables with which a pod template clones the primary.
 const CLONE_SETTINGS: &[&str] = &["pg_basebackup", "REPMGR_PRIMARY_HOST=", "_REPLICATION_MODE=slave"];
 
-/// Refuses unless the template names a way to clone the primary. A script in an image or a ConfigMap may do anything.
+/// Refuses unless the template names a way to clone the primary. A script in an image or a mounted file may do anything.
 fn check_clones(launch_settings: &[String]) -> Option<Objection> {
     let clones = launch_settings.iter().any(|one| CLONE_SETTINGS.iter().any(|word| one.contains(word)));
     (!clones).then(|| {
