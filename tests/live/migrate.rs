@@ -53,14 +53,7 @@ pub(crate) fn migrate_member(namespace: &Namespace, member: &str, flags: &[&str]
     let _uncordoned = source.uncordoned_at_end();
     let done = eventually(&format!("{member} on another node"), || {
         let result = namespace.stateful(&[&["migrate", member, "--yes", "--max-downtime", "120s"], flags].concat());
-        if result.code == 0 {
-            return Ok(result);
-        }
-        // Later attempts report only the unfinished run.
-        if !result.combined().contains("is unfinished") {
-            eprintln!("{}", result.combined());
-        }
-        Err(result.combined())
+        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
     assert_ne!(place(), source.name);
     done.stdout.trim().to_owned()
