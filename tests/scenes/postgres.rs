@@ -61,12 +61,16 @@ fn members_are_not_probed_while_a_step_waits_for_a_pod() {
     migration.interrupt().expect_exit(130);
 }
 
+/// The state of a pod in a healthy cluster.
+fn recorded_server(pod: &str) -> Value {
+    serde_json::from_str(&recorded(&format!("postgres/17/promote-{pod}.json"))).unwrap()
+}
+
 #[test]
 fn diverged_standby_is_removed_only_with_an_override() {
     let scene = postgres();
     scene.exec(|_, call| {
-        let mut server: Value =
-            serde_json::from_str(&recorded(&format!("postgres/17/promote-{}.json", call.pod))).unwrap();
+        let mut server = recorded_server(&call.pod);
         if call.pod == "db-2" {
             server["system_identifier"] = json!("1");
         }
@@ -82,8 +86,7 @@ fn diverged_standby_is_removed_only_with_an_override() {
 fn disconnected_standby_is_no_remaining_replica() {
     let scene = postgres();
     scene.exec(|_, call| {
-        let mut server: Value =
-            serde_json::from_str(&recorded(&format!("postgres/17/promote-{}.json", call.pod))).unwrap();
+        let mut server = recorded_server(&call.pod);
         server["standbys"].as_array_mut()?.retain(|row| row["application_name"] != "db-1");
         if call.pod == "db-1" {
             server["wal_receiver"] = Value::Null;
