@@ -11,6 +11,7 @@
 //!                   `-> ui (strings only)
 //! ```
 
+pub mod advise;
 pub mod analyze;
 pub mod archive;
 pub mod cli;

@@ -12,7 +12,7 @@ const NAMES_SHOWN: usize = 3;
 pub(crate) fn command(template: &str, names: &[&dyn Display]) -> String {
     let is_valid = |name: &String| {
         name.starts_with(|first: char| first.is_ascii_alphanumeric())
-            && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._/".contains(c))
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._/:".contains(c))
     };
     let mut names =
         names.iter().map(|name| Some(name.to_string()).filter(is_valid).unwrap_or_else(|| "INVALID_NAME".to_owned()));

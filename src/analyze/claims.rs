@@ -1,9 +1,9 @@
 //! Findings about the PVCs of ordinals.
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use super::state::STARTUP_GRACE_SECONDS;
-use crate::model::{Claim, ClaimTemplate, Code, Condition, Event, Resource, Severity};
+use crate::model::{Claim, ClaimTemplate, Code, Condition, Event, Resource, Severity, StorageClass};
 use crate::phrase::{self, kubectl};
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
@@ -34,9 +34,9 @@ fn check_claim(
     findings: &mut Findings,
 ) {
     if claim.meta.deleting.is_some() {
-        findings.add_merged(terminating_finding(ordinal, pvc));
+        findings.add(terminating_finding(ordinal, pvc));
     } else if claim.phase == "Lost" {
-        findings.add_merged(lost_finding(pvc, claim));
+        findings.add(lost_finding(ordinal, pvc, claim));
     } else if claim.phase == "Pending" {
         findings.add_optional(check_pending(context, pvc, claim));
     } else {
@@ -47,8 +47,8 @@ fn check_claim(
 
 fn report_missing(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, findings: &mut Findings) {
     let name = pvc.name.as_str();
-    let finding = ObjectFinding::new(Severity::Critical, Code::ClaimMissing, Kind::Claim, name, "does not exist");
-    findings.add_merged(match (ordinal.pod, pvc.template) {
+    let finding = RawFinding::new(Severity::Critical, Code::ClaimMissing, Kind::Claim, name, "does not exist");
+    findings.add(match (ordinal.pod, pvc.template) {
         (Some(_), None) => finding.why("the pod references it and cannot start without it"),
         (Some(_), Some(_)) | (None, _) => {
             finding.why("the controller creates an empty PVC with the next pod: the old data is not on it")
@@ -56,10 +56,10 @@ fn report_missing(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, findings
     });
 }
 
-fn terminating_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> ObjectFinding {
+fn terminating_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> RawFinding {
     let used =
         if ordinal.pod.is_some() { format!(" as soon as pod {} is deleted", ordinal.name) } else { String::new() };
-    let finding = ObjectFinding::new(
+    let finding = RawFinding::new(
         Severity::Critical,
         Code::ClaimTerminating,
         Kind::Claim,
@@ -78,31 +78,51 @@ fn terminating_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>) -> 
     }
 }
 
-fn lost_finding(pvc: &ClaimContext<'_>, claim: &Claim) -> ObjectFinding {
+fn lost_finding(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> RawFinding {
     let volume = claim.volume.as_ref().map_or_else(|| "its PV".to_owned(), |volume| format!("pv/{volume}"));
     let predicate = format!("is Lost: {volume} does not exist");
-    ObjectFinding::new(Severity::Critical, Code::ClaimLost, Kind::Claim, pvc.name.as_str(), predicate)
-        .why("its data is unavailable until a PV of that name exists again")
+    RawFinding::new(Severity::Critical, Code::ClaimLost, Kind::Claim, pvc.name.as_str(), predicate)
+        .with_own_evidence()
+        .why(if ordinal.is_running() {
+            "do not delete or restart the pods: they still use the data, but a new pod could not mount it"
+        } else {
+            "its data is unavailable until a PV of that name exists again"
+        })
 }
 
-fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<ObjectFinding> {
+fn check_pending(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<RawFinding> {
     let event = most_relevant_event(context, claim);
     let waits_for_consumer = event.is_some_and(|event| event.reason == "WaitForFirstConsumer");
     let young = context.index.seconds_since(claim.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS);
     if young && event.is_none_or(|event| event.severity == "Normal") {
         return None;
     }
-    let event_reason = event.map(|event| format!(" ({}: {})", event.reason, phrase::clause(&event.message)));
+    let event_reason = event.map(|event| format!(": {} ({})", phrase::clause(&event.message), event.reason));
     let unknown = context.index.gap(Resource::Events).map(|gap| format!(" (reason unknown, no events: {})", gap.why));
-    let reason = event_reason.or(unknown).unwrap_or_default();
+    let reason = missing_class(context, claim).or(event_reason).or(unknown).unwrap_or_default();
     let severity = if waits_for_consumer { Severity::Note } else { Severity::Warning };
     let (predicate, why) = if waits_for_consumer {
         ("is pending until its pod is scheduled".to_owned(), "its volume is bound after that")
     } else {
         (format!("is pending{reason}"), "a pod cannot start without its volume")
     };
-    let finding = ObjectFinding::new(severity, Code::ClaimPending, Kind::Claim, pvc.name.as_str(), predicate).why(why);
+    let finding = RawFinding::new(severity, Code::ClaimPending, Kind::Claim, pvc.name.as_str(), predicate).why(why);
     Some(if waits_for_consumer { finding } else { finding.next(context.command("describe pvc {}", &[&pvc.name])) })
+}
+
+/// The reason if no StorageClass can provision the volume. A static PV could still be bound.
+fn missing_class(context: &SetContext<'_>, claim: &Claim) -> Option<String> {
+    let classes = context.index.classes();
+    let reason = match claim.class.as_deref() {
+        None if !classes.iter().any(StorageClass::is_default) => {
+            "no StorageClass is named, and there is no default one".to_owned()
+        }
+        Some(class) if !class.is_empty() && context.index.class(class).is_none() => {
+            format!("there is no StorageClass {class}")
+        }
+        None | Some(_) => return None,
+    };
+    (context.index.has_read(Resource::Classes) && claim.volume.is_none()).then(|| format!(": {reason}"))
 }
 
 /// The newest warning, else the newest event.
@@ -111,7 +131,7 @@ fn most_relevant_event<'a>(context: &SetContext<'a>, claim: &'a Claim) -> Option
     events.max_by_key(|event| (event.severity == "Warning", event.last_seen))
 }
 
-fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<ObjectFinding> {
+fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<RawFinding> {
     let failed = condition(claim, &["ControllerResizeError", "NodeResizeError"]);
     let waiting = condition(claim, &["FileSystemResizePending"]);
     let running = condition(claim, &["Resizing"]);
@@ -138,7 +158,7 @@ fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim)
         ),
         (None, None, None) => (Severity::Note, "the storage driver has not finished yet".to_owned()),
     };
-    Some(ObjectFinding::new(severity, Code::ResizePending, Kind::Claim, pvc.name.as_str(), sizes).why(why))
+    Some(RawFinding::new(severity, Code::ResizePending, Kind::Claim, pvc.name.as_str(), sizes).why(why))
 }
 
 fn condition<'a>(claim: &'a Claim, kinds: &[&str]) -> Option<&'a Condition> {
@@ -146,7 +166,7 @@ fn condition<'a>(claim: &'a Claim, kinds: &[&str]) -> Option<&'a Condition> {
     conditions.find(|condition| kinds.contains(&condition.kind.as_str()) && condition.status == "True")
 }
 
-fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimTemplate) -> Option<ObjectFinding> {
+fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimTemplate) -> Option<RawFinding> {
     let differences: Vec<String> = [
         differs_in_size(claim, template),
         differs_in_class(claim, template),
@@ -161,7 +181,7 @@ fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimT
     }
     let predicate = format!("does not match volumeClaimTemplate {}: {}", template.name, differences.join("; "));
     Some(
-        ObjectFinding::new(Severity::Warning, Code::ClaimDiffers, Kind::Claim, pvc.name.as_str(), predicate)
+        RawFinding::new(Severity::Warning, Code::ClaimDiffers, Kind::Claim, pvc.name.as_str(), predicate)
             .why("the StatefulSet controller never changes an existing PVC"),
     )
 }

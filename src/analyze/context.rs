@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::findings::Kind;
 use super::index::Index;
 use super::report::PodState;
 use super::state;
@@ -38,6 +39,24 @@ impl<'a> DatabaseContext<'a> {
         self.sets.iter().find_map(|set| set.ordinal_of(pod))
     }
 
+    /// The ordinal whose pod, PVC or PV is the subject of a finding.
+    pub(super) fn ordinal_about(&self, subject: &str) -> Option<(&SetContext<'a>, &OrdinalContext<'a>)> {
+        let name = |kind: Kind| subject.strip_prefix(&kind.subject(""));
+        let (pod, claim, volume) = (name(Kind::Pod), name(Kind::Claim), name(Kind::Volume));
+        let is_subject = |pvc: &ClaimContext<'_>| {
+            claim == Some(pvc.name.as_str())
+                || pvc.claim.and_then(|claim| claim.volume.as_ref()).is_some_and(|name| volume == Some(name.as_str()))
+        };
+        self.sets.iter().find_map(|set| {
+            let ordinal = match (pod, claim.or(volume)) {
+                (Some(pod), _) => set.ordinal_of(&pod.into()),
+                (None, Some(_)) => set.ordinals.iter().find(|ordinal| ordinal.claims.iter().any(is_subject)),
+                (None, None) => None,
+            };
+            Some((set, ordinal?))
+        })
+    }
+
     /// The sum of `spec.replicas`.
     pub(super) fn replicas(&self) -> usize {
         self.sets.iter().map(|set| set.workload.replicas as usize).sum()
@@ -69,6 +88,19 @@ pub(super) struct OrdinalContext<'a> {
 impl OrdinalContext<'_> {
     pub(super) fn is_ready(&self) -> bool {
         self.state == PodState::Ready
+    }
+
+    /// Whether the pod is not ready although its node is, and all its containers run.
+    pub(super) fn fails_readiness_probe(&self) -> bool {
+        let runs = |pod: &Pod| pod.container_states.iter().all(|container| container.init || pod.runs(&container.name));
+        matches!(self.state, PodState::NotReady(_))
+            && self.node.is_none_or(Node::is_ready)
+            && self.pod.is_some_and(runs)
+    }
+
+    /// Whether `host` refers to its pod, which may not exist.
+    pub(super) fn is_host(&self, host: &str) -> bool {
+        self.pod.map_or_else(|| host.split('.').next() == Some(self.name.as_str()), |pod| pod.is_host(host))
     }
 
     pub(super) fn is_running(&self) -> bool {

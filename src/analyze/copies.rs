@@ -1,9 +1,13 @@
 //! The replicas of a primary as parts, so that the same safety rule applies to them as to shards and quorums.
 
 use super::context::{DatabaseContext, OrdinalContext};
+use super::findings::Kind;
 use super::replication::{Leadership, ReplicationState};
-use crate::model::{CopyState, Known, Lag, Member, Needs, Part, PartCopy, Role, SyncState, Topology};
+use crate::model::{Code, CopyState, Finding, Known, Lag, Member, Needs, Part, PartCopy, Role, SyncState, Topology};
 use crate::phrase::bytes;
+
+/// The states of a PostgreSQL standby before it streams.
+const CATCHING_UP: [&str; 3] = ["startup", "catchup", "backup"];
 
 /// Returns the synchronous replicas and the replicas of the primary, as far as the database needs them.
 pub(super) fn replica_parts(database: &DatabaseContext<'_>, topology: &Topology, max_lag_bytes: u64) -> Vec<Part> {
@@ -37,7 +41,16 @@ pub(super) fn replica_parts(database: &DatabaseContext<'_>, topology: &Topology,
         member.source.as_deref().is_some_and(|source| pods.any(|pod| pod.is_host(source)))
     };
     let state = |member: &Member| {
-        Some(if is_cascading(member) { CopyState::Unavailable } else { lag_state(member, max_lag_bytes) })
+        let is_broken = |finding: &Finding| {
+            finding.code == Code::ReplicationBroken && finding.subject == Kind::Pod.subject(&member.pod)
+        };
+        // On a quiet database, the lag of a replica that applies nothing stays below the limit for days.
+        let has_stopped = member.replay_paused || topology.findings.iter().any(is_broken);
+        Some(if has_stopped || is_cascading(member) {
+            CopyState::Unavailable
+        } else {
+            lag_state(member, max_lag_bytes)
+        })
     };
     let replicas = has_replicas.then(|| part(Needs::Replica, &state));
     synchronous.into_iter().chain(replicas).collect()
@@ -47,6 +60,9 @@ pub(super) fn replica_parts(database: &DatabaseContext<'_>, topology: &Topology,
 fn sync_state(replica: &Member) -> Option<CopyState> {
     match replica.sync {
         Some(SyncState::Async) => None,
+        Some(_) if replica.replication.as_deref().is_some_and(|state| CATCHING_UP.contains(&state)) => {
+            Some(CopyState::Behind(format!("{} is still catching up, and confirms no commits", replica.pod)))
+        }
         Some(SyncState::Sync | SyncState::Quorum | SyncState::Potential) => Some(CopyState::InSync),
         None => Some(CopyState::Unknown(format!("it is unknown whether commits wait for {}", replica.pod))),
     }

@@ -32,12 +32,13 @@ pub(super) fn find(
         several => format!("roles of {}", names::list(several)),
     };
     let containers = Vec::from_iter(containers).join(" or ");
-    findings.add(Finding {
-        severity: Severity::Note,
-        code: Code::CredentialsMissing,
-        subject: database.first().workload.database_name().to_owned(),
-        message: format!("no credentials for {} in container {containers}: {unknown} unknown", recognised.title),
-        why: "the server requires a login; unknown counts as unsafe, so changes are refused".to_owned(),
-        next: None,
-    });
+    findings.add(
+        Finding::new(
+            Severity::Note,
+            Code::CredentialsMissing,
+            database.first().workload.database_name(),
+            format!("no credentials for {} in container {containers}: {unknown} unknown", recognised.title),
+        )
+        .why("the server requires a login; unknown counts as unsafe, so changes are refused"),
+    );
 }

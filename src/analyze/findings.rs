@@ -1,12 +1,12 @@
 //! Collects the findings of one StatefulSet and merges equal ones.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use super::names;
-use crate::model::{Code, Finding, Severity};
+use crate::model::{Code, Finding, FindingRef, Severity};
 use crate::phrase;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Kind {
     Database,
     Set,
@@ -21,7 +21,7 @@ pub(super) enum Kind {
 
 impl Kind {
     /// The resource name in the finding's `subject`, which scripts read.
-    pub(super) fn resource(self) -> &'static str {
+    fn resource(self) -> &'static str {
         match self {
             Self::Database => "database",
             Self::Set => "statefulset",
@@ -33,6 +33,11 @@ impl Kind {
             Self::Pdb => "poddisruptionbudget",
             Self::Autoscaler => "horizontalpodautoscaler",
         }
+    }
+
+    /// The `subject` of the findings about an object.
+    pub(super) fn subject(self, name: impl std::fmt::Display) -> String {
+        format!("{}/{name}", self.resource())
     }
 
     /// The object's name in a sentence, as kubectl accepts it: `pvc/data-db-0`.
@@ -66,23 +71,20 @@ impl Kind {
     }
 }
 
-/// A finding about one object. Equal ones about several objects are merged.
+/// A finding before equal ones are merged.
 #[derive(Clone, Debug)]
-pub(super) struct ObjectFinding {
-    pub(super) severity: Severity,
-    pub(super) code: Code,
-    pub(super) kind: Kind,
-    /// The object's name.
-    pub(super) name: String,
-    /// Identifies an object with a generated name: "data-db-0" for a PV.
-    pub(super) qualifier: Option<String>,
-    /// The sentence after the name. Begins with a verb that [`phrase::agree`] can put into the plural.
-    pub(super) predicate: String,
-    pub(super) why: String,
-    pub(super) next: Option<String>,
+pub(super) struct RawFinding {
+    /// If it has an `object`, its message is only the predicate, and begins with a verb that [`phrase::agree`] can put into the plural.
+    pub(super) finding: Finding,
+    /// The kind and the display name of its object; `None` if it has a message of its own, and is not merged.
+    object: Option<(Kind, String)>,
+    /// Whether it is merged with findings that differ only in their evidence.
+    has_own_evidence: bool,
+    /// The code of the finding that explains it according to its evidence, if there is such a finding.
+    pub(super) suspect: Option<Code>,
 }
 
-impl ObjectFinding {
+impl RawFinding {
     pub(super) fn new(
         severity: Severity,
         code: Code,
@@ -90,107 +92,151 @@ impl ObjectFinding {
         name: impl Into<String>,
         predicate: impl Into<String>,
     ) -> Self {
-        let (name, predicate) = (name.into(), predicate.into());
-        Self { severity, code, kind, name, qualifier: None, predicate, why: String::new(), next: None }
+        let name = name.into();
+        let finding = Finding::new(severity, code, &kind.subject(&name), predicate.into());
+        Self { object: Some((kind, name)), ..finding.into() }
     }
 
-    pub(super) fn qualifier(mut self, qualifier: impl Into<String>) -> Self {
-        self.qualifier = Some(qualifier.into());
-        self
+    /// Identifies an object with a generated name: "data-db-0" for a PV.
+    pub(super) fn qualifier(self, qualifier: impl std::fmt::Display) -> Self {
+        Self { object: self.object.map(|(kind, name)| (kind, format!("{name} ({qualifier})"))), ..self }
     }
 
-    pub(super) fn why(mut self, why: impl Into<String>) -> Self {
-        self.why = why.into();
-        self
+    pub(super) fn why(self, why: impl Into<String>) -> Self {
+        Self { finding: self.finding.why(why), ..self }
     }
 
-    pub(super) fn next(mut self, next: impl Into<String>) -> Self {
-        self.next = Some(next.into());
-        self
+    pub(super) fn next(self, command: impl Into<Option<String>>) -> Self {
+        Self { finding: self.finding.next(command), ..self }
     }
 
-    fn display_name(&self) -> String {
-        match &self.qualifier {
-            Some(qualifier) => format!("{} ({qualifier})", self.name),
-            None => self.name.clone(),
+    pub(super) fn option(self, action: impl Into<String>, command: impl Into<Option<String>>) -> Self {
+        Self { finding: self.finding.option(action, command), ..self }
+    }
+
+    /// Merges it with findings that differ only in their evidence.
+    pub(super) fn with_own_evidence(self) -> Self {
+        Self { has_own_evidence: true, ..self }
+    }
+
+    /// Replaces the symptom in the predicate by its cause, and keeps the evidence.
+    pub(super) fn name_cause(&mut self, cause: &str) {
+        if self.object.is_some() {
+            let evidence = &self.finding.message[self.finding.summary().len()..];
+            self.finding.message = format!("{cause}{evidence}");
+            self.has_own_evidence = true;
         }
+    }
+
+    /// The fields that must be equal for two findings to be merged.
+    fn merge_key(&self) -> Option<impl Eq + std::hash::Hash + use<>> {
+        let Finding { severity, code, message, why, .. } = &self.finding;
+        let predicate = if self.has_own_evidence { self.finding.summary() } else { message };
+        Some((
+            self.object.as_ref()?.0,
+            severity.word(),
+            *code,
+            predicate.to_owned(),
+            why.clone(),
+            self.finding.is_cause(),
+        ))
     }
 }
 
-/// The fields that must be equal for two findings to be merged.
-type MergeKey = (Severity, Code, Kind, String, String);
+impl From<Finding> for RawFinding {
+    fn from(finding: Finding) -> Self {
+        Self { finding, object: None, has_own_evidence: false, suspect: None }
+    }
+}
 
 /// Collects the findings of one StatefulSet.
 #[derive(Default)]
-pub(super) struct Findings {
-    groups: Vec<(ObjectFinding, Vec<String>)>,
-    group_indexes: BTreeMap<MergeKey, usize>,
-    complete: Vec<Finding>,
-}
+pub(super) struct Findings(pub(super) Vec<RawFinding>);
 
 impl Findings {
-    /// Adds a finding. If an equal one exists, only its object is added to that one.
-    pub(super) fn add_merged(&mut self, finding: ObjectFinding) {
-        let key = (finding.severity, finding.code, finding.kind, finding.predicate.clone(), finding.why.clone());
-        let display_name = finding.display_name();
-        if let Some(position) = self.group_indexes.get(&key) {
-            let names = &mut self.groups[*position].1;
-            if !names.contains(&display_name) {
-                names.push(display_name);
+    pub(super) fn add(&mut self, finding: impl Into<RawFinding>) {
+        self.0.push(finding.into());
+    }
+
+    pub(super) fn add_optional(&mut self, finding: Option<RawFinding>) {
+        self.0.extend(finding);
+    }
+
+    fn into_groups(self) -> Vec<Vec<RawFinding>> {
+        let (mut groups, mut positions) = (Vec::<Vec<RawFinding>>::new(), HashMap::new());
+        for raw in self.0 {
+            let position = raw.merge_key().map_or(groups.len(), |key| *positions.entry(key).or_insert(groups.len()));
+            match groups.get_mut(position) {
+                Some(group) => group.push(raw),
+                None => groups.push(vec![raw]),
             }
-            return;
         }
-        self.group_indexes.insert(key, self.groups.len());
-        self.groups.push((finding, vec![display_name]));
+        groups
     }
+}
 
-    pub(super) fn add_optional(&mut self, finding: Option<ObjectFinding>) {
-        if let Some(finding) = finding {
-            self.add_merged(finding);
-        }
+/// Merges and sorts the findings of each StatefulSet of a database. A merged finding has the subject and the commands of the first one.
+pub(super) fn finish(sets: Vec<Findings>) -> Vec<Vec<Finding>> {
+    let sets: Vec<_> = sets.into_iter().map(Findings::into_groups).collect();
+    let mut merged_into: HashMap<FindingRef, FindingRef> = HashMap::new();
+    for group in sets.iter().flatten() {
+        merged_into.extend(group[1..].iter().map(|raw| (raw.finding.reference(), group[0].finding.reference())));
     }
-
-    /// Adds a finding with a message of its own, for example from the engine.
-    pub(super) fn add(&mut self, finding: Finding) {
-        self.complete.push(finding);
-    }
-
-    /// Returns all findings, sorted by severity, code and subject.
-    pub(super) fn finish(self) -> Vec<Finding> {
-        let grouped = self.groups.into_iter().map(|(finding, names)| Finding {
-            severity: finding.severity,
-            code: finding.code,
-            subject: format!("{}/{}", finding.kind.resource(), finding.name),
-            message: sentence(finding.kind, &names, &finding.predicate),
-            why: finding.why,
-            next: finding.next,
-        });
-        let mut findings: Vec<Finding> = grouped.chain(self.complete).collect();
-        let order = |finding: &Finding| (finding.severity, finding.code);
+    let finish_set = |groups: &Vec<Vec<RawFinding>>| {
+        let mut findings: Vec<Finding> = groups.iter().map(|group| merge(group, &merged_into)).collect();
+        let order = |one: &Finding| (!one.is_cause(), one.severity, one.code.is_precaution(), one.code);
         findings.sort_by(|a, b| {
             order(a)
                 .cmp(&order(b))
                 .then_with(|| names::natural_sort_key(&a.subject).cmp(&names::natural_sort_key(&b.subject)))
         });
         let mut reported = HashSet::new();
-        findings.retain(|finding| reported.insert((finding.code, finding.subject.clone(), finding.message.clone())));
+        findings.retain(|finding| reported.insert((finding.reference(), finding.message.clone())));
         findings
-    }
+    };
+    sets.iter().map(finish_set).collect()
+}
+
+fn merge(group: &[RawFinding], merged_into: &HashMap<FindingRef, FindingRef>) -> Finding {
+    let RawFinding { finding: first, object, .. } = &group[0];
+    let causes = group.iter().flat_map(|raw| &raw.finding.caused_by);
+    let caused_by = unique(causes.map(|cause| merged_into.get(cause).unwrap_or(cause)));
+    let Some((kind, first_name)) = object else { return Finding { caused_by, ..first.clone() } };
+    let predicate = if group.iter().all(|raw| raw.finding.message == first.message) {
+        first.message.clone()
+    } else {
+        first.message.replacen(": ", &format!(": {first_name}: "), 1)
+    };
+    let names = unique(group.iter().filter_map(|raw| Some(&raw.object.as_ref()?.1)));
+    let predicate = match predicate.split_once(": ") {
+        Some((cause, evidence)) if names.len() > 1 && group[0].has_own_evidence => {
+            format!("{}: {evidence}", cause.replace(" its ", " their "))
+        }
+        Some(_) | None => predicate,
+    };
+    Finding { message: sentence(*kind, &names, &predicate), caused_by, ..first.clone() }
+}
+
+/// The items without repetitions, in their order.
+pub(super) fn unique<'i, T: Clone + Eq + std::hash::Hash + 'i>(items: impl Iterator<Item = &'i T>) -> Vec<T> {
+    let mut seen = HashSet::new();
+    items.filter(|item| seen.insert(*item)).cloned().collect()
 }
 
 /// Combines the findings of the StatefulSets of one database: equal ones once, and those that differ only in their StatefulSet as one.
 pub(super) fn of_database<'f>(all: impl Iterator<Item = &'f Finding>) -> Vec<Finding> {
-    let mut findings = Findings::default();
-    for finding in all {
-        let name = finding.subject.strip_prefix("statefulset/").filter(|_| finding.next.is_none());
+    let to_raw = |finding: &Finding| {
+        let has_command = finding.next.is_some() || finding.options.iter().any(|option| option.command.is_some());
+        let name = finding.subject.strip_prefix("statefulset/").filter(|_| !has_command);
         match name.zip(finding.message.strip_prefix(&format!("{} ", finding.subject))) {
-            Some((name, predicate)) => findings.add_merged(
-                ObjectFinding::new(finding.severity, finding.code, Kind::Set, name, predicate).why(&finding.why),
-            ),
-            None => findings.add(finding.clone()),
+            Some((name, predicate)) => RawFinding {
+                object: Some((Kind::Set, name.to_owned())),
+                ..Finding { message: predicate.to_owned(), ..finding.clone() }.into()
+            },
+            None => finding.clone().into(),
         }
-    }
-    findings.finish()
+    };
+    finish(vec![Findings(all.map(to_raw).collect())]).concat()
 }
 
 fn sentence(kind: Kind, names: &[String], predicate: &str) -> String {
@@ -205,17 +251,17 @@ fn sentence(kind: Kind, names: &[String], predicate: &str) -> String {
 mod tests {
     use super::*;
 
-    fn finding(severity: Severity, name: &str, predicate: &str) -> ObjectFinding {
-        ObjectFinding::new(severity, Code::PodPending, Kind::Pod, name, predicate)
+    fn finding(severity: Severity, name: &str, predicate: &str) -> RawFinding {
+        RawFinding::new(severity, Code::PodPending, Kind::Pod, name, predicate)
     }
 
     #[test]
     fn equal_findings_about_several_objects_are_merged() {
         let mut findings = Findings::default();
-        findings.add_merged(finding(Severity::Warning, "db-2", "is pending"));
-        findings.add_merged(finding(Severity::Warning, "db-1", "is pending"));
-        findings.add_merged(finding(Severity::Warning, "db-1", "is pending"));
-        let findings = findings.finish();
+        findings.add(finding(Severity::Warning, "db-2", "is pending"));
+        findings.add(finding(Severity::Warning, "db-1", "is pending"));
+        findings.add(finding(Severity::Warning, "db-1", "is pending"));
+        let findings = finish(vec![findings]).concat();
         assert_eq!(findings.len(), 1);
         assert_eq!(findings[0].message, "pods db-1 and db-2 are pending");
         assert_eq!(findings[0].subject, "pod/db-2");
@@ -224,11 +270,11 @@ mod tests {
     #[test]
     fn findings_are_sorted_by_severity_and_by_numeric_ordinal() {
         let mut findings = Findings::default();
-        findings.add_merged(finding(Severity::Note, "db-0", "is a"));
-        findings.add_merged(finding(Severity::Warning, "db-10", "is b"));
-        findings.add_merged(finding(Severity::Warning, "db-9", "is c"));
-        findings.add_merged(finding(Severity::Critical, "db-3", "is d"));
-        let subjects: Vec<_> = findings.finish().into_iter().map(|finding| finding.subject).collect();
+        findings.add(finding(Severity::Note, "db-0", "is a"));
+        findings.add(finding(Severity::Warning, "db-10", "is b"));
+        findings.add(finding(Severity::Warning, "db-9", "is c"));
+        findings.add(finding(Severity::Critical, "db-3", "is d"));
+        let subjects: Vec<_> = finish(vec![findings]).concat().into_iter().map(|finding| finding.subject).collect();
         assert_eq!(subjects, ["pod/db-3", "pod/db-9", "pod/db-10", "pod/db-0"]);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::context::{OrdinalContext, SetContext};
 use super::findings::Findings;
+use super::report::PodState;
 use crate::engine;
 use crate::model::{Code, Finding, Gap, Node, Recognised, Resource, Severity};
 
@@ -19,14 +20,15 @@ pub(super) fn find(context: &SetContext<'_>, recognised: &Recognised, findings: 
         }
     }
     for (why, nouns, unchecked) in reasons {
-        findings.add(Finding {
-            severity: Severity::Note,
-            code: Code::NotRead,
-            subject: nouns.join(", "),
-            message: format!("{} unknown ({why})", nouns.join(", ")),
-            why: format!("not checked: {}", unchecked.join("; ")),
-            next: None,
-        });
+        findings.add(
+            Finding::new(
+                Severity::Note,
+                Code::NotRead,
+                &nouns.join(", "),
+                format!("{} unknown ({why})", nouns.join(", ")),
+            )
+            .why(format!("not checked: {}", unchecked.join("; "))),
+        );
     }
 }
 
@@ -40,12 +42,13 @@ fn is_usage_missing(context: &SetContext<'_>) -> bool {
 fn consequence(context: &SetContext<'_>, recognised: &Recognised, gap: &Gap) -> Option<(&'static str, &'static str)> {
     let has_claims = context.ordinals.iter().any(|ordinal| !ordinal.claims.is_empty());
     match gap.resource {
-        // VolumeAttachments, CSINodes and the details of failed nodes are only read for migrations.
-        Resource::StatefulSets
-        | Resource::Attachments
-        | Resource::CsiNodes
-        | Resource::Heartbeats
-        | Resource::StrandedPods => None,
+        // CSINodes and the details of failed nodes only decide whether a migration is possible.
+        Resource::StatefulSets | Resource::CsiNodes | Resource::Heartbeats | Resource::StrandedPods => None,
+        Resource::Attachments => {
+            let is_pending = context.ordinals.iter().any(|ordinal| matches!(ordinal.state, PodState::Pending(_)));
+            (has_claims && is_pending).then_some(("VolumeAttachments", "volumes that are attached to another node"))
+        }
+        Resource::Logs => Some(("logs", "why containers crash")),
         Resource::Pods => Some(("pods", "the state of the members, and most other checks")),
         Resource::Claims => has_claims.then_some(("PVCs", "missing, pending and orphaned PVCs")),
         Resource::Volumes => has_claims.then_some(("PVs", "lost volumes, and the nodes that volumes are pinned to")),
@@ -57,7 +60,7 @@ fn consequence(context: &SetContext<'_>, recognised: &Recognised, gap: &Gap) -> 
         Resource::Endpoints => {
             (!context.workload.service.is_empty()).then_some(("EndpointSlices", "DNS names of pods"))
         }
-        Resource::Events => Some(("events", "why PVCs are pending and pods are not created")),
+        Resource::Events => Some(("events", "why PVCs are pending and pods do not start")),
         Resource::Usage => (has_claims && is_usage_missing(context)).then_some(("volume usage", "full volumes")),
         Resource::Runs => Some(("journals", "interrupted changes")),
         Resource::Probes => engine::needs_probes(context.workload, recognised)

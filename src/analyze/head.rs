@@ -49,6 +49,7 @@ pub(super) fn head(context: &SetContext<'_>, recognised: Recognised, topology: &
         pinned_to_nodes: pinned_to_nodes(context),
         pdbs: pdbs::summaries(context),
         verdict: String::new(),
+        alarm: String::new(),
     }
 }
 

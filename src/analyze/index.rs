@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::model::{
-    Autoscaler, Claim, Endpoint, Event, Gap, Meta, Node, Pdb, Pod, ProbeOutput, RETAINED_LABEL, Resource, Service,
-    Snapshot, StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload, parse_ordinal,
+    Attachment, Autoscaler, Claim, ContainerName, Endpoint, Event, Gap, Meta, Node, Pdb, Pod, ProbeOutput,
+    RETAINED_LABEL, Resource, Service, Snapshot, StorageClass, UnfinishedRun, Volume, VolumeUsage, Workload,
+    parse_ordinal,
 };
 
 /// Namespace and name.
@@ -26,10 +27,12 @@ pub(super) struct Index<'a> {
     volumes: HashMap<&'a str, &'a Volume>,
     volumes_of: Named<'a, Vec<&'a Volume>>,
     retained: HashMap<&'a str, Vec<&'a Volume>>,
+    attachments: HashMap<&'a str, Vec<&'a Attachment>>,
     classes: HashMap<&'a str, &'a StorageClass>,
     nodes: HashMap<&'a str, &'a Node>,
     nodes_by_label: Named<'a, Vec<&'a Node>>,
     usable: Vec<&'a Node>,
+    out_of_service: Vec<&'a Node>,
     usable_zones: BTreeSet<&'a str>,
     pdbs: ByLabel<'a, Pdb>,
     services: HashMap<Name<'a>, &'a Service>,
@@ -89,6 +92,9 @@ impl<'a> Index<'a> {
                     .filter(|volume| volume.meta.labels.contains_key(RETAINED_LABEL))
                     .filter_map(|volume| Some((volume.claim.as_ref()?.namespace.as_str(), volume))),
             ),
+            attachments: group(
+                snapshot.attachments.iter().filter_map(|one| Some((one.volume.as_ref()?.as_str(), one))),
+            ),
             classes: snapshot.classes.iter().map(|class| (class.meta.name.as_str(), class)).collect(),
             nodes: snapshot.nodes.iter().map(|node| (node.meta.name.as_str(), node)).collect(),
             nodes_by_label: group_by_name(snapshot.nodes.iter().flat_map(|node| {
@@ -96,6 +102,7 @@ impl<'a> Index<'a> {
             })),
             usable_zones: usable.iter().filter_map(|node| node.zone()).collect(),
             usable,
+            out_of_service: snapshot.nodes.iter().filter(|node| node.is_out_of_service() && node.is_ready()).collect(),
             pdbs: ByLabel::new(
                 snapshot
                     .pdbs
@@ -205,6 +212,28 @@ impl<'a> Index<'a> {
         self.retained.get(namespace).map_or(&[], Vec::as_slice)
     }
 
+    /// The VolumeAttachments of a PV.
+    pub(super) fn attachments(&self, volume: &str) -> &[&'a Attachment] {
+        self.attachments.get(volume).map_or(&[], Vec::as_slice)
+    }
+
+    /// The last lines of a container before it terminated, if they were read. Only a few containers have them.
+    pub(super) fn log(&self, pod: &Pod, container: &ContainerName) -> Option<&'a str> {
+        let log = self.snapshot.logs.iter().find(|log| log.pod_uid == pod.meta.uid && log.container == *container)?;
+        Some(&log.text)
+    }
+
+    pub(super) fn classes(&self) -> &'a [StorageClass] {
+        &self.snapshot.classes
+    }
+
+    /// The PDBs of a namespace, whatever they select.
+    pub(super) fn pdbs_in(&self, namespace: &str) -> &'a [Pdb] {
+        let pdbs = &self.snapshot.pdbs;
+        let start = pdbs.partition_point(|pdb| pdb.meta.namespace.as_str() < namespace);
+        &pdbs[start..pdbs.partition_point(|pdb| pdb.meta.namespace.as_str() <= namespace)]
+    }
+
     pub(super) fn class(&self, class: &str) -> Option<&'a StorageClass> {
         self.classes.get(class).copied()
     }
@@ -226,6 +255,11 @@ impl<'a> Index<'a> {
         &self.usable
     }
 
+    /// The nodes that are Ready, but have the out-of-service taint.
+    pub(super) fn leftover_out_of_service_nodes(&self) -> &[&'a Node] {
+        &self.out_of_service
+    }
+
     /// The zones of [`Self::usable_nodes`].
     pub(super) fn usable_zones(&self) -> &BTreeSet<&'a str> {
         &self.usable_zones
@@ -238,6 +272,11 @@ impl<'a> Index<'a> {
 
     pub(super) fn service(&self, namespace: &str, service: &str) -> Option<&'a Service> {
         self.services.get(&(namespace, service)).copied()
+    }
+
+    /// Whether a Service has this IP address. Scans all Services.
+    pub(super) fn is_service_address(&self, ip: &str) -> bool {
+        self.snapshot.services.iter().any(|service| service.cluster_ip == ip)
     }
 
     /// The Services that select a pod with these labels.

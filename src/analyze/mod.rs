@@ -6,15 +6,20 @@
 //!          -> Topology    the members of the database, as their engine reports them
 //!          -> Report      for each StatefulSet: rows, headline, orphaned PVCs
 //!                         findings: one file per kind of object
+//!                         advice, causes: what a finding means, and which findings it explains
 //!                         safety: whether an ordinal is safe to stop
 //! ```
 
 pub mod report;
 
+mod advice;
+mod attachments;
+mod causes;
 mod claims;
 mod context;
 mod copies;
 mod credentials;
+mod evidence;
 mod findings;
 mod gaps;
 mod grouping;
@@ -45,6 +50,7 @@ mod verdict;
 mod volumes;
 mod writes;
 
+pub use evidence::{crashed_containers, has_troubled_pod};
 pub use grouping::{group_all, group_by_links, group_by_objects};
 pub(crate) use index::selects_labels;
 pub(crate) use owners::gitops_owner;
@@ -133,14 +139,18 @@ fn analyse(
     topology.parts.extend(copies::replica_parts(database, &topology, criteria.max_lag_bytes));
     let replication = ReplicationState::new(database, &topology);
     let report = |set| assemble(database, set, recognised.clone(), &topology, &replication, criteria);
-    let mut reports: Vec<Report> = database.sets.iter().map(report).collect();
-    let verdict = verdict::describe(database, &replication, &reports);
-    for report in &mut reports {
-        report.head.verdict.clone_from(&verdict);
+    let (mut reports, mut findings): (Vec<Report>, Vec<Findings>) = database.sets.iter().map(report).unzip();
+    causes::link(database, &topology, &mut findings);
+    let (alarm, safe_to_stop) = verdict::describe(database, &replication, &reports);
+    for (report, findings) in reports.iter_mut().zip(findings::finish(findings)) {
+        report.head.verdict = format!("{alarm}{safe_to_stop}");
+        report.head.alarm.clone_from(&alarm);
+        report.findings = findings;
     }
     AnalysedDatabase { reports, topology }
 }
 
+/// The report of a StatefulSet, and its findings apart: their causes may be in another StatefulSet.
 fn assemble<'a>(
     database: &DatabaseContext<'a>,
     context: &SetContext<'a>,
@@ -148,7 +158,7 @@ fn assemble<'a>(
     topology: &Topology,
     replication: &ReplicationState<'_>,
     criteria: &Criteria,
-) -> Report {
+) -> (Report, Findings) {
     let rollout = rollout::of(context);
     let orphaned_claims = ordinals::orphaned_claims(context);
     let mut findings = Findings::default();
@@ -158,9 +168,10 @@ fn assemble<'a>(
     ordinals::find_orphaned(context, topology, &orphaned_claims, &mut findings);
     claims::find(context, &mut findings);
     volumes::find(context, &mut findings);
+    attachments::find(context, &mut findings);
     nodes::find(context, &mut findings);
     usage::find(context, &mut findings);
-    pods::find(context, &mut findings);
+    pods::find(context, &recognised.engine, &mut findings);
     policies::find(context, &mut findings);
     policies::find_data_without_claim(database, context, &recognised, topology, &mut findings);
     services::find(context, topology, &mut findings);
@@ -173,10 +184,11 @@ fn assemble<'a>(
     writes::find(context, topology, &mut findings);
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);
+    advice::apply(database, context, &recognised.engine, topology, &mut findings);
     let data_without_pvc = policies::ephemeral_data(context, &recognised, topology).is_some();
     let safety = SafetyCheck { database, context, topology, replication, rollout: &rollout, data_without_pvc };
     let rows: Vec<_> =
         context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, safety.judge(ordinal))).collect();
     let head = head::head(context, recognised, topology, rollout);
-    Report { head, rows, orphaned_claims, findings: findings.finish() }
+    (Report { head, rows, orphaned_claims, findings: Vec::new() }, findings)
 }

@@ -1,35 +1,84 @@
-//! Nodes that are Ready again but still tainted as out of service.
+//! Findings about the nodes that have pods or volumes of a StatefulSet.
 
-use super::context::SetContext;
-use super::findings::{Findings, Kind, ObjectFinding};
-use super::node_access;
+use super::context::{OrdinalContext, SetContext};
+use super::findings::{Findings, Kind, RawFinding};
+use super::{names, node_access};
 use crate::model::{Code, Node, OUT_OF_SERVICE_TAINT, Resource, Severity};
-use crate::phrase::kubectl;
+use crate::phrase::{self, kubectl};
 
-/// Reports such nodes if `migrate` tainted them for this StatefulSet, or if one of its volumes is pinned to them.
+/// The conditions under which the kubelet evicts pods.
+const PRESSURES: [&str; 3] = ["DiskPressure", "MemoryPressure", "PIDPressure"];
+
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Nodes) {
         return;
     }
-    for node in context.index.nodes().filter(|node| node.is_out_of_service() && node.is_ready()) {
+    for node in context.ordinals.iter().filter_map(|ordinal| node_of(context, ordinal)) {
+        findings.add_optional(if node.is_ready() { check_pressure(node) } else { Some(not_ready(context, node)) });
+    }
+    for node in context.index.leftover_out_of_service_nodes() {
         findings.add_optional(leftover_taint(context, node));
     }
 }
 
-fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<ObjectFinding> {
+/// The node of an ordinal: that of its pod, or else the one that its volume is pinned to.
+pub(super) fn node_of<'a>(context: &SetContext<'a>, ordinal: &OrdinalContext<'a>) -> Option<&'a Node> {
+    ordinal.node.or_else(|| context.index.node(&pinned_to(context, ordinal)?))
+}
+
+/// The name of the node that a volume of the ordinal is pinned to.
+pub(super) fn pinned_to(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> Option<String> {
+    ordinal.claims.iter().find_map(|pvc| node_access::pinned_node(context.index, pvc.volume?))
+}
+
+/// `has been NotReady for 42m`, for the node that failed last.
+pub(super) fn down_since(context: &SetContext<'_>, nodes: &[&Node]) -> String {
+    let since = nodes.iter().filter_map(|node| context.index.seconds_since(node.readiness()?.since)).min();
+    since.map_or_else(
+        || "is NotReady".to_owned(),
+        |seconds| format!("has been NotReady for {}", phrase::duration(seconds)),
+    )
+}
+
+fn not_ready(context: &SetContext<'_>, node: &Node) -> RawFinding {
+    let is_there =
+        |ordinal: &&OrdinalContext<'_>| node_of(context, ordinal).is_some_and(|one| one.meta.name == node.meta.name);
+    let ordinals: Vec<&OrdinalContext<'_>> = context.ordinals.iter().filter(is_there).collect();
+    let members = names::list(&ordinals.iter().map(|ordinal| ordinal.name.to_string()).collect::<Vec<_>>());
+    let why = if ordinals.iter().any(|ordinal| pinned_to(context, ordinal).is_some()) {
+        format!("the data of {members} is on a local volume of this node")
+    } else {
+        format!("Kubernetes does not move {members} to another node until this one is Ready or marked out of service")
+    };
+    let reported = node.readiness().map(|ready| phrase::clause(&ready.message)).filter(|text| !text.is_empty());
+    let predicate = down_since(context, &[node]) + &reported.map(|text| format!(": {text}")).unwrap_or_default();
+    RawFinding::new(Severity::Warning, Code::NodeNotReady, Kind::Node, &node.meta.name, predicate).why(why)
+}
+
+fn check_pressure(node: &Node) -> Option<RawFinding> {
+    let pressure = node.conditions.iter().find(|one| one.status == "True" && PRESSURES.contains(&one.kind.as_str()))?;
+    let predicate = format!("has {}", pressure.kind);
+    let finding = RawFinding::new(Severity::Warning, Code::NodePressure, Kind::Node, &node.meta.name, predicate);
+    Some(finding.why("the kubelet evicts pods there, and admits no new ones"))
+}
+
+/// Reports a Ready node with the out-of-service taint, if `migrate` added it for this StatefulSet, or if a volume is pinned to the node.
+fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<RawFinding> {
     let name = node.meta.name.as_str();
     let (since_note, next) = match node.out_of_service_for() {
         Some((namespace, pod)) if namespace == context.namespace() && context.workload.ordinal_of(pod).is_some() => (
             format!(" since {pod} was migrated off it"),
             kubectl("stateful migrate {} --finish -n {}", &[&pod, &namespace]),
         ),
-        Some(_) | None if pins_volume(context, name) => {
+        Some(_) | None
+            if context.ordinals.iter().any(|ordinal| pinned_to(context, ordinal).as_deref() == Some(name)) =>
+        {
             (String::new(), kubectl("taint nodes {} {}:NoExecute-", &[&name, &OUT_OF_SERVICE_TAINT]))
         }
         Some(_) | None => return None,
     };
     Some(
-        ObjectFinding::new(
+        RawFinding::new(
             Severity::Warning,
             Code::NodeOutOfService,
             Kind::Node,
@@ -39,10 +88,4 @@ fn leftover_taint(context: &SetContext<'_>, node: &Node) -> Option<ObjectFinding
         .why("no pods run there until the taint is removed")
         .next(next),
     )
-}
-
-/// Whether a volume of the StatefulSet is pinned to the node.
-fn pins_volume(context: &SetContext<'_>, node: &str) -> bool {
-    let volumes = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter_map(|pvc| pvc.volume);
-    volumes.filter_map(|volume| node_access::pinned_node(context.index, volume)).any(|pinned_to| pinned_to == node)
 }

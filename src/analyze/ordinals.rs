@@ -1,7 +1,7 @@
 //! Ordinals without a pod, and orphaned PVCs.
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding, unique};
 use super::names;
 use super::node_access;
 use super::report::{OrphanedClaim, PodState};
@@ -12,13 +12,13 @@ use crate::phrase;
 
 /// Reports ordinals without a pod, and pods of another owner that have an ordinal's name.
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
-    let none_exists = context.pods().next().is_none();
+    let none_exists = context.ordinals.iter().all(|ordinal| ordinal.pod.or(ordinal.foreign).is_none());
     let mut waits_for: Option<&OrdinalContext<'_>> = None;
     for ordinal in context.desired_ordinals() {
         if let Some(foreign) = ordinal.foreign {
-            findings.add_merged(not_owned_finding(context, ordinal, foreign));
+            findings.add(not_owned_finding(context, ordinal, foreign));
         } else if ordinal.state == PodState::Missing && context.workload.meta.deleting.is_none() {
-            findings.add_merged(missing_pod_finding(context, ordinal, waits_for, none_exists));
+            findings.add(missing_pod_finding(context, ordinal, waits_for, none_exists));
         }
         if waits_for.is_none() && !ordinal.is_ready() {
             waits_for = Some(ordinal);
@@ -26,14 +26,24 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
 }
 
-fn not_owned_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, foreign: &Pod) -> ObjectFinding {
+fn not_owned_finding(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, foreign: &Pod) -> RawFinding {
     let name = ordinal.name.as_str();
     let finding =
-        |severity, predicate: String| ObjectFinding::new(severity, Code::PodNotOwned, Kind::Pod, name, predicate);
+        |severity, predicate: String| RawFinding::new(severity, Code::PodNotOwned, Kind::Pod, name, predicate);
+    let is_missing = |(key, value): &(&String, &String)| foreign.meta.labels.get(*key) != Some(*value);
+    let missing: Vec<_> = context.workload.selector.labels.iter().filter(is_missing).collect();
     match foreign.meta.controller() {
         None if context.workload.meta.deleting.is_some() => {
             finding(Severity::Warning, "is orphaned: its StatefulSet is being deleted".to_owned())
                 .why("it keeps running; a new StatefulSet with the same name and selector adopts it")
+        }
+        None if !missing.is_empty() && foreign.revision().is_some() => {
+            let labels: Vec<String> =
+                missing.iter().map(|(key, value)| phrase::command("{}={}", &[key, value])).collect();
+            let label = context.command(&format!("label pod {{}} {} --overwrite", labels.join(" ")), &[&name]);
+            finding(Severity::Critical, format!("lacks the label {} of its StatefulSet", phrase::list(&labels)))
+                .why("do not delete it: it may be the running database; the StatefulSet neither counts nor replaces it")
+                .option("restore the label, and the StatefulSet adopts the pod; Services that select the present value lose it", label)
         }
         owner => {
             let owner_note = owner.map_or_else(String::new, |owner| format!(" but by {} {}", owner.kind, owner.name));
@@ -49,7 +59,7 @@ fn missing_pod_finding(
     ordinal: &OrdinalContext<'_>,
     lower: Option<&OrdinalContext<'_>>,
     none_exists: bool,
-) -> ObjectFinding {
+) -> RawFinding {
     let severity = if none_exists { Severity::Critical } else { Severity::Warning };
     let terminating = ordinal.claims.iter().find(|pvc| pvc.claim.is_some_and(|claim| claim.meta.deleting.is_some()));
     let ordered = context.workload.pod_management == PodManagement::OrderedReady;
@@ -60,6 +70,8 @@ fn missing_pod_finding(
         format!(": {}", phrase::clause(error))
     } else if let Some(blocking_pvc) = terminating {
         format!(": it is created after pvc/{}, which is terminating, is deleted", blocking_pvc.name)
+    } else if let Some(lower) = lower.filter(|lower| ordered && lower.foreign.is_some()) {
+        format!(": OrderedReady waits for {}", lower.name)
     } else if let Some(lower) = lower.filter(|_| ordered) {
         format!(": OrderedReady waits for {}, which is not ready", lower.name)
     } else if behind {
@@ -67,13 +79,13 @@ fn missing_pod_finding(
     } else {
         String::new()
     };
-    ObjectFinding::new(severity, Code::PodMissing, Kind::Pod, ordinal.name.as_str(), format!("does not exist{reason}"))
+    RawFinding::new(severity, Code::PodMissing, Kind::Pod, ordinal.name.as_str(), format!("does not exist{reason}"))
         .why(if none_exists { "no pod of the StatefulSet is running" } else { "" })
         .next(context.command("describe statefulset {}", &[&context.workload.meta.name]))
 }
 
 /// The newest event that reports a failure to create this pod or one of its PVCs.
-fn failed_create_event<'a>(context: &SetContext<'a>, ordinal: &OrdinalContext<'a>) -> Option<&'a Event> {
+pub(super) fn failed_create_event<'a>(context: &SetContext<'a>, ordinal: &OrdinalContext<'a>) -> Option<&'a Event> {
     let about = |event: &&Event| {
         event.reason == "FailedCreate"
             && event
@@ -147,27 +159,29 @@ pub(super) fn find_orphaned(
     } else {
         let pods: Vec<String> =
             orphaned.iter().map(|orphaned| context.workload.pod_name(orphaned.ordinal).to_string()).collect();
-        let consequence = format!("{} would start with {old} after a scale-up", names::list(&unique(pods)));
+        let consequence = format!("{} would start with {old} after a scale-up", names::list(&unique(pods.iter())));
         if removable {
             format!("{consequence}; the command deletes {}", describe_deletion(&orphaned))
         } else {
             consequence
         }
     };
-    findings.add(Finding {
-        severity: if idle { Severity::Note } else { Severity::Warning },
-        code: Code::ClaimsOrphaned,
-        subject: format!("{}/{}", Kind::Claim.resource(), first.claim.name),
-        message: format!("{noun}{listed} {is} orphaned: {}", describe_range(context)),
-        why,
-        next: match primary {
+    findings.add(
+        Finding::new(
+            if idle { Severity::Note } else { Severity::Warning },
+            Code::ClaimsOrphaned,
+            &Kind::Claim.subject(&first.claim.name),
+            format!("{noun}{listed} {is} orphaned: {}", describe_range(context)),
+        )
+        .why(why)
+        .next(match primary {
             // Beside another primary, it would start as a second one.
             Some(_) if has_only_replicas(context, topology) => {
                 orphaned.last().and_then(|last| scale_up_command(context, last.ordinal))
             }
             Some(_) | None => removable.then(|| phrase::delete_claims(&names, context.namespace())),
-        },
-    });
+        }),
+    );
 }
 
 fn scale_up_command(context: &SetContext<'_>, ordinal: u32) -> Option<String> {
@@ -188,11 +202,6 @@ fn may_be_primary(context: &SetContext<'_>, topology: &Topology, orphaned: &Orph
     let services = context.index.services_selecting(context.namespace(), &labels);
     has_only_replicas(context, topology)
         || services.iter().any(|service| is_for_writes(service) && service.selector.contains_key(POD_NAME_LABEL))
-}
-
-fn unique(mut names: Vec<String>) -> Vec<String> {
-    names.dedup();
-    names
 }
 
 fn describe_range(context: &SetContext<'_>) -> String {

@@ -1,8 +1,8 @@
 //! PDBs, autoscalers, and controllers that revert changes.
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
-use super::report::PdbSummary;
+use super::findings::{Findings, Kind, RawFinding};
+use super::report::{Owner, PdbSummary};
 use super::{is_primary_label, owners};
 use crate::model::{ClaimPolicy, Code, Known, Pdb, Resource, Severity};
 use crate::phrase;
@@ -37,17 +37,32 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
     let pdbs = context.pdbs();
     let name = context.workload.meta.name.as_str();
-    if pdbs.is_empty() && context.workload.replicas > 1 {
-        let finding =
-            ObjectFinding::new(Severity::Note, Code::PdbMissing, Kind::Set, name, "has no PodDisruptionBudget")
-                .why("draining two nodes at once takes down two members at once");
-        findings.add_merged(ObjectFinding { next: create_pdb_command(context), ..finding });
+    if pdbs.is_empty() && context.workload.replicas > 1 && !has_pdb_for_role(context) {
+        let finding = RawFinding::new(Severity::Note, Code::PdbMissing, Kind::Set, name, "has no PodDisruptionBudget")
+            .why("draining two nodes at once takes down two members at once");
+        findings.add(finding.next(create_pdb_command(context)));
     }
     let running = context.pods().next().is_some();
     for pdb in pdbs.iter().filter(|pdb| running && pdb.observed && pdb.disruptions_allowed <= 0) {
-        findings.add_merged(blocking_finding(context, pdb));
+        findings.add(blocking_finding(context, pdb));
     }
     report_overlaps(context, findings);
+}
+
+/// Whether a PDB selects these pods by a label that none has at the moment, such as that of the primary. A second one would overlap with it.
+fn has_pdb_for_role(context: &SetContext<'_>) -> bool {
+    let template = &context.workload.template.labels;
+    context.index.pdbs_in(context.namespace()).iter().any(|pdb| {
+        let mut known =
+            pdb.selector.labels.iter().filter_map(|(key, value)| Some(template.get(key)? == value)).peekable();
+        known.peek().is_some()
+            && known.all(|is_equal| is_equal)
+            && pdb
+                .selector
+                .labels
+                .iter()
+                .any(|(key, value)| !template.contains_key(key) && is_primary_label(key, value))
+    })
 }
 
 /// The command that creates a PDB, if the StatefulSet's selector can be written on a command line.
@@ -61,11 +76,10 @@ fn create_pdb_command(context: &SetContext<'_>) -> Option<String> {
     plain.then(|| context.command(&format!("create pdb {{}} --selector={selector} --max-unavailable=1"), &names))
 }
 
-fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> ObjectFinding {
+fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> RawFinding {
     let (have, need) = (pdb.current_healthy, pdb.desired_healthy);
     let predicate = format!("allows no disruption: {have} healthy, {need} required ({})", rule(pdb));
-    let finding =
-        |severity| ObjectFinding::new(severity, Code::PdbBlocks, Kind::Pdb, pdb.meta.name.as_str(), predicate);
+    let finding = |severity| RawFinding::new(severity, Code::PdbBlocks, Kind::Pdb, pdb.meta.name.as_str(), predicate);
     // A label of the pod template is on every pod, even if its value is `master`.
     let is_on_one_pod = |key: &String| !context.workload.template.labels.contains_key(key);
     if pdb.selector.labels.iter().any(|(key, value)| is_primary_label(key, value) && is_on_one_pod(key)) {
@@ -81,7 +95,9 @@ fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> ObjectFinding {
     } else {
         "draining a node waits until more pods are healthy"
     };
-    finding(Severity::Warning).why(why)
+    let mut finding = finding(Severity::Warning).why(why);
+    finding.suspect = (!requires_all).then_some(Code::PodNotReady);
+    finding
 }
 
 fn report_overlaps(context: &SetContext<'_>, findings: &mut Findings) {
@@ -91,8 +107,8 @@ fn report_overlaps(context: &SetContext<'_>, findings: &mut Findings) {
             continue;
         }
         let names: Vec<String> = pdbs.iter().map(|pdb| pdb.meta.name.clone()).collect();
-        findings.add_merged(
-            ObjectFinding::new(
+        findings.add(
+            RawFinding::new(
                 Severity::Warning,
                 Code::PdbsOverlap,
                 Kind::Pod,
@@ -142,9 +158,9 @@ pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings
             (Severity::Note, "it reverts manual scaling")
         };
         let name = scaler.meta.name.as_str();
-        let finding = ObjectFinding::new(severity, Code::AutoscalerPresent, Kind::Autoscaler, name, predicate).why(why);
+        let finding = RawFinding::new(severity, Code::AutoscalerPresent, Kind::Autoscaler, name, predicate).why(why);
         // KEDA reverts changes of its autoscalers.
-        findings.add_merged(match scaler.meta.labels.get(KEDA_LABEL) {
+        findings.add(match scaler.meta.labels.get(KEDA_LABEL) {
             Some(object) => {
                 let pause = context.command("annotate scaledobject {} autoscaling.keda.sh/paused=true", &[object]);
                 finding.qualifier(format!("KEDA ScaledObject {object}")).next(pause)
@@ -152,6 +168,7 @@ pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings
             None => finding,
         });
     }
+    findings.add_optional(check_autoscaler_conflict(context));
     if let Some(owner) = owners::of(context.workload).filter(|owner| owner.reverts) {
         let predicate = format!("is managed by {} ({})", owner.title, owner.by);
         let why = owner.instead.map_or_else(
@@ -159,7 +176,36 @@ pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings
             |instead| format!("changes to the StatefulSet are reverted: change {instead} instead"),
         );
         let name = context.workload.meta.name.as_str();
-        findings
-            .add_merged(ObjectFinding::new(Severity::Note, Code::OwnedByOperator, Kind::Set, name, predicate).why(why));
+        findings.add(RawFinding::new(Severity::Note, Code::OwnedByOperator, Kind::Set, name, predicate).why(why));
     }
+}
+
+/// An autoscaler reports the value that it has set. Another value in the StatefulSet was set by something else afterwards.
+fn check_autoscaler_conflict(context: &SetContext<'_>) -> Option<RawFinding> {
+    let (scalers, replicas) = (context.index.autoscalers(context.workload), context.workload.replicas);
+    // An autoscaler is inactive while its target has no replicas.
+    let scaler =
+        scalers.iter().find(|one| replicas > 0 && one.desired_replicas > 0 && one.desired_replicas != replicas)?;
+    let (other, remedy) = match scalers.iter().find(|other| other.meta.name != scaler.meta.name) {
+        Some(other) => (format!("hpa/{}", other.meta.name), "delete one of the autoscalers".to_owned()),
+        None => match owners::of(context.workload).filter(|owner| owner.reverts)? {
+            Owner { title, is_gitops: true, .. } => {
+                let remedy =
+                    format!("remove `replicas` from the manifest that {title} applies, or delete the autoscaler");
+                (title, remedy)
+            }
+            Owner { title, .. } => {
+                (title, "make the autoscaler scale the resource of the operator, or delete it".to_owned())
+            }
+        },
+    };
+    let predicate = format!(
+        "conflicts with {other}: it sets {} replicas, which are reverted to {replicas}",
+        scaler.desired_replicas
+    );
+    Some(
+        RawFinding::new(Severity::Warning, Code::AutoscalerConflict, Kind::Autoscaler, &scaler.meta.name, predicate)
+            .why("pods are created and deleted again and again")
+            .option(remedy, None),
+    )
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use super::node_access;
 use super::volumes;
 use crate::model::{Code, Resource, Severity};
@@ -99,6 +99,6 @@ fn report_colocated(
     let why = format!("if that {domain} fails, {} of {} members are down", members.len(), context.workload.replicas);
     for ordinal in members {
         let name = ordinal.name.as_str();
-        findings.add_merged(ObjectFinding::new(Severity::Warning, code, Kind::Pod, name, predicate).why(why.clone()));
+        findings.add(RawFinding::new(Severity::Warning, code, Kind::Pod, name, predicate).why(why.clone()));
     }
 }

@@ -1,28 +1,35 @@
 //! Findings about existing pods.
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::evidence;
+use super::findings::{Findings, Kind, RawFinding};
+use super::nodes;
 use super::report::PodState;
 use super::state::{self, STARTUP_GRACE_SECONDS};
-use crate::model::{Code, Pod, Resource, Severity};
-use crate::phrase::{self, kubectl};
+use crate::model::{Code, ContainerState, Phase, Pod, Resource, Severity};
+use crate::phrase;
 
 /// Time after the grace period until a terminating pod counts as stuck: the kubelet still kills its containers and
 /// unmounts its volumes.
 const STUCK_SECONDS: i64 = 30;
 
-pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
+/// The exit codes of a container that the kubelet has stopped: a clean shutdown, SIGKILL, SIGTERM.
+const STOPPED_EXIT_CODES: [i32; 3] = [0, 137, 143];
+
+/// The reason for users who may not read nodes.
+const NODE_REPORTED_DOWN: &str = "event NodeNotReady";
+
+pub(super) fn find(context: &SetContext<'_>, engine: &str, findings: &mut Findings) {
     for ordinal in &context.ordinals {
         let Some(pod) = ordinal.pod else { continue };
         findings.add_optional(match &ordinal.state {
             PodState::Terminating => check_stuck_terminating(context, ordinal, pod),
-            PodState::Ready => check_restart_loop(context, ordinal, pod),
+            PodState::Ready => check_restart_loop(context, engine, ordinal, pod),
             PodState::Pending(why) => {
-                check_restart_loop(context, ordinal, pod).or_else(|| check_pending(context, ordinal, pod, why))
+                check_restart_loop(context, engine, ordinal, pod).or_else(|| check_pending(context, ordinal, pod, why))
             }
-            PodState::NotReady(why) => {
-                check_restart_loop(context, ordinal, pod).or_else(|| check_not_ready(context, ordinal, pod, why))
-            }
+            PodState::NotReady(why) => check_restart_loop(context, engine, ordinal, pod)
+                .or_else(|| check_not_ready(context, ordinal, pod, why)),
             PodState::Failed(why) => Some(
                 finding(ordinal, Severity::Warning, Code::PodNotReady, format!("has terminated: {why}"))
                     .next(context.command("describe pod {}", &[&ordinal.name])),
@@ -32,20 +39,20 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     }
 }
 
-fn finding(ordinal: &OrdinalContext<'_>, severity: Severity, code: Code, predicate: String) -> ObjectFinding {
-    ObjectFinding::new(severity, code, Kind::Pod, ordinal.name.as_str(), predicate)
+fn finding(ordinal: &OrdinalContext<'_>, severity: Severity, code: Code, predicate: String) -> RawFinding {
+    RawFinding::new(severity, code, Kind::Pod, ordinal.name.as_str(), predicate)
 }
 
 fn is_young(context: &SetContext<'_>, pod: &Pod) -> bool {
     context.index.seconds_since(pod.meta.created).is_some_and(|age| age < STARTUP_GRACE_SECONDS)
 }
 
-fn check_pending(
-    context: &SetContext<'_>,
+fn check_pending<'a>(
+    context: &SetContext<'a>,
     ordinal: &OrdinalContext<'_>,
-    pod: &Pod,
+    pod: &'a Pod,
     why: &str,
-) -> Option<ObjectFinding> {
+) -> Option<RawFinding> {
     let unschedulable = pod.condition("PodScheduled").is_some_and(|condition| condition.reason == "Unschedulable");
     if is_young(context, pod) && !unschedulable && state::broken_reason(pod, context.index.now()).is_none() {
         return None;
@@ -66,7 +73,9 @@ fn check_pending(
             });
             format!("pvc/{} is {phase}", unbound_pvc.name)
         }
-        Some(_) | None => why.to_owned(),
+        // Events of volumes remain after the containers have started.
+        None if why == state::CREATING => evidence::start_failure(context.index, pod).unwrap_or_else(|| why.to_owned()),
+        Some(_) | None => evidence::with_pull_failure(context.index, pod, why),
     };
     Some(
         finding(ordinal, Severity::Warning, Code::PodPending, format!("{}: {reason}", pending_since(context, pod)))
@@ -79,12 +88,12 @@ fn pending_since(context: &SetContext<'_>, pod: &Pod) -> String {
     age.map_or_else(|| "is pending".to_owned(), |seconds| format!("has been pending for {}", phrase::duration(seconds)))
 }
 
-fn check_not_ready(
-    context: &SetContext<'_>,
+fn check_not_ready<'a>(
+    context: &SetContext<'a>,
     ordinal: &OrdinalContext<'_>,
-    pod: &Pod,
+    pod: &'a Pod,
     why: &str,
-) -> Option<ObjectFinding> {
+) -> Option<RawFinding> {
     if is_young(context, pod) && state::broken_reason(pod, context.index.now()).is_none() {
         return None;
     }
@@ -93,28 +102,56 @@ fn check_not_ready(
         || "is not ready".to_owned(),
         |seconds| format!("has not been ready for {}", phrase::duration(seconds)),
     );
+    let why = if ordinal.node.is_none() && evidence::is_node_reported_down(context.index, pod) {
+        NODE_REPORTED_DOWN.to_owned()
+    } else {
+        let failure = evidence::probe_failure(context.index, pod, ["Readiness", "Startup"]);
+        failure.filter(|_| ordinal.fails_readiness_probe()).unwrap_or_else(|| why.to_owned())
+    };
     let finding = finding(ordinal, Severity::Warning, Code::PodNotReady, format!("{is_not_ready}: {why}"));
-    Some(match ordinal.node.filter(|node| !node.is_ready()) {
-        Some(node) => finding.next(kubectl("describe node {}", &[&node.meta.name])),
-        None => finding.next(context.command("describe pod {}", &[&ordinal.name])),
-    })
+    Some(finding.next(context.command("describe pod {}", &[&ordinal.name])))
 }
 
-fn check_restart_loop(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<ObjectFinding> {
+fn check_restart_loop<'a>(
+    context: &SetContext<'a>,
+    engine: &str,
+    ordinal: &OrdinalContext<'_>,
+    pod: &'a Pod,
+) -> Option<RawFinding> {
     let container = state::crash_looping_container(pod, context.index.now())?;
     let end = state::last_end(container);
     let ending = end.map(|end| format!(", last {}", state::describe_exit(end))).unwrap_or_default();
     let ended = end.and_then(|end| context.index.seconds_since(end.at));
     let ago = ended.map(|seconds| format!(", {} ago", phrase::duration(seconds))).unwrap_or_default();
     let times = if container.restarts == 1 { "once".to_owned() } else { format!("{} times", container.restarts) };
-    let predicate = format!("is restarting repeatedly: container {} restarted {times}{ending}{ago}", container.name);
-    let finding = finding(ordinal, Severity::Warning, Code::PodRestarting, predicate)
-        .next(context.command("logs {} -c {} --previous", &[&ordinal.name, &container.name]));
-    let killed = end.is_some_and(|end| end.reason == "OOMKilled");
-    Some(if killed { finding.why("the container exceeded its memory limit") } else { finding })
+    let error = crash_reason(context, engine, pod, container).map(|error| format!("; {error}")).unwrap_or_default();
+    let predicate =
+        format!("is restarting repeatedly: container {} restarted {times}{ending}{ago}{error}", container.name);
+    let previous = if matches!(container.now, Phase::Ended(_)) { "" } else { " --previous" };
+    let logs = context.command(&format!("logs {{}} -c {{}}{previous}"), &[&ordinal.name, &container.name]);
+    Some(finding(ordinal, Severity::Warning, Code::PodRestarting, predicate).next(logs))
 }
 
-fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>, pod: &Pod) -> Option<ObjectFinding> {
+/// The event or the log line that explains the last termination. The log of a container that was killed does not.
+fn crash_reason<'a>(
+    context: &SetContext<'a>,
+    engine: &str,
+    pod: &'a Pod,
+    container: &ContainerState,
+) -> Option<String> {
+    let end = state::last_end(container).filter(|end| end.reason != "OOMKilled")?;
+    let log = context.index.log(pod, &container.name).filter(|log| !log.is_empty()).unwrap_or(&end.message);
+    let is_stopped = STOPPED_EXIT_CODES.contains(&end.exit_code);
+    let probe = || evidence::probe_failure(context.index, pod, ["Liveness", "Startup"]).filter(|_| is_stopped);
+    let from_log = |line| format!("log: {line}");
+    evidence::known_error(engine, log).map(from_log).or_else(probe).or_else(|| evidence::last_error(log).map(from_log))
+}
+
+fn check_stuck_terminating<'a>(
+    context: &SetContext<'a>,
+    ordinal: &OrdinalContext<'_>,
+    pod: &'a Pod,
+) -> Option<RawFinding> {
     let overdue = context.index.seconds_since(pod.meta.deleting).filter(|overdue| *overdue > STUCK_SECONDS)?;
     let begin = format!("has been stuck terminating for {}", phrase::duration(overdue));
     let stuck_finding =
@@ -130,16 +167,13 @@ fn check_stuck_terminating(context: &SetContext<'_>, ordinal: &OrdinalContext<'_
                 .why(format!("{replaced} until this pod is removed; Kubernetes does that within minutes"))
                 .next(describe)
         }
+        None if evidence::is_node_reported_down(context.index, pod) => {
+            stuck_finding(Severity::Critical, format!(": {NODE_REPORTED_DOWN}"))
+        }
         Some(host) if !host.is_ready() => {
-            let since = host.readiness().and_then(|ready| context.index.seconds_since(ready.since));
-            let down = since.map_or_else(
-                || "is NotReady".to_owned(),
-                |seconds| format!("has been NotReady for {}", phrase::duration(seconds)),
-            );
+            let down = nodes::down_since(context, &[host]);
             stuck_finding(Severity::Critical, format!(": node/{node} {down}{}", finalizer_note(pod)))
-                .why(format!("{replaced} until {node} is Ready again or marked out of service. Only if that machine is certainly \
-             powered off: `{}`", kubectl("taint nodes {} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute", &[&node])))
-                .next(kubectl("describe node {}", &[&node]))
+                .why(format!("{replaced} until {node} is Ready again or marked out of service"))
         }
         Some(_) if pod.meta.finalizers.is_empty() => {
             stuck_finding(Severity::Warning, format!("; node/{node} is Ready"))

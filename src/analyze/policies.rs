@@ -1,7 +1,7 @@
 //! Retention policies that delete data, and databases whose data is not on a PVC.
 
 use super::context::{DatabaseContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use crate::engine;
 use crate::model::{ClaimPolicy, Code, ContainerSpec, EphemeralKind, Recognised, Resource, Severity, Topology};
 
@@ -67,16 +67,16 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         context.command(template, &[&name, &field])
     };
     let finding =
-        |severity, predicate: &str| ObjectFinding::new(severity, Code::PolicyDeletesData, Kind::Set, name, predicate);
+        |severity, predicate: &str| RawFinding::new(severity, Code::PolicyDeletesData, Kind::Set, name, predicate);
     if workload.when_scaled == ClaimPolicy::Delete {
-        findings.add_merged(
+        findings.add(
             finding(Severity::Warning, "deletes PVCs on scale-down (whenScaled: Delete)")
                 .why("a scale-down by mistake or by an autoscaler deletes data")
                 .next(retain_command("whenScaled")),
         );
     }
     if workload.when_deleted == ClaimPolicy::Delete && workload.meta.deleting.is_none() {
-        findings.add_merged(
+        findings.add(
             finding(Severity::Note, "deletes its PVCs when it is deleted (whenDeleted: Delete)")
                 .why("deleting the StatefulSet deletes its data, even if it is only to be re-created")
                 .next(retain_command("whenDeleted")),
@@ -125,7 +125,7 @@ pub(super) fn find_data_without_claim(
         )
     };
     let name = context.workload.meta.name.as_str();
-    findings.add_merged(ObjectFinding::new(severity, Code::DataWithoutClaim, Kind::Set, name, predicate).why(why));
+    findings.add(RawFinding::new(severity, Code::DataWithoutClaim, Kind::Set, name, predicate).why(why));
 }
 
 /// A database container whose data is not on a PVC.

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Criteria;
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::credentials;
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use super::names;
 use super::slots;
 use crate::engine;
 use crate::model::{
-    Answer, Code, DATABASE_ANNOTATION, Known, Member, Node, PodName, Recognised, Resource, Role, Severity, Topology,
+    Answer, Code, DATABASE_ANNOTATION, Finding, Known, Member, Node, PodName, Recognised, Resource, Role, Severity,
+    Topology,
 };
 use crate::phrase;
 
@@ -56,6 +57,7 @@ pub(super) fn find(
     for member in &topology.members {
         cluster.check_replica(member, findings);
     }
+    findings.add_optional(cluster.check_source_addresses());
     cluster.check_sync_standbys(findings);
     slots::find(topology, findings);
     cluster.check_membership(findings);
@@ -145,15 +147,39 @@ pub(crate) fn find_diverged(topology: &Topology) -> Vec<(&Member, String)> {
     topology.members.iter().filter_map(|member| Some((member, differs(member)?))).collect()
 }
 
-fn pod_finding(severity: Severity, code: Code, member: &Member, predicate: String) -> ObjectFinding {
-    ObjectFinding::new(severity, code, Kind::Pod, member.pod.as_str(), predicate)
+fn pod_finding(severity: Severity, code: Code, member: &Member, predicate: String) -> RawFinding {
+    RawFinding::new(severity, code, Kind::Pod, member.pod.as_str(), predicate)
+}
+
+/// The old primary of a failover, if it has started again beside the new one.
+fn stale_primary(primaries: &[&Member]) -> Option<RawFinding> {
+    let [one, other] = primaries else { return None };
+    let (old, new) = if one.timeline? < other.timeline? { (one, other) } else { (other, one) };
+    let has_replicas = |member: &Member| member.followers.as_ref().map(|followers| !followers.is_empty());
+    let is_stale =
+        old.system_id == new.system_id && old.timeline < new.timeline && has_replicas(new)? && !has_replicas(old)?;
+    let predicate = format!(
+        "is a second primary: {} was promoted later (timeline {}), and has the replicas",
+        new.pod, new.timeline?
+    );
+    is_stale.then(|| {
+        pod_finding(Severity::Critical, Code::StalePrimary, old, predicate)
+            .why("each accepts writes that the other does not have")
+            .option(
+                format!(
+                    "disconnect its clients, save what was written to it, then rewind or re-clone it from {}",
+                    new.pod
+                ),
+                None,
+            )
+    })
 }
 
 impl ReplicationCheck<'_, '_> {
-    fn workload_finding(&self, severity: Severity, code: Code, predicate: String) -> ObjectFinding {
+    fn workload_finding(&self, severity: Severity, code: Code, predicate: String) -> RawFinding {
         let set = self.database.first().workload;
         let kind = if set.database.is_some() { Kind::Database } else { Kind::Set };
-        ObjectFinding::new(severity, code, kind, set.database_name(), predicate)
+        RawFinding::new(severity, code, kind, set.database_name(), predicate)
     }
 
     /// Separating the StatefulSets silently would hide a split brain.
@@ -166,6 +192,8 @@ impl ReplicationCheck<'_, '_> {
 
     fn check_primaries(&self, findings: &mut Findings) {
         match &self.replication.leadership {
+            Leadership::None | Leadership::NoneKnown(_)
+                if self.topology.findings.iter().any(|one| one.code == Code::NoPrimary) => {}
             Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => {}
             Leadership::Several(primaries) => {
                 let on = |member: &Member| member.timeline.map(|timeline| format!(" (timeline {timeline})"));
@@ -177,7 +205,8 @@ impl ReplicationCheck<'_, '_> {
                 let why =
                     "each accepts writes that the others do not have: first disconnect the clients from all but one";
                 let finding = self.workload_finding(Severity::Critical, Code::TwoPrimaries, predicate);
-                findings.add_merged(finding.why(self.with_grouping_hint(why)));
+                findings.add(finding.why(self.with_grouping_hint(why)));
+                findings.add_optional(stale_primary(primaries));
             }
             Leadership::None => {
                 let members = self.topology.members.len();
@@ -186,18 +215,18 @@ impl ReplicationCheck<'_, '_> {
                 } else {
                     format!("none of its {members} members accepts writes")
                 };
-                findings.add_merged(
+                findings.add(
                     self.workload_finding(Severity::Critical, Code::NoPrimary, format!("has no primary: {none}"))
                         .why("every write fails"),
                 );
             }
             Leadership::NoneKnown(_) if self.replication.is_primary_behind_login => {}
-            Leadership::NoneKnown(unresponsive) => findings.add_merged(self.no_known_primary(unresponsive)),
+            Leadership::NoneKnown(unresponsive) => findings.add(self.no_known_primary(unresponsive)),
         }
     }
 
     /// Reports that no primary responded. If a replica still receives changes, a primary is probably running.
-    fn no_known_primary(&self, unresponsive: &[&Member]) -> ObjectFinding {
+    fn no_known_primary(&self, unresponsive: &[&Member]) -> RawFinding {
         let any_receiving = self.topology.members.iter().any(is_receiving);
         let severity = if any_receiving { Severity::Warning } else { Severity::Critical };
         let names: Vec<String> = unresponsive.iter().map(|member| member.pod.to_string()).collect();
@@ -209,14 +238,7 @@ impl ReplicationCheck<'_, '_> {
         } else {
             "writes may fail"
         };
-        let finding = self.workload_finding(severity, Code::NoPrimary, predicate).why(why);
-        let first = self.database.first();
-        let (engine, _) = engine::recognise(first.workload, None);
-        let has_candidate = self.topology.members.iter().any(|member| member.role == Known::Value(Role::Replica));
-        if any_receiving || !has_candidate || engine.promoter.is_none() {
-            return finding;
-        }
-        finding.next(first.command("stateful promote {} --failover --dry-run", &[&first.workload.database_name()]))
+        self.workload_finding(severity, Code::NoPrimary, predicate).why(why)
     }
 
     fn check_divergence(&self, findings: &mut Findings) {
@@ -228,18 +250,32 @@ impl ReplicationCheck<'_, '_> {
                 || "it must be rewound or re-cloned, and may have unreplicated transactions".to_owned(),
                 |leader| format!("it may only be behind: make it replicate from {}, and rewind or re-clone it only if that fails", leader.pod),
             );
-            findings.add_merged(
-                pod_finding(Severity::Critical, Code::TimelineDiverged, member, predicate.clone()).why(why),
-            );
+            findings.add(pod_finding(Severity::Critical, Code::TimelineDiverged, member, predicate.clone()).why(why));
         }
         if leader.is_some() {
             return;
         }
-        let ids: BTreeMap<&str, &Member> =
-            self.topology.members.iter().filter_map(|member| Some((member.system_id.as_deref()?, member))).collect();
-        if ids.len() > 1 {
-            let predicate = format!("has members of {} different clusters", ids.len());
-            findings.add_merged(
+        let mut clusters: BTreeMap<&str, Vec<&Member>> = BTreeMap::new();
+        for member in &self.topology.members {
+            if let Some(id) = &member.system_id {
+                clusters.entry(id).or_default().push(member);
+            }
+        }
+        // In several StatefulSets, the smaller cluster may be a database of its own.
+        let is_main =
+            |members: &&Vec<&Member>| self.database.sets.len() == 1 && 2 * members.len() > self.topology.members.len();
+        if let Some(main) = clusters.values().find(is_main) {
+            let names = names::list(&main.iter().map(|member| member.pod.to_string()).collect::<Vec<_>>());
+            for member in clusters.values().flatten().filter(|member| member.system_id != main[0].system_id) {
+                let predicate = format!("is in a separate cluster: its cluster ID is not that of {names}");
+                findings
+                    .add(pod_finding(Severity::Critical, Code::SeparateCluster, member, predicate).why(
+                        "each cluster has its own data, and the larger one may be the one that has started empty",
+                    ));
+            }
+        } else if clusters.len() > 1 {
+            let predicate = format!("has members of {} different clusters", clusters.len());
+            findings.add(
                 self.workload_finding(Severity::Critical, Code::TimelineDiverged, predicate)
                     .why(self.with_grouping_hint("they cannot form one cluster")),
             );
@@ -254,8 +290,10 @@ impl ReplicationCheck<'_, '_> {
         let may_have_primary = !matches!(self.replication.leadership, Leadership::None);
         let has_diverged = self.replication.divergence_of(&member.pod).is_some();
         if is_disconnected(member) && may_have_primary && !has_diverged {
-            let state = member.replication.as_ref().map(|state| format!(" ({state})")).unwrap_or_default();
-            findings.add_merged(
+            let describe =
+                |state: &String| if state.contains(": ") { format!(": {state}") } else { format!(" ({state})") };
+            let state = member.replication.as_ref().map(describe).unwrap_or_default();
+            findings.add(
                 pod_finding(
                     Severity::Warning,
                     Code::ReplicaDisconnected,
@@ -266,16 +304,18 @@ impl ReplicationCheck<'_, '_> {
             );
         }
         if member.replay_paused {
-            findings.add_merged(
+            findings.add(
                 pod_finding(Severity::Warning, Code::ReplayPaused, member, "has replay paused".to_owned())
                     .why("it receives changes but does not apply them until replay is resumed"),
             );
         }
-        let Some(lag) = &member.lag else { return };
+        let is_delayed =
+            |one: &Finding| one.code == Code::ReplayDelayed && one.subject == Kind::Pod.subject(&member.pod);
+        let Some(lag) = member.lag.as_ref().filter(|_| !self.topology.findings.iter().any(is_delayed)) else { return };
         if let Some(bytes) = lag.bytes.value().filter(|bytes| **bytes > self.max_lag_bytes) {
             let delay = lag.delay_ms.value().map(|delay| format!(" ({})", phrase::delay(*delay))).unwrap_or_default();
             let limit = phrase::bytes(self.max_lag_bytes);
-            findings.add_merged(
+            findings.add(
                 pod_finding(
                     Severity::Warning,
                     Code::LagHigh,
@@ -287,11 +327,27 @@ impl ReplicationCheck<'_, '_> {
         }
     }
 
+    /// Replicas that all try an IP address which no pod has, although every pod runs.
+    fn check_source_addresses(&self) -> Option<RawFinding> {
+        let mut sources =
+            self.topology.members.iter().filter(|member| is_disconnected(member)).map(|member| &member.source);
+        let source = sources.next()?.as_ref().filter(|source| source.parse::<std::net::IpAddr>().is_ok())?;
+        let is_other = |ordinal: &OrdinalContext<'_>| ordinal.is_running() && !ordinal.is_host(source);
+        let is_service = self.database.first().index.is_service_address(source);
+        (!is_service && sources.all(|other| other.as_ref() == Some(source)) && self.database.ordinals().all(is_other))
+            .then(|| {
+                let predicate = format!("has replicas of {source}, which is not the address of any of its pods");
+                self.workload_finding(Severity::Warning, Code::AddressesChanged, predicate)
+                    .why("unless that is an external server, the primary has got a new IP address")
+                    .option("point the replicas and any sentinels to the primary by its DNS name", None)
+            })
+    }
+
     fn check_sync_standbys(&self, findings: &mut Findings) {
         let Some(rule) = &self.topology.sync else { return };
         let Some(confirming) = rule.confirming.value().filter(|confirming| **confirming < rule.wanted) else { return };
         let predicate = format!("has {confirming} of {} synchronous replicas ({})", rule.wanted, rule.setting);
-        findings.add_merged(
+        findings.add(
             self.workload_finding(Severity::Critical, Code::SyncStandbyMissing, predicate)
                 .why("commits wait until enough replicas confirm"),
         );
@@ -299,7 +355,7 @@ impl ReplicationCheck<'_, '_> {
 
     fn check_membership(&self, findings: &mut Findings) {
         for name in self.topology.members_without_pod.value().into_iter().flatten() {
-            findings.add_merged(
+            findings.add(
                 self.workload_finding(
                     Severity::Warning,
                     Code::MemberWithoutPod,
@@ -310,8 +366,8 @@ impl ReplicationCheck<'_, '_> {
         }
         let known: BTreeSet<_> = self.topology.members.iter().map(|member| &member.pod).collect();
         for ordinal in self.database.ordinals().filter(|entry| entry.is_running() && !known.contains(&entry.name)) {
-            findings.add_merged(
-                ObjectFinding::new(
+            findings.add(
+                RawFinding::new(
                     Severity::Warning,
                     Code::PodWithoutMember,
                     Kind::Pod,
@@ -365,13 +421,13 @@ pub(super) fn find_unresponsive(
             (Known::Value(_), None) => continue,
         };
         let what = if severity == Severity::Note { "has an incomplete status" } else { "has an unknown role" };
-        let finding = ObjectFinding::new(
+        let finding = RawFinding::new(
             severity,
             Code::ProbeFailed,
             Kind::Pod,
             entry.name.as_str(),
             format!("{what}: {}", phrase::clause(reason)),
         );
-        findings.add_merged(finding.why("unknown counts as unsafe"));
+        findings.add(finding.why("unknown counts as unsafe"));
     }
 }

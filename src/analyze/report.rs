@@ -5,12 +5,13 @@ use std::borrow::Cow;
 use serde::Serialize;
 
 use crate::model::{
-    ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, PodName, Recognised, Role, Sessions, SyncRule,
-    SyncState, Uid, VolumeName, WorkloadName,
+    ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, PodName, Recognised, Role, Sessions, Severity,
+    SyncRule, SyncState, Uid, VolumeName, WorkloadName,
 };
 
 /// Everything that `status` shows about one StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
     /// The StatefulSet as a whole.
@@ -19,11 +20,22 @@ pub struct Report {
     pub rows: Vec<Row>,
     /// Orphaned PVCs: those of ordinals outside the range.
     pub orphaned_claims: Vec<OrphanedClaim>,
-    /// The findings, the most severe first.
+    /// The findings: the causes, the most severe first, and then their consequences.
     pub findings: Vec<Finding>,
 }
 
 impl Report {
+    /// The findings that no other finding explains.
+    pub fn causes(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(|finding| finding.is_cause())
+    }
+
+    /// The most important cause, unless it is only a note.
+    #[must_use]
+    pub fn first_problem(&self) -> Option<&Finding> {
+        self.causes().next().filter(|finding| finding.severity != Severity::Note)
+    }
+
     /// Combines the reports of the StatefulSets of one database. The head has the name and the counts of the database; its other
     /// fields about a StatefulSet are those of the first one.
     ///
@@ -63,6 +75,7 @@ impl Head {
 
 /// The StatefulSet as a whole.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Head {
     /// The namespace.
@@ -122,10 +135,14 @@ pub struct Head {
     pub pdbs: Known<Vec<PdbSummary>>,
     /// Which pods are safe to stop now: "safe to stop: db-1 or db-2, one at a time".
     pub verdict: String,
+    /// The start of the verdict if the database as a whole is in trouble: "NO PRIMARY; ".
+    #[serde(skip)]
+    pub alarm: String,
 }
 
 /// Progress of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", tag = "state")]
 pub enum Rollout {
     /// Every pod has the update revision.
@@ -158,6 +175,7 @@ pub enum Rollout {
 
 /// The operator, deployment tool or chart that manages a StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Owner {
     /// Its name: "Zalando postgres-operator", "Helm".
@@ -178,6 +196,7 @@ pub struct Owner {
 
 /// The governing Service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceSummary {
     /// Its name; empty if the StatefulSet has none.
@@ -188,6 +207,7 @@ pub struct ServiceSummary {
 
 /// A PDB that covers the pods.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct PdbSummary {
     /// Its name.
@@ -200,6 +220,7 @@ pub struct PdbSummary {
 
 /// One ordinal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
     /// The ordinal.
@@ -255,6 +276,7 @@ pub fn is_peer_cluster(rows: &[Row]) -> bool {
 
 /// The state of an ordinal's pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", tag = "state", content = "why")]
 pub enum PodState {
     /// Ready.
@@ -275,6 +297,7 @@ pub enum PodState {
 
 /// A PVC of an ordinal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RowClaim {
     /// Its name.
@@ -299,6 +322,7 @@ pub struct RowClaim {
 
 /// An orphaned PVC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct OrphanedClaim {
     /// The ordinal it belonged to.
@@ -313,6 +337,7 @@ pub struct OrphanedClaim {
 
 /// Whether an ordinal is safe to stop now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", tag = "answer", content = "blockers")]
 pub enum Safe {
     /// Safe.
@@ -325,6 +350,7 @@ pub enum Safe {
 
 /// A reason not to stop an ordinal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Blocker {
     /// Stable code for scripts: `primary`, `pdb`, `lastCopy`, `syncStandby`, `lowerOrdinals`, `lag`, `quorum`,

@@ -1,7 +1,7 @@
 //! Progress of a rollout, and what blocks it.
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use super::names;
 use super::report::Rollout;
 use super::state;
@@ -70,8 +70,8 @@ pub(super) fn find(context: &SetContext<'_>, rollout: &Rollout, findings: &mut F
         .collect();
     match rollout {
         Rollout::Stuck { .. } => findings.add_optional(stuck_finding(context)),
-        Rollout::WaitsForDeletion { .. } => findings.add_merged(
-            ObjectFinding::new(
+        Rollout::WaitsForDeletion { .. } => findings.add(
+            RawFinding::new(
                 Severity::Note,
                 Code::OnDeletePending,
                 Kind::Set,
@@ -93,29 +93,29 @@ fn pronoun_has(names: &[String]) -> &'static str {
     if names.len() == 1 { "it has" } else { "they have" }
 }
 
-fn stuck_finding(context: &SetContext<'_>) -> Option<ObjectFinding> {
+fn stuck_finding(context: &SetContext<'_>) -> Option<RawFinding> {
     let (ordinal, reason) = find_blocking_pod(context)?;
     let reason = if reason.is_empty() { "it is not ready".to_owned() } else { reason };
     let pod = ordinal.name.as_str();
     let delete = context.command("delete pod {}", &[&pod]);
     let set = &context.workload.meta.name;
-    let finding =
-        |predicate: String| ObjectFinding::new(Severity::Warning, Code::RolloutStuck, Kind::Pod, pod, predicate);
+    let finding = |predicate: String| RawFinding::new(Severity::Warning, Code::RolloutStuck, Kind::Pod, pod, predicate);
     Some(if is_updated(context, ordinal) {
         finding(format!("has the new revision and blocks the rollout of {set}: {reason}"))
-            .why(format!(
-                "after the template is corrected, delete {pod} manually (`{delete}`): the controller does not replace \
-                 it"
-            ))
-            .next(context.command("rollout undo statefulset/{}", &[&set]))
+            .why("the controller does not replace it, even after the template is corrected")
+            .option(
+                "return to the previous template, or correct it where it is managed",
+                context.command("rollout undo statefulset/{}", &[&set]),
+            )
+            .option(format!("after that, delete {pod}; its PVCs are kept"), delete)
     } else {
         finding(format!("has an old revision and blocks the rollout of {set}: {reason}"))
-            .why("the controller waits until it is ready and does not replace it; deleting the pod keeps its PVCs")
-            .next(delete)
+            .why("the controller waits until it is ready and does not replace it")
+            .option(format!("if the new template corrects this, delete {pod}; its PVCs are kept"), delete)
     })
 }
 
-fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[String]) -> Option<ObjectFinding> {
+fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[String]) -> Option<RawFinding> {
     let UpdateStrategy::RollingUpdate { partition, .. } = context.workload.update else { return None };
     if partition == 0 || context.workload.replicas == 0 {
         return None;
@@ -123,7 +123,7 @@ fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[Stri
     let first = context.workload.pod_name(first_updated(context, partition));
     let set = context.workload.meta.name.as_str();
     let finding = |severity, predicate: String| {
-        ObjectFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).next(context.command(
+        RawFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).next(context.command(
             r#"patch statefulset {} --type merge -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'"#,
             &[&set],
         ))
@@ -159,17 +159,15 @@ pub(super) fn find_set(context: &SetContext<'_>, findings: &mut Findings) {
             (Severity::Warning, "its PVCs are kept (whenDeleted: Retain); its pods are not recreated")
         };
         let predicate = format!("is being deleted{finalizers}");
-        findings.add_merged(
-            ObjectFinding::new(severity, Code::SetDeleting, Kind::Set, meta.name.as_str(), predicate).why(why),
-        );
+        findings.add(RawFinding::new(severity, Code::SetDeleting, Kind::Set, meta.name.as_str(), predicate).why(why));
     }
     let observed = context.workload.status.observed_generation;
     if let Some(observed) = observed.filter(|observed| *observed < context.workload.generation) {
         let generation = context.workload.generation;
         let predicate =
             format!("has generation {generation}, but the controller has only observed generation {observed}");
-        findings.add_merged(
-            ObjectFinding::new(Severity::Note, Code::ControllerBehind, Kind::Set, meta.name.as_str(), predicate)
+        findings.add(
+            RawFinding::new(Severity::Note, Code::ControllerBehind, Kind::Set, meta.name.as_str(), predicate)
                 .why("the rollout shown may be outdated; if this persists, the controller is not working"),
         );
     }

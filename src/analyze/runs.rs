@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use crate::model::{
     Claim, Code, HELPER_LABEL, PodManagement, PodName, RELOCATION_TAINT, RETAINED_LABEL, Resource, RunState, Severity,
     Taint, Topology, Volume, copy_claim_name, fence_taint, relocation_taint_value, retained_for,
@@ -18,7 +18,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     for run in runs.iter().filter(|run| run.workload == context.workload.meta.uid) {
         states.push(run.state);
         let unfinished = format!("has an unfinished run: {}", run.summary);
-        let finding = |severity, code, predicate| ObjectFinding::new(severity, code, Kind::Set, name, predicate);
+        let finding = |severity, code, predicate| RawFinding::new(severity, code, Kind::Set, name, predicate);
         let changes = if run.changes.is_empty() { "none".to_owned() } else { run.changes.join("; ") };
         let stopped = |verb: &str| {
             let (severity, blocked) = match member_kept_down(context) {
@@ -29,7 +29,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
                 .why(format!("{blocked} `resume` or `undo`; changes still in effect: {changes}"))
                 .next(context.command("stateful {} {}", &[&verb, &name]))
         };
-        findings.add_merged(match run.state {
+        findings.add(match run.state {
             RunState::Running => {
                 finding(Severity::Note, Code::UnfinishedRun, format!("is being changed: {}", run.summary))
             }
@@ -94,8 +94,8 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
         let why = format!(
             "without the taint, {fenced} could start as a second primary: create the pod manually (docs/findings.md, run-leftover)"
         );
-        findings.add_merged(
-            ObjectFinding::new(Severity::Critical, Code::RunLeftover, Kind::Pod, missing.name.as_str(), predicate)
+        findings.add(
+            RawFinding::new(Severity::Critical, Code::RunLeftover, Kind::Pod, missing.name.as_str(), predicate)
                 .why(why),
         );
     }
@@ -114,12 +114,12 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool,
             }
             let node = node.meta.name.as_str();
             let predicate = format!("accepts no pods: an abandoned failover has fenced {pod}");
-            let finding = ObjectFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
+            let finding = RawFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
             let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
             let risk = format!(
                 "without the taint, {pod} could start as a second primary; if it cannot rejoin, re-clone it on another node: delete its PVCs and its pod"
             );
-            findings.add_merged(match topology.primaries().next() {
+            findings.add(match topology.primaries().next() {
                 _ if context.ordinal_of(pod).is_none() => finding.why(format!(
                     "{pod} would start as a primary after a scale-up: delete its PVCs, then run `{}`",
                     kubectl("taint nodes {} {}-", &[&node, &key])
@@ -149,8 +149,8 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             continue;
         };
         let Some(run) = copy.meta.labels.get(HELPER_LABEL).filter(|run| runs.insert(*run)) else { continue };
-        findings.add_merged(
-            ObjectFinding::new(
+        findings.add(
+            RawFinding::new(
                 Severity::Warning,
                 Code::RunLeftover,
                 Kind::Claim,
@@ -165,8 +165,8 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
         for taint in node.taints.iter().filter(|taint| is_relocation_taint(context, taint)) {
             let node = node.meta.name.as_str();
             let predicate = "accepts no pods: an abandoned migration has tainted it";
-            let finding = ObjectFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
-            findings.add_merged(if is_replaced {
+            let finding = RawFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
+            findings.add(if is_replaced {
                 finding.why("without the taint, the evicted primary would start as a second one: re-clone it first")
             } else {
                 // The findings of the two nodes of a run are merged, and have one command.
@@ -196,8 +196,8 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
                     "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained}},
                     "spec": {"claimRef": {"name": pvc.name, "uid": "released"}},
                 });
-                findings.add_merged(
-                    ObjectFinding::new(
+                findings.add(
+                    RawFinding::new(
                         Severity::Warning,
                         Code::RunLeftover,
                         Kind::Volume,

@@ -150,7 +150,7 @@ impl SafetyCheck<'_, '_> {
         if ordinal.pod.is_some() && self.data_without_pvc {
             blockers.add_unsafe("noClaim", "its data is not on a PVC and is deleted with the pod");
         }
-        if self.context.workload.database.is_some() && self.topology.has_several_clusters() {
+        if self.topology.has_unrelated_members(self.context.workload) {
             blockers.add_unsafe("clusters", "the members report different cluster IDs");
         }
         if let Some(how) = self.replication.divergence_of(&ordinal.name) {

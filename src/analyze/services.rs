@@ -1,7 +1,7 @@
 //! The governing Service and the DNS names of the pods.
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use super::index::selects_labels;
 use super::report::ServiceSummary;
 use crate::model::{Code, Known, Resource, Severity, Topology};
@@ -10,6 +10,9 @@ pub(super) fn summary(context: &SetContext<'_>) -> ServiceSummary {
     let resolving = context.desired_ordinals().filter(|ordinal| dns(context, ordinal).is_some()).count();
     let resolved_names = match context.index.gap(Resource::Endpoints) {
         Some(gap) => Known::unknown(&gap.why),
+        None if resolving > 0 && context.service.is_some_and(|service| !service.is_headless()) => {
+            Known::unknown("it is not headless")
+        }
         None => Known::Value(u32::try_from(resolving).unwrap_or(u32::MAX)),
     };
     ServiceSummary { name: context.workload.service.clone(), resolved_names }
@@ -31,11 +34,11 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
         return;
     }
     let name = context.workload.service.as_str();
-    let finding = |severity, code, predicate: &str| ObjectFinding::new(severity, code, Kind::Service, name, predicate);
+    let finding = |severity, code, predicate: &str| RawFinding::new(severity, code, Kind::Service, name, predicate);
     if name.is_empty() {
         let set = context.workload.meta.name.as_str();
-        findings.add_merged(
-            ObjectFinding::new(Severity::Note, Code::ServiceMissing, Kind::Set, set, "has no governing Service")
+        findings.add(
+            RawFinding::new(Severity::Note, Code::ServiceMissing, Kind::Set, set, "has no governing Service")
                 .why("its pods have no DNS names of their own"),
         );
         return;
@@ -45,21 +48,21 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     let Some(service) = context.service else {
         // A member that is not ready may be waiting for the name of another one.
         let may_wait = context.workload.replicas > 1 && context.desired_ordinals().any(|ordinal| !ordinal.is_ready());
-        findings.add_merged(
+        findings.add(
             finding(severity(may_wait || uses_missing_name(context, topology)), Code::ServiceMissing, "does not exist")
                 .why("it is the governing Service: without it, members cannot find each other by DNS name"),
         );
         return;
     };
     if !service.is_headless() {
-        findings.add_merged(
+        findings.add(
             finding(severity(uses_missing_name(context, topology)), Code::ServiceNotHeadless, "is not headless")
-                .why("it is the governing Service: only a headless Service (clusterIP: None) gives pods DNS names"),
+                .why("it is the governing Service: without clusterIP: None, only some DNS servers resolve the names of its pods"),
         );
         return;
     }
     if selects_nothing(context) {
-        findings.add_merged(
+        findings.add(
             finding(Severity::Warning, Code::ServiceSelectsNothing, "selects no pod of the StatefulSet")
                 .why("it is the governing Service: no pod has a DNS name")
                 .next(context.command("describe service {}", &[&name])),
@@ -93,8 +96,8 @@ fn report_missing_dns(context: &SetContext<'_>, findings: &mut Findings) {
         let running = ordinal.is_running() && ordinal.pod.is_some_and(|pod| pod.meta.deleting.is_none());
         let expects_dns = ordinal.is_ready() || (service.publish_not_ready && running);
         if expects_dns && dns(context, ordinal).is_none() {
-            findings.add_merged(
-                ObjectFinding::new(
+            findings.add(
+                RawFinding::new(
                     Severity::Warning,
                     Code::NameMissing,
                     Kind::Pod,

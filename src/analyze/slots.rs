@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use crate::model::{Code, PodName, Role, Severity, Slot, Topology};
 use crate::phrase;
 
@@ -48,14 +48,14 @@ pub(super) fn find(topology: &Topology, findings: &mut Findings) {
     let mut retained: BTreeMap<(&PodName, Severity, WalRetention), Vec<&Slot>> = BTreeMap::new();
     for slot in topology.slots.iter().filter(|slot| !slot.active && is_reportable(topology, slot)) {
         if slot.state.as_deref() == Some("lost") {
-            findings.add_merged(invalidated_finding(slot));
+            findings.add(invalidated_finding(slot));
         } else {
             retained.entry((&slot.pod, severity(slot), WalRetention::of(slot))).or_default().push(slot);
         }
     }
     for ((pod, severity, retention), slots) in retained {
-        let finding = ObjectFinding::new(severity, Code::SlotInactive, Kind::Pod, pod.as_str(), predicate(&slots));
-        findings.add_merged(finding.why(retention.why(&slots)));
+        let finding = RawFinding::new(severity, Code::SlotInactive, Kind::Pod, pod.as_str(), predicate(&slots));
+        findings.add(finding.why(retention.why(&slots)));
     }
 }
 
@@ -75,9 +75,9 @@ fn severity(slot: &Slot) -> Severity {
     }
 }
 
-fn invalidated_finding(slot: &Slot) -> ObjectFinding {
+fn invalidated_finding(slot: &Slot) -> RawFinding {
     let predicate = format!("has {} {}, which was invalidated (wal_status lost)", kind(slot), slot.name);
-    ObjectFinding::new(Severity::Warning, Code::SlotInactive, Kind::Pod, slot.pod.as_str(), predicate)
+    RawFinding::new(Severity::Warning, Code::SlotInactive, Kind::Pod, slot.pod.as_str(), predicate)
         .why("its replica or subscriber must be re-cloned")
 }
 

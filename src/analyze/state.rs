@@ -17,6 +17,9 @@ pub(super) const RECENT_RESTART_SECONDS: i64 = 600;
 /// A pod that is not ready for so long counts as broken, not as starting.
 const BROKEN_SECONDS: i64 = 300;
 
+/// The reason of a pending pod for which the kubelet reports no problem; only events do.
+pub(super) const CREATING: &str = "containers are being created";
+
 pub(super) fn of(pod: &Pod, node: Option<&Node>) -> PodState {
     if pod.meta.deleting.is_some() {
         return PodState::Terminating;
@@ -113,7 +116,7 @@ fn pending_reason(pod: &Pod) -> String {
     let starting = |state: &&ContainerState| state.init && !matches!(state.now, Phase::Ended(_));
     match pod.container_states.iter().find(starting) {
         Some(state) if matches!(state.now, Phase::Running { .. }) => format!("running init container {}", state.name),
-        Some(_) | None => "containers are being created".to_owned(),
+        Some(_) | None => CREATING.to_owned(),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Volumes that are nearly full, in bytes or inodes.
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use crate::model::{Code, Severity, VolumeUsage};
 use crate::phrase;
 
@@ -28,7 +28,7 @@ fn is_node_disk(pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> bool {
     size.is_some_and(|size| u128::from(usage.capacity_bytes) * 10 > u128::from(size) * u128::from(NODE_DISK_TENTHS))
 }
 
-fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<ObjectFinding> {
+fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<RawFinding> {
     let bytes = percent(usage.used_bytes, usage.capacity_bytes)?;
     let inodes = usage.used_inodes.zip(usage.inodes).and_then(|(used, all)| percent(used, all)).unwrap_or(0);
     if bytes.max(inodes) < FULL_PERCENT {
@@ -43,7 +43,7 @@ fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &Vol
     };
     let node = ordinal.pod.and_then(|pod| pod.node.as_ref());
     Some(match (is_node_disk(pvc, usage), node) {
-        (true, Some(node)) => ObjectFinding::new(
+        (true, Some(node)) => RawFinding::new(
             severity,
             Code::VolumeFull,
             Kind::Claim,
@@ -51,7 +51,7 @@ fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &Vol
             format!("is a directory on a disk of {node} that is {measured}"),
         )
         .why("the size of the PVC is not enforced there: when the disk is full, everything on it stops"),
-        _ => ObjectFinding::new(severity, Code::VolumeFull, Kind::Claim, pvc.name.as_str(), format!("is {measured}"))
+        _ => RawFinding::new(severity, Code::VolumeFull, Kind::Claim, pvc.name.as_str(), format!("is {measured}"))
             .why(format!("a database stops when it cannot write (reported from {FULL_PERCENT}%)")),
     })
 }

@@ -9,21 +9,23 @@ use crate::model::Resource;
 /// The verdict if no pod is safe to stop.
 const NONE_SAFE: &str = "no pod is safe to stop";
 
+/// Returns the state of the database as a prefix, and the safe pods.
+///
 /// Each row is judged with all other members up, so several safe pods mean: one at a time.
 pub(super) fn describe(
     database: &DatabaseContext<'_>,
     replication: &ReplicationState<'_>,
     reports: &[Report],
-) -> String {
+) -> (String, String) {
     let rows: &Vec<&Row> = &reports.iter().flat_map(|report| &report.rows).collect();
     if let Some(gap) = database.first().index.gap(Resource::Pods) {
-        return format!("pods unknown ({})", gap.why);
+        return (String::new(), format!("pods unknown ({})", gap.why));
     }
     if rows.is_empty() {
-        return if database.replicas() == 0 { "scaled to 0".to_owned() } else { NONE_SAFE.to_owned() };
+        return (String::new(), if database.replicas() == 0 { "scaled to 0" } else { NONE_SAFE }.to_owned());
     }
     if database.sets.iter().all(|set| set.workload.meta.deleting.is_some()) {
-        return format!("being deleted; {NONE_SAFE}");
+        return ("being deleted; ".to_owned(), NONE_SAFE.to_owned());
     }
     let primaries = match &replication.leadership {
         Leadership::Several(primaries) if primaries.len() == 2 => "TWO PRIMARIES; ".to_owned(),
@@ -33,7 +35,7 @@ pub(super) fn describe(
         Leadership::NoneKnown(_) => "NO KNOWN PRIMARY; ".to_owned(),
         Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => String::new(),
     };
-    format!("{primaries}{}", safe_pods(rows))
+    (primaries, safe_pods(rows))
 }
 
 fn safe_pods(rows: &[&Row]) -> String {

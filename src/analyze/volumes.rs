@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::context::{ClaimContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use super::names;
-use super::node_access::{self, NodeAccess};
+use super::node_access::{self, HOSTNAME_LABEL, NodeAccess};
+use super::nodes;
 use crate::model::{
     Claim, Code, Node, PodName, RETAINED_LABEL, Resource, RetainedData, Severity, Volume, parse_ordinal, retained_for,
 };
@@ -20,16 +21,10 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         let Some(claim) = pvc.claim.filter(|claim| claim.phase != "Lost") else { continue };
         match (pvc.volume, &claim.volume) {
             (Some(volume), _) => check_volume(context, pvc, claim, volume, findings),
-            (None, Some(name)) => findings.add_merged(
-                ObjectFinding::new(
-                    Severity::Critical,
-                    Code::VolumeMissing,
-                    Kind::Volume,
-                    name.as_str(),
-                    "does not exist",
-                )
-                .qualifier(pvc.name.as_str())
-                .why("the PVC is bound to it: its data is lost or unavailable, and no new pod can mount it"),
+            (None, Some(name)) => findings.add(
+                RawFinding::new(Severity::Critical, Code::VolumeMissing, Kind::Volume, name.as_str(), "does not exist")
+                    .qualifier(pvc.name.as_str())
+                    .why("the PVC is bound to it: its data is lost or unavailable, and no new pod can mount it"),
             ),
             (None, None) => {}
         }
@@ -49,17 +44,11 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
             RetainedData::Superseded | RetainedData::Copy => "it occupies storage and is no longer used",
             RetainedData::Rescued | RetainedData::Unique => "check that you do not need this data before you delete it",
         };
-        findings.add_merged(
-            ObjectFinding::new(
-                Severity::Note,
-                Code::VolumeRetained,
-                Kind::Volume,
-                volume.meta.name.as_str(),
-                predicate,
-            )
-            .qualifier(claim.name.as_str())
-            .why(why)
-            .next(context.command("stateful migrate {} --finish", &[&pod])),
+        findings.add(
+            RawFinding::new(Severity::Note, Code::VolumeRetained, Kind::Volume, volume.meta.name.as_str(), predicate)
+                .qualifier(claim.name.as_str())
+                .why(why)
+                .next(context.command("stateful migrate {} --finish", &[&pod])),
         );
     }
 }
@@ -83,19 +72,19 @@ fn check_volume(
     findings: &mut Findings,
 ) {
     if let Some(other) = other_claim(claim, volume) {
-        findings.add_merged(
+        findings.add(
             volume_finding(Severity::Critical, Code::VolumeOfAnotherClaim, pvc, volume, format!("belongs to {other}"))
                 .why("no new pod can mount it through this PVC"),
         );
     } else if volume.phase == "Failed" {
         let message =
             if volume.message.is_empty() { String::new() } else { format!(": {}", phrase::clause(&volume.message)) };
-        findings.add_merged(
+        findings.add(
             volume_finding(Severity::Critical, Code::VolumeFailed, pvc, volume, format!("has failed{message}"))
                 .next(kubectl("describe pv {}", &[&volume.meta.name])),
         );
     } else if volume.phase == "Released" {
-        findings.add_merged(
+        findings.add(
             volume_finding(Severity::Critical, Code::VolumeReleased, pvc, volume, "is Released".to_owned())
                 .why("its PVC counts as deleted: no new pod can mount the volume"),
         );
@@ -105,7 +94,7 @@ fn check_volume(
 }
 
 /// Reports a node that a migration or a failover blocks with a taint. That takes seconds, unless the run was interrupted.
-fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<ObjectFinding> {
+fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<RawFinding> {
     let (node, run) = node_access::candidates(context.index, volume)
         .find_map(|node| Some((&node.meta.name, node_access::blocking_run(node)?)))?;
     let predicate = format!("is pinned to {node}, which is blocked by {run}");
@@ -122,8 +111,8 @@ fn volume_finding(
     pvc: &ClaimContext<'_>,
     volume: &Volume,
     predicate: String,
-) -> ObjectFinding {
-    ObjectFinding::new(severity, code, Kind::Volume, volume.meta.name.as_str(), predicate).qualifier(pvc.name.as_str())
+) -> RawFinding {
+    RawFinding::new(severity, code, Kind::Volume, volume.meta.name.as_str(), predicate).qualifier(pvc.name.as_str())
 }
 
 /// The PVC that the PV belongs to, if it is another one. A reference without a uid is only a reservation, and a
@@ -153,22 +142,23 @@ fn report_released(context: &SetContext<'_>, pvc: &ClaimContext<'_>, findings: &
             (true, _) => (Severity::Warning, "there is no other member: missing data may be there"),
             (false, _) => (Severity::Warning, "it may have the data of this ordinal"),
         };
-        findings.add_merged(volume_finding(severity, Code::VolumeReleased, pvc, volume, predicate).why(why));
+        findings.add(volume_finding(severity, Code::VolumeReleased, pvc, volume, predicate).why(why));
     }
 }
 
-fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<ObjectFinding> {
+fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<RawFinding> {
     let (severity, code, what, nodes) = match node_access::of(context.index, volume) {
         NodeAccess::Available => return None,
         NodeAccess::Gone(affinity) => {
-            let predicate = format!("is pinned to {affinity}, which does not exist");
-            return Some(
-                volume_finding(Severity::Critical, Code::VolumeNodeGone, pvc, volume, predicate)
-                    .why("its pod cannot run on any node; the data is on that machine or disk"),
-            );
+            let missing =
+                if affinity.starts_with("node/") { "which does not exist" } else { "and there is no such node" };
+            let predicate = format!("is pinned to {affinity}, {missing}");
+            let gone = volume_finding(Severity::Critical, Code::VolumeNodeGone, pvc, volume, predicate)
+                .why("its pod cannot run on any node; the data is on that machine or disk");
+            return check_host_label(context, pvc, volume).or(Some(gone));
         }
         NodeAccess::NotReady(nodes) => {
-            (Severity::Critical, Code::VolumeNodeNotReady, down_since(context, &nodes), nodes)
+            (Severity::Critical, Code::VolumeNodeNotReady, nodes::down_since(context, &nodes), nodes)
         }
         NodeAccess::Cordoned(nodes) => (Severity::Warning, Code::VolumeNodeCordoned, "is cordoned".to_owned(), nodes),
     };
@@ -189,12 +179,18 @@ fn node_names(nodes: &[&Node]) -> String {
     names::list(&names)
 }
 
-fn down_since(context: &SetContext<'_>, nodes: &[&Node]) -> String {
-    let since = nodes.iter().filter_map(|node| context.index.seconds_since(node.readiness()?.since)).min();
-    since.map_or_else(
-        || "is NotReady".to_owned(),
-        |seconds| format!("has been NotReady for {}", phrase::duration(seconds)),
-    )
+/// A volume that selects an existing node by its name in the host name label, which has another value there.
+fn check_host_label(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Volume) -> Option<RawFinding> {
+    let name = node_access::pinned_node(context.index, volume)?;
+    let label = context.index.node(&name)?.meta.labels.get(HOSTNAME_LABEL).map_or("no such label", String::as_str);
+    let predicate =
+        format!("has a volume that matches no node: it requires {HOSTNAME_LABEL}={name}, but node/{name} has {label}");
+    (label != name).then(|| {
+        RawFinding::new(Severity::Critical, Code::VolumeLabelDiffers, Kind::Claim, pvc.name.as_str(), predicate)
+            .why("the node and the data exist, but the scheduler compares the label")
+            .option("set the PV to Retain, and create it again with the value of the label; its node affinity cannot be changed", kubectl("get pv {} -o yaml", &[&volume.meta.name]))
+            .option("or, if no other volume selects the present value, change the label (kubelet: --hostname-override)", None)
+    })
 }
 
 /// Reports that all volumes are in one zone although others have nodes.
@@ -206,8 +202,8 @@ fn report_single_zone(context: &SetContext<'_>, findings: &mut Findings) {
         return;
     }
     let predicate = format!("has all volumes in zone {zone}, although {}", describe_other_zones(&others));
-    findings.add_merged(
-        ObjectFinding::new(
+    findings.add(
+        RawFinding::new(
             Severity::Warning,
             Code::VolumesInOneZone,
             Kind::Set,

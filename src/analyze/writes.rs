@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::context::{OrdinalContext, SetContext};
-use super::findings::{Findings, Kind, ObjectFinding};
+use super::findings::{Findings, Kind, RawFinding};
 use crate::model::{Code, Role, Service, Severity, Topology, WRITES_ANNOTATION};
 
 /// The label by which a Service can select a single pod.
@@ -29,13 +29,13 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             .collect();
         for service in &misrouted {
             if services.insert(&service.meta.name) {
-                findings.add_merged(misrouted_finding(context, ordinal, service, primary));
+                findings.add(misrouted_finding(context, ordinal, service, primary));
             }
         }
         let label = labels.iter().find(|(key, value)| is_primary_label(key, value));
         if let Some((key, value)) = label.filter(|_| misrouted.is_empty()) {
-            findings.add_merged(
-                ObjectFinding::new(
+            findings.add(
+                RawFinding::new(
                     Severity::Critical,
                     Code::WritesToReplica,
                     Kind::Pod,
@@ -61,10 +61,10 @@ fn misrouted_finding(
     ordinal: &OrdinalContext<'_>,
     service: &Service,
     primary: Option<&str>,
-) -> ObjectFinding {
+) -> RawFinding {
     let name = service.meta.name.as_str();
     let predicate = format!("sends writes to {}, which is a replica", ordinal.name);
-    let finding = ObjectFinding::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate)
+    let finding = RawFinding::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate)
         .why("its clients cannot write");
     match primary {
         Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => finding.next(context.command(

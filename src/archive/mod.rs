@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::{Gap, ProbeOutput, Snapshot, VolumeUsage};
+use crate::model::{ContainerLog, Gap, ProbeOutput, Snapshot, VolumeUsage};
 use crate::view::json;
 
 pub use read::{ArchiveError, Contents, read};
@@ -26,6 +26,8 @@ struct Info {
     gaps: Vec<Gap>,
     usage: Vec<VolumeUsage>,
     probes: Vec<ProbeOutput>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    logs: Vec<ContainerLog>,
 }
 
 /// Writes a snapshot as a Kubernetes List: the objects, and the answers of databases and kubelets.
@@ -38,6 +40,7 @@ pub(crate) fn write(snapshot: &Snapshot, objects: Vec<Value>) -> Result<String, 
         gaps: snapshot.gaps.clone(),
         usage: snapshot.usage.clone(),
         probes: snapshot.probes.clone(),
+        logs: snapshot.logs.clone(),
     })?;
     info["apiVersion"] = API_VERSION.into();
     info["kind"] = INFO.into();

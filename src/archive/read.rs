@@ -300,6 +300,7 @@ impl Reader {
             }
             snapshot.usage = info.usage;
             snapshot.probes = info.probes;
+            snapshot.logs = info.logs;
         } else {
             // Output of kubectl has no timestamp; the time of the file approximates it.
             snapshot.taken_at = self.newest_file.filter(|at| *at > Timestamp::MIN).unwrap_or(self.now);

@@ -8,6 +8,7 @@ mod exec;
 mod helper;
 mod kubeconfig;
 mod list;
+mod logs;
 mod network_policies;
 mod pending;
 mod pod_template;

@@ -1,6 +1,7 @@
 //! Reads a snapshot from a cluster: all kinds of objects concurrently, then queries to the databases. Unreadable resources become gaps.
 
 mod data_loss;
+mod diagnostics;
 mod members;
 mod migration;
 
@@ -11,6 +12,7 @@ use futures_util::stream::{self, StreamExt};
 use serde_json::Value;
 
 pub use data_loss::measure_data_loss;
+pub use diagnostics::{Diagnostics, read_diagnostics};
 use members::probe_databases;
 pub use members::probe_members;
 use migration::{read_attachments, read_unreachable_nodes};

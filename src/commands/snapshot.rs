@@ -10,9 +10,9 @@ use super::Context;
 use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Collected, Keep, ReadRequest, probe_members, read_cluster};
+use crate::collect::{Collected, Diagnostics, Keep, ReadRequest, probe_members, read_cluster, read_diagnostics};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{ProbeOutput, Resource, Snapshot, Workload};
+use crate::model::{Gap, ProbeOutput, Resource, Snapshot, Workload};
 use crate::ui::Written;
 use crate::{archive, engine};
 
@@ -37,6 +37,9 @@ pub struct Args {
     /// Write to this file instead of standard output
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     file: Option<PathBuf>,
+    /// Also save the warnings of pods and the last lines of crashing containers, which may contain secrets
+    #[arg(long)]
+    logs: bool,
     /// Overwrite the file without asking
     #[arg(long, short)]
     yes: bool,
@@ -69,18 +72,22 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     };
     let progress = context.ui.progress("connecting");
     let report_progress = |message: &str| progress.set(message);
-    let mut collected = read_cluster(&cluster, &request, Keep::Objects, (context.now)(), &report_progress).await;
-    if let Ok(collected) = &mut collected {
-        probe_members(&cluster, &request, collected, &report_progress).await;
-    }
+    let mut collected = read_cluster(&cluster, &request, Keep::Objects, (context.now)(), &report_progress).await?;
+    probe_members(&cluster, &request, &mut collected, &report_progress).await;
+    let diagnostics = if args.logs { Diagnostics::WithOutput } else { Diagnostics::Objects };
+    read_diagnostics(&cluster, &scope, diagnostics, Keep::Objects, &mut collected).await?;
     drop(progress);
-    let Collected { mut snapshot, mut objects, .. } = collected?;
+    let Collected { mut snapshot, mut objects, .. } = collected;
     if let Some(gap) = snapshot.gap(Resource::StatefulSets) {
         context.ui.warn(&gap.to_string());
     }
     objects.retain(|object| is_related(object, &snapshot, &scope));
     snapshot.probes = redacted_probes(&snapshot, request.engine.as_deref());
     let contents = describe_contents(&objects, snapshot.probes.len());
+    if snapshot.has_read(Resource::Attachments) {
+        let why = "the snapshot has only those of its volumes".to_owned();
+        snapshot.record_gap(Gap { resource: Resource::Attachments, why, attempted: false });
+    }
     let text = archive::write(&snapshot, objects)
         .map_err(|error| Failure::new(FailureKind::Unexpected, format!("cannot write the snapshot: {error}")))?;
     match &args.file {
@@ -96,10 +103,12 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         }
     }
     context.ui.status(&contents);
-    context.ui.status(
+    context.ui.status(if args.logs {
+        "It may have output of containers (--logs): check it for secrets before you share it."
+    } else {
         "It has names, labels, images, IP addresses and messages of Kubernetes controllers. It has no Secrets, values of variables, \
-         commands, output of containers or error messages of databases.",
-    );
+         commands, output of containers or error messages of databases."
+    });
     Ok(())
 }
 
@@ -165,6 +174,13 @@ fn is_related(object: &Value, snapshot: &Snapshot, scope: &Scope) -> bool {
                 || text("/metadata/ownerReferences/0/uid") == workload.meta.uid.as_str()
         }),
         "PersistentVolume" => scope.covers(&text("/spec/claimRef/namespace").into()),
+        "VolumeAttachment" => {
+            let volume = text("/spec/source/persistentVolumeName");
+            snapshot.claims.iter().any(|claim| claim.volume.as_ref().is_some_and(|name| name.as_str() == volume))
+        }
+        "Event" if text("/involvedObject/kind") == "Pod" => {
+            snapshot.workloads.iter().any(|workload| workload.ordinal_of(text("/involvedObject/name")).is_some())
+        }
         _ => true,
     }
 }

@@ -11,15 +11,17 @@ use crate::analyze::report::Report;
 use crate::analyze::{
     Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects, pods_only_operator_hints,
 };
-use crate::archive;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Collected, Keep, ReadRequest, not_found_message, probe_members, read_cluster};
+use crate::collect::{
+    Collected, Diagnostics, Keep, ReadRequest, not_found_message, probe_members, read_cluster, read_diagnostics,
+};
 use crate::failure::{Failure, FailureKind};
 use crate::journal;
 use crate::model::{Gap, Resource, Severity, Snapshot};
 use crate::ui::Written;
 use crate::view::list::{self, Line, Namespaces};
 use crate::view::{Layout, Screen, Width, json, status};
+use crate::{advise, archive};
 
 /// The pause between two updates of `--watch`.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -169,6 +171,9 @@ impl<'a> StatusView<'a> {
             None => probing.await,
             Some(draft) => self.context.ui.show_draft_during(&progress, &draft, probing).await?,
         }
+        if !self.names.is_empty() {
+            read_diagnostics(cluster, &request.scope, Diagnostics::WithOutput, Keep::Nothing, &mut collected).await?;
+        }
         drop(progress);
         let traffic = cluster.traffic();
         self.context.ui.detail(&format!("{} requests, {} bytes received", traffic.requests, traffic.bytes));
@@ -271,10 +276,14 @@ impl<'a> StatusView<'a> {
             return Ok((text, worst));
         }
         let mut reports: Vec<Report> = databases.flatten().collect();
+        advise::check_proposals(snapshot, &criteria, self.args.probes.engine.container.as_deref(), &mut reports);
         let flags = self.context.ui.flags();
         for finding in reports.iter_mut().flat_map(|report| &mut report.findings) {
             finding.why = flags.add_to_text(&finding.why);
             finding.next = finding.next.as_deref().map(|command| flags.add_to_command(command));
+            for option in &mut finding.options {
+                option.command = option.command.as_deref().map(|command| flags.add_to_command(command));
+            }
         }
         let text = match self.args.output {
             Some(Output::Json) => json::json(&reports, snapshot.taken_at).map_err(unexpected)?,

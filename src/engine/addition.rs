@@ -2,7 +2,7 @@
 
 use super::voting_group::non_member_finding;
 use super::{Engine, MemberServer, ProbeAnswers, etcd, postgres};
-use crate::model::{ClaimPolicy, Finding, Pod, PodName, Workload};
+use crate::model::{ClaimPolicy, Code, Finding, Pod, PodName, Severity, Workload};
 use crate::phrase::kubectl;
 use crate::plan::{Objection, ObjectionKind, Step};
 
@@ -111,13 +111,31 @@ pub(super) fn unlisted_member(engine: &str, pod: &PodName) -> Finding {
     non_member_finding(pod, "is running but is not in the cluster", &format!("it is no copy of the data{command}"))
 }
 
+/// The finding for a member that has not found the others, usually after it has started on an empty volume.
+pub(super) fn separate_cluster(engine: &str, pod: &PodName, evidence: &str) -> Finding {
+    let subject = format!("pod/{pod}");
+    let command = manual_command(engine).map(|command| format!(" (`{command}`)")).unwrap_or_default();
+    Finding::new(
+        Severity::Critical,
+        Code::SeparateCluster,
+        &subject,
+        format!("{subject} has started a cluster of its own: {evidence}"),
+    )
+    .why("its clients do not see the data of the other members, and their writes exist only there")
+    .option(
+        format!(
+            "if the other members have the data, save the writes of this one, then empty it and add it to them{command}"
+        ),
+        None,
+    )
+}
+
 /// The findings for pods outside the cluster that keep restarting, if a removed member does not start on its volume.
 pub(super) fn restarting_non_members<'a>(workload: &Workload, outside: impl Iterator<Item = &'a Pod>) -> Vec<Finding> {
     let pods: Vec<PodName> = outside.filter(|pod| pod.restarts() > 0).map(Pod::name).collect();
     let next = scale_back_command(workload, &pods);
     let why = "a decommissioned node does not start on its old volume; `kubectl stateful scale-up --delete-pvcs` adds it as a new one";
-    let finding =
-        |pod| Finding { next: next.clone(), ..non_member_finding(pod, "restarts and is not in the cluster", why) };
+    let finding = |pod| non_member_finding(pod, "restarts and is not in the cluster", why).next(next.clone());
     pods.iter().map(finding).collect()
 }
 

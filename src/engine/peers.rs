@@ -100,14 +100,13 @@ fn member(pod: &Pod, peer: &Result<Peer, String>) -> Member {
 fn outside_cluster(pod: &Pod, peer: &Peer) -> Finding {
     let subject = format!("pod/{}", pod.meta.name);
     let state = peer.shown_as.as_deref().unwrap_or("not a member");
-    Finding {
-        severity: Severity::Warning,
-        code: Code::MemberNotServing,
-        message: format!("{subject} is running but takes no part in the cluster: {state}"),
-        subject,
-        why: "its data is unavailable".to_owned(),
-        next: None,
-    }
+    Finding::new(
+        Severity::Warning,
+        Code::MemberNotServing,
+        &subject,
+        format!("{subject} is running but takes no part in the cluster: {state}"),
+    )
+    .why("its data is unavailable")
 }
 
 /// Returns the version if all members have the same.

@@ -72,7 +72,11 @@ pub(super) fn check_remaining_voters(voters: &Part, request: &RemovalRequest<'_>
         Objection::new("quorum", ObjectionKind::Transient, measured, rule).allow("quorum")
     };
     let is_degraded = total >= SAFE_SIZE && up <= total / 2 + 1;
-    quorum_loss.or_else(|| is_degraded.then(degraded)).into_iter().chain(quorum_at_risk(total)).collect()
+    quorum_loss
+        .or_else(|| is_degraded.then(degraded))
+        .into_iter()
+        .chain(quorum_at_risk(total, if voters.noun == "voter" { "member" } else { voters.noun }))
+        .collect()
 }
 
 /// Returns an objection if the voters have no quorum while some are stopped.
@@ -84,13 +88,13 @@ pub(super) fn check_quorum(voters: &Part, is_stopped: impl Fn(&PodName) -> bool,
 }
 
 /// Objects to a cluster that cannot survive the loss of a member, unless it is removed completely.
-pub(super) fn quorum_at_risk(remaining: usize) -> Option<Objection> {
+pub(super) fn quorum_at_risk(remaining: usize, noun: &str) -> Option<Objection> {
     (0 < remaining && remaining < SAFE_SIZE).then(|| {
         Objection::new(
             "quorum",
             ObjectionKind::Permanent,
-            format!("{} would remain", count(remaining, "member")),
-            format!("at least {SAFE_SIZE} members must remain to survive the loss of one"),
+            format!("{} would remain", count(remaining, noun)),
+            format!("at least {SAFE_SIZE} {noun}s must remain to survive the loss of one"),
         )
         .allow("quorum")
     })

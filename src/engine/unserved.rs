@@ -17,13 +17,14 @@ pub(super) fn data_without_writes(
     }
     let names: Vec<String> = all.into_iter().filter_map(|(name, is_writable)| (!is_writable).then_some(name)).collect();
     let subject = workload.database_display();
-    (!names.is_empty()).then(|| Finding {
-        severity: Severity::Critical,
-        code: Code::DataUnserved,
-        message: format!("{subject} accepts no writes to {}", few(&names)),
-        subject,
-        why: "too few replicas are available".to_owned(),
-        next: None,
+    (!names.is_empty()).then(|| {
+        Finding::new(
+            Severity::Critical,
+            Code::DataUnserved,
+            &subject,
+            format!("{subject} accepts no writes to {}", few(&names)),
+        )
+        .why("too few replicas are available")
     })
 }
 

@@ -85,6 +85,7 @@ const ROLE_NAMES: RoleNames = RoleNames {
 #[derive(Deserialize)]
 struct Status {
     sealed: bool,
+    cluster_id: Option<String>,
     version: String,
     ha_enabled: bool,
     #[serde(default)]
@@ -167,6 +168,12 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     let mut topology = voting_group(pods, &answers).topology(workload, version);
     topology.title = known().any(|one| one.program == "bao").then(|| "OpenBao".to_owned());
     for (member, answer) in topology.members.iter_mut().zip(&answers) {
+        member.system_id = answer
+            .as_ref()
+            .ok()
+            .and_then(|answer| answer.status.cluster_id.as_deref())
+            .filter(|id| !id.is_empty())
+            .map(one_line);
         if let Ok(Answer { program, status: Status { sealed: true, .. }, .. }) = answer {
             member.shown_as = Some("sealed".to_owned());
             let finding = sealed_finding(workload, member.pod.as_str(), program);
@@ -180,14 +187,9 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
 /// A server that must be unsealed, as after every start without auto-unseal.
 fn sealed_finding(workload: &Workload, pod: &str, program: &str) -> Finding {
     let subject = format!("pod/{pod}");
-    Finding {
-        severity: Severity::Warning,
-        code: Code::MemberNotServing,
-        message: format!("{subject} is sealed"),
-        subject,
-        why: "it serves no requests and does not count for the quorum until it is unsealed".to_owned(),
-        next: Some(kubectl("exec -it -n {} {} -- {} operator unseal", &[&workload.meta.namespace, &pod, &program])),
-    }
+    Finding::new(Severity::Warning, Code::MemberNotServing, &subject, format!("{subject} is sealed"))
+        .why("it serves no requests and does not count for the quorum until it is unsealed")
+        .next(kubectl("exec -it -n {} {} -- {} operator unseal", &[&workload.meta.namespace, &pod, &program]))
 }
 
 fn voting_group<'a>(pods: &[&'a Pod], answers: &[Result<Answer, String>]) -> VotingGroup<'a> {

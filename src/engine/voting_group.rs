@@ -13,7 +13,7 @@ use super::shortage::{check_quorum, check_remaining_voters};
 use crate::model::{
     self, Code, CopyState, Finding, Known, Member, Part, PartCopy, Pod, PodName, Role, Severity, Topology, Workload,
 };
-use crate::phrase::count;
+use crate::phrase::{count, list};
 use crate::plan::{Objection, ObjectionKind};
 
 /// Whether `part` of the voters are a majority.
@@ -39,27 +39,16 @@ pub(super) fn leaderless_findings(
         1 => format!("the only {member} of {subject} that responded has"),
         all => format!("the {all} {member}s of {subject} that responded have"),
     };
-    vec![Finding {
-        severity: Severity::Critical,
-        code: Code::NoPrimary,
-        subject,
-        message: format!("{prefix} no {leader}"),
-        why: format!("nothing can be written without a quorum of voting {member}s"),
-        next: None,
-    }]
+    vec![
+        Finding::new(Severity::Critical, Code::NoPrimary, &subject, format!("{prefix} no {leader}"))
+            .why(format!("nothing can be written without a quorum of voting {member}s")),
+    ]
 }
 
 /// A pod whose member takes no part in the cluster.
 pub(super) fn non_member_finding(pod: &PodName, state: &str, why: &str) -> Finding {
     let subject = format!("pod/{pod}");
-    Finding {
-        severity: Severity::Warning,
-        code: Code::PodWithoutMember,
-        message: format!("{subject} {state}"),
-        subject,
-        why: why.to_owned(),
-        next: None,
-    }
+    Finding::new(Severity::Warning, Code::PodWithoutMember, &subject, format!("{subject} {state}")).why(why)
 }
 
 /// Returns an address without its port: `10.0.0.7:8201`, `[fd00::7]:8201`.
@@ -238,6 +227,13 @@ impl<'a> VotingGroup<'a> {
         Part::voters("voter", self.listed().iter().filter(|member| member.is_voter).map(vote))
     }
 
+    /// Names the leaders if there are several. The member list is then that of only one of their clusters.
+    fn several_leaders(&self) -> Option<String> {
+        let leaders = self.reports.iter().filter(|report| report.role == Ok(RaftRole::Leader));
+        let names: Vec<&str> = leaders.map(|report| report.pod.meta.name.as_str()).collect();
+        (names.len() > 1).then(|| format!("{} are leaders at the same time", list(&names)))
+    }
+
     /// The reasons not to take down a member that is not known to be in the cluster.
     fn objections(&self) -> Vec<model::MemberBlocker> {
         // A member that did not respond has an unknown role, which is an objection already.
@@ -247,7 +243,8 @@ impl<'a> VotingGroup<'a> {
                 Some(("quorum", Known::Value("it has no leader".to_owned())))
             }
             Known::Unknown(why) => Some(("quorum", Known::unknown(format!("its vote is unknown ({why})")))),
-            Known::Value(Membership::Listed(_) | Membership::Removed) => None,
+            Known::Value(Membership::Listed(_)) => self.several_leaders().map(|why| ("clusters", Known::Value(why))),
+            Known::Value(Membership::Removed) => None,
             Known::Value(Membership::OtherCluster) => {
                 Some(("lastCopy", Known::Value("it is not in the cluster of the other members".to_owned())))
             }
@@ -269,6 +266,14 @@ impl<'a> VotingGroup<'a> {
         let rule = "a majority of the remaining voters must be up";
         let own =
             self.report(&request.name).map_or_else(|| Known::unknown("pod not found"), |own| self.membership(own));
+        if let (Known::Value(Membership::Listed(_)), Some(measured)) = (&own, self.several_leaders()) {
+            return vec![Objection::new(
+                "clusters",
+                ObjectionKind::Transient,
+                measured,
+                "the members must be one cluster",
+            )];
+        }
         match own {
             Known::Value(Membership::Listed(member)) if member.is_voter => {}
             Known::Value(Membership::Listed(_) | Membership::Removed) => return Vec::new(),
@@ -306,6 +311,16 @@ impl<'a> VotingGroup<'a> {
             members.into_iter().filter(|member| self.report_of(member).is_none()).map(|member| member.name).collect()
         };
         let unlisted = self.reports.iter().filter(|one| one.role != Ok(RaftRole::NoLeader) && self.is_unlisted(one));
+        let split = |leaders| {
+            let subject = workload.database_display();
+            Finding::new(
+                Severity::Critical,
+                Code::TwoPrimaries,
+                &subject,
+                format!("{subject} is split into several clusters: {leaders}"),
+            )
+            .why("each accepts writes that the others do not have")
+        };
         let member = |report| Member {
             is_removed: self.membership(report).map(|membership| matches!(membership, Membership::Removed)),
             ..self.member(report)
@@ -320,6 +335,7 @@ impl<'a> VotingGroup<'a> {
             findings: leaderless_findings(workload, "member", "leader", &responders)
                 .into_iter()
                 .chain(unlisted.map(|report| self.unlisted_finding(report)))
+                .chain(self.several_leaders().map(split))
                 .collect(),
             ..Topology::unknown([], "")
         }

@@ -1,27 +1,117 @@
 //! Problems that the analysis finds.
 
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize};
+
+use super::PodName;
 
 /// A problem, its object, and how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
-    /// Its severity.
+    /// Its severity, or that of its most severe consequence.
     pub severity: Severity,
     /// The kind of problem; stable, for scripts.
     pub code: Code,
     /// The object, as `pod/db-2` or `persistentvolumeclaim/data-db-2`.
     pub subject: String,
-    /// The object and what is wrong with it, with the measured value; without a full stop.
+    /// The object and what is wrong with it, then after a colon the evidence; without a full stop.
     pub message: String,
     /// The consequence, as a fragment; empty if the message is enough.
     pub why: String,
     /// The command to run, if there is one.
     pub next: Option<String>,
+    /// What a person can do, if that needs a decision or manual work.
+    pub options: Vec<Remedy>,
+    /// The findings that explain this one; empty if it is a cause itself.
+    pub caused_by: Vec<FindingRef>,
+}
+
+impl Finding {
+    /// Creates a finding without consequence and remedy.
+    #[must_use]
+    pub fn new(severity: Severity, code: Code, subject: &str, message: String) -> Self {
+        let (subject, why) = (subject.to_owned(), String::new());
+        Self { severity, code, subject, message, why, next: None, options: Vec::new(), caused_by: Vec::new() }
+    }
+
+    /// Sets the consequence.
+    #[must_use]
+    pub fn why(self, why: impl Into<String>) -> Self {
+        Self { why: why.into(), ..self }
+    }
+
+    /// Sets the command to run.
+    #[must_use]
+    pub fn next(self, command: impl Into<Option<String>>) -> Self {
+        Self { next: command.into(), ..self }
+    }
+
+    /// Adds an option.
+    #[must_use]
+    pub fn option(mut self, action: impl Into<String>, command: impl Into<Option<String>>) -> Self {
+        self.options.push(Remedy { action: action.into(), command: command.into(), proposal: None });
+        self
+    }
+
+    /// The message without its evidence.
+    #[must_use]
+    pub fn summary(&self) -> &str {
+        self.message.split_once(": ").map_or(&self.message, |(summary, _)| summary)
+    }
+
+    /// Whether no other finding explains it.
+    #[must_use]
+    pub fn is_cause(&self) -> bool {
+        self.caused_by.is_empty()
+    }
+
+    /// The reference by which its consequences name it.
+    #[must_use]
+    pub fn reference(&self) -> FindingRef {
+        FindingRef { code: self.code, subject: self.subject.clone() }
+    }
+}
+
+/// Another finding of the same database.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct FindingRef {
+    /// Its code.
+    pub code: Code,
+    /// Its subject.
+    pub subject: String,
+}
+
+/// One thing that a person can do about a finding.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Remedy {
+    /// The action with its condition and its price, in the imperative.
+    pub action: String,
+    /// The command for it, if there is one.
+    pub command: Option<String>,
+    /// The change that the command would plan. `advise` removes the command if the plan would be refused.
+    #[serde(skip)]
+    pub proposal: Option<Proposal>,
+}
+
+/// A change by this program that a finding suggests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Proposal {
+    /// `promote --failover`.
+    Failover,
+    /// `promote --to` the primary, or `promote` if there is none.
+    Repair(Option<PodName>),
+    /// `migrate`.
+    Migrate(PodName),
+    /// `migrate --strategy rebuild`.
+    Rebuild(PodName),
 }
 
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Severity {
     /// Data or availability is lost, or will be with the next failure.
@@ -47,9 +137,10 @@ impl Severity {
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $word:literal;)*) => {
         /// The kinds of findings; docs/findings.md explains each.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
         pub enum Code {
-            $($(#[$doc])* $name,)*
+            $($(#[$doc])* #[serde(rename = $word)] $name,)*
         }
 
         impl Code {
@@ -68,6 +159,10 @@ macro_rules! codes {
 }
 
 codes! {
+    /// A node that has a pod or a volume of the StatefulSet is not ready.
+    NodeNotReady = "node-not-ready";
+    /// A node that has a pod of the StatefulSet is short of disk space, memory or process IDs.
+    NodePressure = "node-pressure";
     /// The PVC of an ordinal does not exist.
     ClaimMissing = "pvc-missing";
     /// A PVC is not bound yet.
@@ -92,6 +187,12 @@ codes! {
     VolumeFailed = "volume-failed";
     /// A PV belongs to a deleted PVC of the same name.
     VolumeOfAnotherClaim = "volume-of-another-pvc";
+    /// A volume cannot be attached to the node of its pod.
+    VolumeNotAttached = "volume-not-attached";
+    /// A pod is on a node that its volume does not allow.
+    VolumeOnOtherNode = "volume-on-other-node";
+    /// A volume selects its node by a label that has another value there.
+    VolumeLabelDiffers = "volume-label-differs";
     /// A volume is almost full.
     VolumeFull = "volume-full";
     /// A volume is pinned to a node that does not exist.
@@ -148,12 +249,22 @@ codes! {
     PdbsOverlap = "pdbs-overlap";
     /// An autoscaler changes `spec.replicas`.
     AutoscalerPresent = "autoscaler-present";
+    /// An autoscaler and another controller set different values of `spec.replicas`.
+    AutoscalerConflict = "autoscaler-conflict";
     /// An operator, or another controller, manages the StatefulSet.
     OwnedByOperator = "owned-by-operator";
     /// Several members run on the same node.
     NodeShared = "node-shared";
     /// Several members run in the same zone.
     ZoneShared = "zone-shared";
+    /// A member has started a cluster of its own.
+    SeparateCluster = "separate-cluster";
+    /// A member accepts writes although another one was elected.
+    StalePrimary = "stale-primary";
+    /// Running members cannot reach each other.
+    NetworkPartition = "network-partition";
+    /// Members contact each other at addresses that they no longer have.
+    AddressesChanged = "addresses-changed";
     /// More than one member accepts writes.
     TwoPrimaries = "two-primaries";
     /// No member accepts writes.
@@ -204,6 +315,10 @@ codes! {
     DataUnserved = "data-unserved";
     /// Shards are unassigned.
     ShardsUnassigned = "shards-unassigned";
+    /// Partitions have replicas that are not in sync.
+    UnderReplicated = "under-replicated";
+    /// Replication is still throttled after a reassignment.
+    ThrottleLeft = "throttle-left";
     /// Data has only one copy.
     SingleCopy = "single-copy";
     /// Members are still excluded from data or votes.
@@ -242,8 +357,28 @@ codes! {
     NotRead = "not-read";
 }
 
-impl Serialize for Code {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.as_str())
+impl Code {
+    /// Whether it warns of a future failure. Such findings follow those about a present one of the same severity.
+    #[must_use]
+    pub fn is_precaution(self) -> bool {
+        matches!(
+            self,
+            Self::ClaimDiffers
+                | Self::ClaimsOrphaned
+                | Self::VolumeRetained
+                | Self::PolicyDeletesData
+                | Self::DataWithoutClaim
+                | Self::VolumesInOneZone
+                | Self::PdbMissing
+                | Self::PdbBlocks
+                | Self::PdbsOverlap
+                | Self::AutoscalerPresent
+                | Self::OwnedByOperator
+                | Self::NodeShared
+                | Self::ZoneShared
+                | Self::SingleCopy
+                | Self::PersistenceOff
+                | Self::NotRead
+        )
     }
 }

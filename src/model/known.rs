@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 ///
 /// Nothing is assumed: a missing number is never zero, and a missing role is never "replica".
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Known<T> {
     /// The measured value.

@@ -18,7 +18,7 @@ mod unreachable;
 mod workload;
 
 pub use attachment::{Attachment, CsiDriver, CsiNode};
-pub use finding::{Code, Finding, Severity};
+pub use finding::{Code, Finding, FindingRef, Proposal, Remedy, Severity};
 pub use known::Known;
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{
@@ -29,7 +29,7 @@ pub use node::{
     relocation_taint_value,
 };
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
-pub use pod::{ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
+pub use pod::{ContainerLog, ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
 pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION};
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};

@@ -1,9 +1,10 @@
 //! Pods, as the scheduler and the kubelet report them.
 
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use super::workload::ContainerSpec;
-use super::{ClaimName, Condition, ContainerName, Meta, Namespace, NodeName, PodName};
+use super::{ClaimName, Condition, ContainerName, Meta, Namespace, NodeName, PodName, Uid};
 
 /// The label with a pod's revision.
 pub const REVISION_LABEL: &str = "controller-revision-hash";
@@ -147,6 +148,18 @@ pub struct End {
     pub message: String,
     /// The time.
     pub at: Option<Timestamp>,
+}
+
+/// The last lines that a container wrote before it terminated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ContainerLog {
+    /// The uid of its pod.
+    pub pod_uid: Uid,
+    /// The container.
+    pub container: ContainerName,
+    /// The lines.
+    pub text: String,
 }
 
 /// Whether `host` refers to a pod, which may no longer exist: by IP address, or by name, alone or with Service and namespace.

@@ -43,6 +43,8 @@ pub struct Autoscaler {
     pub min_replicas: Option<i32>,
     /// The maximum number of replicas.
     pub max_replicas: i32,
+    /// The number of replicas that it has last set; 0 if it has not reported one.
+    pub desired_replicas: u32,
 }
 
 /// The annotation of a Service whose selector must follow the primary. A promotion sets it, so that a reverted selector is found.

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Attachment, Autoscaler, Claim, ContainerName, CsiNode, Endpoint, Event, Heartbeat, Known, Meta, Namespace, Node,
-    Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
+    Attachment, Autoscaler, Claim, ContainerLog, ContainerName, CsiNode, Endpoint, Event, Heartbeat, Known, Meta,
+    Namespace, Node, Pdb, Pod, PodName, Service, StorageClass, StrandedPod, Uid, Volume, VolumeUsage, Workload,
 };
 
 /// All data that was read at one moment.
@@ -47,6 +47,8 @@ pub struct Snapshot {
     pub endpoints: Vec<Endpoint>,
     /// Events of PVCs, pods and StatefulSets with problems.
     pub events: Vec<Event>,
+    /// The logs of containers that keep crashing.
+    pub logs: Vec<ContainerLog>,
     /// The usage of volumes.
     pub usage: Vec<VolumeUsage>,
     /// The output of the engines' probes.
@@ -163,6 +165,7 @@ impl Snapshot {
             services,
             endpoints,
             events,
+            logs,
             usage,
             probes,
             runs,
@@ -183,6 +186,7 @@ impl Snapshot {
         self.services.extend(services);
         self.endpoints.extend(endpoints);
         self.events.extend(events);
+        self.logs.extend(logs);
         self.usage.extend(usage);
         self.probes.extend(probes);
         self.runs = self.runs.take().or(runs);
@@ -295,6 +299,8 @@ pub enum Resource {
     Endpoints,
     /// Events.
     Events,
+    /// The logs of containers that keep crashing.
+    Logs,
     /// The volume statistics of the kubelets.
     Usage,
     /// The output of the engines' probes.
@@ -326,6 +332,7 @@ impl fmt::Display for Resource {
             Self::Services => "Services",
             Self::Endpoints => "EndpointSlices",
             Self::Events => "events",
+            Self::Logs => "logs",
             Self::Usage => "volume statistics",
             Self::Probes => "roles",
             Self::Attachments => "VolumeAttachments",

@@ -2,10 +2,11 @@
 
 use serde::Serialize;
 
-use super::{Finding, Known, Part, PodName};
+use super::{Finding, Known, Part, PodName, Workload};
 
 /// The detected engine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Recognised {
     /// The engine's identifier, as in `--engine`.
@@ -83,6 +84,12 @@ impl Topology {
     pub fn has_several_clusters(&self) -> bool {
         let mut ids = self.members.iter().filter_map(|member| member.system_id.as_ref());
         ids.next().is_some_and(|first| ids.any(|other| other != first))
+    }
+
+    /// Whether different clusters make it unknown which members are copies of each other. In one StatefulSet with a primary, that decides.
+    #[must_use]
+    pub fn has_unrelated_members(&self, workload: &Workload) -> bool {
+        (workload.database.is_some() || self.is_peer_cluster()) && self.has_several_clusters()
     }
 
     /// The members that report the primary role.
@@ -177,6 +184,7 @@ impl Member {
 
 /// The role of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
     /// Accepts writes.
@@ -216,6 +224,7 @@ impl Role {
 
 /// The replication lag of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Lag {
     /// The amount of changes that it has not applied yet, in bytes.
@@ -246,6 +255,7 @@ impl Lag {
 
 /// Whether commits wait for a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub enum SyncState {
     /// Commits do not wait for it.
@@ -260,6 +270,7 @@ pub enum SyncState {
 
 /// The rule for synchronous replication.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SyncRule {
     /// The setting as it is written in the engine's configuration.
@@ -272,6 +283,7 @@ pub struct SyncRule {
 
 /// The number of client sessions by state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Sessions {
     /// Executing a query.

@@ -9,6 +9,7 @@ pub const DATABASE_ANNOTATION: &str = "kubectl-stateful.io/database";
 
 /// A database whose members run in several StatefulSets of one namespace.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Database {
     /// Its name, which is unique in the namespace.

@@ -8,7 +8,7 @@ use crate::model::{
     Snapshot,
 };
 use crate::plan::{
-    Check, Effect, Measure, NEW_VOLUME, OLD_VOLUME, ObjectRef, Objection, ObjectionKind, Plan, RunId, Verdict,
+    Check, Effect, Goal, Measure, NEW_VOLUME, OLD_VOLUME, ObjectRef, Objection, ObjectionKind, Plan, RunId, Verdict,
 };
 
 /// Finds the pod that a planned member has now; `None` if it does not exist, or has other volumes.
@@ -460,7 +460,8 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
     if highest.as_ref() != Some(pod) {
         return Verdict::broken(format!("{pod} does not have the highest ordinal of {} replicas", set.replicas));
     }
-    let replicas = set.replicas.saturating_sub(1);
+    // On the way to zero, the members that remain for a moment need no replica and no quorum.
+    let replicas = if matches!(plan.goal, Goal::ScaleDown { to: 0, .. }) { 0 } else { set.replicas.saturating_sub(1) };
     let mut objections = scale_down_objections(situation, replicas, allowed);
     objections.extend(without_overridden(scale_down::removal(situation, pod, replicas, None).objections, allowed));
     // `kubectl apply` may have restored a policy that deletes the PVCs which the plan keeps.

@@ -13,7 +13,7 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
     let members = Members { situation, replicas };
     let primaries: Vec<&Member> = situation.topology.primaries().collect();
     let mut objections = members.check_roles_known();
-    if situation.workload.database.is_some() && situation.topology.has_several_clusters() {
+    if situation.topology.has_unrelated_members(situation.workload) {
         let measured = format!("the members of {} report different cluster IDs", situation.workload.database_display());
         let objection = Objection::new(
             "clusters",
@@ -21,7 +21,7 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
             measured,
             "only members of one cluster are copies of each other",
         );
-        objections.push(objection.hint("`kubectl stateful status` shows how to separate the StatefulSets"));
+        objections.push(objection.hint("`kubectl stateful status` shows what to do"));
     }
     objections.extend(members.check_not_diverged());
     match primaries.as_slice() {
@@ -190,7 +190,8 @@ impl Members<'_, '_> {
             }
             Needs::Confirmations(needed) => {
                 let left = || format!("{} would remain", count(shortage.remaining, "synchronous replica"));
-                let rule = format!("commits wait for {needed} ({})", self.situation.topology.sync.as_ref()?.setting);
+                let setting = self.situation.topology.sync.as_ref().map(|rule| rule.setting.as_str());
+                let rule = format!("commits wait for {needed} ({})", setting.unwrap_or("with synchronous_commit on"));
                 let objection = Objection::new("syncStandby", kind, cause.unwrap_or_else(left), rule);
                 Some(objection.hint("change this setting first, or keep more replicas"))
             }

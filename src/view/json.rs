@@ -11,7 +11,9 @@ use crate::analyze::report::Report;
 /// Version of the output format. Changes when a field is removed or changes its meaning.
 pub const API_VERSION: &str = "kubectl-stateful.io/v1";
 
+/// The output of `status -o json`.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 struct StatusList<'a> {
     api_version: &'static str,
@@ -88,4 +90,23 @@ pub fn names(reports: &[Report]) -> String {
     let lines: Vec<_> =
         reports.iter().map(|report| format!("statefulset.apps/{}\n", text::clean(report.head.name.as_str()))).collect();
     lines.concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use schemars::generate::SchemaSettings;
+
+    use super::*;
+
+    #[test]
+    fn the_published_schema_is_that_of_the_output() {
+        let schema =
+            SchemaSettings::draft2020_12().for_serialize().into_generator().into_root_schema_for::<StatusList<'_>>();
+        let (path, schema) =
+            (concat!(env!("CARGO_MANIFEST_DIR"), "/docs/status.schema.json"), document(&schema).unwrap());
+        if std::env::var_os("UPDATE_SCHEMA").is_some() {
+            std::fs::write(path, &schema).unwrap();
+        }
+        assert!(std::fs::read_to_string(path).unwrap() == schema, "run this test with UPDATE_SCHEMA=1");
+    }
 }

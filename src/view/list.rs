@@ -130,15 +130,13 @@ fn safe_count(rows: &[Row]) -> Option<SafeCount> {
 fn findings(report: &Report) -> Findings {
     // The StatefulSet is named in the same line.
     let prefix = report.head.database_display() + " ";
-    let count = |severity| report.findings.iter().filter(|finding| finding.severity == severity).count();
+    let count = |severity| report.causes().filter(|finding| finding.severity == severity).count();
     Findings {
         critical: count(Severity::Critical),
         warnings: count(Severity::Warning),
         notes: count(Severity::Note),
         worst: report
-            .findings
-            .iter()
-            .find(|finding| finding.severity == Severity::Critical)
+            .first_problem()
             .map(|finding| finding.message.strip_prefix(&prefix).unwrap_or(&finding.message))
             .map(|message| text::clean(message).into_owned()),
     }

@@ -73,7 +73,7 @@ impl From<ObjectMeta> for model::Meta {
             labels: raw.labels,
             annotations: BTreeMap::new(),
             owners: convert_all(raw.owner_references),
-            finalizers: raw.finalizers,
+            finalizers: convert_all(raw.finalizers),
         }
     }
 }
@@ -119,7 +119,7 @@ impl From<LabelSelector> for model::Selector {
 
 impl From<Requirement> for model::Requirement {
     fn from(raw: Requirement) -> Self {
-        Self { key: raw.key, operator: raw.operator, values: raw.values }
+        Self { key: raw.key, operator: raw.operator, values: convert_all(raw.values) }
     }
 }
 

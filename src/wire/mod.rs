@@ -52,11 +52,21 @@ fn non_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// Converts decoded elements without spare capacity, which in ten thousand objects would take a third of all memory.
+/// Collects elements without spare capacity, which in ten thousand objects would take a third of all memory. A vector that is
+/// shrunk instead leaves a hole that the allocator rarely fills.
+fn exact<T>(items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut items: Vec<T> = items.collect();
+    if items.len() == items.capacity() {
+        return items;
+    }
+    let mut exact = Vec::with_capacity(items.len());
+    exact.append(&mut items);
+    exact
+}
+
+/// Converts decoded elements, without spare capacity.
 fn convert_all<Raw, Converted: From<Raw>>(raw: Vec<Raw>) -> Vec<Converted> {
-    let mut converted: Vec<Converted> = raw.into_iter().map(Into::into).collect();
-    converted.shrink_to_fit();
-    converted
+    exact(raw.into_iter().map(Into::into))
 }
 
 /// Why a list or an object could not be decoded.

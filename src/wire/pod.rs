@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::meta::{Condition, ObjectMeta};
 use super::scalar::Time;
 use super::scheduling::{Affinity, Toleration, scheduling_rules};
-use super::{Ignored, Object, convert_all};
+use super::{Ignored, Object, convert_all, exact};
 use crate::model::{self, EphemeralKind, EphemeralVolume, Phase, Resource, Snapshot};
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -222,12 +222,12 @@ impl From<Pod> for model::Pod {
             phase: status.phase,
             reason: status.reason,
             message: status.message,
-            conditions: convert_all(status.conditions.into_iter().filter(Condition::is_informative).collect()),
+            conditions: exact(status.conditions.into_iter().filter(Condition::is_informative).map(Into::into)),
             containers: convert_all(spec.containers),
-            container_states: read(status.init_container_statuses, true)
-                .chain(read(status.container_statuses, false))
-                .collect(),
-            claims: spec.volumes.into_iter().filter_map(claim_of).collect(),
+            container_states: exact(
+                read(status.init_container_statuses, true).chain(read(status.container_statuses, false)),
+            ),
+            claims: exact(spec.volumes.into_iter().filter_map(claim_of)),
             service_names: Vec::new(),
             service_ips: Vec::new(),
             deletion_grace_seconds: metadata.deletion_grace_period_seconds,

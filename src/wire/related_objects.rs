@@ -133,6 +133,15 @@ pub(crate) struct Autoscaler {
     metadata: Option<ObjectMeta>,
     #[prost(message, optional, tag = "2")]
     spec: Option<AutoscalerSpec>,
+    #[prost(message, optional, tag = "3")]
+    status: Option<AutoscalerStatus>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+struct AutoscalerStatus {
+    #[prost(uint32, tag = "4")]
+    desired_replicas: u32,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -168,6 +177,7 @@ impl Object for Autoscaler {
             target_name: target.name,
             min_replicas: spec.min_replicas,
             max_replicas: spec.max_replicas,
+            desired_replicas: self.status.unwrap_or_default().desired_replicas,
         });
     }
 }
@@ -265,7 +275,7 @@ impl Object for EndpointSlice {
             service: service.clone(),
             hostname: endpoint.hostname,
             pod: endpoint.target_ref.filter(|target| target.kind == "Pod").map(|target| target.name.into()),
-            addresses: endpoint.addresses,
+            addresses: super::convert_all(endpoint.addresses),
             // In the API, a missing condition means ready.
             ready: endpoint.conditions.and_then(|conditions| conditions.ready).unwrap_or(true),
             written: written.clone(),

@@ -32,11 +32,12 @@ fn every_example_has_the_described_findings() {
     assert_snapshot!(report(healthy), @"3 of 3 ready");
     assert_snapshot!(report(node_down), @"
     2 of 3 ready
+    critical node-not-ready
     critical volume-node-not-ready
     critical no-primary
     warning pod-not-ready
-    warning pdb-blocks
     warning replica-disconnected
+    warning pdb-blocks
     ");
     assert_snapshot!(report(volume_terminating), @"
     3 of 3 ready

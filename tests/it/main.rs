@@ -4,6 +4,7 @@
 
 mod architecture;
 mod attempts;
+mod cases;
 mod commands;
 mod completion;
 mod connections;

@@ -161,8 +161,18 @@ fn a_healthy_ring() {
 #[test]
 fn a_ring_during_a_decommission() {
     insta::assert_snapshot!(screen(&cassandra("leaving", &["ca-1", "ca-3"])), @"
-    statefulset/ca in shop: 3/3 ready; unknown which pods are safe to stop: cluster
-      role unknown (no response within 5s)
+    statefulset/ca in shop: 3/3 ready; pod/ca-2 has an unknown role
+
+    WARNING  pod/ca-2 has an unknown role: no response within 5s
+             unknown counts as unsafe
+             - find the reason in the log of the database
+               kubectl logs ca-2 -c main -n shop --tail 50
+
+    WARNING  keyspace k1 of statefulset/ca has replication factor 1
+             rows are unavailable while their node is down, and lost if its volume
+             is lost
+             - add replicas, unless the data can be created again
+
       engine    Cassandra 5.0.6 (image cassandra:5.0.6), cluster t, 2 of 3 nodes UN
                 in datacenter1
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -170,6 +180,8 @@ fn a_ring_during_a_decommission() {
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  unknown: not reported by ca-2
       rollout   complete; pdb/ca allows 1 disruption
+      safe      unknown which pods are safe to stop: cluster role unknown (no
+                response within 5s)
 
     POD    READY   ROLE   SHARE       SESSIONS   PVC         SAFE
     ca-1   yes     UN     25.35 MiB   4 (?)      data-ca-1   no (1,2,3)
@@ -181,20 +193,27 @@ fn a_ring_during_a_decommission() {
     (3) keyspaces k2 and shop would lose quorum: 1 of 2 replicas would remain
     (4) cluster role unknown (no response within 5s)
 
-    WARNING  keyspace k1 of statefulset/ca has replication factor 1
-             rows are unavailable while their node is down, and lost if its volume
-             is lost
-    WARNING  pod/ca-2 has an unknown role: no response within 5s
-             unknown counts as unsafe
-    NOTE     pod/ca-3 is leaving the ring (UL), 40% streamed
-             do not add or remove nodes, and run no cleanup, until it finishes
+    NOTE  pod/ca-3 is leaving the ring (UL), 40% streamed
+          do not add or remove nodes, and run no cleanup, until it finishes
     ");
 }
 
 #[test]
 fn a_ring_after_a_decommission() {
     insta::assert_snapshot!(screen(&cassandra("left", &["ca-1", "ca-2", "ca-3"])), @"
-    statefulset/ca in shop: 3/3 ready; safe to stop: ca-3
+    statefulset/ca in shop: 3/3 ready; pod/ca-3 is decommissioned
+
+    WARNING  pod/ca-3 is decommissioned: it runs but is not in the ring
+             it does not start again on the same volume; it can rejoin only with an
+             empty one
+             - find the reason in the log of the database
+               kubectl logs ca-3 -c main -n shop --tail 50
+
+    WARNING  keyspace k1 of statefulset/ca has replication factor 1
+             rows are unavailable while their node is down, and lost if its volume
+             is lost
+             - add replicas, unless the data can be created again
+
       engine    Cassandra 5.0.6 (image cassandra:5.0.6), cluster t, 2 of 2 nodes UN
                 in datacenter1
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -202,6 +221,7 @@ fn a_ring_after_a_decommission() {
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  9 open
       rollout   complete; pdb/ca allows 1 disruption
+      safe      safe to stop: ca-3
 
     POD    READY   ROLE             SHARE       SESSIONS   PVC         SAFE
     ca-1   yes     UN               39.23 MiB   3 (?)      data-ca-1   no (1,2)
@@ -210,13 +230,6 @@ fn a_ring_after_a_decommission() {
 
     (1) keyspace k1 would lose quorum: 0 of 1 replica would remain
     (2) keyspaces k2 and shop would lose quorum: 1 of 2 replicas would remain
-
-    WARNING  pod/ca-3 is decommissioned: it runs but is not in the ring
-             it does not start again on the same volume; it can rejoin only with an
-             empty one
-    WARNING  keyspace k1 of statefulset/ca has replication factor 1
-             rows are unavailable while their node is down, and lost if its volume
-             is lost
     ");
 }
 
@@ -258,8 +271,20 @@ fn a_healthy_cluster_of_nodes_with_roles() {
 #[test]
 fn a_cluster_with_relocating_shards() {
     insta::assert_snapshot!(screen(&opensearch("draining", &["os-1", "os-3"])), @"
-    statefulset/os in shop: 3/3 ready; unknown which pods are safe to stop: cluster
-      role unknown (no response within 5s)
+    statefulset/os in shop: 3/3 ready; excludes os-3 from shard allocation
+      (transient cluster.routing.allocation.exclude._name)
+
+    WARNING  statefulset/os excludes os-3 from shard allocation (transient
+             cluster.routing.allocation.exclude._name)
+             expected during maintenance; if forgotten, nodes stay empty and missing
+             copies are not rebuilt
+             - reset the setting when the maintenance is over
+
+    WARNING  pod/os-2 has an unknown role: no response within 5s
+             unknown counts as unsafe
+             - find the reason in the log of the database
+               kubectl logs os-2 -c main -n shop --tail 50
+
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), cluster t green,
                 elected cluster manager os-1, 3 nodes, 12 shards
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -267,6 +292,8 @@ fn a_cluster_with_relocating_shards() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  unknown: not reported by os-2
       rollout   complete; pdb/os allows 1 disruption
+      safe      unknown which pods are safe to stop: cluster role unknown (no
+                response within 5s)
 
     POD   READY  ROLE     SHARE                   SESSIONS  PVC        SAFE
     os-1  yes    dimr*    4 shards                0 (0)     data-os-1  no (1)
@@ -275,21 +302,27 @@ fn a_cluster_with_relocating_shards() {
 
     (1) 2 shards are relocating to other nodes
     (2) cluster role unknown (no response within 5s)
-
-    WARNING  statefulset/os excludes os-3 from shard allocation (transient
-             cluster.routing.allocation.exclude._name)
-             expected during maintenance; if forgotten, nodes stay empty and missing
-             copies are not rebuilt
-    WARNING  pod/os-2 has an unknown role: no response within 5s
-             unknown counts as unsafe
     ");
 }
 
 #[test]
 fn a_cluster_with_a_node_down() {
     insta::assert_snapshot!(screen(&opensearch("one-down", &["os-1", "os-2"])), @"
-    statefulset/os in shop: 3/3 ready; unknown which pods are safe to stop: cluster
-      role unknown (no response within 5s)
+    statefulset/os in shop: 3/3 ready; cluster health of statefulset/os is yellow
+
+    WARNING  cluster health of statefulset/os is yellow: 4 of 12 shards unassigned,
+             0 initializing
+             shards have fewer copies than configured: losing another node can lose
+             data
+             - `GET _cluster/allocation/explain` shows the reason
+             - after correcting it, run `POST _cluster/reroute?retry_failed=true`;
+               allocating an empty or stale primary loses data
+
+    WARNING  pod/os-3 has an unknown role: no response within 5s
+             unknown counts as unsafe
+             - find the reason in the log of the database
+               kubectl logs os-3 -c main -n shop --tail 50
+
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), cluster t yellow,
                 elected cluster manager os-1, 2 nodes, 8 shards
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -297,6 +330,8 @@ fn a_cluster_with_a_node_down() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  unknown: not reported by os-3
       rollout   complete; pdb/os allows 1 disruption
+      safe      unknown which pods are safe to stop: cluster role unknown (no
+                response within 5s)
 
     POD    READY   ROLE      SHARE      SESSIONS   PVC         SAFE
     os-1   yes     dimr*     4 shards   0 (0)      data-os-1   no (1,2,3)
@@ -308,27 +343,34 @@ fn a_cluster_with_a_node_down() {
     (3) 1 of 3 voters would remain; a quorum needs 2
     (4) shard idx[2] would have no available copy
     (5) cluster role unknown (no response within 5s)
-
-    WARNING  cluster health of statefulset/os is yellow: 4 of 12 shards unassigned,
-             0 initializing
-             shards have fewer copies than configured: losing another node can lose
-             data
-    WARNING  pod/os-3 has an unknown role: no response within 5s
-             unknown counts as unsafe
     ");
 }
 
 #[test]
 fn a_cluster_without_a_quorum() {
     insta::assert_snapshot!(screen(&opensearch("no-quorum", &["os-1"])), @"
-    statefulset/os in shop: 3/3 ready; unknown which pods are safe to stop: cluster
-      role unknown (no response within 5s)
+    statefulset/os in shop: 3/3 ready; the only node of statefulset/os that
+      responded has no elected cluster manager
+
+    CRITICAL  the only node of statefulset/os that responded has no elected cluster
+              manager
+              nothing can be written without a quorum of voting nodes
+              - bring back a majority of the voting members, and check the network
+                between them; do not delete their PVCs
+
+    WARNING   pods os-2 and os-3 have an unknown role: no response within 5s
+              unknown counts as unsafe
+              - find the reason in the log of the database
+                kubectl logs os-2 -c main -n shop --tail 50
+
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), roles unknown: not
                 reported by os-2 and os-3, cluster t
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/os: 3/3 names resolve
       rollout   complete; pdb/os allows 1 disruption
+      safe      unknown which pods are safe to stop: cluster role unknown (no
+                response within 5s)
 
     POD    READY   ROLE        SESSIONS   PVC         SAFE
     os-1   yes     no master   0 (0)      data-os-1   no (1)
@@ -337,12 +379,6 @@ fn a_cluster_without_a_quorum() {
 
     (1) it has no elected master: its data may differ from that of the other nodes
     (2) cluster role unknown (no response within 5s)
-
-    CRITICAL  the only node of statefulset/os that responded has no elected cluster
-              manager
-              nothing can be written without a quorum of voting nodes
-    WARNING   pods os-2 and os-3 have an unknown role: no response within 5s
-              unknown counts as unsafe
     ");
 }
 

@@ -124,12 +124,26 @@ fn a_healthy_database_with_everything() {
 #[test]
 fn a_broken_database_at_80_columns() {
     insta::assert_snapshot!(screen(&reports::broken(), AT_80), @"
-    statefulset/db in shop: 2/3 ready; NO PRIMARY; no pod is safe to stop
+    statefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for
+      5m
+
+    CRITICAL  node/node-1 has been NotReady for 5m
+              the data of db-0 is on a local volume of this node
+              causes: statefulset/db has no primary
+              - fail over; the data loss is shown before you confirm
+                kubectl stateful promote db --failover -n shop
+              - bring the node back
+
+    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
+              db-3 would start with this old data after a scale-up
+              kubectl delete pvc data-db-3 -n shop
+
       engine    PostgreSQL 15.18 (image postgres:15), timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
       sessions  unknown: not reported by db-0
       rollout   revision 6d5f8b7c9 complete; pdb/db allows no disruption
+      safe      no pod is safe to stop
 
     POD   READY        ROLE     LAG      SESSIONS  PVC        NODE    SAFE
     db-0  terminating  unknown  unknown  unknown   data-db-0  node-1  no (1,2)
@@ -143,27 +157,32 @@ fn a_broken_database_at_80_columns() {
     ORPHANED PVC   USED   SIZE   NODE     PV
     data-db-3      12%    20Gi   node-2   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
 
-    CRITICAL  statefulset/db has no primary: db-0 has been stuck terminating for 4m,
-              and node/node-1 has been NotReady for 5m
-              every write fails; db-0 is not replaced until node-1 is back or its
-              Node object is deleted
-              kubectl stateful promote db --failover -n shop
-    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
-              db-3 would start with this old data after a scale-up
-              kubectl delete pvc data-db-3 -n shop
-    NOTE      all volumes are in zone b
+    NOTE  all volumes are in zone b
     ");
 }
 
 #[test]
 fn a_broken_database_at_160_columns() {
     insta::assert_snapshot!(screen(&reports::broken(), AT_160), @"
-    statefulset/db in shop: 2/3 ready; NO PRIMARY; no pod is safe to stop
+    statefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for 5m
+
+    CRITICAL  node/node-1 has been NotReady for 5m
+              the data of db-0 is on a local volume of this node
+              causes: statefulset/db has no primary
+              - fail over; the data loss is shown before you confirm
+                kubectl stateful promote db --failover -n shop
+              - bring the node back
+
+    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
+              db-3 would start with this old data after a scale-up
+              kubectl delete pvc data-db-3 -n shop
+
       engine    PostgreSQL 15.18 (image postgres:15), timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
       sessions  unknown: not reported by db-0
       rollout   revision 6d5f8b7c9 complete; pdb/db allows no disruption
+      safe      no pod is safe to stop
 
     POD    READY         ROLE      LAG       SESSIONS   PVC         USED      SIZE   NODE     ZONE   PV                                         SAFE
     db-0   terminating   unknown   unknown   unknown    data-db-0   unknown   20Gi   node-1   a      pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   no (1,2)
@@ -177,13 +196,7 @@ fn a_broken_database_at_160_columns() {
     ORPHANED PVC   USED   SIZE   NODE     PV
     data-db-3      12%    20Gi   node-2   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
 
-    CRITICAL  statefulset/db has no primary: db-0 has been stuck terminating for 4m, and node/node-1 has been NotReady for 5m
-              every write fails; db-0 is not replaced until node-1 is back or its Node object is deleted
-              kubectl stateful promote db --failover -n shop
-    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
-              db-3 would start with this old data after a scale-up
-              kubectl delete pvc data-db-3 -n shop
-    NOTE      all volumes are in zone b
+    NOTE  all volumes are in zone b
     ");
 }
 
@@ -191,12 +204,26 @@ fn a_broken_database_at_160_columns() {
 fn a_broken_database_in_colour() {
     let coloured = Screen { colour: true, ..AT_80 };
     insta::assert_snapshot!(visible(&screen(&reports::broken(), coloured)), @"
-    ^[1mstatefulset/db in shop: 2/3 ready; NO PRIMARY; no pod is safe to stop^[0m
+    ^[1mstatefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for^[0m
+      ^[1m5m^[0m
+
+    ^[1m^[31mCRITICAL  ^[0mnode/node-1 has been NotReady for 5m
+    ^[2m          ^[0m^[2mthe data of db-0 is on a local volume of this node^[0m
+    ^[2m          causes: ^[0m^[2mstatefulset/db has no primary^[0m
+              - fail over; the data loss is shown before you confirm
+                kubectl stateful promote db --failover -n shop
+              - bring the node back
+
+    ^[33mWARNING   ^[0mpvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
+    ^[2m          ^[0m^[2mdb-3 would start with this old data after a scale-up^[0m
+              kubectl delete pvc data-db-3 -n shop
+
     ^[2m  engine    ^[0mPostgreSQL 15.18 (image postgres:15), timeline 4
     ^[2m  storage   ^[0mfast-local, pinned to nodes; PVCs kept on scale-down and deletion
     ^[2m  network   ^[0mordinals 0-2, service/db: 2/3 names resolve
     ^[2m  sessions  ^[0munknown: not reported by db-0
     ^[2m  rollout   ^[0mrevision 6d5f8b7c9 complete; pdb/db allows no disruption
+    ^[2m  safe      ^[0mno pod is safe to stop
 
     ^[2mPOD^[0m   ^[2mREADY^[0m        ^[2mROLE^[0m     ^[2mLAG^[0m      ^[2mSESSIONS^[0m  ^[2mPVC^[0m        ^[2mNODE^[0m    ^[2mSAFE^[0m
     db-0  ^[31mterminating^[0m  ^[33munknown^[0m  ^[2munknown^[0m  ^[2munknown^[0m   data-db-0  node-1  ^[33mno (1,2)^[0m
@@ -210,27 +237,32 @@ fn a_broken_database_in_colour() {
     ^[2mORPHANED PVC^[0m   ^[2mUSED^[0m   ^[2mSIZE^[0m   ^[2mNODE^[0m     ^[2mPV^[0m
     data-db-3      12%    20Gi   node-2   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
 
-    ^[1m^[31mCRITICAL  ^[0mstatefulset/db has no primary: db-0 has been stuck terminating for 4m,
-              and node/node-1 has been NotReady for 5m
-              ^[2mevery write fails; db-0 is not replaced until node-1 is back or its^[0m
-              ^[2mNode object is deleted^[0m
-              kubectl stateful promote db --failover -n shop
-    ^[33mWARNING   ^[0mpvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
-              ^[2mdb-3 would start with this old data after a scale-up^[0m
-              kubectl delete pvc data-db-3 -n shop
-    ^[2mNOTE      ^[0mall volumes are in zone b
+    ^[2mNOTE  ^[0mall volumes are in zone b
     ");
 }
 
 #[test]
 fn a_broken_database_with_everything() {
     insta::assert_snapshot!(status::render(&[reports::broken()], WIDE, &AT_160), @"
-    statefulset/db in shop: 2/3 ready; NO PRIMARY; no pod is safe to stop
+    statefulset/db in shop: 2/3 ready; NO PRIMARY; node/node-1 has been NotReady for 5m
+
+    CRITICAL  node/node-1 has been NotReady for 5m [node-not-ready]
+              the data of db-0 is on a local volume of this node
+              causes: statefulset/db has no primary: none of its 2 members accepts writes [no-primary]
+              - fail over; the data loss is shown before you confirm
+                kubectl stateful promote db --failover -n shop
+              - bring the node back
+
+    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2 [pvc-orphaned]
+              db-3 would start with this old data after a scale-up
+              kubectl delete pvc data-db-3 -n shop
+
       engine    PostgreSQL 15.18 (image postgres:15), timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
       sessions  unknown: not reported by db-0
       rollout   revision 6d5f8b7c9 complete; pdb/db allows no disruption
+      safe      no pod is safe to stop
 
     POD    READY         ROLE      LAG       POSITION    TIMELINE   SESSIONS   PVC         CLASS        ACCESS   RECLAIM   USED          SIZE   PV                                         NODE     ZONE   IP           DNS                REVISION       RESTARTS   SAFE
     db-0   terminating   unknown   unknown   -           -          unknown    data-db-0   fast-local   RWO      Delete    unknown       20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-1   a      10.42.0.10   -                  db-6d5f8b7c9   0          no (1,2)
@@ -244,13 +276,7 @@ fn a_broken_database_with_everything() {
     ORPHANED PVC   USED   SIZE   NODE     CLASS        ACCESS   RECLAIM   PV
     data-db-3      12%    20Gi   node-2   fast-local   RWO      Delete    pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11
 
-    CRITICAL  statefulset/db has no primary: db-0 has been stuck terminating for 4m, and node/node-1 has been NotReady for 5m [no-primary]
-              every write fails; db-0 is not replaced until node-1 is back or its Node object is deleted
-              kubectl stateful promote db --failover -n shop
-    WARNING   pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2 [pvc-orphaned]
-              db-3 would start with this old data after a scale-up
-              kubectl delete pvc data-db-3 -n shop
-    NOTE      all volumes are in zone b [volumes-in-one-zone]
+    NOTE  all volumes are in zone b [volumes-in-one-zone]
     ");
 }
 
@@ -427,12 +453,22 @@ fn long_names_are_not_truncated() {
 #[test]
 fn text_from_the_cluster_cannot_control_the_terminal() {
     insta::assert_snapshot!(screen(&reports::hostile(), AT_80), @r"
-    statefulset/db in shop: 2/3 ready; safe to stop: db-1 or db-2, one at a time
+    statefulset/db in shop: 2/3 ready; db-1 は応答しませんデータベースシステムは起動
+      処理中ですしばらくしてからもう一度試してください致命的エラー 🐘🔥 and
+      \u{202e}desrever\u{202c}, then\u{200b}nothing
+
+    WARNING  db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてから
+             もう一度試してください致命的エラー 🐘🔥 and \u{202e}desrever\u{202c},
+             then\u{200b}nothing
+             \u{1b}[31mred\u{1b}[0m \u{9b}2J
+             kubectl logs db-1 -n shop\u{1b}[A
+
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  16 open, 3 active
       rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
+      safe      safe to stop: db-1 or db-2, one at a time
 
     POD   READY   ROLE     LAG      SESSIONS  PVC        USED  NODE    SAFE
     db-0  yes     primary  -        12 (3)    data-db-0  12%   node-1  no (1)
@@ -442,12 +478,6 @@ fn text_from_the_cluster_cannot_control_the_terminal() {
     (1) primary: writes stop until another member is promoted
         kubectl stateful promote db -n shop
     (2) Readiness probe failed: \u{1b}[2J\u{1b}]0;owned\u{7} 😀
-
-    WARNING  db-1 は応答しませんデータベースシステムは起動処理中ですしばらくしてから
-             もう一度試してください致命的エラー 🐘🔥 and \u{202e}desrever\u{202c},
-             then\u{200b}nothing
-             \u{1b}[31mred\u{1b}[0m \u{9b}2J
-             kubectl logs db-1 -n shop\u{1b}[A
     ");
 }
 

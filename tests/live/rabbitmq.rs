@@ -92,7 +92,15 @@ fn a_node_is_removed_and_added_again(namespace: &Namespace) {
     let promote = ["promote", "mq", "--to", "1", LONG_PROBE_TIMEOUT[0], LONG_PROBE_TIMEOUT[1]];
     namespace.refuses(&promote, &["has no primary", "rabbitmq-queues rebalance all"]);
     in_pod(namespace, "mq-2", &["queue", "declare", "lone", "classic"]);
-    namespace.refuses(&DOWN, &["lone would be lost", "log and orders would have fewer than 3 replicas"]);
+    // The table of the delayed message plugin, which is no part of RabbitMQ.
+    let delay = r#"register(delayed, spawn(fun() ->
+        ets:insert(ets:new(list_to_atom("rabbit_delayed_message" ++ atom_to_list(node())), [named_table]), {1}), receive _ -> ok end end))."#;
+    in_pod(namespace, "mq-2", &["rabbitmqctl", "eval", delay]);
+    namespace.refuses(
+        &DOWN,
+        &["(delayed messages) and lone would be lost", "log and orders would have fewer than 3 replicas"],
+    );
+    in_pod(namespace, "mq-2", &["rabbitmqctl", "eval", "delayed ! stop."]);
     in_pod(namespace, "mq-0", &["rabbitmqctl", "delete_queue", "lone"]);
     proves("a node with the only replica of a queue is not removed, nor one of three replicas without --allow");
 

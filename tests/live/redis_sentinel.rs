@@ -34,7 +34,11 @@ fn switchovers_and_scale_down_with_sentinel_lose_no_data() {
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
     redis_cli(namespace, "node-0", "SET kept 1");
     // The last sentinel needs seconds to find the others again, so the run is still unfinished.
-    let running = Running::begin_until(namespace, &["scale-down", "node-read", "--by", "1", "--yes"], "2/3 make");
+    let running = Running::begin_until(
+        namespace,
+        &["scale-down", "node-read", "--by", "1", "--allow", "sentinels", "--yes"],
+        "2/3 make",
+    );
     running.signal("-INT");
     assert_ne!(running.end().code, 0);
     eventually("a blocked promotion", || {

@@ -1,4 +1,4 @@
-//! A rollout that is stuck.
+//! A rollout that is stuck, and pods that do not start.
 
 use crate::support::{Namespace, codes, finding, plain_set, proves, row, run_suggestion, short};
 
@@ -22,7 +22,7 @@ fn the_suggested_commands_free_a_rollout_that_is_stuck_at_a_broken_revision() {
     let typed = run_suggestion(stuck);
     let report = namespace.until("q", "the old revision is the broken one", |report| {
         codes(report).contains(&"rollout-stuck")
-            && finding(report, "rollout-stuck")["next"].as_str().is_some_and(|next| next.contains("delete pod q-1"))
+            && finding(report, "rollout-stuck")["message"].to_string().contains("has an old revision")
     });
     std::thread::sleep(std::time::Duration::from_secs(3));
     assert_ne!(namespace.report("q", &[])["head"]["ready"], 2, "it was not stuck");
@@ -32,4 +32,24 @@ fn the_suggested_commands_free_a_rollout_that_is_stuck_at_a_broken_revision() {
         report["head"]["ready"] == 2 && report["head"]["rollout"]["state"] == "complete"
     });
     proves(format!("`{typed}`, then `{deleted}` free a stuck rollout"));
+}
+
+#[test]
+fn the_log_of_a_crashing_container_and_the_events_of_a_waiting_one_name_the_cause() {
+    let namespace = Namespace::new("causes");
+    let crash = "echo starting; echo PANIC could not write to file, No space left on device; echo bye; exit 1";
+    namespace.apply(&plain_set("full", 1, "").replace("trap exit TERM; while true; do sleep 1; done", crash));
+    let mount = "volumeMounts: [{name: data, mountPath: /data}, {name: key, mountPath: /key}]\n      volumes: [{name: key, secret: {secretName: key}}]";
+    namespace.apply(&plain_set("waits", 1, "").replace("volumeMounts: [{name: data, mountPath: /data}]", mount));
+    for (set, cause, evidence) in [
+        ("full", "has no disk space left", "PANIC could not write"),
+        ("waits", "cannot start with its configuration", "key"),
+    ] {
+        let report = namespace.until(set, cause, |report| report["findings"][0]["message"].to_string().contains(cause));
+        assert!(report["findings"][0]["message"].to_string().contains(evidence), "{}", short(&report));
+        proves(namespace.screen(set).lines().next().unwrap_or_default());
+    }
+    assert!(!namespace.stateful(&["snapshot", "full"]).ok().contains("PANIC"));
+    assert!(namespace.stateful(&["snapshot", "full", "--logs"]).ok().contains("PANIC"));
+    proves("a snapshot has logs only with --logs");
 }

@@ -91,6 +91,9 @@ fn status_and_snapshot_need_exactly_the_documented_roles() {
     let scene = postgres();
     // Events are only read if something is missing.
     scene.cluster(|cluster| cluster.delete_pod_permanently("db", 2));
+    // Logs are only read if a container crashes.
+    let crashed = json!({"name": "postgres", "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
+    scene.patch("pods/db-1", json!({"status": {"containerStatuses": [crashed]}}));
     scene.run(&["status", "db"]).expect_exit(0);
     scene.run(&["snapshot", "db"]).expect_exit(0);
     generate_both("status", &[], &scene.permissions());

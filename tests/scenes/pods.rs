@@ -25,12 +25,23 @@ fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_show
     assert_eq!(restarting["subject"], "pod/q-0");
     let message = restarting["message"].as_str().unwrap();
     assert!(message.contains("container main") && message.contains("exit code 3"), "{message}");
+    assert!(message.ends_with("log: no disk"), "{message}");
     assert_eq!(row(&report, "q-0")["safe"]["answer"], "no", "{}", short(&report));
+    let reads_log = |args: &[&str]| {
+        let count = || scene.requests().iter().filter(|request| request.path.ends_with("/log")).count();
+        let before = count();
+        let output = scene.run(args).expect_exit(0);
+        (count() > before, output.stdout.contains("no disk\\n"))
+    };
+    assert_eq!([reads_log(&["status"]), reads_log(&["snapshot"])], [(false, false); 2]);
+    assert_eq!(reads_log(&["snapshot", "--logs"]), (true, true));
 
     let log = scene.shell(restarting["next"].as_str().unwrap()).expect_exit(0);
     assert_eq!(log.stdout, "no disk\n");
     let log_request = scene.requests().into_iter().find(|request| request.path.ends_with("/pods/q-0/log")).unwrap();
     assert_eq!((log_request.parameter("container"), log_request.parameter("previous")), (Some("main"), Some("true")));
+    scene.forbid("get pods/log");
+    assert!(finding(&scene.status("q"), "not-read")["message"].to_string().contains("logs unknown"));
 }
 
 #[test]

@@ -84,15 +84,57 @@ fn diverged_standby_is_removed_only_with_an_override() {
 
 #[test]
 fn disconnected_standby_is_no_remaining_replica() {
-    let scene = postgres();
-    scene.exec(|_, call| {
-        let mut server = recorded_server(&call.pod);
-        server["standbys"].as_array_mut()?.retain(|row| row["application_name"] != "db-1");
-        if call.pod == "db-1" {
+    let refused = refusal_with(|pod, server| {
+        server["standbys"].as_array_mut().unwrap().retain(|row| row["application_name"] != "db-1");
+        if pod == "db-1" {
             server["wal_receiver"] = Value::Null;
         }
+    });
+    assert!(refused.contains("no remaining replica is ready and replicates"), "{refused:?}");
+}
+
+/// The refusal of a scale-down by one, after `change` has edited the state of each pod.
+fn refusal_with(change: impl Fn(&str, &mut Value) + Send + 'static) -> String {
+    let scene = postgres();
+    scene.exec(move |_, call| {
+        let mut server = recorded_server(&call.pod);
+        change(&call.pod, &mut server);
         prints(server.to_string())
     });
-    let refused = scene.run(&["scale-down", "db", "--by", "1", "--dry-run"]).expect_exit(4);
-    assert!(refused.contains("no remaining replica is ready and replicates"), "{refused:?}");
+    format!("{:?}", scene.run(&["scale-down", "db", "--by", "1", "--dry-run"]).expect_exit(4))
+}
+
+/// Makes commits wait for one standby, and sets the state of db-1 and db-2 on the primary.
+fn synchronous(server: &mut Value, commit: &str, states: [(&str, &str); 2]) {
+    server["settings"]["synchronous_standby_names"] = json!("1 (*)");
+    server["settings"]["synchronous_commit"] = json!(commit);
+    for row in server["standbys"].as_array_mut().into_iter().flatten() {
+        let (state, sync) = states[usize::from(row["application_name"] == "db-2")];
+        (row["state"], row["sync_state"]) = (json!(state), json!(sync));
+    }
+}
+
+#[test]
+fn standby_that_is_ahead_of_its_primary_is_not_removed() {
+    let refused = refusal_with(|pod, server| {
+        server["standbys"].as_array_mut().unwrap().retain(|row| row["application_name"] != "db-2");
+        if pod == "db-2" {
+            (server["wal_receiver"], server["replay_lsn"]) = (Value::Null, json!("1/0"));
+        }
+    });
+    assert!(refused.contains("of WAL that db-0 does not have"), "{refused}");
+}
+
+#[test]
+fn standby_that_catches_up_confirms_no_commits() {
+    let refused =
+        refusal_with(|_, server| synchronous(server, "on", [("catchup", "potential"), ("streaming", "sync")]));
+    assert!(refused.contains("db-1 is still catching up"), "{refused}");
+}
+
+#[test]
+fn synchronous_standby_remains_although_the_probe_commits_locally() {
+    let refused =
+        refusal_with(|_, server| synchronous(server, "local", [("streaming", "async"), ("streaming", "sync")]));
+    assert!(refused.contains("commits wait for 1"), "{refused}");
 }

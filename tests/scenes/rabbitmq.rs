@@ -100,7 +100,7 @@ fn standalone_node_is_not_removed_with_its_queues() {
     let output = scene.run(&["scale-down", "mq", "--replicas", "2", "--delete-pvcs", "--dry-run"]);
     assert_fixed("a standalone node is removed with its queues", output.code == Some(4), output);
     let status = scene.run(&["status", "mq", "-o", "json"]);
-    assert!(status.stdout.contains("`rabbitmqctl join_cluster` adds it"), "{status:?}");
+    assert!(status.contains("separate-cluster") && status.contains("`rabbitmqctl join_cluster`"), "{status:?}");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::report::{codes, finding, row, short};
+use crate::report::{codes, finding, row, short, suggestion};
 use crate::scene::Scene;
 
 /// A StatefulSet with two pods of its first revision, and a second one that no pod has yet.
@@ -46,7 +46,7 @@ fn broken_pod_must_be_deleted_after_the_template_was_corrected() {
     scene.patch("statefulsets/q", json!({"status": {"updateRevision": "three"}}));
     let report = scene.status("q");
     let stuck = finding(&report, "rollout-stuck");
-    assert_eq!(stuck["next"], "kubectl delete pod q-1 -n shop");
+    assert_eq!(suggestion(stuck), "kubectl delete pod q-1 -n shop");
     scene.run_suggestion(stuck);
     assert!(!codes(&scene.status("q")).contains(&"rollout-stuck"));
     replace(&scene, "q-0");

@@ -189,8 +189,7 @@ impl Scene {
     /// Runs the command that a finding suggests.
     #[track_caller]
     pub(crate) fn run_suggestion(&self, finding: &Value) {
-        let line = finding["next"].as_str().unwrap_or_else(|| panic!("no command in {finding}"));
-        self.shell(line).expect_exit(0);
+        self.shell(crate::report::suggestion(finding)).expect_exit(0);
     }
 
     /// Stops the API server until `during` returns.

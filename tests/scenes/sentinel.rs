@@ -114,3 +114,40 @@ fn an_undo_ends_the_fence_only_while_no_sentinel_replaces_the_master() {
     let journals = scene.cluster(|cluster| json!(cluster.all("configmaps")).to_string());
     assert_eq!(journals.matches("no sentinel is replacing node-0").count(), 2, "the run and its undo require it");
 }
+
+/// Three healthy pods; `change` edits the state that each sentinel reports.
+fn healthy(change: fn(&Call, String) -> String) -> Scene {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis-sentinel.yaml"));
+    let servers = Servers { master: Some(0), ..Servers::default() };
+    scene.exec(move |_, call| {
+        let state = servers.state(call);
+        prints(if call.args() == ["sentinel"] { change(call, state) } else { state })
+    });
+    scene
+}
+
+#[test]
+fn a_sentinel_that_a_failover_needs_is_not_safe_to_stop() {
+    let safe = |scene: Scene| scene.status("node")["rows"][1]["safe"].to_string();
+    assert!(safe(healthy(|_, state| state)).contains("yes"));
+    let without_third = safe(healthy(|call, state| if call.ordinal() == 2 { String::new() } else { state }));
+    assert!(without_third.contains("1 of 3 sentinels would remain"), "{without_third}");
+}
+
+#[test]
+fn two_sentinels_remain_only_with_an_override_and_are_reset_only_while_the_master_is_up() {
+    let down = ["scale-down", "node", "--by", "1"];
+    let scene = healthy(|_, state| state);
+    assert!(scene.run(&[&down[..], &["--dry-run"]].concat()).expect_exit(4).contains("2 sentinels of 3 would remain"));
+    let servers = Servers { master: Some(0), ..Servers::default() };
+    scene.exec(move |cluster, call| {
+        let state = servers.state(call);
+        if cluster.all("pods").len() == 3 {
+            return prints(state);
+        }
+        prints(state.replace("node-2.node", "elsewhere").replacen("flags\nmaster", "flags\ns_down,master", 1))
+    });
+    let stopped =
+        scene.run(&[&down[..], &["--allow", "sentinels", "--yes", "--timeout", "3s"]].concat()).expect_exit(5);
+    assert!(stopped.contains("the master of mymaster is down"), "{stopped:?}");
+}

@@ -240,6 +240,11 @@ pub(crate) fn mk_replica(pod: &str, lag_bytes: u64) -> Member {
     }
 }
 
+/// The commands of the options of a finding.
+pub(crate) fn commands(finding: &Finding) -> Vec<&str> {
+    finding.options.iter().filter_map(|option| option.command.as_deref()).collect()
+}
+
 pub(crate) fn gap(resource: Resource, why: &str) -> Gap {
     Gap { resource, why: why.to_owned(), attempted: true }
 }

@@ -31,16 +31,17 @@ fn a_pending_pvc_shows_the_event_as_reason() {
     let cluster = TestCluster::with(|cluster| {
         cluster.claim(2).phase = "Pending".to_owned();
         cluster.claim(2).volume = None;
+        cluster.gap(Resource::Classes, "forbidden");
         let event =
             |severity, reason, message| mk_event("PersistentVolumeClaim", "data-db-2", severity, reason, message);
         cluster.snapshot.events = vec![
-            event("Warning", "ProvisioningFailed", "storageclass \"fast\" not found."),
+            event("Warning", "ProvisioningFailed", "quota exceeded."),
             event("Normal", "ExternalProvisioning", "waiting"),
         ];
     });
     let finding = cluster.finding(Code::ClaimPending);
-    assert_eq!(finding.message, "pvc/data-db-2 is pending (ProvisioningFailed: storageclass \"fast\" not found)");
-    assert_eq!(finding.next.as_deref(), Some("kubectl describe pvc data-db-2 -n shop"));
+    assert_eq!(finding.message, "pvc/data-db-2 cannot be provisioned: quota exceeded (ProvisioningFailed)");
+    assert_eq!(commands(&finding), ["kubectl describe pvc data-db-2 -n shop"]);
 }
 
 #[test]

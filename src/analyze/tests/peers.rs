@@ -92,5 +92,7 @@ fn peers_with_different_cluster_ids_are_reported() {
             cluster.member(ordinal).system_id = Some(id.to_owned());
         }
     });
-    assert_eq!(cluster.finding(Code::TimelineDiverged).message, "statefulset/db has members of 2 different clusters");
+    let message = cluster.finding(Code::SeparateCluster).message;
+    assert_eq!(message, "pod/db-2 is in a separate cluster: its cluster ID is not that of db-0 and db-1");
+    assert_eq!(cluster.safe(0), "no clusters");
 }

@@ -26,8 +26,11 @@ fn a_pending_pod_shows_the_schedulers_reason() {
         cluster.pod(2).meta.created = ago(300);
     });
     let finding = cluster.finding(Code::PodPending);
-    assert_eq!(finding.message, "pod/db-2 has been pending for 5m: 0/3 nodes are available: 3 Insufficient memory");
-    assert_eq!(finding.next.as_deref(), Some("kubectl describe pod db-2 -n shop"));
+    assert_eq!(
+        finding.message,
+        "pod/db-2 fits on no node, because its requests exceed the free resources: 0/3 nodes are available: 3 Insufficient memory"
+    );
+    assert_eq!(commands(&finding).last(), Some(&"kubectl describe pod db-2 -n shop"));
 }
 
 #[test]
@@ -91,7 +94,7 @@ fn pods_of_a_failed_node_are_one_finding() {
     });
     let finding = cluster.finding(Code::PodNotReady);
     assert_eq!(finding.message, "pods db-0 and db-1 have not been ready for 10m: node/node-1 is NotReady");
-    assert_eq!(finding.next.as_deref(), Some("kubectl describe node node-1"));
+    assert_eq!(finding.caused_by, [cluster.finding(Code::NodeNotReady).reference()]);
 }
 
 #[test]
@@ -105,7 +108,7 @@ fn an_evicted_pod_has_terminated() {
     });
     assert_eq!(
         cluster.finding(Code::PodNotReady).message,
-        "pod/db-1 has terminated: Evicted: The node was low on resource: ephemeral-storage"
+        "pod/db-1 was evicted by the kubelet: Evicted: The node was low on resource: ephemeral-storage"
     );
 }
 
@@ -118,10 +121,9 @@ fn a_pod_on_a_failed_node_is_stuck_terminating_after_its_grace_period() {
     let finding = cluster.finding(Code::PodStuckTerminating);
     assert_eq!(finding.message, "pod/db-0 has been stuck terminating for 4m: node/node-1 has been NotReady for 10m");
     assert_eq!(finding.severity, Severity::Critical);
-    assert!(
-        finding.why.contains("kubectl taint nodes node-1 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute")
-    );
-    assert_eq!(finding.next.as_deref(), Some("kubectl describe node node-1"));
+    let node = cluster.finding(Code::NodeNotReady);
+    assert_eq!((node.severity, finding.caused_by), (Severity::Critical, vec![node.reference()]));
+    assert_eq!(commands(&node)[0], "kubectl describe node node-1");
 }
 
 #[test]
@@ -153,7 +155,7 @@ fn a_pod_within_its_grace_period_is_not_stuck() {
 }
 
 #[test]
-fn a_crash_loop_shows_the_last_exit_code_and_the_command_for_the_log() {
+fn a_crash_loop_shows_the_last_exit_code_and_its_meaning() {
     let cluster = TestCluster::with(|cluster| {
         cluster.not_ready(1);
         let state = &mut cluster.pod(1).container_states[0];
@@ -164,11 +166,9 @@ fn a_crash_loop_shows_the_last_exit_code_and_the_command_for_the_log() {
     let finding = cluster.finding(Code::PodRestarting);
     assert_eq!(
         finding.message,
-        "pod/db-1 is restarting repeatedly: container postgres restarted 7 times, last exit code 137 (OOMKilled), 90s \
-         ago"
+        "pod/db-1 runs out of memory: container postgres restarted 7 times, last exit code 137 (OOMKilled), 90s ago"
     );
     assert_eq!(finding.why, "the container exceeded its memory limit");
-    assert_eq!(finding.next.as_deref(), Some("kubectl logs db-1 -c postgres --previous -n shop"));
     assert!(!cluster.has_finding(Code::PodNotReady));
     let why = "container postgres: CrashLoopBackOff, exit code 137 (OOMKilled)";
     assert_eq!(cluster.row(1).state, PodState::NotReady(why.to_owned()));
@@ -228,7 +228,7 @@ fn a_missing_pod_shows_why_it_cannot_be_created() {
     });
     assert_eq!(
         cluster.finding(Code::PodMissing).message,
-        "pod/db-1 does not exist: pods \"db-1\" is forbidden: exceeded quota"
+        "pod/db-1 is refused by a ResourceQuota: pods \"db-1\" is forbidden: exceeded quota"
     );
 }
 

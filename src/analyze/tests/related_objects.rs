@@ -132,6 +132,7 @@ fn an_autoscaler_is_critical_where_scaling_down_deletes_data() {
             target_kind: "StatefulSet".to_owned(),
             target_name: target.to_owned(),
             min_replicas: Some(2),
+            desired_replicas: 0,
             max_replicas: 9,
         }];
     };

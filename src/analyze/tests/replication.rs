@@ -121,6 +121,7 @@ fn data_of_two_clusters_is_reported_even_without_a_primary() {
     let cluster = TestCluster::with(|cluster| {
         cluster.member(0).role = Known::Value(Role::Replica);
         cluster.member(1).system_id = Some("99".to_owned());
+        cluster.member(2).system_id = None;
     });
     assert_eq!(cluster.finding(Code::TimelineDiverged).message, "statefulset/db has members of 2 different clusters");
 }
@@ -289,14 +290,12 @@ fn the_output_of_an_earlier_pod_is_ignored() {
 #[test]
 fn findings_of_the_engine_are_included() {
     let cluster = TestCluster::with(|cluster| {
-        cluster.topology.findings = vec![Finding {
-            severity: Severity::Warning,
-            code: Code::FailoverPaused,
-            subject: "statefulset/db".to_owned(),
-            message: "statefulset/db is paused".to_owned(),
-            why: String::new(),
-            next: None,
-        }];
+        cluster.topology.findings = vec![Finding::new(
+            Severity::Warning,
+            Code::FailoverPaused,
+            "statefulset/db",
+            "statefulset/db is paused".to_owned(),
+        )];
     });
     assert_eq!(cluster.finding(Code::FailoverPaused).message, "statefulset/db is paused");
     assert!(!TestCluster::healthy().has_finding(Code::FailoverPaused));

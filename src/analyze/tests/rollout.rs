@@ -35,7 +35,7 @@ fn a_rollout_blocked_by_a_pod_of_an_old_revision_suggests_to_delete_that_pod() {
         finding.message,
         "pod/db-2 has an old revision and blocks the rollout of db: container postgres: ImagePullBackOff"
     );
-    assert_eq!(finding.next.as_deref(), Some("kubectl delete pod db-2 -n shop"));
+    assert_eq!(commands(&finding), ["kubectl delete pod db-2 -n shop"]);
     assert_eq!(cluster.report().head.rollout, Rollout::Stuck { updated: 0, pod: "db-2".into() });
 }
 
@@ -46,8 +46,8 @@ fn a_rollout_whose_new_revision_fails_suggests_rollout_undo() {
         crash(cluster, 2);
     });
     let finding = cluster.finding(Code::RolloutStuck);
-    assert_eq!(finding.next.as_deref(), Some("kubectl rollout undo statefulset/db -n shop"));
-    assert!(finding.why.contains("`kubectl delete pod db-2 -n shop`"));
+    assert_eq!(commands(&finding), ["kubectl rollout undo statefulset/db -n shop", "kubectl delete pod db-2 -n shop"]);
+    assert_eq!(cluster.report().first_problem().map(|cause| commands(cause)[0]), Some(commands(&finding)[0]));
 }
 
 #[test]

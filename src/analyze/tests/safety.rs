@@ -1,6 +1,7 @@
 use super::build::*;
 use crate::model::{
-    ClaimPolicy, Known, Lag, Member, PodManagement, Resource, Role, SyncRule, SyncState, UpdateStrategy,
+    ClaimPolicy, Code, Finding, Known, Lag, Member, PodManagement, Resource, Role, Severity, SyncRule, SyncState,
+    UpdateStrategy,
 };
 
 type Case = (&'static str, Change, [&'static str; 3]);
@@ -22,6 +23,19 @@ const BLOCKERS: &[Case] = &[
         "a replica lags: then the other one is needed",
         |cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20),
         ["no primary", "no lag", "yes"],
+    ),
+    (
+        "a replica applies nothing",
+        |cluster| cluster.member(2).replay_paused = true,
+        ["no primary", "no lastCopy", "yes"],
+    ),
+    (
+        "a replica has stopped with an error",
+        |cluster| {
+            let broken = Finding::new(Severity::Critical, Code::ReplicationBroken, "pod/db-2", String::new());
+            cluster.topology.findings.push(broken);
+        },
+        ["no primary", "no lastCopy", "yes"],
     ),
     ("a replica is down", |cluster| cluster.not_ready(2), ["no primary", "no lastCopy", "no alreadyDown"]),
     (

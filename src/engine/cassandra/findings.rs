@@ -14,13 +14,14 @@ pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: 
         found.extend(member_down(probed_pods, member));
         found.extend(membership_change(workload, probed_pods, member));
     }
-    found.extend(view.split.as_ref().map(|split| Finding {
-        severity: Severity::Critical,
-        code: Code::PodWithoutMember,
-        subject: workload.database_display(),
-        message: format!("the nodes of {} form several rings: {split}", workload.database_display()),
-        why: "each ring has its own data; a node that is its own only seed starts a new ring".to_owned(),
-        next: None,
+    found.extend(view.split.as_ref().map(|split| {
+        Finding::new(
+            Severity::Critical,
+            Code::SeparateCluster,
+            &workload.database_display(),
+            format!("the nodes of {} form several rings: {split}", workload.database_display()),
+        )
+        .why("each ring has its own data; a node that is its own only seed starts a new ring")
     }));
     for probed in probed_pods {
         found.extend(check_serving(probed));
@@ -36,11 +37,11 @@ pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: 
 fn pod_finding(severity: Severity, code: Code, probed: &ProbedPod<'_>, predicate: &str, why: &str) -> Finding {
     let pod = format!("pod/{}", probed.pod.meta.name);
     let message = format!("{pod} {predicate}");
-    Finding { severity, code, subject: pod, message, why: why.to_owned(), next: None }
+    Finding::new(severity, code, &pod, message).why(why)
 }
 
 fn workload_finding(severity: Severity, code: Code, workload: &Workload, message: String, why: &str) -> Finding {
-    Finding { severity, code, subject: workload.database_display(), message, why: why.to_owned(), next: None }
+    Finding::new(severity, code, &workload.database_display(), message).why(why)
 }
 
 /// A pod whose node is down for others. Members without a pod are reported separately.

@@ -237,8 +237,8 @@ fn is_removed(name: &str, id: &str, probed_pods: &[ProbedPod<'_>]) -> Verdict {
                 if let Some(node) = ring.node(id) {
                     if let Some(cleaning) = probed_pods.iter().find(runs_cleanup) {
                         return Verdict::broken(format!(
-                            "nodetool cleanup is running on {} and deletes data that {name} streams: keep the PVC of {name}, \
-                             and run a repair after the decommission",
+                            "nodetool cleanup is running on {} and deletes data that {name} streams: keep the PVC of {name} \
+                             (`undo --abandon` closes this run), and run a repair after the decommission",
                             cleaning.pod.meta.name
                         ));
                     }

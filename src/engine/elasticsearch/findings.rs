@@ -35,7 +35,7 @@ pub(super) fn collect(
 }
 
 fn workload_finding(workload: &Workload, severity: Severity, code: Code, message: String, why: &str) -> Finding {
-    Finding { severity, code, subject: workload.database_display(), message, why: why.to_owned(), next: None }
+    Finding::new(severity, code, &workload.database_display(), message).why(why)
 }
 
 fn check_health(workload: &Workload, view: &ClusterView) -> Option<Finding> {

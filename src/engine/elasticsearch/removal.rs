@@ -123,8 +123,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
         found.push(Objection::new("master", ObjectionKind::Permanent, "no master-eligible node would remain", rule));
     }
     let removes_master = rows.iter().any(|row| removed.contains(&row.name.as_str()) && row.roles.contains('m'));
-    let measured = format!("{} would remain", count(masters, "master-eligible node"));
-    found.extend(quorum_at_risk(masters).filter(|_| removes_master).map(|risk| Objection { measured, ..risk }));
+    found.extend(quorum_at_risk(masters, "master-eligible node").filter(|_| removes_master));
     found
 }
 

@@ -40,21 +40,21 @@ pub(super) fn explain_unlisted(workload: &Workload, group: &VotingGroup<'_>, fin
 fn alarms(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let errors = probed_pods.iter().filter_map(|probed| probed.status.as_ref().ok()).flat_map(|status| &status.errors);
     let raised: BTreeSet<&str> = errors.filter_map(|error| Some(error.split_once("alarm:")?.1.trim())).collect();
-    let finding = |alarm: &str| Finding {
-        severity: Severity::Critical,
-        code: Code::AlarmRaised,
-        subject: workload.database_display(),
-        message: format!("{} has an active alarm: {}", workload.database_display(), one_line(alarm)),
-        why: match alarm {
+    let finding = |alarm: &str| {
+        Finding::new(
+            Severity::Critical,
+            Code::AlarmRaised,
+            &workload.database_display(),
+            format!("{} has an active alarm: {}", workload.database_display(), one_line(alarm)),
+        )
+        .why(match alarm {
             "NOSPACE" => {
                 "a member's database has reached its space quota: writes are refused until it is compacted and \
                  defragmented and the alarm is disarmed (`etcdctl alarm disarm`)"
             }
             "CORRUPT" => "the members have different data: find out first which of them is correct",
             _ => "members refuse requests until the alarm is disarmed (`etcdctl alarm disarm`)",
-        }
-        .to_owned(),
-        next: None,
+        })
     };
     raised.into_iter().map(finding).collect()
 }
@@ -62,14 +62,14 @@ fn alarms(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
 /// Members that replicate but do not vote yet.
 fn learners(group: &VotingGroup<'_>) -> Vec<Finding> {
     let learners = group.reports.iter().filter(|report| report.role == Ok(RaftRole::Learner));
-    let finding = |pod: String| Finding {
-        severity: Severity::Note,
-        code: Code::MembersChanging,
-        message: format!("{pod} is a learner: it replicates but has no vote"),
-        subject: pod,
-        why: "it does not count for the quorum until it has caught up and is promoted (`etcdctl member promote`)"
-            .to_owned(),
-        next: None,
+    let finding = |pod: String| {
+        Finding::new(
+            Severity::Note,
+            Code::MembersChanging,
+            &pod,
+            format!("{pod} is a learner: it replicates but has no vote"),
+        )
+        .why("it does not count for the quorum until it has caught up and is promoted (`etcdctl member promote`)")
     };
     learners.map(|report| finding(format!("pod/{}", report.pod.meta.name))).collect()
 }

@@ -196,12 +196,7 @@ fn controller_objections(own: &Voter<'_>, voters: &Part, request: &RemovalReques
         let rule = "only controllers can change the cluster metadata";
         return vec![Objection::new("lastController", ObjectionKind::Permanent, "no controller would remain", rule)];
     }
-    let mut objections = check_remaining_voters(voters, request);
-    // Brokers are members too, but have no vote.
-    for too_few in objections.iter_mut().filter(|one| one.kind == ObjectionKind::Permanent) {
-        too_few.measured = format!("{} would remain", count(remaining, "controller"));
-    }
-    objections
+    check_remaining_voters(voters, request)
 }
 
 /// Sends changes through a remaining broker.

@@ -68,7 +68,17 @@ fn partitions_without_a_leader_or_with_too_few_in_sync_replicas_accept_no_writes
     );
     let outputs = replace_in_outputs(&outputs, "Isr: 2,3,1", "Isr: 2");
     let message = "statefulset/db accepts no writes to o[0] and r1[2]";
-    assert_eq!(findings_of(&read(&ENGINE, &pods(), &outputs)), [(Severity::Critical, Code::DataUnserved, message)]);
+    assert_eq!(
+        findings_of(&read(&ENGINE, &pods(), &outputs)),
+        [
+            (Severity::Critical, Code::DataUnserved, message),
+            (
+                Severity::Warning,
+                Code::UnderReplicated,
+                "statefulset/db has 1 under-replicated partition: o[0] not in sync on kafka-0 and kafka-2"
+            )
+        ]
+    );
 }
 
 #[test]

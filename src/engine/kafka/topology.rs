@@ -1,10 +1,13 @@
 //! Members, objections and findings from the output of all brokers.
 
+use std::collections::BTreeSet;
+
 use super::answers::{Partition, ProbedPod, Server, Voter, running_brokers};
+use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer};
 use crate::engine::unserved::data_without_writes;
-use crate::model::{Known, Needs, Part, PartCopy, Pod, ProbeOutput, Topology, Workload};
-use crate::phrase::count;
+use crate::model::{Code, Finding, Known, Needs, Part, PartCopy, Pod, ProbeOutput, Severity, Topology, Workload};
+use crate::phrase::{count, few};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = ProbedPod::all(pods, outputs);
@@ -27,8 +30,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         })
     });
     for (member, probed) in topology.members.iter_mut().zip(&probed_pods) {
-        member.system_id =
-            probed.server.as_ref().ok().and_then(|server| server.cluster).map(crate::engine::answer::one_line);
+        member.system_id = probed.server.as_ref().ok().and_then(|server| server.cluster).map(one_line);
     }
     let reported = probed_pods.iter().find_map(ProbedPod::partitions);
     topology.cluster = reported.map(|partitions| {
@@ -38,7 +40,46 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     });
     let partitions = probed_pods.iter().filter_map(ProbedPod::partitions).flatten();
     topology.findings.extend(data_without_writes(workload, partitions.map(|one| (one.name(), one.accepts_writes()))));
+    if let Some(partitions) = reported {
+        topology.findings.extend(under_replicated(workload, partitions, &probed_pods));
+        topology.findings.extend(leftover_throttle(workload, partitions));
+    }
     topology
+}
+
+/// Partitions with replicas that are not in sync. Those of a reassignment are expected to be.
+fn under_replicated(
+    workload: &Workload,
+    partitions: &[Partition<'_>],
+    probed_pods: &[ProbedPod<'_>],
+) -> Option<Finding> {
+    let lagging =
+        |one: &Partition<'_>| one.replicas.iter().copied().filter(|id| !one.in_sync.contains(id)).collect::<Vec<_>>();
+    let affected: Vec<_> = partitions.iter().filter(|one| !one.is_reassigning && !lagging(one).is_empty()).collect();
+    let brokers: BTreeSet<u32> = affected.iter().flat_map(|one| lagging(one)).collect();
+    let name = |id: u32| copy_on(id, false, probed_pods).pod.map_or_else(|| format!("broker {id}"), |pod| pod.0);
+    let subject = workload.database_display();
+    let message = format!(
+        "{subject} has {}: {} not in sync on {}",
+        count(affected.len(), "under-replicated partition"),
+        few(&affected.iter().map(|one| one.name()).collect::<Vec<_>>()),
+        few(&brokers.into_iter().map(name).collect::<Vec<_>>())
+    );
+    let why = "the brokers that are in sync cannot be stopped safely, so a rolling restart waits";
+    (!affected.is_empty()).then(|| Finding::new(Severity::Warning, Code::UnderReplicated, &subject, message).why(why))
+}
+
+/// A throttle that a finished or abandoned reassignment has not removed.
+fn leftover_throttle(workload: &Workload, partitions: &[Partition<'_>]) -> Option<Finding> {
+    let topics: BTreeSet<String> =
+        partitions.iter().filter(|one| one.is_throttled).map(|one| one_line(one.topic)).collect();
+    (!topics.is_empty() && !partitions.iter().any(|one| one.is_reassigning)).then(|| {
+        let subject = workload.database_display();
+        let message =
+            format!("{subject} throttles replication without a reassignment: {}", few(&Vec::from_iter(topics)));
+        Finding::new(Severity::Note, Code::ThrottleLeft, &subject, message)
+            .why("a broker that restarts catches up slowly, or never")
+    })
 }
 
 /// In-sync replicas of a partition on brokers that are up.

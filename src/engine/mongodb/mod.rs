@@ -12,7 +12,7 @@ pub(super) use removal::OPERATIONS;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::addition::unlisted_member;
+use super::addition::{separate_cluster, unlisted_member};
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
 use super::script::single_probe;
@@ -154,10 +154,20 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let why = all.iter().find_map(|(_, answer)| answer.as_ref().err());
     // The version of the primary stands for all: a rolling upgrade ends with it.
     let first = answers().max_by_key(|(_, answer)| answer.hello.is_writable_primary);
-    let primary = answers().map(|(_, answer)| answer).find(|answer| answer.hello.is_writable_primary);
+    let primaries = answers().map(|(_, answer)| answer).filter(|answer| answer.hello.is_writable_primary);
+    // A member that has started a replica set of its own is a primary, too.
+    let primary = primaries.max_by_key(|answer| answer.status.as_ref().map_or(0, |status| status.members.len()));
     // Only the primary's own position is current: the other members know a value that is seconds old.
     let newest = primary.and_then(Answer::position);
-    let status = answers().find_map(|(_, answer)| answer.status.as_ref().ok());
+    let statuses = || answers().filter_map(|(pod, answer)| Some((pod, answer.status.as_ref().ok()?)));
+    let status = statuses()
+        .map(|(_, status)| status)
+        .reduce(|one, other| if other.members.len() > one.members.len() { other } else { one });
+    let is_alone =
+        |(_, own): &(&Pod, &Status)| own.members.len() == 1 && status.is_some_and(|largest| largest.members.len() > 1);
+    let separate = statuses()
+        .filter(is_alone)
+        .map(|(pod, _)| separate_cluster(ID, &pod.name(), "its replica set has no other member"));
     let has_pod = |one: &MemberStatus| pods.iter().any(|pod| one.belongs_to(pod));
     let unresponsive: Vec<&Pod> = all.iter().filter(|(_, answer)| answer.is_err()).map(|(pod, _)| *pod).collect();
     let dead = |status: &Status| {
@@ -175,7 +185,11 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
             && members.is_some_and(|members| !members.iter().any(|one| one.belongs_to(pod)))
     };
     Topology {
-        findings: answers().filter(is_unlisted).map(|(pod, _)| unlisted_member(ID, &pod.name())).collect(),
+        findings: answers()
+            .filter(is_unlisted)
+            .map(|(pod, _)| unlisted_member(ID, &pod.name()))
+            .chain(separate)
+            .collect(),
         version: first.map_or_else(
             || Known::unknown(why.map_or("no pods", String::as_str)),
             |(_, answer)| answer.version.clone(),

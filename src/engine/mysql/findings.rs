@@ -33,13 +33,14 @@ pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Optio
 pub(super) fn server_findings(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let duplicates = responding(probed_pods).filter_map(|(probed, server)| {
         let other = responding(probed_pods).find(|(one, other)| one.name() < probed.name() && other.id == server.id)?;
-        (!server.is_galera()).then(|| Finding {
-            severity: Severity::Warning,
-            code: Code::ServerIdShared,
-            subject: format!("pod/{}", probed.name()),
-            message: format!("pod/{} has the same server_id as {}: {}", probed.name(), other.0.name(), server.id),
-            why: "a replica skips transactions that carry its own server_id".to_owned(),
-            next: None,
+        (!server.is_galera()).then(|| {
+            Finding::new(
+                Severity::Warning,
+                Code::ServerIdShared,
+                &format!("pod/{}", probed.name()),
+                format!("pod/{} has the same server_id as {}: {}", probed.name(), other.0.name(), server.id),
+            )
+            .why("a replica skips transactions that carry its own server_id")
         })
     });
     duplicates.collect()
@@ -55,14 +56,15 @@ pub(super) fn errant_transactions(primary: &Server, replica: &Server) -> Option<
 
 fn errant_replica(pod: &str, primary: &Server, replica: &Server) -> Option<Finding> {
     let gtids = errant_transactions(primary, replica)?;
-    Some(Finding {
-        severity: Severity::Warning,
-        code: Code::ErrantTransactions,
-        subject: pod.to_owned(),
-        message: format!("{pod} has errant transactions that the primary does not have: {gtids}"),
-        why: "they exist only there; promoting this replica would replicate them to all others".to_owned(),
-        next: None,
-    })
+    Some(
+        Finding::new(
+            Severity::Warning,
+            Code::ErrantTransactions,
+            pod,
+            format!("{pod} has errant transactions that the primary does not have: {gtids}"),
+        )
+        .why("they exist only there; promoting this replica would replicate them to all others"),
+    )
 }
 
 /// A detached server, such as a failed primary after a failover, cannot replicate if it has errant transactions.
@@ -73,60 +75,63 @@ fn diverged_without_source(pod: &str, primary: &Server, server: &Server) -> Opti
         Some(1) => "1 transaction".to_owned(),
         Some(number) => format!("{number} transactions"),
     };
-    Some(Finding {
-        severity: Severity::Warning,
-        code: Code::ErrantTransactions,
-        subject: pod.to_owned(),
-        message: format!("{pod} does not replicate and has {number} that the primary does not have: {gtids}"),
-        why: "it cannot rejoin: it must be re-cloned, which discards these transactions".to_owned(),
-        next: None,
-    })
+    Some(
+        Finding::new(
+            Severity::Warning,
+            Code::ErrantTransactions,
+            pod,
+            format!("{pod} does not replicate and has {number} that the primary does not have: {gtids}"),
+        )
+        .why("it cannot rejoin: it must be re-cloned, which discards these transactions"),
+    )
 }
 
 fn replication_broken(pod: &str, channel: &Channel) -> Option<Finding> {
     let error = channel.applier_error.as_ref().filter(|_| !channel.is_applying())?;
-    Some(Finding {
-        severity: Severity::Critical,
-        code: Code::ReplicationBroken,
-        subject: pod.to_owned(),
-        message: format!("{pod} stopped applying transactions: {error}"),
-        why: "the lag keeps growing, and its data may differ from the primary's".to_owned(),
-        next: None,
-    })
+    Some(
+        Finding::new(
+            Severity::Critical,
+            Code::ReplicationBroken,
+            pod,
+            format!("{pod} stopped applying transactions: {error}"),
+        )
+        .why("the lag keeps growing, and its data may differ from the primary's"),
+    )
 }
 
 fn replay_delayed(pod: &str, seconds: u64) -> Option<Finding> {
-    (seconds > 0).then(|| Finding {
-        severity: Severity::Note,
-        code: Code::ReplayDelayed,
-        subject: pod.to_owned(),
-        message: format!("{pod} applies transactions with a configured delay of {seconds}s"),
-        why: "the delay is intentional; the replica must catch up before it can be promoted".to_owned(),
-        next: None,
+    (seconds > 0).then(|| {
+        Finding::new(
+            Severity::Note,
+            Code::ReplayDelayed,
+            pod,
+            format!("{pod} applies transactions with a configured delay of {seconds}s"),
+        )
+        .why("the delay is intentional; the replica must catch up before it can be promoted")
     })
 }
 
 fn writable_replica(pod: &str) -> Finding {
-    Finding {
-        severity: Severity::Warning,
-        code: Code::ReplicaWritable,
-        subject: pod.to_owned(),
-        message: format!("{pod} is a writable replica: read_only is off"),
-        why: "clients that write to it make its data differ from the primary's".to_owned(),
-        next: None,
-    }
+    Finding::new(
+        Severity::Warning,
+        Code::ReplicaWritable,
+        pod,
+        format!("{pod} is a writable replica: read_only is off"),
+    )
+    .why("clients that write to it make its data differ from the primary's")
 }
 
 /// Semi-synchronous replication that fell back to asynchronous. Replicas are skipped: they may have it enabled for a later
 /// promotion, and have no replicas of their own.
 fn semi_sync_off(pod: &str, server: &Server) -> Option<Finding> {
     let fell_back = !semi_sync::is_source_active(server)?;
-    (semi_sync::is_on(semi_sync::source_flag(server)) && fell_back).then(|| Finding {
-        severity: Severity::Warning,
-        code: Code::SemiSyncOff,
-        subject: pod.to_owned(),
-        message: format!("{pod} fell back from semi-synchronous to asynchronous replication"),
-        why: "commits are acknowledged before any replica has them, and are lost if this server fails".to_owned(),
-        next: None,
+    (semi_sync::is_on(semi_sync::source_flag(server)) && fell_back).then(|| {
+        Finding::new(
+            Severity::Warning,
+            Code::SemiSyncOff,
+            pod,
+            format!("{pod} fell back from semi-synchronous to asynchronous replication"),
+        )
+        .why("commits are acknowledged before any replica has them, and are lost if this server fails")
     })
 }

@@ -112,13 +112,8 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
 fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let mut found = Vec::new();
     let serving: Vec<_> = responding(probed_pods).filter(|(_, server)| is_serving(server)).collect();
-    let finding = |severity, code, subject: String, message: String, why: &str| Finding {
-        severity,
-        code,
-        subject,
-        message,
-        why: why.to_owned(),
-        next: None,
+    let finding = |severity, code, subject: String, message: String, why: &str| {
+        Finding::new(severity, code, &subject, message).why(why)
     };
     if serving.is_empty() && responding(probed_pods).next().is_some() {
         let unresponsive = probed_pods.iter().any(|probed| probed.server.is_err());

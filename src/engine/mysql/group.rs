@@ -176,26 +176,26 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
             "RECOVERING" => (Severity::Note, Code::MembersChanging),
             _ => (Severity::Warning, Code::MemberDown),
         };
-        Finding {
+        Finding::new(
             severity,
             code,
-            subject: format!("pod/{name}"),
-            message: format!("pod/{name} is {} in its group", row.state.to_lowercase()),
-            why: "it counts for the majority but does not participate".to_owned(),
-            next: None,
-        }
+            &format!("pod/{name}"),
+            format!("pod/{name} is {} in its group", row.state.to_lowercase()),
+        )
+        .why("it counts for the majority but does not participate")
     });
     let lost: Vec<_> = responding(probed_pods)
         .filter(|(_, server)| !server.group.is_empty() && !has_majority(server))
         .map(|(probed, server)| format!("{} {}", probed.name(), describe_minority(server)))
         .collect();
-    let lost = (!lost.is_empty() && rows.is_empty()).then(|| Finding {
-        severity: Severity::Critical,
-        code: Code::MemberNotServing,
-        subject: workload.database_display(),
-        message: format!("the group of {} has no majority: {}", workload.database_display(), few(&lost)),
-        why: "writes block until a majority of members is back".to_owned(),
-        next: None,
+    let lost = (!lost.is_empty() && rows.is_empty()).then(|| {
+        Finding::new(
+            Severity::Critical,
+            Code::MemberNotServing,
+            &workload.database_display(),
+            format!("the group of {} has no majority: {}", workload.database_display(), few(&lost)),
+        )
+        .why("writes block until a majority of members is back")
     });
     lost.into_iter().chain(down).collect()
 }

@@ -64,10 +64,12 @@ fn check_no_errant_transactions(
     probed: &ProbedPod<'_>,
 ) -> Option<Objection> {
     let server = probed.server.as_ref().ok()?;
-    let is_primary = |one: &&ProbedPod<'_>| answers.topology.primaries().any(|member| member.pod == one.pod.name());
-    let others = probed_pods.iter().filter(|one| one.name() != probed.name());
-    let mut primaries = others.filter(is_primary).filter_map(|one| one.server.as_ref().ok());
-    let (Some(primary), None) = (primaries.next(), primaries.next()) else { return None };
+    // Several primaries are an objection of their own. In a multi-primary group, every member has the transactions of the group.
+    let is_writable = |one: &&ProbedPod<'_>| {
+        let role = answers.topology.member(&one.pod.name()).and_then(|member| member.role.value());
+        one.name() != probed.name() && matches!(role, Some(Role::Primary | Role::Peer))
+    };
+    let primary = probed_pods.iter().filter(is_writable).find_map(|one| one.server.as_ref().ok())?;
     let rule = "a member with the only copy of data cannot be removed";
     let member = answers.topology.member(&probed.pod.name())?;
     let gtids = if member.receiving == Some(Known::Value(true)) {
@@ -102,9 +104,12 @@ fn remaining_voters(probed_pods: &[ProbedPod<'_>], request: &RemovalRequest<'_>,
 
 fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
     let mut objections: Vec<_> = group::objections(probed_pods, probed).into_iter().map(to_objection).collect();
-    objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, |server| {
-        server.is_group_member() && group::role(server) != Role::Detached
-    })));
+    objections.extend(quorum_at_risk(
+        remaining_voters(probed_pods, request, |server| {
+            server.is_group_member() && group::role(server) != Role::Detached
+        }),
+        "member",
+    ));
     let uuid = probed.server.as_ref().ok().and_then(Server::uuid);
     let description = format!("the remaining members no longer list {} in their group", probed.name());
     let left = uuid.map(|uuid| Check::Engine(EngineCheck::new("left-group", &[("member", uuid)], description)));
@@ -113,7 +118,7 @@ fn group_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request:
 
 fn galera_removal(probed_pods: &[ProbedPod<'_>], probed: &ProbedPod<'_>, request: &RemovalRequest<'_>) -> Removal {
     let mut objections: Vec<_> = galera::objections(probed_pods, probed).into_iter().map(to_objection).collect();
-    objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, Server::is_galera)));
+    objections.extend(quorum_at_risk(remaining_voters(probed_pods, request, Server::is_galera), "member"));
     let serving: Vec<_> = probed_pods
         .iter()
         .filter_map(|one| one.server.as_ref().ok())

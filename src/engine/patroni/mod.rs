@@ -79,6 +79,9 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     }
     keep_slots_of_primaries(&mut topology);
     topology.members_without_pod = members_without_pod(&topology, cluster, &probed_pods);
+    if topology.primaries().next().is_none() {
+        topology.findings.extend(cluster.and_then(|cluster| no_leader(workload, cluster)));
+    }
     topology.findings.extend(findings(workload, &probed_pods, &api_states, cluster));
     topology
 }
@@ -156,18 +159,34 @@ fn findings(
     cluster: Option<&ClusterView>,
 ) -> Vec<Finding> {
     let paused = api_states.iter().flatten().any(ApiState::is_paused);
-    let pause = paused.then(|| Finding {
-        severity: Severity::Warning,
-        code: Code::FailoverPaused,
-        subject: workload.database_display(),
-        message: format!("Patroni is paused on {}", workload.database_display()),
-        why: "no automatic failover if the primary fails, and stopped servers are not restarted".to_owned(),
-        next: None,
+    let pause = paused.then(|| {
+        Finding::new(
+            Severity::Warning,
+            Code::FailoverPaused,
+            &workload.database_display(),
+            format!("Patroni is paused on {}", workload.database_display()),
+        )
+        .why("no automatic failover if the primary fails, and stopped servers are not restarted")
     });
     let pods = || probed_pods.iter().zip(api_states);
     let unlisted = pods().filter_map(|(probed, api_state)| unlisted_member(probed, api_state.as_ref().ok()?, cluster?));
     let unresponsive = pods().filter_map(|(probed, api_state)| unresponsive_api(probed, api_state.as_ref().err()?));
     pause.into_iter().chain(scheduled_switchover(workload, cluster)).chain(unlisted).chain(unresponsive).collect()
+}
+
+/// A cluster whose leader key has expired. Patroni promotes no replica whose lag exceeds `maximum_lag_on_failover`.
+fn no_leader(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
+    let lags = cluster.members.iter().filter_map(|one| Some((one.lag.as_ref()?.as_u64()?, &one.name)));
+    let (lag, name) = lags.min().filter(|_| !cluster.members.iter().any(ClusterMember::is_leader))?;
+    let subject = workload.database_display();
+    let best = format!(
+        "the most advanced replica, {}, is {} behind the last leader",
+        one_line(name),
+        crate::phrase::bytes(lag)
+    );
+    let finding =
+        Finding::new(Severity::Critical, Code::NoPrimary, &subject, format!("{subject} has no Patroni leader: {best}"));
+    Some(finding.why("every write fails; Patroni promotes no replica whose lag exceeds maximum_lag_on_failover"))
 }
 
 /// A scheduled switchover.
@@ -176,17 +195,12 @@ fn scheduled_switchover(workload: &Workload, cluster: Option<&ClusterView>) -> O
     let text_or = |text: &Option<String>, missing: &str| text.as_deref().map_or_else(|| missing.to_owned(), one_line);
     let (from, to) = (text_or(&plan.from, "the leader"), text_or(&plan.to, "any member"));
     let at = text_or(&plan.at, "an unknown time");
-    Some(Finding {
-        severity: Severity::Note,
-        code: Code::SwitchoverScheduled,
-        subject: workload.database_display(),
-        message: format!(
-            "Patroni switchover of {} from {from} to {to} is scheduled for {at}",
-            workload.database_display()
-        ),
-        why: String::new(),
-        next: None,
-    })
+    Some(Finding::new(
+        Severity::Note,
+        Code::SwitchoverScheduled,
+        &workload.database_display(),
+        format!("Patroni switchover of {} from {from} to {to} is scheduled for {at}", workload.database_display()),
+    ))
 }
 
 /// A member whose own API responds but that the cluster's list does not contain.
@@ -194,25 +208,22 @@ fn unlisted_member(probed: &ProbedPod<'_>, api_state: &ApiState, cluster: &Clust
     let listed = cluster.members.iter().any(|listed| is_listed_as(probed, listed));
     let name = api_state.name().filter(|_| !listed)?;
     let pod = format!("pod/{}", probed.pod.meta.name);
-    Some(Finding {
-        severity: Severity::Warning,
-        code: Code::PodWithoutMember,
-        subject: pod.clone(),
-        message: format!("{pod} runs, but Patroni does not list its member {}", one_line(name)),
-        why: "Patroni does not consider it for a failover".to_owned(),
-        next: None,
-    })
+    Some(
+        Finding::new(
+            Severity::Warning,
+            Code::PodWithoutMember,
+            &pod,
+            format!("{pod} runs, but Patroni does not list its member {}", one_line(name)),
+        )
+        .why("Patroni does not consider it for a failover"),
+    )
 }
 
 /// A server that responds while its Patroni does not.
 fn unresponsive_api(probed: &ProbedPod<'_>, why: &str) -> Option<Finding> {
     let pod = format!("pod/{}", probed.pod.meta.name);
-    probed.server.is_ok().then(|| Finding {
-        severity: Severity::Warning,
-        code: Code::ProbeFailed,
-        subject: pod.clone(),
-        message: format!("Patroni on {pod} does not respond: {why}"),
-        why: "PostgreSQL responds, but it is unknown whether Patroni manages it".to_owned(),
-        next: None,
+    probed.server.is_ok().then(|| {
+        Finding::new(Severity::Warning, Code::ProbeFailed, &pod, format!("Patroni on {pod} does not respond: {why}"))
+            .why("PostgreSQL responds, but it is unknown whether Patroni manages it")
     })
 }

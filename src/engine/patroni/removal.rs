@@ -10,7 +10,7 @@ pub(super) fn removal(topology: &Topology, request: &RemovalRequest<'_>) -> Remo
     let name = member.and_then(|member| member.name.as_deref()).unwrap_or(request.name.as_str());
     let description = format!("Patroni no longer lists {name}");
     let unlisted = Check::Engine(EngineCheck::new("unlisted", &[("member", name)], description));
-    let mut objections = member.map(postgres::check_no_cascade).unwrap_or_default();
+    let mut objections = member.map(|member| postgres::objections(topology, member)).unwrap_or_default();
     objections.extend(check_not_paused(topology));
     let rejoined_when = member.and_then(postgres::streaming_check).into_iter().collect();
     Removal { objections, removed_when: vec![unlisted], rejoined_when, ..Removal::default() }

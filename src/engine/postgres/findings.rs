@@ -39,15 +39,9 @@ pub(super) fn missing_slots(workload: &Workload, probed_pods: &[ProbedPod<'_>]) 
                 &[&workload.meta.name, primary, &workload.meta.namespace],
             )
         };
-        is_missing.then(|| Finding {
-            severity: Severity::Warning,
-            code: Code::SlotMissing,
-            subject: format!("pod/{name}"),
-            message: format!("pod/{name} needs replication slot {}, which does not exist on {primary}", one_line(slot)),
-            why: "it cannot stream without the slot, and must be re-cloned once the primary has removed the WAL that it needs".to_owned(),
-            // A repair creates only slots that are named after members.
-            next: (slot == name.replace('-', "_")).then(repair),
-        })
+        is_missing.then(|| Finding::new(Severity::Warning, Code::SlotMissing, &format!("pod/{name}"), format!("pod/{name} needs replication slot {}, which does not exist on {primary}", one_line(slot))).why("it cannot stream without the slot, and must be re-cloned once the primary has removed the WAL that it needs")
+// A repair creates only slots that are named after members.
+.next((slot == name.replace('-', "_")).then(repair)))
     };
     standbys.into_iter().filter_map(finding).collect()
 }
@@ -55,14 +49,15 @@ pub(super) fn missing_slots(workload: &Workload, probed_pods: &[ProbedPod<'_>]) 
 /// A replica with a configured replay delay.
 fn replay_delayed(subject: &str, server: &Server) -> Option<Finding> {
     let delay_ms = server.settings.recovery_min_apply_delay.as_deref()?.parse().ok().filter(|delay| *delay > 0)?;
-    Some(Finding {
-        severity: Severity::Note,
-        code: Code::ReplayDelayed,
-        subject: subject.to_owned(),
-        message: format!("{subject} replays WAL {} late (`recovery_min_apply_delay`)", phrase::delay(delay_ms)),
-        why: "the delay is configured; the replica must catch up before it can be promoted".to_owned(),
-        next: None,
-    })
+    Some(
+        Finding::new(
+            Severity::Note,
+            Code::ReplayDelayed,
+            subject,
+            format!("{subject} replays WAL {} late (`recovery_min_apply_delay`)", phrase::delay(delay_ms)),
+        )
+        .why("the delay is configured; the replica must catch up before it can be promoted"),
+    )
 }
 
 /// A primary that fails to archive its WAL.
@@ -70,30 +65,32 @@ fn archiving_fails(subject: &str, server: &Server) -> Option<Finding> {
     let archiver = server.archiver.as_ref().filter(|archiver| archiver.fails == Some(true))?;
     let file = archiver.last_failed_wal.as_deref().map(one_line).unwrap_or_default();
     let failures = archiver.failed_count.map(|count| format!(" ({count} failed attempts)")).unwrap_or_default();
-    Some(Finding {
-        severity: Severity::Warning,
-        code: Code::ArchivingFails,
-        subject: subject.to_owned(),
-        message: format!("{subject} cannot archive WAL file {file}{failures}"),
-        why: "WAL accumulates on the volume until archiving works, and a clean shutdown waits for it".to_owned(),
-        next: None,
-    })
+    Some(
+        Finding::new(
+            Severity::Warning,
+            Code::ArchivingFails,
+            subject,
+            format!("{subject} cannot archive WAL file {file}{failures}"),
+        )
+        .why("WAL accumulates on the volume until archiving works, and a clean shutdown waits for it"),
+    )
 }
 
 /// A primary with orphaned prepared transactions.
 fn orphaned_prepared_transactions(subject: &str, server: &Server) -> Option<Finding> {
     let prepared = server.prepared.as_ref()?;
     let oldest_ms = prepared.oldest_ms.filter(|age| *age >= ORPHANED_AFTER_MS)?;
-    Some(Finding {
-        severity: Severity::Warning,
-        code: Code::PreparedTransactions,
-        subject: subject.to_owned(),
-        message: format!(
-            "{subject} has {} prepared transactions, the oldest is {} old",
-            prepared.count,
-            phrase::duration(oldest_ms / 1000)
-        ),
-        why: "they hold locks and block VACUUM, even after a restart or a promotion".to_owned(),
-        next: None,
-    })
+    Some(
+        Finding::new(
+            Severity::Warning,
+            Code::PreparedTransactions,
+            subject,
+            format!(
+                "{subject} has {} prepared transactions, the oldest is {} old",
+                prepared.count,
+                phrase::duration(oldest_ms / 1000)
+            ),
+        )
+        .why("they hold locks and block VACUUM, even after a restart or a promotion"),
+    )
 }

@@ -27,7 +27,7 @@ pub(super) use addition::addition;
 pub(super) use probe::probe;
 pub(super) use promotion::{Failover, check_unlogged_tables, describe_data_loss, measure_data_loss};
 pub(super) use recognise::{container, describe_image, split_name};
-pub(super) use removal::{check_no_cascade, judge, streaming_check};
+pub(super) use removal::{judge, objections, streaming_check};
 pub(super) use server::Server;
 pub(super) use topology::{ProbedPod, topology};
 

@@ -1,8 +1,10 @@
 //! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
 
 use super::operations::{CREATE_SLOTS, DROP_SLOTS};
+use super::server::Lsn;
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology};
+use crate::phrase::bytes;
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, Objection, ObjectionKind, Step, Timeout, Undo, Verdict, When,
 };
@@ -14,7 +16,7 @@ const SLOT_TIMEOUT: Timeout = Timeout::seconds(90);
 pub(in crate::engine) fn removal(topology: &Topology, request: &RemovalRequest<'_>) -> Removal {
     let member = topology.member(&request.name);
     Removal {
-        objections: member.map(check_no_cascade).unwrap_or_default(),
+        objections: member.map(|member| objections(topology, member)).unwrap_or_default(),
         rejoined_when: member.and_then(streaming_check).into_iter().collect(),
         after: member_slots(topology, request)
             .into_iter()
@@ -44,8 +46,27 @@ fn member_slots(topology: &Topology, request: &RemovalRequest<'_>) -> Vec<(PodNa
     of_primary.into_iter().chain(of_standbys.map(|slot| (slot.pod.clone(), slot.name.clone()))).collect()
 }
 
+/// The reasons against the removal of a standby.
+pub(in crate::engine) fn objections(topology: &Topology, member: &Member) -> Vec<Objection> {
+    check_no_cascade(member).into_iter().chain(check_not_ahead(topology, member)).collect()
+}
+
+/// A primary that has lost WAL, or was restored, stays on its timeline. Only a standby that streams can seem ahead because it was probed later.
+fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {
+    let position = |member: &Member| Some(Lsn::try_from(member.position.clone()?).ok()?.0);
+    let primary = topology.primaries().next().filter(|_| member.receiving == Some(Known::Value(false)))?;
+    let ahead = position(member)?.checked_sub(position(primary)?).filter(|bytes| *bytes > 0)?;
+    let measured = format!("{} has {} of WAL that {} does not have", member.pod, bytes(ahead), primary.pod);
+    let rule = "a member that may have unreplicated transactions cannot be removed";
+    Some(
+        Objection::new("diverged", ObjectionKind::Permanent, measured, rule)
+            .hint("save the data that you need from it first")
+            .allow("diverged"),
+    )
+}
+
 /// Refuses while other standbys stream from this one: they would lose their upstream.
-pub(in crate::engine) fn check_no_cascade(member: &Member) -> Vec<Objection> {
+fn check_no_cascade(member: &Member) -> Vec<Objection> {
     let is_replica = matches!(member.role, Known::Value(Role::Replica));
     let downstream = member.followers.iter().flatten().cloned().collect::<Vec<_>>();
     if !is_replica || downstream.is_empty() {

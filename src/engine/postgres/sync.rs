@@ -1,7 +1,7 @@
 //! `synchronous_standby_names`: the standbys that commits wait for.
 
-use super::server::Server;
-use crate::model::{Known, SyncRule};
+use super::server::{Server, Standby};
+use crate::model::{Known, Needs, Part, PartCopy, PodName, SyncRule};
 
 /// Reads the primary's setting; `None` if commits wait for no standby.
 pub(super) fn rule(primary: &Server) -> Option<SyncRule> {
@@ -13,6 +13,18 @@ pub(super) fn rule(primary: &Server) -> Option<SyncRule> {
         wanted: required_standbys(setting),
         confirming: count_sync_standbys(primary),
     })
+}
+
+/// The standbys that commits wait for although `synchronous_commit` is off in the session of the probe: roles, databases and transactions
+/// can turn it on. `pod_of` finds the pod of a standby.
+pub(super) fn optional_part(primary: &Server, pod_of: impl Fn(&Standby) -> Option<PodName>) -> Option<Part> {
+    let setting = primary.settings.synchronous_standby_names.as_deref()?.trim();
+    let listed = primary.standbys.iter().filter(|row| row.sync_state.as_deref().is_some_and(|state| state != "async"));
+    let copies = listed.map(|row| PartCopy::new(pod_of(row), row.state.as_deref() == Some("streaming"))).collect();
+    let part =
+        Part { noun: "replica", name: None, needs: Needs::Confirmations(required_standbys(setting) as usize), copies };
+    // Without enough standbys already, no application can depend on the setting.
+    (!setting.is_empty() && rule(primary).is_none() && part.shortage(|_| false).is_none()).then_some(part)
 }
 
 /// Counts the standbys that a `synchronous_standby_names` value requires.

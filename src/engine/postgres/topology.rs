@@ -56,6 +56,13 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
             Err(why) => unresponsive_member(probed, why, &primary, row, sync.as_ref()),
         }
     });
+    let optional_sync = primary.as_ref().ok().and_then(|server| {
+        let is_row_of =
+            |row, probed| find_replication_row(server, probed, probed_pods).is_some_and(|own| std::ptr::eq(own, row));
+        sync::optional_part(server, |row| {
+            Some(probed_pods.iter().find(|probed| is_row_of(std::ptr::from_ref(row), probed))?.pod.name())
+        })
+    });
     Topology {
         version: version(probed_pods, &primary),
         members: members.collect(),
@@ -65,7 +72,7 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         upstream: None,
         title: None,
         cluster: None,
-        parts: Vec::new(),
+        parts: Vec::from_iter(optional_sync),
         objections: Vec::new(),
         findings: responding(probed_pods).flat_map(|(pod, server)| findings::server_findings(pod, server)).collect(),
         sync,

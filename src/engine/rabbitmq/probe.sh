@@ -1,8 +1,14 @@
 if [ "$1" = rabbitmq-queues ]; then
-  # Like `list_queues`, but for all virtual hosts at once, and with the node of classic queues.
+  # Like `list_queues`, but for all virtual hosts at once, and with the node of classic queues. The delayed message plugin keeps
+  # its messages in a table on one node, so they are listed like a classic queue.
   print_section queues rabbitmqctl -q eval --formatter json '
     [(maps:from_list(I))#{home => try node(proplists:get_value(pid, I)) catch _:_ -> none end}
-     || V <- rabbit_vhost:list_names(), I <- rabbit_amqqueue:info_all(V, [name, type, durable, members, online, pid])].' || exit
+     || V <- rabbit_vhost:list_names(), I <- rabbit_amqqueue:info_all(V, [name, type, durable, members, online, pid])] ++
+    [#{name => {resource, <<"/">>, queue, <<"(delayed messages)">>}, type => classic, durable => true, members => <<>>, online => <<>>, home => N}
+     || N <- [node() | nodes()],
+        case rpc:call(N, ets, info, [list_to_atom("rabbit_delayed_message" ++ atom_to_list(N)), size], 3000) of
+          undefined -> false; Size when is_integer(Size) -> Size > 0
+        end].' || exit
 else
   print_section status rabbitmqctl -q cluster_status --formatter json || exit
   printf '# node\n%s\n' "${RABBITMQ_NODENAME:-${RABBITMQ_NODE_NAME:-rabbit@$(hostname)}}"

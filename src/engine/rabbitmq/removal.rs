@@ -9,7 +9,7 @@ use crate::engine::operation::Parameter::{NodeName, OneOf, Text};
 use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{current_objections, holds_if, none_remaining, other_cluster};
 use crate::engine::script::change_argv;
-use crate::engine::shortage::SAFE_SIZE;
+use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{self, ContainerName, Part};
 use crate::phrase::few;
@@ -74,7 +74,10 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     // `check_replicas` has more detail on queues that are lost or lose their quorum.
     let applies = |one: &model::MemberBlocker| !matches!(one.code, "quorum" | "lastCopy") || one.why.value().is_none();
     let current = current_objections(answers, request, "the cluster must be healthy before a node is removed", applies);
-    let objections = current.chain(check_replicas(remaining_parts, remaining_nodes)).collect();
+    let objections = current
+        .chain(check_replicas(remaining_parts, remaining_nodes))
+        .chain(quorum_at_risk(remaining_nodes, "node"))
+        .collect();
     let Some((pod_ref, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };

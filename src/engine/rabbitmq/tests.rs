@@ -55,6 +55,7 @@ fn a_node_that_queues_need_for_their_quorum_is_not_safe_to_stop() {
             "memberDown: rabbit@mq-2.mq not running",
             "lastCopy: queue lone would have no available copy",
             "quorum: queues log, mail and orders would lose quorum: 1 of 3 replicas would remain",
+            "quorum: 1 of 3 nodes would remain; a quorum needs 2",
         ]
     );
     // A classic queue on the node that is down.
@@ -93,7 +94,11 @@ fn a_node_in_maintenance_mode_is_detached_and_no_other_is_safe_to_stop() {
 fn a_node_with_the_only_replica_of_a_queue_is_not_removed() {
     assert_eq!(
         removal_refusals(&ENGINE, &pods(), &healthy(), "mq-2"),
-        ["lastCopy: far would be lost", "quorum: log, mail and orders would have fewer than 3 replicas"]
+        [
+            "lastCopy: far would be lost",
+            "quorum: log, mail and orders would have fewer than 3 replicas",
+            "quorum: 2 nodes would remain"
+        ]
     );
 }
 

@@ -1,12 +1,12 @@
 //! Members, objections and findings from the output of all nodes.
 
 use super::answers::{ClusterView, ProbedPod, Queue};
-use crate::engine::addition::unlisted_member;
+use crate::engine::addition::separate_cluster;
 use crate::engine::answer::one_line;
 use crate::engine::peers::{self, Peer, PeerObjection};
 use crate::engine::unserved::data_without_writes;
-use crate::model::{Code, Finding, Known, Pod, PodName, ProbeOutput, Severity, Topology, Workload};
-use crate::phrase::{count, few};
+use crate::model::{Code, Finding, Known, Part, PartCopy, Pod, PodName, ProbeOutput, Severity, Topology, Workload};
+use crate::phrase::{count, few, kubectl};
 
 pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let probed_pods = ProbedPod::all(pods, outputs);
@@ -33,7 +33,9 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let is_alone = |probed: &&ProbedPod<'_>| probed.cluster.as_ref().is_ok_and(|(_, own)| own.nodes().count() == 1);
     if has_several_clusters(&probed_pods) {
         let alone = probed_pods.iter().filter(is_alone);
-        topology.findings.extend(alone.map(|probed| unlisted_member("rabbitmq", &probed.pod.name())));
+        topology
+            .findings
+            .extend(alone.map(|probed| separate_cluster("rabbitmq", &probed.pod.name(), "it lists no other node")));
     }
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
     topology
@@ -42,30 +44,40 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
 /// Reports a network partition with the nodes on its smallest side.
 fn network_partition(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
     let views = probed_pods.iter().filter_map(|probed| Some(&probed.cluster.as_ref().ok()?.1));
-    let running = |cluster: &ClusterView| cluster.nodes().filter(|node| cluster.is_running(node)).cloned().collect();
+    let running = |cluster: &ClusterView| {
+        let name = |node: &String| pod_of(probed_pods, cluster, node).map_or_else(|| one_line(node), |pod| pod.0);
+        cluster.nodes().filter(|node| cluster.is_running(node)).map(name).collect()
+    };
     let minority: Vec<String> =
         views.filter(|cluster| !cluster.partitions.is_empty()).map(running).min_by_key(Vec::len)?;
     let subject = workload.database_display();
-    Some(Finding {
-        severity: Severity::Critical,
-        code: Code::MemberDown,
-        message: format!("{subject} has a network partition: {} cut off", one_line(&few(&minority))),
-        subject,
-        why: "it does not end by itself; a node that is restarted rejoins, and loses what it has accepted since"
-            .to_owned(),
-        next: None,
-    })
+    let message = format!("{subject} has a network partition: {} cut off", few(&minority));
+    let restart = minority.first().filter(|pod| probed_pods.iter().any(|probed| probed.pod.meta.name == **pod));
+    Some(
+        Finding::new(Severity::Critical, Code::NetworkPartition, &subject, message)
+            .why("it does not end by itself")
+            .option(
+                "restart each node that is cut off; it rejoins, and loses the messages that only it has accepted",
+                restart.map(|pod| kubectl("delete pod {} -n {}", &[pod, &workload.meta.namespace])),
+            ),
+    )
 }
 
 fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, probed_pods: &[ProbedPod<'_>]) -> Peer {
     let in_maintenance = cluster.in_maintenance(own);
+    // Khepri and `pause_minority` need a majority of the nodes.
+    let vote = |node: &String| PartCopy::new(pod_of(probed_pods, cluster, node), cluster.is_running(node));
+    let nodes = Part::voters("node", cluster.nodes().map(vote));
     let hosted = || queues.iter().flatten().filter(|queue| queue.nodes().iter().any(|node| node == own));
     Peer {
         serves: !in_maintenance,
         shown_as: in_maintenance.then(|| "maintenance mode".to_owned()),
         share: queues.is_ok().then(|| count(hosted().count(), "queue")),
         version: Known::or_unknown(cluster.version(own), "no version reported"),
-        parts: hosted().filter_map(|queue| queue.part(|node| pod_of(probed_pods, cluster, node))).collect(),
+        parts: hosted()
+            .filter_map(|queue| queue.part(|node| pod_of(probed_pods, cluster, node)))
+            .chain([nodes])
+            .collect(),
         objections: objections(own, cluster, queues.as_ref().err()),
         ..Peer::named(one_line(own))
     }

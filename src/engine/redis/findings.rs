@@ -4,24 +4,27 @@ use super::cluster::{ClusterView, short_id};
 use super::nodes::{Nodes, SLOTS};
 use super::server::Server;
 use super::topology::ProbedPod;
+use crate::engine::answer::one_line;
+use crate::engine::voting_group::is_majority;
 use crate::model::{Code, Finding, Known, Severity, Workload};
-use crate::phrase::{count, few};
+use crate::phrase::{command, count, few, kubectl};
 
 fn pod_finding(severity: Severity, code: Code, probed: &ProbedPod<'_>, predicate: &str, why: &str) -> Finding {
     let pod = format!("pod/{}", probed.name());
     let message = format!("{pod} {predicate}");
-    Finding { severity, code, subject: pod, message, why: why.to_owned(), next: None }
+    Finding::new(severity, code, &pod, message).why(why)
 }
 
 fn workload_finding(severity: Severity, code: Code, workload: &Workload, predicate: &str, why: &str) -> Finding {
     let subject = workload.database_display();
     let message = format!("{subject} {predicate}");
-    Finding { severity, code, subject, message, why: why.to_owned(), next: None }
+    Finding::new(severity, code, &subject, message).why(why)
 }
 
 /// Returns the findings about a master and its replicas.
 pub(super) fn replication_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let mut found = server_findings(probed_pods);
+    found.extend(stale_masters(probed_pods));
     found.extend(sentinel_findings(workload, probed_pods));
     found
 }
@@ -33,6 +36,7 @@ pub(super) fn cluster_findings(
     view: &ClusterView<'_>,
 ) -> Vec<Finding> {
     let mut found = server_findings(probed_pods);
+    found.extend(changed_addresses(workload, probed_pods, view));
     found.extend(unserved_slots(workload, view));
     found.extend(failing_nodes(view));
     found.extend(masters_without_replica(workload, view));
@@ -119,6 +123,69 @@ fn sentinel_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<
     found
 }
 
+/// A master beside the one that a majority of the sentinels has elected, as after a failover whose old master has restarted.
+fn stale_masters(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
+    let sentinels: Vec<_> = probed_pods.iter().filter_map(|probed| probed.sentinel.as_ref()).collect();
+    let votes = |master: &ProbedPod<'_>| {
+        sentinels
+            .iter()
+            .filter(|one| one.iter().flatten().any(|monitored| master.is_host(&monitored.master.host)))
+            .count()
+    };
+    let masters = || probed_pods.iter().filter(|probed| probed.is_master());
+    let Some(elected) = masters().find(|master| is_majority(votes(master), sentinels.len())) else { return Vec::new() };
+    let finding = |stale: &ProbedPod<'_>| {
+        let (name, total) = (elected.name(), sentinels.len());
+        let predicate =
+            format!("is a second master: {} of {total} sentinels report {name} as the master", votes(elected));
+        pod_finding(Severity::Critical, Code::StalePrimary, stale, &predicate, "its writes are not replicated, and its clients read old data")
+            .option(format!("save the keys that you need from it, then make it a replica of {name} (`REPLICAOF`), which deletes its data"), None)
+    };
+    masters().filter(|master| master.name() != elected.name()).map(finding).collect()
+}
+
+/// Nodes that respond, while others fail to reach them at an address that their pods no longer have.
+fn changed_addresses(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &ClusterView<'_>) -> Option<Finding> {
+    let listed = || probed_pods.iter().filter_map(ProbedPod::nodes).flat_map(|nodes| &nodes.others);
+    let moved = view.nodes.values().filter_map(|entry| {
+        let probed = view.probed_pod(entry)?;
+        let old = listed().find(|node| node.id == entry.node.id && node.is_failing && !probed.is_host(&node.host))?;
+        Some((probed, probed.pod.ip.as_ref()?, old))
+    });
+    let moved: Vec<_> = moved.collect();
+    let (first, ip, old) = moved.first()?;
+    // One node is enough: the others learn the addresses from its gossip.
+    let unmoved = probed_pods
+        .iter()
+        .find(|one| one.node().is_some() && moved.iter().all(|(other, ..)| other.name() != one.name()));
+    let from = unmoved.unwrap_or(first).pod;
+    let (container, cli) = (
+        super::ENGINE.container(from)?,
+        if first.server()?.version.title == "Valkey" { "valkey-cli" } else { "redis-cli" },
+    );
+    let others: Vec<String> = moved
+        .iter()
+        .filter(|(probed, ..)| probed.name() != from.meta.name)
+        .map(|(_, ip, _)| command("{}", &[ip]))
+        .collect();
+    let meet = kubectl(
+        &format!(
+            "exec {{}} -c {{}} -n {{}} -- sh -c 'for ip in {}; do {cli} CLUSTER MEET $ip {{}}; done'",
+            others.join(" ")
+        ),
+        &[&from.meta.name, &container, &from.meta.namespace, &old.port],
+    );
+    let predicate = format!(
+        "lists {} at an old address: {} at {}, not {ip}",
+        count(moved.len(), "node"),
+        first.name(),
+        one_line(&old.host)
+    );
+    let why = "the nodes cannot find each other, because their pods got new IP addresses";
+    let finding = workload_finding(Severity::Warning, Code::AddressesChanged, workload, &predicate, why);
+    Some(finding.option("introduce the nodes at their new addresses; add the login if there is one", meet))
+}
+
 /// Slots without a master, or a cluster that is down because it has no majority.
 fn unserved_slots(workload: &Workload, view: &ClusterView<'_>) -> Option<Finding> {
     let (served, by) = view.min_served_slots()?;
@@ -148,20 +215,20 @@ fn failing_nodes(view: &ClusterView<'_>) -> Vec<Finding> {
 
 /// Masters without a replica.
 fn masters_without_replica(workload: &Workload, view: &ClusterView<'_>) -> Option<Finding> {
-    let alone = view.serving_masters().filter(|entry| view.replicas(&entry.node.id).next().is_none());
+    let has_replica = |id: &String| {
+        view.nodes.values().any(|entry| {
+            entry.node.master.as_ref() == Some(id)
+                && (entry.failure_reporters.is_empty()
+                    || view.probed_pod(entry).is_some_and(|probed| probed.server.is_ok()))
+        })
+    };
+    let alone = view.serving_masters().filter(|entry| !has_replica(&entry.node.id));
     let names: Vec<String> = alone.map(|entry| view.display_name(entry)).collect();
     (!names.is_empty() && view.nodes.len() > 1).then(|| {
         let (noun, has) = if names.len() == 1 { ("master", "has") } else { ("masters", "have") };
         let message = format!("{noun} {} of {} {has} no replica", few(&names), workload.database_display());
         let why = "their slots are unavailable while they are down, and there is no copy of their data";
-        Finding {
-            severity: Severity::Warning,
-            code: Code::SingleCopy,
-            subject: workload.database_display(),
-            message,
-            why: why.to_owned(),
-            next: None,
-        }
+        Finding::new(Severity::Warning, Code::SingleCopy, &workload.database_display(), message).why(why)
     })
 }
 

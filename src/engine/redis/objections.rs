@@ -79,6 +79,10 @@ pub(super) fn node_blockers(probed: &ProbedPod<'_>, view: &ClusterView<'_>) -> V
     if !moving.is_empty() {
         blockers.add("slotsMoving", format!("slots are being migrated to or from {}", few(&moving)));
     }
+    let master = node.master.as_deref().and_then(|id| view.probed_pod(view.nodes.get(id)?)?.server());
+    if let Some(why) = master.and_then(|master| min_replicas_violation(master, &[probed])) {
+        blockers.found.push(MemberBlocker { pod: probed.pod.name(), code: "minReplicas", why });
+    }
     if node.master.is_none() && node.slots > 0 {
         let why = format!("it is the master of {}: writes to them fail until a replica takes over", slots(node.slots));
         blockers.add("primary", why);

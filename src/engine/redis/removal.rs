@@ -5,6 +5,7 @@ use super::sentinel::MonitoredMaster;
 use super::topology::{ProbedPod, is_cluster};
 use super::{cluster_removal, recognise};
 use crate::engine::redis::operations;
+use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::voting_group::is_majority;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology, is_at};
@@ -127,6 +128,11 @@ fn check_sentinel_quorum(
             crate::phrase::command("SENTINEL SET {} quorum N", &[&monitored.name])
         );
         found.push(Objection::new("sentinels", ObjectionKind::Permanent, measured, rule).hint(hint).allow("sentinels"));
+    } else if removed_count > 0 && left < SAFE_SIZE {
+        let measured = format!("{} of {known} would remain", count(left, "sentinel"));
+        let rule =
+            format!("with fewer than {SAFE_SIZE} sentinels, there is no failover when the pod of the master fails");
+        found.push(Objection::new("sentinels", ObjectionKind::Permanent, measured, rule).allow("sentinels"));
     }
     found
 }
@@ -148,7 +154,12 @@ fn reset_sentinel(
         format!("the sentinel of {pod} no longer lists {}, and has found the other members again", removed.name());
     Some(Step {
         when: When::Always,
-        requires: Vec::new(),
+        // A sentinel finds the replicas only through the master: after a reset, it could not replace one that is down.
+        requires: vec![Check::Engine(EngineCheck::new(
+            "master-up",
+            &params[..2],
+            format!("the sentinel of {pod} reaches the master"),
+        ))],
         effect: Effect::Command {
             pod: ObjectRef::of(&probed.pod.meta),
             container,
@@ -181,7 +192,10 @@ pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict 
         "joined" => cluster_removal::has_rejoined(check, &probed_pods),
         "replicating" => judge_replicating(check.param("pod"), answers.topology),
         "disconnected" => is_disconnected(check, &probed_pods),
-        "forgotten" => is_forgotten(check, &probed_pods),
+        "master-up" => judge_sentinel(check, &probed_pods, |_, monitored| reaches_master(monitored, &probed_pods)),
+        "forgotten" => judge_sentinel(check, &probed_pods, |probed, monitored| {
+            is_forgotten(check, probed, monitored, &probed_pods)
+        }),
         other => Verdict::broken(format!("Redis has no check named {other}")),
     }
 }
@@ -214,8 +228,13 @@ fn is_disconnected(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdic
     })
 }
 
-fn is_forgotten(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
-    let (pod, name, gone) = (check.param("pod"), check.param("name"), check.param("gone"));
+/// Judges the state that the sentinel of a check reports.
+fn judge_sentinel(
+    check: &EngineCheck,
+    probed_pods: &[ProbedPod<'_>],
+    judge: impl Fn(&ProbedPod<'_>, &MonitoredMaster) -> Verdict,
+) -> Verdict {
+    let (pod, name) = (check.param("pod"), check.param("name"));
     let Some(probed) = probed_pods.iter().find(|probed| probed.name() == pod) else {
         return Verdict::unknown(format!("pod {pod} not found"));
     };
@@ -224,9 +243,28 @@ fn is_forgotten(check: &EngineCheck, probed_pods: &[ProbedPod<'_>]) -> Verdict {
         Some(Err(why)) => return Verdict::unknown(format!("the sentinel of {pod} does not respond ({why})")),
         None => return Verdict::unknown(format!("{pod} has no sentinel")),
     };
-    let Some(monitored) = monitored else {
-        return Verdict::broken(format!("the sentinel of {pod} does not monitor {name}"));
-    };
+    monitored.map_or_else(
+        || Verdict::broken(format!("the sentinel of {pod} does not monitor {name}")),
+        |monitored| judge(probed, monitored),
+    )
+}
+
+fn reaches_master(monitored: &MonitoredMaster, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let is_silent = |probed: &ProbedPod<'_>| probed.is_host(&monitored.master.host) && !probed.is_master();
+    if monitored.master.is_up && !monitored.failover_in_progress && !probed_pods.iter().any(is_silent) {
+        Verdict::Holds
+    } else {
+        Verdict::not_yet(format!("the master of {} is down, or is being replaced", monitored.name))
+    }
+}
+
+fn is_forgotten(
+    check: &EngineCheck,
+    probed: &ProbedPod<'_>,
+    monitored: &MonitoredMaster,
+    probed_pods: &[ProbedPod<'_>],
+) -> Verdict {
+    let (pod, gone) = (probed.name(), check.param("gone"));
     let required = check.param("others").parse().unwrap_or(usize::MAX);
     if monitored.lists_pod(&probed.pod.meta.namespace, gone, check.param("ip")) {
         return Verdict::not_yet(format!("the sentinel of {pod} still lists {gone}"));

@@ -4,7 +4,7 @@ use super::info::parts;
 use super::probe;
 use super::topology::ProbedPod;
 use crate::engine::answer::{self, one_line};
-use crate::model::{Known, Namespace, Pod, ProbeOutput, is_at};
+use crate::model::{Known, Namespace, Part, PartCopy, Pod, ProbeOutput, is_at};
 
 /// A master that a sentinel monitors. Usually there is only one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub(super) struct Address {
     pub(super) port: String,
     /// The `replica-priority` of a replica. Sentinels prefer the lowest one; 0 means never.
     pub(super) priority: Option<u32>,
+    /// Whether the sentinel does not consider it down.
+    pub(super) is_up: bool,
 }
 
 /// Parses the answer of a pod's sentinel; `None` if it has none.
@@ -70,6 +72,16 @@ impl MonitoredMaster {
         self.others.iter().any(|address| probed.is_host(&address.host))
     }
 
+    /// The sentinels that elect the one to run a failover, as the sentinel of `own` lists them.
+    pub(super) fn voters(&self, own: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Part {
+        let vote = |address: &Address| {
+            let probed = probed_pods.iter().find(|probed| probed.is_host(&address.host));
+            let responds = probed.is_none_or(|probed| matches!(probed.sentinel, Some(Ok(_))));
+            PartCopy::new(None, address.is_up && responds)
+        };
+        Part::voters("sentinel", self.others.iter().map(vote).chain([PartCopy::new(Some(own.pod.name()), true)]))
+    }
+
     /// Whether the sentinel still lists a pod, as a replica or as another sentinel.
     pub(super) fn lists_pod(&self, namespace: &Namespace, name: &str, ip: &str) -> bool {
         self.replicas.iter().chain(&self.others).any(|address| is_at(namespace, name, Some(ip), &address.host))
@@ -86,7 +98,8 @@ impl<'a> Record<'a> {
 
     fn address(&self) -> Option<Address> {
         let priority = self.text("slave-priority").and_then(|priority| priority.parse().ok());
-        Some(Address { host: self.text("ip")?.to_owned(), port: self.text("port")?.to_owned(), priority })
+        let is_up = self.text("flags").is_some_and(|flags| !flags.contains("_down"));
+        Some(Address { host: self.text("ip")?.to_owned(), port: self.text("port")?.to_owned(), priority, is_up })
     }
 }
 

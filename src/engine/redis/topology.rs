@@ -82,10 +82,20 @@ type Master<'s> = Result<&'s Server, String>;
 /// Builds the topology of a master and its replicas.
 fn master_and_replicas(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Topology {
     let (master, upstream) = (master(probed_pods), upstream(probed_pods));
+    let sentinels = |probed: &ProbedPod<'_>| {
+        probed
+            .sentinel
+            .iter()
+            .flatten()
+            .flatten()
+            .map(|monitored| monitored.voters(probed, probed_pods))
+            .collect::<Vec<_>>()
+    };
     Topology {
         members: probed_pods.iter().map(|probed| member(probed, probed_pods, &master)).collect(),
         cluster: summary(upstream.as_deref(), probed_pods),
         upstream,
+        parts: probed_pods.iter().flat_map(sentinels).collect(),
         objections: objections::replica_blockers(probed_pods),
         findings: findings::replication_findings(workload, probed_pods),
         ..Topology::unknown([], "Redis does not store its members")

@@ -75,6 +75,23 @@ pub struct Migrate {
     pub verify_all: bool,
 }
 
+impl Default for Migrate {
+    /// The request of `migrate POD` without flags, on a terminal.
+    fn default() -> Self {
+        Self {
+            to: None,
+            strategy: Strategy::Auto,
+            allowed: Vec::new(),
+            interactive: true,
+            max_downtime_seconds: 60,
+            evict_timeout: None,
+            image: None,
+            bytes_per_second: None,
+            verify_all: false,
+        }
+    }
+}
+
 /// Plans the migration of a member.
 ///
 /// # Errors

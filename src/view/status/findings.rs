@@ -1,34 +1,84 @@
-//! The findings, each with its consequence and the command to run next.
+//! The causes, each with its consequences and what to do.
 
 use crate::analyze::report::Report;
-use crate::model::Severity;
+use crate::model::{Code, Finding, Severity};
 use crate::view::paragraph::{self, Paragraph};
 use crate::view::style::{CRITICAL, DIM, PLAIN, WARNING};
 use crate::view::{Layout, Screen, Width};
 
-pub(super) fn write(out: &mut String, report: &Report, layout: Layout, screen: &Screen) {
-    let Some(longest) = report.findings.iter().map(|finding| finding.severity.word().len()).max() else { return };
-    out.push('\n');
-    let indent = longest + 2;
-    let blank = " ".repeat(indent);
-    for finding in &report.findings {
-        let prefix = format!("{:indent$}", finding.severity.word());
-        let prefix_style = match finding.severity {
+/// Writes the causes of these severities, each after an empty line unless they are notes.
+pub(super) fn write(out: &mut String, report: &Report, severities: &[Severity], layout: Layout, screen: &Screen) {
+    let causes = || report.causes().filter(|finding| severities.contains(&finding.severity));
+    let Some(longest) = causes().map(|finding| finding.severity.word().len()).max() else { return };
+    for (index, cause) in causes().enumerate() {
+        if index == 0 || cause.severity != Severity::Note {
+            out.push('\n');
+        }
+        Block { out, indent: longest + 2, layout, screen }.write(report, cause);
+    }
+}
+
+/// The lines of one cause.
+struct Block<'a> {
+    out: &'a mut String,
+    indent: usize,
+    layout: Layout,
+    screen: &'a Screen,
+}
+
+impl Block<'_> {
+    fn write(&mut self, report: &Report, cause: &Finding) {
+        let (indent, is_wide) = (self.indent, self.layout.width == Width::Wide);
+        let prefix = format!("{:indent$}", cause.severity.word());
+        let prefix_style = match cause.severity {
             Severity::Critical => CRITICAL,
             Severity::Warning => WARNING,
             Severity::Note => DIM,
         };
-        let message = match layout.width {
-            Width::Default => finding.message.clone(),
-            Width::Wide => format!("{} [{}]", finding.message, finding.code.as_str()),
-        };
-        Paragraph { prefix: &prefix, prefix_style, body: &message, body_style: PLAIN, indent }.write(out, screen);
-        if !finding.why.is_empty() {
-            Paragraph { prefix: &blank, prefix_style: PLAIN, body: &finding.why, body_style: DIM, indent }
-                .write(out, screen);
+        let with_code = |finding: &Finding| format!("{} [{}]", finding.message, finding.code.as_str());
+        let message = if is_wide { with_code(cause) } else { cause.message.clone() };
+        Paragraph { prefix: &prefix, prefix_style, body: &message, body_style: PLAIN, indent }
+            .write(self.out, self.screen);
+        self.line("", &cause.why, DIM);
+        let reference = cause.reference();
+        let consequences = report.findings.iter().filter(|finding| finding.caused_by.contains(&reference));
+        if is_wide {
+            consequences.for_each(|finding| self.line("causes: ", &with_code(finding), DIM));
+        } else {
+            self.line("causes: ", &summarise(consequences), DIM);
         }
-        if let Some(next) = &finding.next {
-            paragraph::command(out, indent, next, screen);
+        if let Some(next) = &cause.next {
+            paragraph::command(self.out, indent, next, self.screen);
+        }
+        // A note needs no action.
+        for option in cause.options.iter().filter(|_| is_wide || cause.severity != Severity::Note) {
+            self.line("- ", &option.action, PLAIN);
+            if let Some(command) = &option.command {
+                paragraph::command(self.out, indent + 2, command, self.screen);
+            }
         }
     }
+
+    fn line(&mut self, label: &str, body: &str, body_style: anstyle::Style) {
+        if !body.is_empty() {
+            let prefix = " ".repeat(self.indent) + label;
+            let indent = self.indent + label.len().min(2);
+            Paragraph { prefix: &prefix, prefix_style: body_style, body, body_style, indent }
+                .write(self.out, self.screen);
+        }
+    }
+}
+
+/// Lists consequences without their evidence, and only the first of each kind. Unknown roles and pinned volumes are already shown.
+fn summarise<'f>(consequences: impl Iterator<Item = &'f Finding>) -> String {
+    let consequences: Vec<&Finding> = consequences
+        .filter(|finding| {
+            finding.severity != Severity::Note && !matches!(finding.code, Code::ProbeFailed | Code::VolumeNodeNotReady)
+        })
+        .collect();
+    let describe = |kind: &[&Finding]| match kind.len() - 1 {
+        0 => kind[0].summary().to_owned(),
+        more => format!("{} (and {more} more)", kind[0].summary()),
+    };
+    consequences.chunk_by(|one, other| one.code == other.code).map(describe).collect::<Vec<_>>().join("; ")
 }

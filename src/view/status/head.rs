@@ -10,9 +10,12 @@ use crate::view::style::{DIM, HEADLINE, PLAIN};
 
 const INDENT: usize = 12;
 
-pub(super) fn write(out: &mut String, report: &Report, sets: &[Report], screen: &Screen) {
+pub(super) fn write_headline(out: &mut String, report: &Report, screen: &Screen) {
     let body = headline(report);
     Paragraph { prefix: "", prefix_style: PLAIN, body: &body, body_style: HEADLINE, indent: 2 }.write(out, screen);
+}
+
+pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], screen: &Screen) {
     let mut lines = vec![("engine", describe_engine(report)), ("commits", commits(&report.head))];
     if let Some(database) = &report.head.database {
         let names: Vec<&str> = sets.iter().map(|set| set.head.name.as_str()).collect();
@@ -32,6 +35,7 @@ pub(super) fn write(out: &mut String, report: &Report, sets: &[Report], screen: 
             ("managed", report.head.owner.as_ref().map(owner).unwrap_or_default()),
         ]);
     }
+    lines.extend(report.first_problem().map(|_| ("safe", report.head.verdict.replacen(&report.head.alarm, "", 1))));
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: INDENT }.write(out, screen);
@@ -70,7 +74,18 @@ fn headline(report: &Report) -> String {
         0 => None,
         replicas => Some(format!("{}/{replicas} ready", head.ready)),
     };
-    let verdict = (!head.verdict.is_empty()).then(|| head.verdict.clone());
+    let verdict = match report.first_problem() {
+        Some(cause) => {
+            let alarm = &head.alarm;
+            let summary = cause.summary();
+            let summary = summary.strip_prefix(&format!("{} ", head.database_display())).unwrap_or(summary);
+            // The alarm already names these.
+            let is_named =
+                matches!(cause.code, Code::NoPrimary | Code::TwoPrimaries | Code::SetDeleting) && !alarm.is_empty();
+            Some(if is_named { alarm.trim_end_matches("; ").to_owned() } else { format!("{alarm}{summary}") })
+        }
+        None => (!head.verdict.is_empty()).then(|| head.verdict.clone()),
+    };
     let parts: Vec<String> = [ready, verdict].into_iter().flatten().collect();
     format!("{}{location}: {}", head.database_display(), parts.join("; "))
 }

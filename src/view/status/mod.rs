@@ -1,4 +1,4 @@
-//! The screen of one database: headline, table, findings.
+//! The screen of one database: headline, causes, details, table, notes.
 
 mod cells;
 mod findings;
@@ -9,6 +9,7 @@ mod rows;
 
 use super::{Layout, Screen};
 use crate::analyze::report::Report;
+use crate::model::Severity;
 use notes::Notes;
 
 /// Writes the screen of one database, from the reports of its StatefulSets.
@@ -21,14 +22,19 @@ pub fn render(sets: &[Report], layout: Layout, screen: &Screen) -> String {
         rows::write(&mut out, report, &notes, layout, screen);
         return out;
     }
-    head::write(&mut out, report, sets, screen);
+    head::write_headline(&mut out, report, screen);
+    if report.first_problem().is_some() {
+        findings::write(&mut out, report, &[Severity::Critical, Severity::Warning], layout, screen);
+        out.push('\n');
+    }
+    head::write_details(&mut out, report, sets, screen);
     if !report.rows.is_empty() {
         out.push('\n');
         rows::write(&mut out, report, &notes, layout, screen);
     }
     notes.write(&mut out, screen);
     orphaned::write(&mut out, report, layout, screen);
-    findings::write(&mut out, report, layout, screen);
+    findings::write(&mut out, report, &[Severity::Note], layout, screen);
     out
 }
 

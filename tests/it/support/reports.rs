@@ -55,6 +55,7 @@ pub(crate) fn broken() -> Report {
     report.head.sessions = Known::unknown("not reported by db-0");
     report.head.service.resolved_names = Known::Value(2);
     report.head.pdbs = Known::Value(vec![pdb(0)]);
+    report.head.alarm = "NO PRIMARY; ".into();
     report.head.verdict = "NO PRIMARY; no pod is safe to stop".into();
     report.rows[0] = Row {
         state: PodState::Terminating,
@@ -82,33 +83,37 @@ pub(crate) fn broken() -> Report {
         node: Some(NodeName::from("node-2")),
         used_by: None,
     }];
+    let node = Finding::new(
+        Severity::Critical,
+        Code::NodeNotReady,
+        "node/node-1",
+        "node/node-1 has been NotReady for 5m".to_owned(),
+    )
+    .why("the data of db-0 is on a local volume of this node")
+    .option(
+        "fail over; the data loss is shown before you confirm",
+        "kubectl stateful promote db --failover -n shop".to_owned(),
+    )
+    .option("bring the node back", None);
     report.findings = vec![
+        node.clone(),
+        Finding::new(
+            Severity::Warning,
+            Code::ClaimsOrphaned,
+            "persistentvolumeclaim/data-db-3",
+            "pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2".to_owned(),
+        )
+        .why("db-3 would start with this old data after a scale-up")
+        .next("kubectl delete pvc data-db-3 -n shop".to_owned()),
+        Finding::new(Severity::Note, Code::VolumesInOneZone, "statefulset/db", "all volumes are in zone b".to_owned()),
         Finding {
-            severity: Severity::Critical,
-            code: Code::NoPrimary,
-            subject: "statefulset/db".to_owned(),
-            message: "statefulset/db has no primary: db-0 has been stuck terminating for 4m, and node/node-1 has been \
-                      NotReady for 5m"
-                .to_owned(),
-            why: "every write fails; db-0 is not replaced until node-1 is back or its Node object is deleted"
-                .to_owned(),
-            next: Some("kubectl stateful promote db --failover -n shop".to_owned()),
-        },
-        Finding {
-            severity: Severity::Warning,
-            code: Code::ClaimsOrphaned,
-            subject: "persistentvolumeclaim/data-db-3".to_owned(),
-            message: "pvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2".to_owned(),
-            why: "db-3 would start with this old data after a scale-up".to_owned(),
-            next: Some("kubectl delete pvc data-db-3 -n shop".to_owned()),
-        },
-        Finding {
-            severity: Severity::Note,
-            code: Code::VolumesInOneZone,
-            subject: "statefulset/db".to_owned(),
-            message: "all volumes are in zone b".to_owned(),
-            why: String::new(),
-            next: None,
+            caused_by: vec![node.reference()],
+            ..Finding::new(
+                Severity::Critical,
+                Code::NoPrimary,
+                "statefulset/db",
+                "statefulset/db has no primary: none of its 2 members accepts writes".to_owned(),
+            )
         },
     ];
     report
@@ -245,6 +250,8 @@ pub(crate) fn hostile() -> Report {
                 .to_owned(),
         why: "\u{1b}[31mred\u{1b}[0m \u{9b}2J".to_owned(),
         next: Some("kubectl logs db-1 -n shop\u{1b}[A".to_owned()),
+        options: Vec::new(),
+        caused_by: Vec::new(),
     }];
     report
 }
@@ -343,6 +350,7 @@ pub(crate) fn head(name: &str, verdict: &str) -> Head {
         pinned_to_nodes: Known::Value(true),
         pdbs: Known::Value(vec![pdb(1)]),
         verdict: verdict.to_owned(),
+        alarm: String::new(),
     }
 }
 

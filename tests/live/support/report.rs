@@ -15,6 +15,13 @@ pub(crate) fn finding<'a>(report: &'a Value, code: &str) -> &'a Value {
     found.unwrap_or_else(|| panic!("no {code} in {}", short(report)))
 }
 
+/// Returns the command of a finding, or else that of its first option.
+#[track_caller]
+pub(crate) fn suggestion(finding: &Value) -> &str {
+    let command = finding["next"].as_str().or_else(|| finding["options"][0]["command"].as_str());
+    command.unwrap_or_else(|| panic!("no command in {finding}"))
+}
+
 /// Returns all rows.
 #[track_caller]
 pub(crate) fn rows(report: &Value) -> &[Value] {

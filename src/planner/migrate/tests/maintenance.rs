@@ -1,11 +1,12 @@
 //! Members whose engine needs steps before and after their downtime.
 
 use super::reattach::network;
-use super::{cluster, default_request, situation, stages};
+use super::{cluster, situation, stages};
 use crate::analyze::tests::build::TestCluster;
 use crate::engine;
 use crate::model::{Answer, ProbeOutput};
 use crate::plan::{Check, Plan, RunId, Step, Undo};
+use crate::planner::Migrate;
 use crate::planner::Situation;
 use crate::planner::migrate::migrate;
 
@@ -31,7 +32,7 @@ fn plan_migration(mut cluster: TestCluster) -> Plan {
     let engine = engine::by_name("elasticsearch").expect("an engine");
     let situation = Situation { engine, container: Some("search"), ..situation(&cluster) };
     let id = RunId("20261121-093015-001".to_owned());
-    migrate(&situation, &"db-2".into(), &default_request(), id, cluster.snapshot.taken_at).expect("a plan")
+    migrate(&situation, &"db-2".into(), &Migrate::default(), id, cluster.snapshot.taken_at).expect("a plan")
 }
 
 fn describe_checks(checks: &[Check]) -> Vec<String> {

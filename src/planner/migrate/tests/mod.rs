@@ -6,7 +6,7 @@ mod reattach;
 mod reattached;
 mod rebuild;
 
-use super::{Migrate, Strategy, finish, migrate};
+use super::{Migrate, finish, migrate};
 use crate::analyze::tests::build::{Change, GIB, TestCluster, mk_node, mk_pdb, mk_pod, mk_volume};
 use crate::engine;
 use crate::model::{
@@ -30,20 +30,6 @@ fn cluster(change: impl FnOnce(&mut TestCluster)) -> TestCluster {
     })
 }
 
-fn default_request() -> Migrate {
-    Migrate {
-        to: None,
-        strategy: Strategy::Auto,
-        allowed: Vec::new(),
-        interactive: true,
-        max_downtime_seconds: 60,
-        evict_timeout: None,
-        image: None,
-        bytes_per_second: None,
-        verify_all: false,
-    }
-}
-
 fn situation(cluster: &TestCluster) -> Situation<'_> {
     Situation {
         snapshot: &cluster.snapshot,
@@ -64,7 +50,7 @@ fn plan_migration(cluster: &TestCluster, member: &str, request: &Migrate) -> Res
 
 /// The codes of the reasons not to migrate db-2.
 fn refusal_reasons(change: impl FnOnce(&mut TestCluster)) -> Vec<&'static str> {
-    match plan_migration(&cluster(change), "db-2", &default_request()) {
+    match plan_migration(&cluster(change), "db-2", &Migrate::default()) {
         Ok(_) => Vec::new(),
         Err(refusal) => refusal.objections.iter().map(|one| one.code).collect(),
     }
@@ -80,7 +66,7 @@ fn stages(plan: &Plan) -> Vec<String> {
 
 #[test]
 fn a_replica_goes_to_the_node_with_the_fewest_members() {
-    let plan = plan_migration(&cluster(|_| ()), "db-2", &default_request()).unwrap();
+    let plan = plan_migration(&cluster(|_| ()), "db-2", &Migrate::default()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-4");
     let all: Vec<_> = "Protect Prepare Copy Cordon BlockNode \
         evict Finish Reserve Swap UnblockNode AwaitMember Finalize"
@@ -104,10 +90,10 @@ fn a_member_that_is_not_ready_is_migrated_only_with_an_override() {
             more(cluster);
         })
     };
-    let refusal = plan_migration(&unhealthy(|_| ()), "db-2", &default_request()).unwrap_err();
+    let refusal = plan_migration(&unhealthy(|_| ()), "db-2", &Migrate::default()).unwrap_err();
     let codes: Vec<_> = refusal.objections.iter().map(|one| (one.code, one.allow)).collect();
     assert_eq!(codes, [("notReady", Some("not-ready"))]);
-    let allowed = Migrate { allowed: vec!["not-ready".to_owned()], ..default_request() };
+    let allowed = Migrate { allowed: vec!["not-ready".to_owned()], ..Migrate::default() };
     let plan = plan_migration(&unhealthy(|_| ()), "db-2", &allowed).unwrap();
     let Undo::Reverse(uncordon) = &plan.steps[3].undo else { panic!("{:?}", plan.steps[3]) };
     assert_eq!(uncordon.ensures, [], "the undo does not wait for a member that was not ready");
@@ -121,7 +107,7 @@ fn the_new_volume_has_the_largest_of_all_requested_sizes() {
     let plan = plan_migration(
         &cluster(|cluster| cluster.set().claim_templates[0].size_bytes = Some(30 * GIB)),
         "db-2",
-        &default_request(),
+        &Migrate::default(),
     );
     let plan = plan.unwrap();
     let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
@@ -193,7 +179,7 @@ fn each_reason_to_refuse_has_its_code() {
 #[test]
 fn a_target_node_that_cannot_run_the_member_is_refused() {
     let to = |node: &str, change: fn(&mut TestCluster)| {
-        let request = Migrate { to: Some(NodeName(node.to_owned())), ..default_request() };
+        let request = Migrate { to: Some(NodeName(node.to_owned())), ..Migrate::default() };
         let refusal = plan_migration(&cluster(change), "db-2", &request).unwrap_err();
         refusal.objections.iter().map(|one| format!("{}: {}", one.code, one.measured)).collect::<Vec<_>>().join("; ")
     };
@@ -209,11 +195,11 @@ fn a_target_node_that_cannot_run_the_member_is_refused() {
 
 #[test]
 fn a_primary_is_migrated_only_with_an_override() {
-    let refusal = plan_migration(&cluster(|_| ()), "db-0", &default_request()).unwrap_err();
+    let refusal = plan_migration(&cluster(|_| ()), "db-0", &Migrate::default()).unwrap_err();
     let objection = &refusal.objections[0];
     assert_eq!((objection.code, objection.allow), ("unsafe", Some("downtime")));
     assert!(objection.hint.as_deref().unwrap_or_default().contains("promote"), "{objection:?}");
-    let allowed = Migrate { allowed: vec!["downtime".to_owned()], ..default_request() };
+    let allowed = Migrate { allowed: vec!["downtime".to_owned()], ..Migrate::default() };
     assert!(plan_migration(&cluster(|_| ()), "db-0", &allowed).is_ok());
 }
 
@@ -225,10 +211,10 @@ fn an_unknown_role_can_be_overridden_only_without_a_known_engine() {
             cluster.engine = engine;
         })
     };
-    let word = |engine| plan_migration(&unknown(engine), "db-2", &default_request()).unwrap_err().objections[0].allow;
+    let word = |engine| plan_migration(&unknown(engine), "db-2", &Migrate::default()).unwrap_err().objections[0].allow;
     assert_eq!(word("generic"), Some("unknown-role"));
     assert_eq!(word("postgres"), None, "its role must be determined");
-    let allowed = Migrate { allowed: vec!["unknown-role".to_owned()], ..default_request() };
+    let allowed = Migrate { allowed: vec!["unknown-role".to_owned()], ..Migrate::default() };
     assert!(plan_migration(&unknown("generic"), "db-2", &allowed).is_ok());
 }
 
@@ -289,7 +275,7 @@ fn a_cordon_does_not_hide_that_the_other_replica_may_be_behind() {
 #[test]
 fn a_former_primary_does_not_return_to_its_volume_if_another_member_is_the_primary() {
     let cluster = cluster(|_| ());
-    let mut plan = plan_migration(&cluster, "db-2", &default_request()).unwrap();
+    let mut plan = plan_migration(&cluster, "db-2", &Migrate::default()).unwrap();
     let verdict = |plan: &Plan| crate::planner::judge::is_not_replaced(&situation(&cluster), plan, &"db-2".into());
     assert_eq!(verdict(&plan), Verdict::Holds, "it runs as a replica, and keeps its volume");
     for check in ["old-volume", "new-volume"] {

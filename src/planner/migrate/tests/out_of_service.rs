@@ -1,7 +1,7 @@
 //! Members whose node is off and whose volumes are reattached: reasons to refuse the out-of-service taint, the plan, and the cleanup.
 
 use super::reattach::{network, objection_messages, plan_migration, refusal_reasons, to};
-use super::{cluster, default_request, situation, stages};
+use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, condition, labels, meta, mk_pdb};
 use crate::model::{
     Heartbeat, Known, Meta, Namespace, OUT_OF_SERVICE_LABELS, OUT_OF_SERVICE_TAINT, OwnerReference, Resource,
@@ -39,7 +39,7 @@ fn add_taint_for_member(cluster: &mut TestCluster) {
 }
 
 fn plan(cluster: &TestCluster) -> Plan {
-    plan_migration(cluster, "db-2", &default_request())
+    plan_migration(cluster, "db-2", &Migrate::default())
         .unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)))
 }
 
@@ -71,7 +71,7 @@ fn a_node_without_heartbeat_is_tainted_once_its_name_was_typed() {
 
 #[test]
 fn without_a_prompt_an_override_must_confirm_that_the_node_is_off() {
-    let not_probed = Migrate { interactive: false, ..default_request() };
+    let not_probed = Migrate { interactive: false, ..Migrate::default() };
     let refused = plan_migration(&cluster_with_node_off(|_| ()), "db-2", &not_probed).unwrap_err();
     assert_eq!(refused.objections[0].allow, Some("node-off"));
     assert_eq!(
@@ -110,12 +110,12 @@ fn a_node_that_may_still_run_is_not_tainted() {
         }),
     ];
     for (description, change) in cases {
-        assert_eq!(refusal_reasons(&cluster_with_node_off(change), &default_request()), [description]);
+        assert_eq!(refusal_reasons(&cluster_with_node_off(change), &Migrate::default()), [description]);
     }
     let refused = plan_migration(
         &cluster_with_node_off(|cluster| cluster.snapshot.heartbeats[0].renewed = ago(59)),
         "db-2",
-        &default_request(),
+        &Migrate::default(),
     )
     .unwrap_err();
     let objection = &refused.objections[0];
@@ -125,7 +125,7 @@ fn a_node_that_may_still_run_is_not_tainted() {
     assert_eq!(
         refusal_reasons(
             &cluster_with_node_off(|cluster| cluster.snapshot.heartbeats[0].renewed = ago(60)),
-            &default_request()
+            &Migrate::default()
         ),
         [""; 0]
     );
@@ -139,19 +139,19 @@ fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
         cluster.set().template.scheduling.tolerations = vec![toleration];
     };
     assert_eq!(
-        refusal_reasons(&cluster_with_node_off(tolerate), &default_request()),
+        refusal_reasons(&cluster_with_node_off(tolerate), &Migrate::default()),
         [""; 0],
         "the node is not cordoned"
     );
     assert_eq!(
         refusal_reasons(
             &cluster_with_node_off(|cluster| cluster.snapshot.pdbs.push(mk_pdb("second", 1))),
-            &default_request()
+            &Migrate::default()
         ),
         [""; 0]
     );
     assert_eq!(
-        refusal_reasons(&cluster_with_node_off(|cluster| cluster.pod(2).meta.deleting = ago(100)), &default_request()),
+        refusal_reasons(&cluster_with_node_off(|cluster| cluster.pod(2).meta.deleting = ago(100)), &Migrate::default()),
         [""; 0],
         "it waits for that"
     );
@@ -165,7 +165,7 @@ fn the_limits_of_an_eviction_or_a_cordon_do_not_matter() {
 #[test]
 fn a_volume_that_is_pinned_to_a_dead_node_is_not_migrated() {
     let kept = cluster(|cluster| cluster.node_down(2));
-    let refused = plan_migration(&kept, "db-2", &default_request()).unwrap_err();
+    let refused = plan_migration(&kept, "db-2", &Migrate::default()).unwrap_err();
     let source = refused.objections.iter().find(|one| one.code == "source").expect("the node");
     assert_eq!(source.measured, "node/node-3 is NotReady, and pv-2 is pinned to it");
     assert!(
@@ -216,9 +216,12 @@ fn the_notes_warn_of_a_second_primary_and_of_volumes_that_cannot_be_detached() {
 
 #[test]
 fn a_plan_for_a_node_that_already_has_the_taint_only_waits() {
-    let plan =
-        plan_migration(&cluster_with_node_off(add_taint), "db-2", &Migrate { interactive: false, ..default_request() })
-            .expect("nothing to be typed");
+    let plan = plan_migration(
+        &cluster_with_node_off(add_taint),
+        "db-2",
+        &Migrate { interactive: false, ..Migrate::default() },
+    )
+    .expect("nothing to be typed");
     assert_eq!(stages(&plan), ["wait"]);
     assert_eq!(
         (plan.confirmations.len(), plan.notes[0].as_str()),

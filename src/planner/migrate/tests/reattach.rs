@@ -1,6 +1,6 @@
 //! Members whose volumes are reattached, and members with both kinds of volumes: reasons to refuse, and the plan.
 
-use super::{cluster, default_request, situation, stages};
+use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{
     Change, GIB, TestCluster, ago, condition, labels, meta, mk_claim, mk_pdb, mk_pod, mk_volume, requirement,
 };
@@ -77,12 +77,12 @@ pub(super) fn refusal_reasons(cluster: &TestCluster, request: &Migrate) -> Vec<S
 }
 
 pub(super) fn to(node: &str) -> Migrate {
-    Migrate { to: Some(node.into()), ..default_request() }
+    Migrate { to: Some(node.into()), ..Migrate::default() }
 }
 
 #[test]
 fn a_member_whose_volumes_are_reattached_is_only_evicted() {
-    let plan = plan_migration(&network(|_| ()), "db-2", &default_request()).unwrap();
+    let plan = plan_migration(&network(|_| ()), "db-2", &Migrate::default()).unwrap();
     assert_eq!(stages(&plan), ["cordon", "evict", "wait"]);
     assert_eq!(plan.goal.to_string(), "migrate db-2 off node-3");
     assert_eq!(plan.steps[2].effect.to_string(), "wait for db-2 to be ready on another node with data-db-2");
@@ -110,12 +110,12 @@ fn a_member_whose_volumes_are_reattached_is_only_evicted() {
 
 #[test]
 fn only_the_wait_for_volumes_reads_attachments() {
-    let plan = plan_migration(&network(|_| ()), "db-2", &default_request()).unwrap();
+    let plan = plan_migration(&network(|_| ()), "db-2", &Migrate::default()).unwrap();
     let reads = |at: usize| RequiredReads::of(&plan.steps[at].requires).and(RequiredReads::of(&plan.steps[at].ensures));
     assert_eq!([0, 1, 2].map(|at| reads(at).attachments), [false, true, true]);
     assert_eq!([0, 1, 2].map(|at| reads(at).everything), [false, true, false]);
     let mounted = network(|cluster| cluster.snapshot.attachments.clear());
-    let plan = plan_migration(&mounted, "db-2", &default_request()).unwrap();
+    let plan = plan_migration(&mounted, "db-2", &Migrate::default()).unwrap();
     let followed = &plan.steps[2].ensures[0];
     assert_eq!(followed.to_string(), "db-2 is ready on a node other than node-3", "nothing was attached");
     assert!(!followed.required_reads().attachments);
@@ -137,7 +137,7 @@ fn the_limits_of_a_copy_do_not_matter_if_volumes_are_reattached() {
         |cluster| cluster.node(2).meta.labels.retain(|label, _| label != "kubernetes.io/arch"),
     ];
     for (at, change) in cases.into_iter().enumerate() {
-        assert_eq!(refusal_reasons(&network(change), &default_request()), [""; 0], "case {at}");
+        assert_eq!(refusal_reasons(&network(change), &Migrate::default()), [""; 0], "case {at}");
     }
 }
 
@@ -182,7 +182,7 @@ fn each_reason_to_refuse_is_named() {
         }),
     ];
     for (description, change) in cases {
-        let found = refusal_reasons(&network(change), &default_request());
+        let found = refusal_reasons(&network(change), &Migrate::default());
         assert!(found.iter().any(|one| one.starts_with(description)), "{description}, not {found:?}");
     }
 }
@@ -193,7 +193,7 @@ fn attachments_do_not_matter_if_all_volumes_are_copied() {
         cluster.gap(Resource::Attachments, "forbidden");
         cluster.gap(Resource::CsiNodes, "forbidden");
     });
-    assert_eq!(refusal_reasons(&blind, &default_request()), [""; 0]);
+    assert_eq!(refusal_reasons(&blind, &Migrate::default()), [""; 0]);
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn nothing_is_changed_if_no_node_could_run_the_member() {
             vec![Taint { key: "gpu".to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() }];
     };
     assert_eq!(
-        refusal_reasons(&network(full), &default_request()),
+        refusal_reasons(&network(full), &Migrate::default()),
         ["target: node-2: NotReady", "target: node-1: cordoned", "target: node-4: taint gpu (NoSchedule)"]
     );
     let tolerate = |cluster: &mut TestCluster| {
@@ -213,9 +213,9 @@ fn nothing_is_changed_if_no_node_could_run_the_member() {
         let gpu = Toleration { key: "gpu".to_owned(), operator: "Exists".to_owned(), ..Toleration::default() };
         cluster.set().template.scheduling.tolerations = vec![gpu];
     };
-    assert_eq!(refusal_reasons(&network(tolerate), &default_request()), [""; 0], "the pods tolerate that taint");
+    assert_eq!(refusal_reasons(&network(tolerate), &Migrate::default()), [""; 0], "the pods tolerate that taint");
     let alone = |cluster: &mut TestCluster| cluster.snapshot.nodes.retain(|node| node.meta.name == "node-3");
-    assert_eq!(refusal_reasons(&network(alone), &default_request()), ["target: there is no node except node-3"]);
+    assert_eq!(refusal_reasons(&network(alone), &Migrate::default()), ["target: there is no node except node-3"]);
 }
 
 #[test]
@@ -226,7 +226,7 @@ fn every_reason_against_a_node_counts() {
             cluster.snapshot.nodes.retain(|node| matches!(node.meta.name.as_str(), "node-3" | "node-4"));
             change(cluster);
         });
-        refusal_reasons(&cluster, &default_request()).join("; ")
+        refusal_reasons(&cluster, &Migrate::default()).join("; ")
     };
     assert_eq!(reason(&|_| ()), "");
     assert_eq!(
@@ -302,7 +302,7 @@ fn the_scheduler_must_have_no_other_choice_than_the_given_node() {
 
 #[test]
 fn a_strategy_that_a_volume_does_not_support_is_refused() {
-    let by = |strategy| Migrate { strategy, ..default_request() };
+    let by = |strategy| Migrate { strategy, ..Migrate::default() };
     assert_eq!(
         refusal_reasons(&network(|_| ()), &by(Strategy::Copy)),
         ["strategy: pv/pv-2 of pvc/data-db-2 is not pinned to a node"]
@@ -325,7 +325,7 @@ fn a_strategy_that_a_volume_does_not_support_is_refused() {
 
 #[test]
 fn a_pinned_volume_is_copied_and_the_other_one_is_reattached() {
-    let plan = plan_migration(&mixed(|_| ()), "db-2", &default_request()).unwrap();
+    let plan = plan_migration(&mixed(|_| ()), "db-2", &Migrate::default()).unwrap();
     let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
     assert_eq!(relocation.claims.iter().map(|one| one.claim.name.as_str()).collect::<Vec<_>>(), ["data-db-2"]);
     assert_eq!(relocation.claims[0].bytes, 20 * GIB);
@@ -344,18 +344,18 @@ fn the_target_of_a_copy_can_use_the_reattached_volumes() {
         volume.node_terms = vec![NodeTerm { labels: vec![requirement(ZONE_LABEL, zones)], fields: Vec::new() }];
     };
     let plan =
-        plan_migration(&mixed(|cluster| zone(cluster, "pv-2", &["b", "c"])), "db-2", &default_request()).unwrap();
+        plan_migration(&mixed(|cluster| zone(cluster, "pv-2", &["b", "c"])), "db-2", &Migrate::default()).unwrap();
     assert_eq!(plan.goal.to_string(), "migrate db-2 node-3 -> node-2", "not to node-4, which has fewer members");
     let kept = format!("cannot use pv/pv-2 of pvc/log-db-2, which is pinned to nodes with {ZONE_LABEL} In c");
     let nowhere = mixed(|cluster| zone(cluster, "pv-2", &["c"]));
-    assert_eq!(refusal_reasons(&nowhere, &default_request()), [format!("target: node-1, node-2 and node-4: {kept}")]);
+    assert_eq!(refusal_reasons(&nowhere, &Migrate::default()), [format!("target: node-1, node-2 and node-4: {kept}")]);
     assert_eq!(refusal_reasons(&nowhere, &to("node-4")), [format!("target: node-4: {kept}")]);
 }
 
 #[test]
 fn undo_only_uncordons_the_node() {
     let cluster = network(|_| ());
-    let plan = plan_migration(&cluster, "db-2", &default_request()).unwrap();
+    let plan = plan_migration(&cluster, "db-2", &Migrate::default()).unwrap();
     let now = cluster.snapshot.taken_at;
     let done = |step| JournalEntry { at: now, author: String::new(), event: JournalEvent::Done { step } };
     let run = Run { plan, entries: (0..3).map(done).collect() };
@@ -364,7 +364,7 @@ fn undo_only_uncordons_the_node() {
     let description: Vec<String> = back.steps.iter().map(|step| step.effect.to_string()).collect();
     assert_eq!(description, ["uncordon node/node-3"], "the member stays where it is");
     let cordoned =
-        plan_migration(&network(|cluster| cluster.node(2).unschedulable = true), "db-2", &default_request()).unwrap();
+        plan_migration(&network(|cluster| cluster.node(2).unschedulable = true), "db-2", &Migrate::default()).unwrap();
     assert_eq!(stages(&cordoned), ["evict", "wait"], "a node that was cordoned before stays cordoned");
 }
 

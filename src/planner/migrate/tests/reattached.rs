@@ -1,10 +1,10 @@
 //! The wait for a member whose volumes are reattached.
 
-use super::default_request;
 use super::reattach::{mk_attachment, network, plan_migration};
 use crate::analyze::tests::build::{TestCluster, ago, condition};
 use crate::model::{NodeName, Phase, Resource};
 use crate::plan::{Check, Plan, Verdict};
+use crate::planner::Migrate;
 use crate::planner::judge;
 
 /// The check that a plan for db-2 waits for.
@@ -13,7 +13,7 @@ fn check(plan: &Plan) -> Check {
 }
 
 fn verdict_after(change: impl FnOnce(&mut TestCluster)) -> Verdict {
-    let plan = plan_migration(&network(|_| ()), "db-2", &default_request()).expect("a plan");
+    let plan = plan_migration(&network(|_| ()), "db-2", &Migrate::default()).expect("a plan");
     let now = network(change);
     judge(&[check(&plan)], &plan, &now.snapshot)
 }
@@ -70,7 +70,7 @@ fn the_wait_fails_if_the_member_returns_to_its_node() {
     let back = "broken: db-2 is on node-3 again: another user or controller made it schedulable";
     assert_eq!(why(|cluster| recreate_pod(cluster, Some("node-3"))), back);
     let only = |cluster: &mut TestCluster| (0..2).for_each(|at| cluster.node(at).unschedulable = true);
-    let requested_node = super::Migrate { to: Some("node-4".into()), ..default_request() };
+    let requested_node = Migrate { to: Some("node-4".into()), ..Migrate::default() };
     let plan = plan_migration(&network(only), "db-2", &requested_node).expect("a plan");
     let elsewhere = judge(&[check(&plan)], &plan, &network(run_on_target).snapshot);
     assert_eq!(

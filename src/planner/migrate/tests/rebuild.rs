@@ -1,7 +1,7 @@
 //! Members that start with empty volumes: reasons to refuse, the plan, its undo, and a node that is off.
 
 use super::reattach::{network, objection_messages};
-use super::{cluster, default_request, situation, stages};
+use super::{cluster, situation, stages};
 use crate::analyze::tests::build::{Change, TestCluster, ago, mk_service};
 use crate::engine;
 use crate::model::{Heartbeat, Known, PodName, Role};
@@ -17,12 +17,12 @@ fn plan_with_engine(cluster: &TestCluster, engine: &str, member: &str, request: 
 }
 
 fn plan_migration(cluster: &TestCluster) -> Plan {
-    plan_with_engine(cluster, "redis", "db-2", &default_request())
+    plan_with_engine(cluster, "redis", "db-2", &Migrate::default())
         .unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)))
 }
 
 fn refusal_reasons(cluster: &TestCluster, member: &str) -> Vec<String> {
-    plan_with_engine(cluster, "redis", member, &default_request())
+    plan_with_engine(cluster, "redis", member, &Migrate::default())
         .map_or_else(|refusal| objection_messages(&refusal), |_| Vec::new())
 }
 
@@ -53,7 +53,7 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
         ("elasticsearch", "without a copy on another node"),
         ("generic", "it is unknown whether"),
     ] {
-        let refused = plan_with_engine(&cluster(|_| ()), name, "db-2", &default_request()).expect_err(name);
+        let refused = plan_with_engine(&cluster(|_| ()), name, "db-2", &Migrate::default()).expect_err(name);
         let objection = refused.objections.iter().find(|one| one.code == "resync").expect(name);
         assert!(objection.measured.contains(description) && objection.allow.is_none(), "{name}: {objection:?}");
     }
@@ -148,7 +148,7 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
         &cluster_with_node_off(|_| ()),
         "redis",
         "db-2",
-        &Migrate { interactive: false, ..default_request() },
+        &Migrate { interactive: false, ..Migrate::default() },
     )
     .unwrap_err();
     assert_eq!(refused.objections[0].allow, Some("node-off"));

@@ -1,0 +1,321 @@
+//! Adds to each finding what its evidence means and what to do, from the tables `symptoms.yaml` and `remedies.yaml`.
+
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+
+use super::context::{DatabaseContext, OrdinalContext, SetContext};
+use super::findings::{Findings, Kind, RawFinding};
+use super::{nodes, owners, state};
+use crate::engine;
+use crate::model::{Code, Finding, Known, Proposal, Remedy, Role, Severity, Topology};
+use crate::phrase;
+
+/// Messages of Kubernetes and of the engines, with their causes.
+static SYMPTOMS: LazyLock<Vec<Advice>> = LazyLock::new(|| parse(include_str!("symptoms.yaml")));
+
+/// What to do about each kind of finding, unless its rule or a symptom knows better.
+static REMEDIES: LazyLock<Vec<Advice>> = LazyLock::new(|| parse(include_str!("remedies.yaml")));
+
+/// The findings that quote a container or its server, to which a symptom applies unless it lists others.
+const WITH_OUTPUT: [Code; 3] = [Code::PodRestarting, Code::PodNotReady, Code::ProbeFailed];
+
+/// A PVC that is older than its StatefulSet by more than this is from an earlier installation.
+const EARLIER_SECONDS: i64 = 60;
+
+/// A row of a table; `symptoms.yaml` describes the format.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Advice {
+    codes: Vec<Code>,
+    engines: Vec<String>,
+    texts: Vec<String>,
+    cause: Option<String>,
+    critical: bool,
+    suspect: Option<Code>,
+    why: Option<String>,
+    options: Vec<String>,
+}
+
+#[expect(clippy::expect_used, reason = "the tables are part of the program, and a test parses them")]
+fn parse(table: &str) -> Vec<Advice> {
+    serde_saphyr::from_str(table).expect("the table is valid")
+}
+
+impl Advice {
+    fn is_for(&self, engine: &str, code: Code) -> bool {
+        let codes = if self.codes.is_empty() { &WITH_OUTPUT[..] } else { &self.codes };
+        codes.contains(&code) && (self.engines.is_empty() || self.engines.iter().any(|name| name == engine))
+    }
+}
+
+/// The texts to look for in the log of an engine, in lower case, the most specific first.
+pub(super) fn log_texts(engine: &str) -> impl Iterator<Item = &'static str> {
+    let rows = SYMPTOMS.iter().filter(move |row| row.codes.is_empty() && row.is_for(engine, Code::PodRestarting));
+    rows.flat_map(|row| &row.texts).map(String::as_str)
+}
+
+/// Completes the findings of a StatefulSet.
+pub(super) fn apply<'a>(
+    database: &DatabaseContext<'a>,
+    context: &SetContext<'a>,
+    engine: &str,
+    topology: &Topology,
+    findings: &mut Findings,
+) {
+    for raw in &mut findings.0 {
+        let subject = Subject::of(database, context, engine, topology, &raw.finding);
+        let (code, message) = (raw.finding.code, raw.finding.message.to_ascii_lowercase());
+        let matches = |row: &&Advice| {
+            row.is_for(engine, code)
+                && (row.texts.is_empty() || row.texts.iter().any(|text| message.contains(text)))
+                && row.why.iter().all(|why| subject.fill(why, str::to_owned).is_some())
+                && (row.options.is_empty() || row.options.iter().any(|option| subject.remedy(option).is_some()))
+        };
+        if let Some(symptom) = SYMPTOMS.iter().find(matches) {
+            subject.add(symptom, raw);
+        }
+        if raw.finding.next.is_none()
+            && raw.finding.options.is_empty()
+            && let Some(remedy) = REMEDIES.iter().find(matches)
+        {
+            subject.add(remedy, raw);
+        }
+    }
+}
+
+/// The objects around the subject of a finding.
+struct Subject<'s, 'a> {
+    set: &'s SetContext<'a>,
+    ordinal: Option<&'s OrdinalContext<'a>>,
+    engine: &'s str,
+    topology: &'s Topology,
+    /// The replicas of the database.
+    replicas: usize,
+    /// The name in the subject.
+    name: String,
+    /// The engine's ID of a member without a pod.
+    member_id: Option<String>,
+}
+
+impl<'s, 'a> Subject<'s, 'a> {
+    fn of(
+        database: &'s DatabaseContext<'a>,
+        context: &'s SetContext<'a>,
+        engine: &'s str,
+        topology: &'s Topology,
+        finding: &Finding,
+    ) -> Self {
+        let is_on_node = |ordinal: &&OrdinalContext<'a>| {
+            nodes::node_of(context, ordinal).is_some_and(|node| Kind::Node.subject(&node.meta.name) == finding.subject)
+        };
+        let on_node = || finding.subject.starts_with("node/").then(|| context.ordinals.iter().find(is_on_node))?;
+        let (set, ordinal) = database
+            .ordinal_about(&finding.subject)
+            .map_or_else(|| (context, on_node()), |(set, one)| (set, Some(one)));
+        let name = finding.subject.rsplit('/').next().unwrap_or_default().to_owned();
+        let mut without_pod = topology.members_without_pod.value().into_iter().flatten();
+        let member = without_pod.find(|member| finding.message.contains(&format!("member {member},")));
+        Self {
+            set,
+            ordinal,
+            engine,
+            topology,
+            replicas: database.replicas(),
+            name,
+            member_id: member.and_then(|member| member_id(member)),
+        }
+    }
+
+    fn add(&self, advice: &Advice, raw: &mut RawFinding) {
+        if let Some(cause) = &advice.cause {
+            raw.name_cause(cause);
+        }
+        raw.suspect = advice.suspect.or(raw.suspect);
+        let finding = &mut raw.finding;
+        if advice.critical {
+            finding.severity = Severity::Critical;
+        }
+        if let Some(why) = advice.why.as_ref().and_then(|why| self.fill(why, str::to_owned)) {
+            finding.why = why;
+        }
+        let options: Vec<Remedy> = advice.options.iter().filter_map(|option| self.remedy(option)).collect();
+        if !options.is_empty() {
+            (finding.options, finding.next) = (options, None);
+        }
+    }
+
+    /// Builds an option; `None` if it does not apply to these objects.
+    fn remedy(&self, option: &str) -> Option<Remedy> {
+        let (action, command) = option.split_once(" => ").map_or((option, None), |(action, rest)| (action, Some(rest)));
+        let pod = || self.ordinal.map(|ordinal| ordinal.name.clone());
+        let (command, proposal) = match command {
+            Some("FAILOVER") if !self.needs_failover() => return None,
+            Some("FAILOVER") => (Some("stateful promote {database} --failover -n {ns}"), Some(Proposal::Failover)),
+            Some("ELECT") if !self.are_roles_known() => return None,
+            Some("ELECT") => (Some("stateful promote {database} -n {ns}"), Some(Proposal::Repair(None))),
+            Some("REPAIR") => {
+                let primary = Proposal::Repair(Some(self.value("primary")?.into()));
+                (Some("stateful promote {database} --to {primary} -n {ns}"), Some(primary))
+            }
+            Some("MIGRATE") => (Some("stateful migrate {pod} -n {ns}"), Some(Proposal::Migrate(pod()?))),
+            // Only local volumes can be rebuilt by this program.
+            Some("REBUILD") if self.value("pinned").is_none() => (None, None),
+            Some("REBUILD") => {
+                (Some("stateful migrate {pod} --strategy rebuild -n {ns}"), Some(Proposal::Rebuild(pod()?)))
+            }
+            other => (other, None),
+        };
+        let checked = |name: &str| phrase::command("{}", &[&name]);
+        let command = match command {
+            Some(command) => Some(format!("kubectl {}", self.fill(command, checked)?)),
+            None => None,
+        };
+        Some(Remedy { action: self.fill(action, checked)?, command, proposal })
+    }
+
+    /// Whether a replica could replace a failed primary. If one still receives changes, a primary is probably running.
+    fn needs_failover(&self) -> bool {
+        let members = &self.topology.members;
+        engine::by_name(self.engine).is_some_and(|engine| engine.promoter.is_some())
+            && !self.are_roles_known()
+            && members.iter().any(|member| member.role == Known::Value(Role::Replica))
+            && !members.iter().any(super::replication::is_receiving)
+    }
+
+    /// Whether every ordinal has a member that reports its role.
+    fn are_roles_known(&self) -> bool {
+        self.topology.members.iter().filter(|member| member.role.value().is_some()).count() >= self.replicas
+    }
+
+    /// Replaces each `{word}`; `None` if one has no value.
+    fn fill(&self, template: &str, format: impl Fn(&str) -> String) -> Option<String> {
+        let (mut filled, mut rest) = (String::new(), template);
+        while let Some((before, word, after)) = next_placeholder(rest) {
+            filled.extend([before, &format(&self.value(word)?)]);
+            rest = after;
+        }
+        Some(filled + rest)
+    }
+
+    fn value(&self, word: &str) -> Option<String> {
+        let (set, workload) = (self.set, self.set.workload);
+        let pvc = || {
+            let claims = &self.ordinal?.claims;
+            let is_subject = |name: &str| name == self.name;
+            let named = claims
+                .iter()
+                .find(|pvc| is_subject(pvc.name.as_str()) || pvc.volume.is_some_and(|pv| is_subject(&pv.meta.name)));
+            named.or(claims.first())
+        };
+        Some(match word {
+            "name" => self.name.clone(),
+            "ns" => set.namespace().to_owned(),
+            "set" => workload.meta.name.clone(),
+            "unmanaged" => {
+                owners::of(workload).is_none_or(|owner| !owner.reverts).then(|| workload.meta.name.clone())?
+            }
+            "database" => workload.database_name().to_owned(),
+            "service" => Some(workload.service.clone()).filter(|name| !name.is_empty())?,
+            "pod" => self.ordinal?.name.to_string(),
+            "logs" => {
+                let pod = self.ordinal?.pod?;
+                let crashed = state::crash_looping_container(pod, set.index.now()).map(|state| state.name.clone());
+                crashed.or_else(|| engine::container(engine::by_name(self.engine)?, workload, pod, None))?.0
+            }
+            "crashed" => state::crash_looping_container(self.ordinal?.pod?, set.index.now())?.name.to_string(),
+            "pvc" => pvc()?.name.to_string(),
+            "pv" => pvc()?.claim?.volume.as_ref()?.to_string(),
+            "node" => self
+                .ordinal?
+                .pod?
+                .node
+                .as_ref()
+                .map(ToString::to_string)
+                .or_else(|| nodes::pinned_to(set, self.ordinal?))?,
+            "pinned" => nodes::pinned_to(set, self.ordinal?)?,
+            "unpinned" => self.ordinal.filter(|ordinal| nodes::pinned_to(set, ordinal).is_none())?.name.to_string(),
+            "replica" => self.ordinal.filter(|ordinal| self.has_other_copy(ordinal))?.name.to_string(),
+            "primary" => {
+                let mut primaries = self.topology.primaries();
+                primaries.next().filter(|_| primaries.next().is_none())?.pod.to_string()
+            }
+            "larger" => {
+                let claim = pvc()?.claim?;
+                set.index.class(claim.class.as_ref()?).filter(|class| class.expandable)?;
+                format!("{}Gi", claim.capacity_bytes?.max(claim.requested_bytes?).saturating_mul(3).div_ceil(2 << 30))
+            }
+            "older" => {
+                let seconds = workload.meta.created?.duration_since(pvc()?.claim?.meta.created?).as_secs();
+                (seconds > EARLIER_SECONDS).then(|| phrase::duration(seconds))?
+            }
+            "id" => self.member_id.clone()?,
+            _ => return None,
+        })
+    }
+
+    /// Whether another member is the only primary, or there are peers that serve.
+    fn has_other_copy(&self, ordinal: &OrdinalContext<'_>) -> bool {
+        let others = self.topology.members.iter().filter(|member| member.pod != ordinal.name);
+        self.topology.primaries().count() <= 1
+            && others.filter_map(|member| member.role.value()).any(|role| matches!(role, Role::Primary | Role::Peer))
+    }
+}
+
+/// Splits a text at its first `{word}`. Other braces are those of JSON.
+fn next_placeholder(text: &str) -> Option<(&str, &str, &str)> {
+    text.match_indices('{').find_map(|(at, _)| {
+        let (word, after) = text[at + 1..].split_once('}')?;
+        (!word.is_empty() && word.bytes().all(|letter| letter.is_ascii_lowercase())).then(|| (&text[..at], word, after))
+    })
+}
+
+/// The ID in the name of a member: "node 4 (host)" of CockroachDB, "name (ID)" of etcd.
+fn member_id(member: &str) -> Option<String> {
+    let id = match member.strip_prefix("node ") {
+        Some(rest) => rest.split(' ').next()?,
+        None => member.strip_suffix(')')?.rsplit_once('(')?.1,
+    };
+    Some(id.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older id";
+
+    #[test]
+    fn the_tables_use_only_known_placeholders_and_engines() {
+        for row in SYMPTOMS.iter().chain(&*REMEDIES) {
+            assert!(row.engines.iter().all(|name| engine::by_name(name).is_some()), "{:?}", row.engines);
+            assert!(row.texts.iter().all(|text| *text == text.to_ascii_lowercase()), "{:?}", row.texts);
+            assert!(row.cause.iter().all(|cause| !cause.contains([':', '{'])), "{:?}", row.cause);
+            for mut rest in row.options.iter().chain(&row.why).map(String::as_str) {
+                while let Some((_, word, after)) = next_placeholder(rest) {
+                    assert!(WORDS.split(' ').any(|known| known == word), "{word}");
+                    rest = after;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn every_kind_of_finding_has_a_remedy_that_always_applies() {
+        let is_unconditional = |option: &String| {
+            let known = ["{name}", "{ns}", "{set}", "{database}"]
+                .iter()
+                .fold(option.clone(), |text, word| text.replace(word, ""));
+            next_placeholder(&known).is_none() && !known.ends_with(|last: char| last.is_ascii_uppercase())
+        };
+        let has_remedy = |code: &&Code| {
+            let mut rows = REMEDIES
+                .iter()
+                .filter(|row| row.engines.is_empty() && row.texts.is_empty() && row.codes.contains(code));
+            rows.any(|row| row.options.iter().any(is_unconditional))
+        };
+        let without: Vec<&str> = Code::ALL.iter().filter(|code| !has_remedy(code)).map(|code| code.as_str()).collect();
+        // It is only information.
+        assert_eq!(without, ["owned-by-operator"]);
+    }
+}

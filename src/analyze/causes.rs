@@ -1,0 +1,301 @@
+//! Links each finding to the findings that explain it.
+//!
+//! Trouble spreads in one direction: node, volume, pod, member, database. A finding stays a cause unless all objects that it depends on
+//! have a finding of their own.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "a finding without a rule here is a cause")]
+
+use std::collections::HashMap;
+
+use super::context::{DatabaseContext, OrdinalContext, SetContext};
+use super::findings::{Findings, Kind, RawFinding, unique};
+use super::report::PodState;
+use super::{is_for_writes, is_primary_label, nodes, ordinals};
+use crate::model::{Code, FindingRef, Needs, PodManagement, Remedy, Severity, Topology};
+
+/// Findings about a PVC or a PV that keep a pod from starting.
+const STORAGE: &[Code] = &[
+    Code::ClaimMissing,
+    Code::ClaimPending,
+    Code::ClaimLost,
+    Code::ClaimTerminating,
+    Code::VolumeMissing,
+    Code::VolumeFailed,
+    Code::VolumeOfAnotherClaim,
+    Code::VolumeNotAttached,
+    Code::VolumeOnOtherNode,
+    Code::VolumeLabelDiffers,
+    Code::VolumeNodeGone,
+    Code::VolumeNodeNotReady,
+];
+
+/// Findings about a PV that keep a pod only from being scheduled.
+const SCHEDULING: &[Code] = &[Code::VolumeNodeCordoned, Code::VolumeNodeTainted];
+
+/// Findings about the state of a pod.
+const POD: &[Code] = &[
+    Code::PodNotOwned,
+    Code::PodRestarting,
+    Code::PodPending,
+    Code::PodStuckTerminating,
+    Code::PodMissing,
+    Code::PodNotReady,
+];
+
+/// Findings about a running member that does not serve.
+const MEMBER: &[Code] = &[Code::SeparateCluster, Code::MemberNotServing, Code::PodWithoutMember, Code::ProbeFailed];
+
+/// Findings about a replica that explain why it is behind.
+const REPLICATION: &[Code] = &[Code::ReplicationBroken, Code::TimelineDiverged, Code::SlotMissing, Code::ReplayPaused];
+
+/// Findings about members that run, but cannot reach each other.
+const NETWORK: &[Code] = &[Code::AddressesChanged, Code::NetworkPartition];
+
+/// Consequences whose options are shown with their cause: they restore the service while the cause remains.
+const WITH_REMEDY: &[Code] = &[Code::NoPrimary, Code::RolloutStuck, Code::VolumeFull];
+
+/// The longest chain of causes: with `OrderedReady`, all missing pods wait for the same one.
+const MAX_DEPTH: usize = 8;
+
+/// Sets `caused_by` in the findings of all StatefulSets of a database. A cause gets the severity of its worst consequence.
+pub(super) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &mut [Findings]) {
+    let all: Vec<&RawFinding> = sets.iter().flat_map(|findings| &findings.0).collect();
+    if all.iter().all(|raw| raw.finding.severity == Severity::Note) {
+        return;
+    }
+    let causes = Causes::new(database, topology, &all);
+    let roots: Vec<Vec<FindingRef>> = all.iter().map(|raw| causes.roots(raw, MAX_DEPTH).unwrap_or_default()).collect();
+    let mut inherited: HashMap<FindingRef, (Severity, Vec<Remedy>)> = HashMap::new();
+    for (RawFinding { finding, .. }, roots) in all.iter().zip(&roots) {
+        for root in roots {
+            let (severity, options) = inherited.entry(root.clone()).or_insert((finding.severity, Vec::new()));
+            *severity = finding.severity.min(*severity);
+            if WITH_REMEDY.contains(&finding.code) && options.is_empty() {
+                options.extend(finding.options.iter().filter(|option| option.command.is_some()).cloned());
+            }
+        }
+    }
+    for (RawFinding { finding, .. }, roots) in sets.iter_mut().flat_map(|findings| &mut findings.0).zip(roots) {
+        finding.caused_by = roots;
+        if let Some((severity, options)) = inherited.get(&finding.reference()) {
+            finding.severity = finding.severity.min(*severity);
+            finding.options.retain(|own| options.iter().all(|other| other.command != own.command));
+            finding.options.splice(..0, options.iter().cloned());
+        }
+    }
+}
+
+type Explanation<'s> = Option<Vec<&'s RawFinding>>;
+
+struct Causes<'s, 'a> {
+    database: &'s DatabaseContext<'a>,
+    topology: &'s Topology,
+    /// The warnings and critical findings by their subject.
+    troubles: HashMap<&'s str, Vec<&'s RawFinding>>,
+    /// The first of them with each code.
+    by_code: HashMap<Code, &'s RawFinding>,
+}
+
+impl<'s, 'a> Causes<'s, 'a> {
+    fn new(database: &'s DatabaseContext<'a>, topology: &'s Topology, all: &[&'s RawFinding]) -> Self {
+        let (mut troubles, mut by_code) = (HashMap::<_, Vec<_>>::new(), HashMap::new());
+        for raw in all.iter().copied().filter(|raw| raw.finding.severity != Severity::Note) {
+            troubles.entry(raw.finding.subject.as_str()).or_default().push(raw);
+            by_code.entry(raw.finding.code).or_insert(raw);
+        }
+        Self { database, topology, troubles, by_code }
+    }
+
+    /// The causes at the beginning of all chains to a finding; `None` if a chain is a cycle.
+    fn roots(&self, raw: &RawFinding, depth: usize) -> Option<Vec<FindingRef>> {
+        let mut roots = Vec::new();
+        for cause in self.direct(raw).unwrap_or_default() {
+            let earlier = self.roots(cause, depth.checked_sub(1)?)?;
+            roots.extend(if earlier.is_empty() { vec![cause.finding.reference()] } else { earlier });
+        }
+        Some(unique(roots.iter()))
+    }
+
+    fn direct(&self, raw: &RawFinding) -> Explanation<'s> {
+        if let Some((set, ordinal)) = self.database.ordinal_about(&raw.finding.subject) {
+            return self.of_ordinal(raw, set, ordinal);
+        }
+        let one = |cause: Option<&'s RawFinding>| cause.map(|cause| vec![cause]);
+        let is_missing = |ordinal: &OrdinalContext<'_>| {
+            raw.finding.message.split([' ', '.', '(', '@', ',']).any(|word| word == ordinal.name.as_str())
+        };
+        match raw.finding.code {
+            Code::TwoPrimaries => one(self.any(&[Code::SeparateCluster, Code::StalePrimary])),
+            Code::NoPrimary | Code::MemberNotServing => one(self.any(NETWORK)).or_else(|| self.of_no_primary()),
+            Code::MemberWithoutPod => self.of_each(|ordinal| ordinal.pod.is_none() && is_missing(ordinal)),
+            Code::DataUnserved
+            | Code::SlotsUnserved
+            | Code::ShardsUnassigned
+            | Code::UnderReplicated
+            | Code::SyncStandbyMissing
+            | Code::SentinelQuorum
+            | Code::MemberDown => one(self.any(NETWORK)).or_else(|| self.of_down_members()),
+            Code::PdbBlocks if raw.suspect.is_some() => self.of_down_members(),
+            Code::AutoscalerPresent | Code::OwnedByOperator | Code::ClaimsOrphaned => {
+                one(self.any(&[Code::AutoscalerConflict]))
+            }
+            _ => None,
+        }
+    }
+
+    /// Explains a finding about the pod, the PVC or the PV of an ordinal.
+    fn of_ordinal(&self, raw: &RawFinding, set: &SetContext<'a>, ordinal: &OrdinalContext<'a>) -> Explanation<'s> {
+        let pod = |codes| self.about(&Kind::Pod.subject(&ordinal.name), codes);
+        let node = |codes| self.about(&Kind::Node.subject(&nodes::node_of(set, ordinal)?.meta.name), codes);
+        let node_down = || node(&[Code::NodeNotReady]);
+        let suspect = || self.suspect(raw, ordinal);
+        let is_unscheduled = ordinal.pod.is_none_or(|pod| pod.node.is_none());
+        // A failing readiness probe is a consequence of the member's state; every other state of a pod is its cause.
+        let is_running = ordinal.is_ready() || ordinal.fails_readiness_probe() && pod(&[Code::PodRestarting]).is_none();
+        let stopped = || node_down().or_else(|| pod(POD).filter(|_| !is_running));
+        let cause = match raw.finding.code {
+            Code::VolumeNodeNotReady | Code::PodStuckTerminating => node_down(),
+            Code::ClaimPending if raw.finding.severity == Severity::Note => pod(POD),
+            Code::PodPending => node_down().or_else(|| self.storage(ordinal, STORAGE)).or_else(|| {
+                let blocked = || node(&[Code::NodeOutOfService, Code::NodePressure]);
+                self.storage(ordinal, SCHEDULING).or_else(blocked).filter(|_| is_unscheduled)
+            }),
+            Code::PodMissing if ordinals::failed_create_event(set, ordinal).is_some() => None,
+            Code::PodMissing => {
+                let is_ordered = set.workload.pod_management == PodManagement::OrderedReady;
+                let lower = set
+                    .desired_ordinals()
+                    .find(|lower| is_ordered && lower.ordinal < ordinal.ordinal && !lower.is_ready());
+                self.storage(ordinal, &[Code::ClaimTerminating]).or_else(|| self.trouble_of(lower?))
+            }
+            Code::PodNotReady if is_running => suspect().or_else(|| pod(MEMBER)).or_else(|| pod(REPLICATION)),
+            Code::PodNotReady if matches!(ordinal.state, PodState::Failed(_)) => node(&[Code::NodePressure]),
+            Code::PodNotReady | Code::PodRestarting => node_down().or_else(suspect),
+            Code::VolumeFull => pod(&[Code::ArchivingFails])
+                .or_else(|| pod(&[Code::SlotInactive]).filter(|_| self.is_filled_by_slots(ordinal))),
+            Code::MemberNotServing if raw.suspect.is_some() => {
+                return self.of_each(|other| is_down(other) && !self.has_role(other));
+            }
+            Code::RolloutStuck => self.trouble_of(ordinal),
+            Code::ProbeFailed | Code::PodWithoutMember | Code::NameMissing | Code::PersistenceFails => {
+                stopped().or_else(suspect).or_else(|| pod(&[Code::SeparateCluster]))
+            }
+            Code::MemberDown => stopped().or_else(|| self.any(NETWORK)).or_else(|| pod(MEMBER)),
+            Code::ReplicaDisconnected | Code::LagHigh => pod(REPLICATION)
+                .or_else(|| self.any(NETWORK))
+                .or_else(|| self.source_trouble(ordinal))
+                .or_else(|| self.any(&[Code::NoPrimary])),
+            Code::SemiSyncOff | Code::MinReplicasUnmet => {
+                return self.of_each(|other| other.name != ordinal.name && !other.is_ready());
+            }
+            Code::SlotInactive => return self.of_inactive_slots(ordinal),
+            Code::SentinelWrongMaster => self.any(&[Code::StalePrimary]),
+            _ => None,
+        };
+        cause.map(|cause| vec![cause])
+    }
+
+    /// The finding about an object with the earliest of these codes.
+    fn about(&self, subject: &str, codes: &[Code]) -> Option<&'s RawFinding> {
+        let troubles = self.troubles.get(subject)?;
+        codes.iter().find_map(|code| troubles.iter().copied().find(|raw| raw.finding.code == *code))
+    }
+
+    fn any(&self, codes: &[Code]) -> Option<&'s RawFinding> {
+        codes.iter().find_map(|code| self.by_code.get(code).copied())
+    }
+
+    fn storage(&self, ordinal: &OrdinalContext<'_>, codes: &[Code]) -> Option<&'s RawFinding> {
+        ordinal.claims.iter().find_map(|pvc| {
+            let of_volume = || self.about(&Kind::Volume.subject(pvc.claim?.volume.as_ref()?), codes);
+            self.about(&Kind::Claim.subject(&pvc.name), codes).or_else(of_volume)
+        })
+    }
+
+    /// The finding that the evidence of another one points to. A volume without any free space needs no evidence.
+    fn suspect(&self, raw: &RawFinding, ordinal: &OrdinalContext<'_>) -> Option<&'s RawFinding> {
+        let mut usages = ordinal.claims.iter().filter_map(|pvc| pvc.usage);
+        let is_full = usages.any(|usage| usage.used_bytes >= usage.capacity_bytes - usage.capacity_bytes / 100);
+        match raw.suspect.or(is_full.then_some(Code::VolumeFull))? {
+            Code::VolumeFull => self.storage(ordinal, &[Code::VolumeFull]),
+            Code::ServiceMissing => self.any(&[Code::ServiceMissing, Code::ServiceSelectsNothing]),
+            code => self.any(&[code]),
+        }
+    }
+
+    /// The finding that explains why an ordinal is down.
+    fn trouble_of(&self, ordinal: &OrdinalContext<'_>) -> Option<&'s RawFinding> {
+        let node = || self.about(&Kind::Node.subject(&ordinal.node?.meta.name), &[Code::NodeNotReady]);
+        let subject = Kind::Pod.subject(&ordinal.name);
+        node()
+            .or_else(|| self.about(&subject, POD).filter(|_| !ordinal.is_ready()))
+            .or_else(|| self.about(&subject, MEMBER))
+    }
+
+    /// The findings of all selected ordinals, if each has one.
+    fn of_each(&self, is_selected: impl Fn(&OrdinalContext<'a>) -> bool) -> Explanation<'s> {
+        let selected = self.database.ordinals().filter(|ordinal| ordinal.wanted && is_selected(ordinal));
+        selected.map(|ordinal| self.trouble_of(ordinal)).collect::<Explanation<'s>>().filter(|found| !found.is_empty())
+    }
+
+    fn of_down_members(&self) -> Explanation<'s> {
+        self.of_each(is_down)
+    }
+
+    /// The failure of a majority of the voters, or of the member that was the primary.
+    fn of_no_primary(&self) -> Explanation<'s> {
+        // Members without a leader fail their readiness probes.
+        let is_stopped = |ordinal: &OrdinalContext<'_>| is_down(ordinal) && !self.has_role(ordinal);
+        let is_elected =
+            self.topology.is_peer_cluster() || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
+        if is_elected
+            && 2 * self.database.ordinals().filter(|ordinal| is_stopped(ordinal)).count() >= self.database.replicas()
+        {
+            return self.of_each(is_stopped);
+        }
+        let was_primary = |ordinal: &OrdinalContext<'_>| {
+            let mut labels = ordinal.pod.iter().flat_map(|pod| &pod.meta.labels);
+            let set = self.database.first();
+            let services = ordinal.pod.map(|pod| set.index.services_selecting(set.namespace(), &pod.meta.labels));
+            labels.any(|(key, value)| is_primary_label(key, value))
+                || services.into_iter().flatten().any(is_for_writes)
+                || self
+                    .topology
+                    .members
+                    .iter()
+                    .any(|member| member.source.as_ref().is_some_and(|host| ordinal.is_host(host)))
+        };
+        self.of_each(|ordinal| !self.has_role(ordinal) && was_primary(ordinal))
+    }
+
+    fn has_role(&self, ordinal: &OrdinalContext<'_>) -> bool {
+        self.topology.member(&ordinal.name).is_some_and(|member| member.role.value().is_some())
+    }
+
+    /// The finding about the member from which an ordinal replicates.
+    fn source_trouble(&self, ordinal: &OrdinalContext<'_>) -> Option<&'s RawFinding> {
+        let host = self.topology.member(&ordinal.name)?.source.as_ref()?;
+        self.trouble_of(self.database.ordinals().find(|source| source.is_host(host) && is_down(source))?)
+    }
+
+    /// Whether the WAL of an inactive slot is at least a quarter of the data of an ordinal.
+    fn is_filled_by_slots(&self, ordinal: &OrdinalContext<'_>) -> bool {
+        let used: u64 = ordinal.claims.iter().filter_map(|pvc| Some(pvc.usage?.used_bytes)).max().unwrap_or(u64::MAX);
+        self.topology
+            .slots
+            .iter()
+            .any(|slot| slot.pod == ordinal.name && !slot.active && slot.retained_bytes >= Some(used / 4))
+    }
+
+    fn of_inactive_slots(&self, ordinal: &OrdinalContext<'_>) -> Explanation<'s> {
+        let slots = self.topology.slots.iter().filter(|slot| slot.pod == ordinal.name && !slot.active);
+        let reader = |name: &str| self.database.ordinals().find(|other| other.name.as_str().replace('-', "_") == name);
+        let readers = slots
+            .map(|slot| slot.reader.as_ref().map_or_else(|| reader(&slot.name), |pod| self.database.ordinal_of(pod)));
+        readers.map(|reader| self.trouble_of(reader?)).collect()
+    }
+}
+
+fn is_down(ordinal: &OrdinalContext<'_>) -> bool {
+    !ordinal.is_ready() || ordinal.node.is_some_and(|node| !node.is_ready())
+}

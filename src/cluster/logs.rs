@@ -1,0 +1,41 @@
+//! Reads the last lines of a container.
+
+use std::time::Duration;
+
+use super::{Cluster, ClusterError};
+use crate::model::{ContainerName, Pod};
+
+/// The number of lines.
+const LINES: u32 = 50;
+
+/// The limit of the response. The kubelet cuts the newest lines, which matter most, so it is far above their usual size.
+const MAX_BYTES: u32 = 256 << 10;
+
+/// A kubelet that is down does not refuse the connection.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The kubelet returns this as the log of a container that the runtime has removed.
+const REMOVED: &str = "unable to retrieve container logs";
+
+impl Cluster {
+    /// Reads the end of the log of a container, or of its previous instance.
+    pub(crate) async fn log_tail(
+        &self,
+        pod: &Pod,
+        container: &ContainerName,
+        is_previous: bool,
+    ) -> Result<String, ClusterError> {
+        let (namespace, name) = (&pod.meta.namespace, &pod.meta.name);
+        let path = format!(
+            "/api/v1/namespaces/{namespace}/pods/{name}/log?container={container}&previous={is_previous}&tailLines={LINES}&limitBytes={MAX_BYTES}"
+        );
+        let response = tokio::time::timeout(TIMEOUT, self.get_once(&path, "*/*", "get pods/log")).await;
+        let body = response.map_err(|_| ClusterError::TimedOut(format!("{TIMEOUT:?} for the log of {name}")))??;
+        let text = String::from_utf8_lossy(&body);
+        if text.starts_with(REMOVED) {
+            Err(ClusterError::NotFound(format!("the log of {name} was removed")))
+        } else {
+            Ok(text.into_owned())
+        }
+    }
+}
