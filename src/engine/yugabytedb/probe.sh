@@ -1,10 +1,18 @@
 # Queries the masters with yb-admin, or runs the given yb-admin command. Their addresses are in the flags of the local server.
 PATH=$PATH:/home/yugabyte/bin
-masters=$(flag tserver_master_addrs)
-masters=${masters:-$(flag master_addresses)}
+# The Helm chart passes all flags in a file: `--flagfile PATH`.
+flag_file=$(flag flagfile)
+flag_file=${flag_file:-$(cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | sed -n '/^--*flagfile$/{n;p;}' | head -n 1)}
+setting() {
+  value=$(flag "$1")
+  if [ -z "$value" ] && [ -r "$flag_file" ]; then value=$(sed -n "s/^[[:space:]]*--*$1=//p" "$flag_file" | tail -n 1); fi
+  printf %s "$value"
+}
+masters=$(setting tserver_master_addrs)
+masters=${masters:-$(setting master_addresses)}
 if [ -z "$masters" ]; then failed "no server process with the master addresses in its flags"; fi
 certs=
-if [ "$(flag use_node_to_node_encryption)" = true ]; then certs=$(flag certs_dir); fi
+if [ "$(setting use_node_to_node_encryption)" = true ]; then certs=$(setting certs_dir); fi
 admin() { yb-admin -timeout_ms 3000 -master_addresses "$masters" ${certs:+-certs_dir_name "$certs"} "$@"; }
 if [ $# -gt 0 ]; then
   attempt admin "$@"

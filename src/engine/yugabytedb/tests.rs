@@ -145,3 +145,21 @@ fn remaining_tablets_are_counted_by_the_server_itself() {
     assert!(matches!(judge("empty", &[]), Verdict::Unknown { .. }));
     assert!(matches!(judge("dead", &[]), Verdict::Unknown { .. }));
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_masters_are_found_in_the_arguments_or_in_the_flag_file() {
+    let argv = ENGINE.probes(&crate::model::Workload::default(), &pod("yb-0"), &"main".into()).remove(0).argv;
+    let flags = "--tserver_master_addrs=old:7100\n--tserver_master_addrs=m:7100\n--certs_dir=/certs\n\
+                 --use_node_to_node_encryption=true";
+    let files = [("yb-admin", r#"echo "$*" >&2; exit 1"#), ("server.conf", flags)];
+    let admin_arguments = |server: &str| {
+        let process = format!(r#"printf '%s\0' yb-tserver {server} >"$TEST/cmdline""#);
+        crate::engine::tests::programs::probe_output(&argv, &process, &["/proc/[0-9]*"], &files)
+    };
+    let plain = "-timeout_ms 3000 -master_addresses m:7100 list_all_masters";
+    assert_eq!(admin_arguments("--tserver_master_addrs=m:7100"), plain);
+    let encrypted = "-timeout_ms 3000 -master_addresses m:7100 -certs_dir_name /certs list_all_masters";
+    assert_eq!(admin_arguments(r#"--flagfile "$TEST/server.conf""#), encrypted);
+    assert_eq!(admin_arguments(r#"--flagfile="$TEST/server.conf""#), encrypted);
+}
