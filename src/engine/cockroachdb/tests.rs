@@ -138,3 +138,21 @@ fn removal_checks_are_judged_by_the_node_list_of_the_others() {
     assert_eq!(evaluate("decommissioned", after), "");
     assert_eq!(read_all(during).members[2].shown_as.as_deref(), Some("decommissioning"));
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_status_is_read_from_the_sql_port_and_changes_are_sent_to_the_rpc_port() {
+    use crate::engine::script::{change_argv, probe_argv};
+
+    let commands = [probe_argv(super::SCRIPT, &[]), change_argv(super::SCRIPT, &["recommission", "3"])];
+    let client =
+        [("cockroach", r#"for word; do case $word in --host=*) echo "${word##*:}" >&2 ;; esac; done; exit 1"#)];
+    let ports = |server: &str| {
+        let process = format!(r#"printf '%s\0' cockroach start {server} >"$TEST/cmdline""#);
+        let port = |argv| crate::engine::tests::programs::probe_output(argv, &process, &["/proc/[0-9]*"], &client);
+        [port(&commands[0]), port(&commands[1])]
+    };
+    assert_eq!(ports("--listen-addr=localhost"), ["26257", "26257"]);
+    assert_eq!(ports("--http-port=8080 --port=26300"), ["26300", "26300"]);
+    assert_eq!(ports("--sql-addr=:26257 --listen-addr=:26258"), ["26257", "26258"]);
+}
