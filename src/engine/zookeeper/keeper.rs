@@ -30,8 +30,8 @@ if [ -z "$output" ]; then
   exit 1
 fi
 printf '%s\n' "$output"
-# Without a quorum this returns nothing.
-client -h 127.0.0.1 -p "$client_port" -q "get '/keeper/config'" 2>/dev/null </dev/null
+# Without a quorum this returns nothing. The client fails if it cannot create its history file.
+client --history-file=/dev/null -h 127.0.0.1 -p "$client_port" -q "get '/keeper/config'" 2>/dev/null </dev/null
 printf '\nend\n'
 "#
 );
@@ -57,7 +57,7 @@ pub(in crate::engine) const KEEPER: Engine = Engine {
 mod tests {
     use super::KEEPER;
     use crate::engine::tests::{
-        blockers_of, pod, probe_stdout, read, recorded, removal_refusals, role_names, shown_states,
+        blockers_of, pod, probe_stdout, read, recorded, removal_refusals, replace_in_outputs, role_names, shown_states,
     };
     use crate::model::{Known, Pod, ProbeOutput};
 
@@ -81,6 +81,22 @@ mod tests {
     }
 
     #[test]
+    fn the_probe_is_not_among_the_connections() {
+        let topology = read(&KEEPER, &pods(), &answers(&["leader"]));
+        assert_eq!(topology.members[0].sessions.value().map(|sessions| sessions.total()), Some(4));
+    }
+
+    #[test]
+    fn a_learner_is_neither_a_voter_nor_a_standalone_server() {
+        let mut outputs = answers(&["leader", "follower"]);
+        outputs.extend(replace_in_outputs(&answers(&["follower"; 3])[2..], "Mode: follower", "Mode: standalone"));
+        let outputs = replace_in_outputs(&outputs, "keeper-2.keeper:9234;participant", "keeper-2.keeper:9234;learner");
+        let topology = read(&KEEPER, &pods(), &outputs);
+        assert_eq!(shown_states(&topology), [Some("leader"), Some("follower"), Some("observer")]);
+        assert_eq!(blockers_of(&topology, "keeper-1"), ["quorum: 1 of 2 voters would remain; a quorum needs 2"]);
+    }
+
+    #[test]
     fn without_a_quorum_there_is_no_leader() {
         let topology = read(&KEEPER, &pods(), &answers(&["quorum-lost"]));
         assert_eq!(shown_states(&topology), [Some("no leader"), None, None]);
@@ -92,8 +108,7 @@ mod tests {
         let mut outputs = answers(&["leader", "follower", "follower"]);
         let refusals = removal_refusals(&KEEPER, &pods(), &outputs, "keeper-2");
         assert_eq!(refusals, ["stillMember: keeper-2 still has data or a vote"]);
-        outputs =
-            crate::engine::tests::replace_in_outputs(&outputs, "server.3=keeper-2.keeper:9234;participant;1\n", "");
+        outputs = replace_in_outputs(&outputs, "server.3=keeper-2.keeper:9234;participant;1\n", "");
         assert_eq!(removal_refusals(&KEEPER, &pods(), &outputs, "keeper-2"), [] as [&str; 0]);
         let unknown = "stillMember: it is unknown whether keeper-2 is still part of its cluster \
             (its configuration lists no servers)";

@@ -47,7 +47,14 @@ impl Server {
         let stat = |key: &str| unique_line(body, key)?.strip_prefix(": ").map(str::trim);
         let setting = |key: &str| unique_line(body, key)?.strip_prefix('=').filter(|value| !value.is_empty());
         let mode = stat("Mode");
+        let keeper_version = stat("ClickHouse Keeper version");
+        let listed = servers(body);
+        // Keeper reports every server without followers as standalone, unless it is a follower itself.
+        let keepers = listed.as_ref().ok().filter(|listed| keeper_version.is_some() && listed.len() > 1);
+        let is_standalone = mode == Some("standalone") && keepers.is_none();
+        let is_own_learner = |address: &String| !is_voter(address) && pod.is_host(host(address));
         let role = match mode {
+            Some("standalone") if keepers.is_some_and(|all| all.values().any(is_own_learner)) => RaftRole::Learner,
             Some("leader" | "standalone") => RaftRole::Leader,
             Some("follower") => RaftRole::Follower,
             Some("observer") => RaftRole::Learner,
@@ -55,19 +62,23 @@ impl Server {
             _ => return Err(format!("unexpected output: {}", one_line(body.lines().next().unwrap_or_default()))),
         };
         let id = setting("myid").map(one_line);
-        let listed = if mode == Some("standalone") {
+        let listed = if is_standalone {
             Ok(BTreeMap::from([(id.clone().unwrap_or_default(), pod.meta.name.clone())]))
         } else {
-            servers(body)
+            listed
         };
+        // Keeper counts sessions, and `srvr` opens none.
+        let own_connections = u32::from(keeper_version.is_none());
         Ok(Self {
             role,
-            id: if mode == Some("standalone") { Some(id.unwrap_or_default()) } else { id },
+            id: if is_standalone { Some(id.unwrap_or_default()) } else { id },
             version: stat("Zookeeper version")
-                .or_else(|| stat("ClickHouse Keeper version"))
+                .or(keeper_version)
                 .and_then(|version| version.trim_start_matches('v').split(['-', ',']).next())
                 .map(one_line),
-            clients: stat("Connections").and_then(|number| number.parse::<u32>().ok()).map(|all| all.saturating_sub(1)),
+            clients: stat("Connections")
+                .and_then(|number| number.parse::<u32>().ok())
+                .map(|all| all.saturating_sub(own_connections)),
             zxid: stat("Zxid").map(one_line),
             reconfig_enabled: setting("reconfigEnabled") == Some("true"),
             listed,
@@ -89,6 +100,11 @@ fn servers(body: &str) -> Result<BTreeMap<String, String>, String> {
     let found = body.lines().filter_map(|line| line.strip_prefix("server.")?.split_once('='));
     let found: BTreeMap<String, String> = found.map(|(id, address)| (one_line(id), one_line(address))).collect();
     if found.is_empty() { Err("its configuration lists no servers".to_owned()) } else { Ok(found) }
+}
+
+/// Whether a server address is that of a voter: not of an observer of ZooKeeper, nor of a learner of ClickHouse Keeper.
+pub(super) fn is_voter(address: &str) -> bool {
+    !address.contains(":observer") && !address.contains(";learner")
 }
 
 /// Host of a server address: `zk-0.zk:2888:3888`, `[fd00::3]:2888:3888`.

@@ -1,6 +1,6 @@
 //! Combines the output of all servers.
 
-use super::server::{Server, host};
+use super::server::{Server, host, is_voter};
 use crate::engine::answer::common_value;
 use crate::engine::voting_group::{MemberReport, RaftRole, RoleNames, VotingGroup, VotingMember};
 use crate::model::{Known, Pod, ProbeOutput, Sessions, Topology, Workload};
@@ -50,7 +50,7 @@ fn voting_member((id, address): (&String, &String)) -> VotingMember {
     VotingMember {
         id: id.clone(),
         name: format!("server {id} ({})", host(address)),
-        is_voter: !address.contains(":observer"),
+        is_voter: is_voter(address),
         reachable: Known::unknown("no pod of this StatefulSet"),
         hosts: vec![host(address).to_owned()],
     }
