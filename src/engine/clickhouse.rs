@@ -1,7 +1,7 @@
 //! ClickHouse: each server has its own tables; only replicated tables have copies on other servers.
 //!
 //! One probe per pod with `clickhouse-client`. It was never tested on a real server: the outputs in `tests/data/clickhouse/documented`
-//! were written from its documentation and source.
+//! were written from its documentation and source. Only the statements were run, on the embedded ClickHouse (chDB).
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -197,7 +197,7 @@ mod tests {
     use crate::engine::tests::{blockers_of, pod, probe_stdout, removal_refusals, role_names, scene};
 
     fn answer(replicas: &str, local: &str) -> [ProbeOutput; 1] {
-        let replicas = scene("clickhouse/documented", &[("replicas", replicas)]);
+        let replicas = scene("clickhouse", &[("replicas", replicas)]);
         let text = format!("# version\n24.8.4.13\n# local\n{local}\n# connections\n4\n{replicas}");
         [probe_stdout("chi-0", "clickhouse", &text)]
     }
@@ -208,29 +208,34 @@ mod tests {
 
     #[test]
     fn a_server_is_safe_to_stop_if_its_tables_have_other_replicas() {
-        let topology = crate::engine::tests::read(&ENGINE, &[pod("chi-0")], &answer("system-replicas-healthy", "0"));
+        let topology =
+            crate::engine::tests::read(&ENGINE, &[pod("chi-0")], &answer("documented/system-replicas-healthy", "0"));
         assert_eq!((role_names(&topology), topology.version), (vec!["peer"], Known::Value("24.8.4.13".to_owned())));
         assert_eq!(topology.members[0].sessions.value().map(|sessions| sessions.total()), Some(3));
         assert_eq!(topology.objections, []);
-        assert_eq!(blockers_for("system-replicas-healthy-quoted", "0"), [] as [&str; 0]);
-        assert_eq!(blockers_for("system-replicas-one-down", "0"), [] as [&str; 0]);
+        assert_eq!(blockers_for("documented/system-replicas-healthy-quoted", "0"), [] as [&str; 0]);
+        assert_eq!(blockers_for("documented/system-replicas-one-down", "0"), [] as [&str; 0]);
     }
 
     #[test]
     fn tables_without_another_replica_are_an_objection() {
-        assert_eq!(blockers_for("system-replicas-healthy", "2"), ["lastCopy: 2 unreplicated tables on this server"]);
-        let readonly = "readOnly: metrics.events read-only on this server: other replicas are unknown";
-        assert_eq!(blockers_for("system-replicas-readonly", "0"), [readonly]);
         assert_eq!(
-            blockers_for("system-replicas-healthy", "?"),
+            blockers_for("documented/system-replicas-healthy", "2"),
+            ["lastCopy: 2 unreplicated tables on this server"]
+        );
+        let readonly = "readOnly: metrics.events read-only on this server: other replicas are unknown";
+        assert_eq!(blockers_for("chdb-26.11.1/system-replicas-readonly", "0"), [readonly]);
+        assert_eq!(
+            blockers_for("documented/system-replicas-healthy", "?"),
             ["lastCopy? it is unknown which tables exist only here (unexpected output)"]
         );
     }
 
     #[test]
     fn a_server_with_tables_is_not_removed() {
-        let refusals =
-            |local| removal_refusals(&ENGINE, &[pod("chi-0")], &answer("system-replicas-healthy", local), "chi-0");
+        let refusals = |local| {
+            removal_refusals(&ENGINE, &[pod("chi-0")], &answer("documented/system-replicas-healthy", local), "chi-0")
+        };
         assert_eq!(refusals("1"), ["stillMember: chi-0 still has data or a vote"]);
     }
 }
