@@ -1,7 +1,7 @@
 //! Citus: PostgreSQL servers with a coordinator, which clients connect to, and workers, which have the shards.
 //!
 //! Every server is queried like plain PostgreSQL, and for its view of `pg_dist_node`. Changes run on the coordinator, through any
-//! server: the servers can connect to each other without a password from this program. `tests/data/citus` was recorded from Citus 13.0.5.
+//! server: the servers can connect to each other without a password from this program. `tests/data/citus` was recorded from Citus 13.0.5 and 15.0.
 
 mod operations;
 mod promotion;

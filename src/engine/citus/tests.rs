@@ -132,3 +132,12 @@ fn a_worker_is_not_removed_without_a_drain_of_all_its_shards() {
     let other_database = replace_in_outputs(&answers("healthy"), "\"shards\"", "\"databases\": [\"crm\"], \"shards\"");
     assert_eq!(codes(&other_database, &["worker-1", "worker-2"]), ["databases"]);
 }
+
+#[test]
+fn single_shard_tables_count_as_shards() {
+    // The worker has two shards of a distributed table, a single-shard table, a reference table, and another database.
+    let mut outputs = answers("healthy");
+    outputs[5] = probe_stdout("worker-3", ID, &recorded("citus/15.0/single-shard-tables-citus-3.json"));
+    let blockers = blockers_of(&read(&ENGINE, &pods(), &outputs), "worker-3");
+    assert_eq!(blockers, ["lastCopy? the shards in other are unknown", "lastCopy: 3 shards exist only here"]);
+}
