@@ -1,7 +1,7 @@
 //! MinIO: objects are distributed over the drives of all servers in a pool, whose size is fixed.
 //!
-//! One probe per pod, without credentials: each server reports whether the cluster has a write quorum, now and without this server. The
-//! HTTP codes are from the documentation and were confirmed on a real server.
+//! One probe per pod, without credentials: each server reports whether the cluster has a write quorum, now and without this server.
+//! `tests/data/minio` was recorded from a pool of four servers.
 
 use super::fingerprint::Fingerprint;
 use super::peers::{self, Peer, PeerObjection};
@@ -89,36 +89,42 @@ fn objections(code: Result<&str, String>) -> Vec<PeerObjection> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::tests::{blockers_of, pod, probe_stdout, removal_refusals, role_names};
+    use crate::engine::tests::{
+        blockers_of, pod, probe_stdout, recorded, removal_refusals, replace_in_outputs, role_names,
+    };
 
-    fn answer(cluster: &str, maintenance: &str) -> [ProbeOutput; 1] {
-        let version = "minio version RELEASE.2024-11-07T00-52-20Z (commit-id=8a1c0e44)\nRuntime: go1.23.2 linux/amd64";
-        let text =
-            format!("# live\n200\n# cluster\n{cluster}\n# maintenance\n{maintenance}\n# version\n{version}\n# end\n");
-        [probe_stdout("minio-0", "minio", &text)]
+    fn answer(scene: &str) -> [ProbeOutput; 1] {
+        [probe_stdout("minio-0", "minio", &recorded(&format!("minio/2025-01-20/{scene}.txt")))]
     }
 
-    fn read(cluster: &str, maintenance: &str) -> Topology {
-        crate::engine::tests::read(&ENGINE, &[pod("minio-0")], &answer(cluster, maintenance))
+    fn read(outputs: &[ProbeOutput]) -> Topology {
+        crate::engine::tests::read(&ENGINE, &[pod("minio-0")], outputs)
     }
 
     #[test]
     fn a_server_reports_whether_it_is_safe_to_stop() {
-        let healthy = read("200", "200");
-        assert_eq!(healthy.version, Known::Value("RELEASE.2024-11-07T00-52-20Z".to_owned()));
+        let healthy = read(&answer("healthy"));
+        assert_eq!(healthy.version, Known::Value("RELEASE.2025-01-20T14-49-07Z".to_owned()));
         assert_eq!((role_names(&healthy), blockers_of(&healthy, "minio-0")), (vec!["peer"], vec![]));
-        let needed = blockers_of(&read("200", "412"), "minio-0");
+        let needed = blockers_of(&read(&answer("one-down")), "minio-0");
         assert_eq!(needed, ["quorum: some objects would lose their quorum"]);
-        let unresponsive = blockers_of(&read("200", "000"), "minio-0");
-        assert_eq!(unresponsive, ["quorum? it is unknown whether a quorum would remain (HTTP 000)"]);
-        assert_eq!(role_names(&read("503", "503")), ["detached"]);
+        assert_eq!(role_names(&read(&answer("quorum-lost"))), ["detached"]);
+    }
+
+    #[test]
+    fn a_missing_or_unexpected_status_counts_as_unknown() {
+        // For some seconds, the health check waits for a server that hangs.
+        assert_eq!(read(&answer("one-unresponsive")).members[0].role, Known::unknown("no response for cluster"));
+        let changed = |from, to| read(&replace_in_outputs(&answer("healthy"), from, to));
+        let blockers = blockers_of(&changed("maintenance\n200", "maintenance\n500"), "minio-0");
+        assert_eq!(blockers, ["quorum? it is unknown whether a quorum would remain (HTTP 500)"]);
         let unexpected = Known::unknown("unexpected health status: HTTP 200 and 403");
-        assert_eq!(read("403", "403").members[0].role, unexpected);
+        assert_eq!(changed("cluster\n200", "cluster\n403").members[0].role, unexpected);
     }
 
     #[test]
     fn a_server_cannot_be_removed() {
-        let objections = removal_refusals(&ENGINE, &[pod("minio-0")], &answer("200", "200"), "minio-0");
+        let objections = removal_refusals(&ENGINE, &[pod("minio-0")], &answer("healthy"), "minio-0");
         assert_eq!(objections, ["stillMember: minio-0 still has data or a vote"]);
     }
 }
