@@ -337,12 +337,7 @@ fn complete_outputs() -> Vec<(&'static str, &'static str, String)> {
         of("cockroachdb", "ledger-crdb-0", "cockroachdb/documented", &[("nodes", "node-status-all-csv-healthy")]),
         of("clickhouse", "chi-0", "clickhouse/documented", &[("version", "system-replicas-healthy")]),
         of("kafka", "kafka-0", "kafka/3.9.1", &[("topics", "topics-healthy")]),
-        of(
-            "mongodb",
-            "orders-mongo-0",
-            "mongodb/documented",
-            &[("status", "rs-status-healthy"), ("hello", "hello-primary")],
-        ),
+        ("mongodb", "orders-mongo-0", recorded("mongodb/8.0.23/standalone-orders-mongo-0.txt")),
         of("nats", "nats-0", "nats/2.9.10", &[("streams", "jsz-healthy"), ("server", "varz-healthy")]),
         of("rabbitmq", "rmq1", "rabbitmq/3.10.8", &[("node", "node"), ("status", "cluster_status-healthy")]),
         of("rethinkdb", "s1", "rethinkdb/2.4.4", &[("answer", "healthy")]),

@@ -8,11 +8,17 @@ use crate::report::row;
 use crate::scene::Scene;
 use crate::{assert_fixed, recorded};
 
+/// A section of the recorded output of a member.
+pub(crate) fn recorded_section(scene: &str, ordinal: usize, name: &str) -> String {
+    let text = recorded(&format!("mongodb/8.0.23/{scene}-orders-mongo-{ordinal}.txt"));
+    text.lines().skip_while(|line| line.strip_prefix("# ") != Some(name)).nth(1).unwrap().to_owned()
+}
+
 #[test]
 fn secondary_with_a_lag_of_some_operations_is_safe_to_stop() {
-    let scene = Scene::new("orders-mongo", "mongo:7.0", 3);
+    let scene = Scene::new("orders-mongo", "mongo:8.0", 3);
     scene.exec(|_, call| {
-        let mut status: Value = serde_json::from_str(&recorded("mongodb/documented/rs-status-healthy.txt")).unwrap();
+        let mut status: Value = serde_json::from_str(&recorded_section("healthy", 0, "status")).unwrap();
         let members = status["members"].as_array_mut().unwrap();
         let primary = members[0]["name"].clone();
         for (at, member) in members.iter_mut().enumerate() {
@@ -22,12 +28,11 @@ fn secondary_with_a_lag_of_some_operations_is_safe_to_stop() {
             let own = if at == call.ordinal() { json!(true) } else { Value::Null };
             merge(member, &json!({"optime": {"ts": {"$timestamp": position}}, "syncSourceHost": source, "self": own}));
         }
-        let hello = if call.ordinal() == 0 { "primary" } else { "secondary" };
         let answer = sections([
-            ("hello", recorded(&format!("mongodb/documented/hello-{hello}.txt")).as_str()),
+            ("hello", recorded_section("healthy", call.ordinal(), "hello").as_str()),
             ("status", &status.to_string()),
-            ("configuration", &recorded("mongodb/documented/rs-conf-healthy.txt")),
-            ("version", "\"7.0.14\""),
+            ("configuration", &recorded_section("healthy", 0, "configuration")),
+            ("version", "\"8.0.23\""),
             ("connections", "12"),
         ]);
         call.args().is_empty().then(|| prints(answer))?

@@ -1,7 +1,6 @@
 //! MongoDB replica sets: a primary, secondaries, and arbiters that only vote.
 //!
-//! One probe per pod with `mongosh`. Never tested against a real server: the output in `tests/data/mongodb/documented` was written from
-//! its documentation.
+//! One probe per pod with `mongosh`. `tests/data/mongodb` was recorded with mongosh 2.12.0.
 
 mod removal;
 #[cfg(test)]
@@ -56,10 +55,14 @@ pub(super) const ENGINE: Engine = Engine {
 #[serde(rename_all = "camelCase")]
 struct Hello {
     is_writable_primary: bool,
+    /// Missing on a standalone server.
+    #[serde(default)]
     secondary: bool,
     #[serde(default)]
     arbiter_only: bool,
     set_name: Option<String>,
+    /// `isdbgrid` on a `mongos` router.
+    msg: Option<String>,
 }
 
 /// The replica set as one member reports it (`rs.status()`).
@@ -130,8 +133,12 @@ struct Answer {
 impl Answer {
     fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let sections = Sections::read(outputs, pod, ID)?;
+        let hello: Hello = sections.json("hello")?;
+        if hello.msg.as_deref() == Some("isdbgrid") {
+            return Err("it is a mongos router, not a member of a replica set".to_owned());
+        }
         Ok(Self {
-            hello: sections.json("hello")?,
+            hello,
             status: sections.json("status"),
             configuration: sections.json("configuration"),
             connections: sections.json("connections").map_or_else(Known::Unknown, Known::Value),
@@ -196,7 +203,7 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
         Ok(answer) => answer,
         Err(why) => return Member { stores_data: Known::unknown(why), ..Member::unknown(pod.name(), why) },
     };
-    let Hello { is_writable_primary, secondary, arbiter_only, set_name } = &answer.hello;
+    let Hello { is_writable_primary, secondary, arbiter_only, set_name, .. } = &answer.hello;
     let own = answer.status.as_ref().map(|status| status.members.iter().find(|one| one.is_self));
     let state = own.as_ref().ok().copied().flatten().map(|own| one_line(&own.state_str));
     let role = match (is_writable_primary, secondary) {
@@ -238,7 +245,7 @@ fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
 /// The voters as the member of a pod reports them, or why they are unknown. Other members notice an unresponsive one only after some
 /// seconds, so members without a response do not count.
 fn voters(pod: &Pod, answer: &Answer, primary: Option<&Answer>, unresponsive: &[&Pod]) -> Result<Part, String> {
-    // An arbiter has no users, so no login can read its status. The primary's is used instead.
+    // An arbiter has no users: without the localhost exception, its status cannot be read. The primary's is used instead.
     let instead = primary.filter(|_| answer.hello.arbiter_only && answer.status.is_err());
     let is_own = |one: &MemberStatus| if instead.is_some() { one.belongs_to(pod) } else { one.is_self };
     let status =

@@ -36,7 +36,11 @@ if (process.env.CLIENT_COMMAND) {
 }'
 }
 if [ $# -gt 0 ]; then
-  attempt query
-  ok
+  if output=$(query 2>&1); then ok; else code=$?; fi
+  # With an arbiter, some changes are refused until an administrator sets a default write concern.
+  case $output in *setDefaultRWConcern*) failed "$output" ;; esac
+  exit_on_error "$code" "$output"
 fi
-query
+output=$(query) || exit
+# With a read-only /tmp, mongosh prints a warning on stdout.
+printf '%s\n' "$output" | sed '/^Warning: /d'

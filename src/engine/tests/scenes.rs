@@ -127,14 +127,7 @@ fn sectioned_scenes() -> Vec<Scene> {
         })
         .with_addresses(&["10.60.1.21", "10.60.2.21", "10.60.3.21"]),
         build_scene("mongodb", "orders-mongo", 0..2, |ordinal| {
-            let hello = if ordinal == 0 { "hello-primary" } else { "hello-secondary" };
-            let text = scene("mongodb/documented", &[("hello", hello), ("status", "rs-status-healthy")]);
-            let list = recorded("mongodb/documented/rs-conf-healthy.txt");
-            let more = format!("# configuration\n{}\n# version\n\"7.0.14\"\n# connections\n12", list.trim_end());
-            let text = append_section(&text, &more);
-            let of_second =
-                |text: &str| text.replace("\"self\":true,", "").replace("{\"_id\":1,", "{\"self\":true,\"_id\":1,");
-            vec![("mongodb", if ordinal == 0 { text } else { of_second(&text) })]
+            vec![("mongodb", recorded(&format!("mongodb/8.0.23/healthy-orders-mongo-{ordinal}.txt")))]
         }),
         build_scene("cockroachdb", "ledger-crdb", 0..3, |_| {
             let text = scene("cockroachdb/documented", &[("nodes", "node-status-all-csv-healthy")]);
@@ -154,11 +147,7 @@ fn sectioned_scenes() -> Vec<Scene> {
         build_scene("nats", "nats", 0..1, |_| {
             vec![("nats", scene("nats/2.9.10", &[("server", "varz-healthy"), ("streams", "jsz-healthy")]))]
         }),
-        build_scene("minio", "minio", 0..1, |_| {
-            let health = "# live\n200\n# cluster\n200\n# maintenance\n200";
-            let version = "# version\nminio version RELEASE.2024-11-07T00-52-20Z (commit-id=8a1c0e44)";
-            vec![("minio", format!("{health}\n{version}\n# end\n"))]
-        }),
+        build_scene("minio", "minio", 0..1, |_| vec![("minio", recorded("minio/2025-01-20/healthy.txt"))]),
         build_scene("clickhouse", "chi", 0..1, |_| {
             let replicas = scene("clickhouse/documented", &[("replicas", "system-replicas-healthy")]);
             vec![("clickhouse", format!("# version\n24.8.4.13\n# local\n0\n# connections\n4\n{replicas}"))]

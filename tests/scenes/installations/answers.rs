@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::merge;
 use crate::exec::{Answer, Call, exits, prints, sections};
+use crate::mongodb::recorded_section;
 use crate::recorded;
 use crate::scene::Scene;
 
@@ -258,13 +259,13 @@ fn mongodb(all: &[Member], own: usize) -> String {
         _ if all[at].set.ends_with("arbiter") => "arbiter",
         _ => "secondary",
     };
-    let hello = recorded(&format!("mongodb/documented/hello-{}.txt", role(own)));
     if role(own) == "arbiter" {
-        // An arbiter has no users, and all other commands need a login.
-        return sections([("hello", hello.as_str())]);
+        // An arbiter has no users. Without the localhost exception, all other commands need a login.
+        return sections([("hello", recorded_section("arbiter", 3, "hello").as_str())]);
     }
+    let hello = recorded_section("healthy", own.min(1), "hello");
     let name = |at: usize| format!("{}:27017", all[at].host);
-    let mut status = recorded_json("mongodb/documented/rs-status-healthy.txt");
+    let mut status: Value = serde_json::from_str(&recorded_section("healthy", 0, "status")).unwrap();
     let member = |at: usize| {
         let source = if role(at) == "secondary" { name(0) } else { String::new() };
         json!({
