@@ -36,7 +36,10 @@ impl Planner<'_> {
         let allowed: BTreeSet<String> = objections.iter().filter_map(|one| Some(one.allow?.to_owned())).collect();
         let allowed = Vec::from_iter(allowed);
         let (action, command) = match self.objections(proposal, allowed.clone())?.first() {
-            Some(remaining) => (format!("{}; refused now: {}", option.action, remaining.measured), None),
+            Some(Objection { measured, hint, .. }) => {
+                let hint = hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
+                (format!("{}; refused now: {measured}{hint}", option.action), None)
+            }
             None => (
                 format!("{}; needs an override: {}", option.action, first.measured),
                 Some(format!("{command} --allow {} --dry-run", allowed.join(","))),

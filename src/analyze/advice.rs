@@ -20,6 +20,9 @@ static REMEDIES: LazyLock<Vec<Advice>> = LazyLock::new(|| parse(include_str!("re
 /// The findings that quote a container or its server, to which a symptom applies unless it lists others.
 const WITH_OUTPUT: [Code; 3] = [Code::PodRestarting, Code::PodNotReady, Code::ProbeFailed];
 
+/// The cause if the scheduler has different reasons for different nodes.
+const SEVERAL_REASONS: &str = "fits on no node";
+
 /// A PVC that is older than its StatefulSet by more than this is from an earlier installation.
 const EARLIER_SECONDS: i64 = 60;
 
@@ -32,6 +35,8 @@ struct Advice {
     texts: Vec<String>,
     cause: Option<String>,
     critical: bool,
+    common: bool,
+    cumulative: bool,
     suspect: Option<Code>,
     why: Option<String>,
     options: Vec<String>,
@@ -49,10 +54,29 @@ impl Advice {
     }
 }
 
+/// How much a message in a log explains.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Relevance {
+    /// Clients cause it, too, so it counts only at the end of the log.
+    LastLines,
+    /// It explains why the process has ended.
+    Anywhere,
+    /// It also explains why a probe fails.
+    Critical,
+}
+
 /// The texts to look for in the log of an engine, in lower case, the most specific first.
-pub(super) fn log_texts(engine: &str) -> impl Iterator<Item = &'static str> {
+pub(super) fn log_texts(engine: &str) -> impl Iterator<Item = (&'static str, Relevance)> {
     let rows = SYMPTOMS.iter().filter(move |row| row.codes.is_empty() && row.is_for(engine, Code::PodRestarting));
-    rows.flat_map(|row| &row.texts).map(String::as_str)
+    let (common, rare): (Vec<_>, Vec<_>) = rows.partition(|row| row.common);
+    rare.into_iter().chain(common).flat_map(|row| {
+        let relevance = match row {
+            Advice { common: true, .. } => Relevance::LastLines,
+            Advice { critical: true, .. } => Relevance::Critical,
+            _ => Relevance::Anywhere,
+        };
+        row.texts.iter().map(move |text| (text.as_str(), relevance))
+    })
 }
 
 /// Completes the findings of a StatefulSet.
@@ -72,8 +96,13 @@ pub(super) fn apply<'a>(
                 && row.why.iter().all(|why| subject.fill(why, str::to_owned).is_some())
                 && (row.options.is_empty() || row.options.iter().any(|option| subject.remedy(option).is_some()))
         };
-        if let Some(symptom) = SYMPTOMS.iter().find(matches) {
+        let mut symptoms = SYMPTOMS.iter().filter(matches);
+        if let Some(symptom) = symptoms.next() {
             subject.add(symptom, raw);
+            for other in symptoms.filter(|other| symptom.cumulative && other.cumulative) {
+                raw.name_cause(SEVERAL_REASONS);
+                raw.finding.options.extend(other.options.iter().filter_map(|option| subject.remedy(option)));
+            }
         }
         if raw.finding.next.is_none()
             && raw.finding.options.is_empty()
@@ -241,7 +270,10 @@ impl<'s, 'a> Subject<'s, 'a> {
                 primaries.next().filter(|_| primaries.next().is_none())?.pod.to_string()
             }
             "larger" => {
-                let claim = pvc()?.claim?;
+                // Another disk is the full one if this volume is half empty.
+                let claim = pvc()
+                    .filter(|pvc| pvc.usage.is_none_or(|usage| usage.used_bytes >= usage.capacity_bytes / 2))?
+                    .claim?;
                 set.index.class(claim.class.as_ref()?).filter(|class| class.expandable)?;
                 format!("{}Gi", claim.capacity_bytes?.max(claim.requested_bytes?).saturating_mul(3).div_ceil(2 << 30))
             }

@@ -9,9 +9,10 @@ use std::collections::HashMap;
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding, unique};
+use super::replication::is_receiving;
 use super::report::PodState;
 use super::{is_for_writes, is_primary_label, nodes, ordinals};
-use crate::model::{Code, FindingRef, Needs, PodManagement, Remedy, Severity, Topology};
+use crate::model::{Code, Finding, FindingRef, Needs, PodManagement, Remedy, Severity, Topology};
 
 /// Findings about a PVC or a PV that keep a pod from starting.
 const STORAGE: &[Code] = &[
@@ -51,8 +52,8 @@ const REPLICATION: &[Code] = &[Code::ReplicationBroken, Code::TimelineDiverged, 
 /// Findings about members that run, but cannot reach each other.
 const NETWORK: &[Code] = &[Code::AddressesChanged, Code::NetworkPartition];
 
-/// Consequences whose options are shown with their cause: they restore the service while the cause remains.
-const WITH_REMEDY: &[Code] = &[Code::NoPrimary, Code::RolloutStuck, Code::VolumeFull];
+/// Findings about members that form several clusters.
+const SPLIT: &[Code] = &[Code::SeparateCluster];
 
 /// The longest chain of causes: with `OrderedReady`, all missing pods wait for the same one.
 const MAX_DEPTH: usize = 8;
@@ -65,24 +66,44 @@ pub(super) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
     }
     let causes = Causes::new(database, topology, &all);
     let roots: Vec<Vec<FindingRef>> = all.iter().map(|raw| causes.roots(raw, MAX_DEPTH).unwrap_or_default()).collect();
-    let mut inherited: HashMap<FindingRef, (Severity, Vec<Remedy>)> = HashMap::new();
-    for (RawFinding { finding, .. }, roots) in all.iter().zip(&roots) {
+    let mut consequences: HashMap<FindingRef, Vec<Finding>> = HashMap::new();
+    for (raw, roots) in all.iter().zip(&roots) {
         for root in roots {
-            let (severity, options) = inherited.entry(root.clone()).or_insert((finding.severity, Vec::new()));
-            *severity = finding.severity.min(*severity);
-            if WITH_REMEDY.contains(&finding.code) && options.is_empty() {
-                options.extend(finding.options.iter().filter(|option| option.command.is_some()).cloned());
-            }
+            consequences.entry(root.clone()).or_default().push(raw.finding.clone());
         }
     }
     for (RawFinding { finding, .. }, roots) in sets.iter_mut().flat_map(|findings| &mut findings.0).zip(roots) {
         finding.caused_by = roots;
-        if let Some((severity, options)) = inherited.get(&finding.reference()) {
-            finding.severity = finding.severity.min(*severity);
-            finding.options.retain(|own| options.iter().all(|other| other.command != own.command));
-            finding.options.splice(..0, options.iter().cloned());
+        for consequence in consequences.get(&finding.reference()).into_iter().flatten() {
+            inherit(finding, consequence);
         }
     }
+}
+
+/// Gives a cause the severity of a consequence, and those of its commands that help while the cause remains.
+fn inherit(cause: &mut Finding, consequence: &Finding) {
+    cause.severity = cause.severity.min(consequence.severity);
+    if consequence.code == Code::PodWithoutMember
+        && consequence.subject == cause.subject
+        && cause.code == Code::SeparateCluster
+    {
+        let stop = |command| Remedy {
+            action: "stop the pods of the second cluster".to_owned(),
+            command: Some(command),
+            proposal: None,
+        };
+        cause.options.extend(consequence.next.clone().map(stop));
+    }
+    let position = match consequence.code {
+        Code::NoPrimary | Code::VolumeFull => 0,
+        // A node or a volume does not fail because of the template.
+        Code::RolloutStuck if POD.contains(&cause.code) => cause.options.len(),
+        _ => return,
+    };
+    let is_new =
+        |option: &&Remedy| option.command.is_some() && cause.options.iter().all(|own| own.command != option.command);
+    let options: Vec<Remedy> = consequence.options.iter().filter(is_new).cloned().collect();
+    cause.options.splice(position..position, options);
 }
 
 type Explanation<'s> = Option<Vec<&'s RawFinding>>;
@@ -127,6 +148,7 @@ impl<'s, 'a> Causes<'s, 'a> {
         match raw.finding.code {
             Code::TwoPrimaries => one(self.any(&[Code::SeparateCluster, Code::StalePrimary])),
             Code::NoPrimary | Code::MemberNotServing => one(self.any(NETWORK)).or_else(|| self.of_no_primary()),
+            Code::AddressesChanged => one(self.any(&[Code::PrimaryBehind])),
             Code::MemberWithoutPod => self.of_each(|ordinal| ordinal.pod.is_none() && is_missing(ordinal)),
             Code::DataUnserved
             | Code::SlotsUnserved
@@ -177,11 +199,18 @@ impl<'s, 'a> Causes<'s, 'a> {
                 return self.of_each(|other| is_down(other) && !self.has_role(other));
             }
             Code::RolloutStuck => self.trouble_of(ordinal),
+            // In a split cluster, the member list is that of one side.
+            Code::PodWithoutMember if self.any(SPLIT).is_some() => pod(SPLIT).or_else(|| self.any(SPLIT)),
             Code::ProbeFailed | Code::PodWithoutMember | Code::NameMissing | Code::PersistenceFails => {
-                stopped().or_else(suspect).or_else(|| pod(&[Code::SeparateCluster]))
+                stopped().or_else(suspect).or_else(|| pod(&[Code::SeparateCluster])).or_else(|| {
+                    self.any(&[Code::NoPrimary]).filter(|_| {
+                        raw.finding.code == Code::ProbeFailed && !raw.is_explained() && self.has_lost_quorum()
+                    })
+                })
             }
             Code::MemberDown => stopped().or_else(|| self.any(NETWORK)).or_else(|| pod(MEMBER)),
             Code::ReplicaDisconnected | Code::LagHigh => pod(REPLICATION)
+                .or_else(|| self.any(&[Code::PrimaryBehind, Code::SeparateCluster]))
                 .or_else(|| self.any(NETWORK))
                 .or_else(|| self.source_trouble(ordinal))
                 .or_else(|| self.any(&[Code::NoPrimary])),
@@ -244,14 +273,11 @@ impl<'s, 'a> Causes<'s, 'a> {
 
     /// The failure of a majority of the voters, or of the member that was the primary.
     fn of_no_primary(&self) -> Explanation<'s> {
-        // Members without a leader fail their readiness probes.
-        let is_stopped = |ordinal: &OrdinalContext<'_>| is_down(ordinal) && !self.has_role(ordinal);
-        let is_elected =
-            self.topology.is_peer_cluster() || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
-        if is_elected
-            && 2 * self.database.ordinals().filter(|ordinal| is_stopped(ordinal)).count() >= self.database.replicas()
-        {
+        if self.has_lost_quorum() {
             return self.of_each(is_stopped);
+        }
+        if self.topology.members.iter().any(is_receiving) {
+            return self.of_each(|ordinal| !self.has_role(ordinal));
         }
         let was_primary = |ordinal: &OrdinalContext<'_>| {
             let mut labels = ordinal.pod.iter().flat_map(|pod| &pod.meta.labels);
@@ -266,6 +292,13 @@ impl<'s, 'a> Causes<'s, 'a> {
                     .any(|member| member.source.as_ref().is_some_and(|host| ordinal.is_host(host)))
         };
         self.of_each(|ordinal| !self.has_role(ordinal) && was_primary(ordinal))
+    }
+
+    fn has_lost_quorum(&self) -> bool {
+        let is_elected =
+            self.topology.is_peer_cluster() || self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
+        is_elected
+            && 2 * self.database.ordinals().filter(|ordinal| is_stopped(ordinal)).count() >= self.database.replicas()
     }
 
     fn has_role(&self, ordinal: &OrdinalContext<'_>) -> bool {
@@ -298,4 +331,9 @@ impl<'s, 'a> Causes<'s, 'a> {
 
 fn is_down(ordinal: &OrdinalContext<'_>) -> bool {
     !ordinal.is_ready() || ordinal.node.is_some_and(|node| !node.is_ready())
+}
+
+/// Members without a leader still run, but fail their readiness probes.
+fn is_stopped(ordinal: &OrdinalContext<'_>) -> bool {
+    is_down(ordinal) && !ordinal.fails_readiness_probe()
 }

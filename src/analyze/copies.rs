@@ -1,9 +1,8 @@
 //! The replicas of a primary as parts, so that the same safety rule applies to them as to shards and quorums.
 
 use super::context::{DatabaseContext, OrdinalContext};
-use super::findings::Kind;
 use super::replication::{Leadership, ReplicationState};
-use crate::model::{Code, CopyState, Finding, Known, Lag, Member, Needs, Part, PartCopy, Role, SyncState, Topology};
+use crate::model::{CopyState, Known, Lag, Member, Needs, Part, PartCopy, Role, SyncState, Topology};
 use crate::phrase::bytes;
 
 /// The states of a PostgreSQL standby before it streams.
@@ -41,15 +40,11 @@ pub(super) fn replica_parts(database: &DatabaseContext<'_>, topology: &Topology,
         member.source.as_deref().is_some_and(|source| pods.any(|pod| pod.is_host(source)))
     };
     let state = |member: &Member| {
-        let is_broken = |finding: &Finding| {
-            finding.code == Code::ReplicationBroken && finding.subject == Kind::Pod.subject(&member.pod)
-        };
         // On a quiet database, the lag of a replica that applies nothing stays below the limit for days.
-        let has_stopped = member.replay_paused || topology.findings.iter().any(is_broken);
-        Some(if has_stopped || is_cascading(member) {
-            CopyState::Unavailable
-        } else {
-            lag_state(member, max_lag_bytes)
+        Some(match member.incomplete.as_deref().or(member.replay_paused.then_some("has replay paused")) {
+            _ if is_cascading(member) => CopyState::Unavailable,
+            Some(why) => CopyState::Behind(format!("{} {why}", member.pod)),
+            None => lag_state(member, max_lag_bytes),
         })
     };
     let replicas = has_replicas.then(|| part(Needs::Replica, &state));

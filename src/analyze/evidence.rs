@@ -1,6 +1,6 @@
 //! The events and log lines that explain why a pod does not run.
 
-use super::advice;
+use super::advice::{self, Relevance};
 use super::index::Index;
 use super::state::{self, RECENT_RESTART_SECONDS, STARTUP_GRACE_SECONDS};
 use crate::model::{ContainerState, Event, Pod, Snapshot};
@@ -8,6 +8,9 @@ use crate::phrase;
 
 /// Longer lines are cut to this many characters.
 const MAX_LINE_CHARS: usize = 300;
+
+/// An error that ends a process is among its last messages. Earlier ones are often those of clients.
+const LAST_LINES: usize = 5;
 
 /// Words that mark an error in a log, the most certain first.
 const ERROR_WORDS: [&[&str]; 2] = [&["fatal", "panic", "caused by", "\"s\":\"f\""], &["error", "exception", "failed"]];
@@ -78,19 +81,27 @@ pub(super) fn is_node_reported_down<'a>(index: &Index<'a>, pod: &'a Pod) -> bool
     was_ready && newest(index, pod, |event| event.reason == "NodeNotReady").is_some()
 }
 
-/// The last line of a log that has a known symptom of the engine.
-pub(super) fn known_error(engine: &str, log: &str) -> Option<String> {
-    let lines: Vec<(&str, String)> = log.lines().rev().map(|line| (line, line.to_ascii_lowercase())).collect();
-    let find = |text: &str| lines.iter().find_map(|(line, lower)| Some(excerpt(line, lower.find(text)?)));
+/// The last line of a log that has a known symptom of the engine, of at least this relevance.
+pub(super) fn known_error(engine: &str, log: &str, least: Relevance) -> Option<String> {
+    let lines: Vec<(&str, String)> = messages(log).map(|line| (line, line.to_ascii_lowercase())).collect();
+    let find = |(text, relevance): (&str, Relevance)| {
+        let recent = lines.iter().take(if relevance == Relevance::LastLines { LAST_LINES } else { usize::MAX });
+        recent.filter(|_| relevance >= least).find_map(|(line, lower)| Some(excerpt(line, lower.find(text)?)))
+    };
     advice::log_texts(engine).find_map(find)
+}
+
+/// The lines of a log, the last first, without the frames of stack traces.
+fn messages(log: &str) -> impl Iterator<Item = &str> {
+    log.lines().rev().filter(|line| !line.trim().is_empty() && !line.starts_with('\t'))
 }
 
 /// The last error in a log, or else its last line.
 pub(super) fn last_error(log: &str) -> Option<String> {
-    // Java and Go indent the frames of a stack trace.
-    let lines = || log.lines().rev().filter(|line| !line.trim().is_empty() && !line.starts_with('\t'));
-    let with = |words: &[&str]| lines().find(|line| words.iter().any(|word| line.to_ascii_lowercase().contains(word)));
-    ERROR_WORDS.into_iter().find_map(with).or_else(|| lines().next()).map(|line| excerpt(line, 0))
+    let with = |words: &[&str]| {
+        messages(log).take(LAST_LINES).find(|line| words.iter().any(|word| line.to_ascii_lowercase().contains(word)))
+    };
+    ERROR_WORDS.into_iter().find_map(with).or_else(|| messages(log).next()).map(|line| excerpt(line, 0))
 }
 
 /// The part of a line around the byte offset `at`.
@@ -118,7 +129,7 @@ mod tests {
     #[test]
     fn a_long_line_is_cut_around_its_symptom() {
         let log = format!("{0} No space left on device {0}", "\u{e9}".repeat(1000));
-        let line = known_error("postgres", &log).unwrap();
+        let line = known_error("postgres", &log, Relevance::Critical).unwrap();
         assert!(line.contains("No space left on device") && line.chars().count() <= MAX_LINE_CHARS + 6, "{line}");
     }
 }

@@ -119,6 +119,11 @@ impl RawFinding {
         Self { has_own_evidence: true, ..self }
     }
 
+    /// Whether its evidence has named a cause.
+    pub(super) fn is_explained(&self) -> bool {
+        self.has_own_evidence
+    }
+
     /// Replaces the symptom in the predicate by its cause, and keeps the evidence.
     pub(super) fn name_cause(&mut self, cause: &str) {
         if self.object.is_some() {

@@ -176,7 +176,7 @@ fn assemble<'a>(
     policies::find_data_without_claim(database, context, &recognised, topology, &mut findings);
     services::find(context, topology, &mut findings);
     pdbs::find(context, &mut findings);
-    pdbs::find_controllers(context, &mut findings);
+    pdbs::find_controllers(context, topology, &mut findings);
     placement::find(context, &mut findings);
     replication::find(database, topology, replication, criteria, &mut findings);
     replication::find_unresponsive(database, context, &recognised, topology, &mut findings);

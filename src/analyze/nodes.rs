@@ -6,8 +6,8 @@ use super::{names, node_access};
 use crate::model::{Code, Node, OUT_OF_SERVICE_TAINT, Resource, Severity};
 use crate::phrase::{self, kubectl};
 
-/// The conditions under which the kubelet evicts pods.
-const PRESSURES: [&str; 3] = ["DiskPressure", "MemoryPressure", "PIDPressure"];
+/// The conditions under which the kubelet evicts pods, and those of the node problem detector.
+const PRESSURES: [&str; 5] = ["DiskPressure", "MemoryPressure", "PIDPressure", "ReadonlyFilesystem", "KernelDeadlock"];
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Nodes) {
@@ -59,7 +59,11 @@ fn check_pressure(node: &Node) -> Option<RawFinding> {
     let pressure = node.conditions.iter().find(|one| one.status == "True" && PRESSURES.contains(&one.kind.as_str()))?;
     let predicate = format!("has {}", pressure.kind);
     let finding = RawFinding::new(Severity::Warning, Code::NodePressure, Kind::Node, &node.meta.name, predicate);
-    Some(finding.why("the kubelet evicts pods there, and admits no new ones"))
+    Some(finding.why(if pressure.kind.ends_with("Pressure") {
+        "the kubelet evicts pods there, and admits no new ones"
+    } else {
+        ""
+    }))
 }
 
 /// Reports a Ready node with the out-of-service taint, if `migrate` added it for this StatefulSet, or if a volume is pinned to the node.

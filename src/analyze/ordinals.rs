@@ -7,7 +7,7 @@ use super::node_access;
 use super::report::{OrphanedClaim, PodState};
 use super::rows;
 use super::writes::{POD_NAME_LABEL, is_for_writes};
-use crate::model::{Code, Event, Finding, Member, NodeName, Pod, PodManagement, Role, Severity, Topology};
+use crate::model::{Autoscaler, Code, Event, Finding, Member, NodeName, Pod, PodManagement, Role, Severity, Topology};
 use crate::phrase;
 
 /// Reports ordinals without a pod, and pods of another owner that have an ordinal's name.
@@ -148,6 +148,9 @@ pub(super) fn find_orphaned(
     let idle = context.workload.replicas == 0 && primary.is_none();
     let removable =
         !idle && primary.is_none() && orphaned.iter().all(|orphaned| is_removable(context, topology, orphaned));
+    let reaches =
+        |scaler: &&Autoscaler| orphaned.iter().all(|one| i64::from(one.ordinal) < i64::from(scaler.max_replicas));
+    let is_expected = idle || primary.is_none() && context.index.autoscalers(context.workload).iter().any(reaches);
     let old = if orphaned.len() == 1 { "this old data" } else { "their old data" };
     let why = if idle {
         format!("the StatefulSet is scaled to 0; scaling up reuses {old}")
@@ -168,7 +171,7 @@ pub(super) fn find_orphaned(
     };
     findings.add(
         Finding::new(
-            if idle { Severity::Note } else { Severity::Warning },
+            if is_expected { Severity::Note } else { Severity::Warning },
             Code::ClaimsOrphaned,
             &Kind::Claim.subject(&first.claim.name),
             format!("{noun}{listed} {is} orphaned: {}", describe_range(context)),

@@ -4,7 +4,7 @@ use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::report::{Owner, PdbSummary};
 use super::{is_primary_label, owners};
-use crate::model::{ClaimPolicy, Code, Known, Pdb, Resource, Severity};
+use crate::model::{ClaimPolicy, Code, Known, Needs, Pdb, Resource, Severity, Topology};
 use crate::phrase;
 
 /// The label of autoscalers that KEDA created, with the name of their `ScaledObject`.
@@ -144,7 +144,7 @@ pub(super) fn eviction_blocker(
 }
 
 /// Reports autoscalers, and controllers that revert changes: operators, Argo CD, Flux.
-pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings) {
+pub(super) fn find_controllers(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let deletes = context.workload.when_scaled == ClaimPolicy::Delete && !context.workload.claim_templates.is_empty();
     for scaler in context.index.autoscalers(context.workload) {
         let min_replicas = scaler.min_replicas.unwrap_or(1);
@@ -168,7 +168,7 @@ pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings
             None => finding,
         });
     }
-    findings.add_optional(check_autoscaler_conflict(context));
+    findings.add_optional(check_autoscaler_conflict(context, topology));
     if let Some(owner) = owners::of(context.workload).filter(|owner| owner.reverts) {
         let predicate = format!("is managed by {} ({})", owner.title, owner.by);
         let why = owner.instead.map_or_else(
@@ -181,7 +181,7 @@ pub(super) fn find_controllers(context: &SetContext<'_>, findings: &mut Findings
 }
 
 /// An autoscaler reports the value that it has set. Another value in the StatefulSet was set by something else afterwards.
-fn check_autoscaler_conflict(context: &SetContext<'_>) -> Option<RawFinding> {
+fn check_autoscaler_conflict(context: &SetContext<'_>, topology: &Topology) -> Option<RawFinding> {
     let (scalers, replicas) = (context.index.autoscalers(context.workload), context.workload.replicas);
     // An autoscaler is inactive while its target has no replicas.
     let scaler =
@@ -198,6 +198,12 @@ fn check_autoscaler_conflict(context: &SetContext<'_>) -> Option<RawFinding> {
                 (title, "make the autoscaler scale the resource of the operator, or delete it".to_owned())
             }
         },
+    };
+    let shares_data = topology.is_peer_cluster() || topology.parts.iter().any(|part| part.needs == Needs::Quorum);
+    let remedy = if shares_data {
+        "delete the autoscaler: it removes members that have votes or data".to_owned()
+    } else {
+        remedy
     };
     let predicate = format!(
         "conflicts with {other}: it sets {} replicas, which are reverted to {replicas}",

@@ -1,5 +1,6 @@
 //! Findings about existing pods.
 
+use super::advice::Relevance;
 use super::context::{OrdinalContext, SetContext};
 use super::evidence;
 use super::findings::{Findings, Kind, RawFinding};
@@ -142,9 +143,13 @@ fn crash_reason<'a>(
     let end = state::last_end(container).filter(|end| end.reason != "OOMKilled")?;
     let log = context.index.log(pod, &container.name).filter(|log| !log.is_empty()).unwrap_or(&end.message);
     let is_stopped = STOPPED_EXIT_CODES.contains(&end.exit_code);
-    let probe = || evidence::probe_failure(context.index, pod, ["Liveness", "Startup"]).filter(|_| is_stopped);
     let from_log = |line| format!("log: {line}");
-    evidence::known_error(engine, log).map(from_log).or_else(probe).or_else(|| evidence::last_error(log).map(from_log))
+    match evidence::probe_failure(context.index, pod, ["Liveness", "Startup"]).filter(|_| is_stopped) {
+        Some(probe) => evidence::known_error(engine, log, Relevance::Critical).map(from_log).or(Some(probe)),
+        None => {
+            evidence::known_error(engine, log, Relevance::LastLines).or_else(|| evidence::last_error(log)).map(from_log)
+        }
+    }
 }
 
 fn check_stuck_terminating<'a>(

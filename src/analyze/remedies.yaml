@@ -8,7 +8,7 @@
     - if {pinned} does not return, start {replica} empty on another node => REBUILD
 - codes: [node-pressure]
   options:
-    - free the resource on the node => describe node {name}
+    - free the resource, or repair the node => describe node {name}
 
 # Storage
 
@@ -100,6 +100,15 @@
 - codes: [separate-cluster]
   options:
     - find out which cluster has the data that clients need; save the writes of the other one, then let its members join with empty data
+- codes: [primary-behind]
+  why: the standby may have the only copy of these transactions; do not re-clone it
+  options:
+    - unless the primary was restored on purpose, stop its clients, and continue with the data of the standby
+- codes: [two-primaries]
+  texts: ["primaries:"]
+  options:
+    - keep the member with the data that clients need; save the writes of the others, then re-clone them => stateful status {database} -n {ns} -o wide
+    - if they are independent servers on purpose, annotate the StatefulSet with kubectl-stateful.io/engine=generic
 - codes: [stale-primary, two-primaries]
   options:
     - keep the member with the data that clients need; save the writes of the others, then re-clone them => stateful status {database} -n {ns} -o wide

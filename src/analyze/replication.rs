@@ -15,6 +15,9 @@ use crate::model::{
 };
 use crate::phrase;
 
+/// The PVCs of one installation are created within this time.
+const INSTALLATION_SECONDS: i64 = 3600;
+
 struct ReplicationCheck<'s, 'a> {
     database: &'s DatabaseContext<'a>,
     topology: &'s Topology,
@@ -243,6 +246,32 @@ impl ReplicationCheck<'_, '_> {
 
     fn check_divergence(&self, findings: &mut Findings) {
         let leader = self.topology.members.iter().find(|member| is_leader(member));
+        let mut clusters: BTreeMap<&str, Vec<&Member>> = BTreeMap::new();
+        for member in &self.topology.members {
+            if let Some(id) = &member.system_id {
+                clusters.entry(id).or_default().push(member);
+            }
+        }
+        let oldest = self.oldest_cluster(&clusters);
+        // In several StatefulSets, the smaller cluster may be a database of its own.
+        let is_majority = |members: &&Vec<&Member>| 2 * members.len() > self.topology.members.len();
+        let main = match leader {
+            _ if clusters.len() < 2 || self.database.sets.len() > 1 => None,
+            Some(leader) => oldest.filter(|members| members[0].system_id != leader.system_id),
+            None => oldest.or_else(|| clusters.values().find(is_majority)),
+        };
+        if let Some(main) = main {
+            let names = names::list(&main.iter().map(|member| member.pod.to_string()).collect::<Vec<_>>());
+            let evidence = if oldest.is_some() { ", whose PVCs are older" } else { "" };
+            for member in clusters.values().flatten().filter(|member| member.system_id != main[0].system_id) {
+                let predicate = format!("is in a separate cluster: another cluster ID than {names}{evidence}");
+                findings.add(
+                    pod_finding(Severity::Critical, Code::SeparateCluster, member, predicate)
+                        .why("each cluster has its own data; one of them has probably started empty"),
+                );
+            }
+            return;
+        }
         for (member, predicate) in &self.replication.diverged {
             // An older timeline is no proof: the member may have stopped before the newer one began.
             let is_ahead = |leader: &&Member| leader.system_id == member.system_id && leader.timeline > member.timeline;
@@ -252,34 +281,23 @@ impl ReplicationCheck<'_, '_> {
             );
             findings.add(pod_finding(Severity::Critical, Code::TimelineDiverged, member, predicate.clone()).why(why));
         }
-        if leader.is_some() {
-            return;
-        }
-        let mut clusters: BTreeMap<&str, Vec<&Member>> = BTreeMap::new();
-        for member in &self.topology.members {
-            if let Some(id) = &member.system_id {
-                clusters.entry(id).or_default().push(member);
-            }
-        }
-        // In several StatefulSets, the smaller cluster may be a database of its own.
-        let is_main =
-            |members: &&Vec<&Member>| self.database.sets.len() == 1 && 2 * members.len() > self.topology.members.len();
-        if let Some(main) = clusters.values().find(is_main) {
-            let names = names::list(&main.iter().map(|member| member.pod.to_string()).collect::<Vec<_>>());
-            for member in clusters.values().flatten().filter(|member| member.system_id != main[0].system_id) {
-                let predicate = format!("is in a separate cluster: its cluster ID is not that of {names}");
-                findings
-                    .add(pod_finding(Severity::Critical, Code::SeparateCluster, member, predicate).why(
-                        "each cluster has its own data, and the larger one may be the one that has started empty",
-                    ));
-            }
-        } else if clusters.len() > 1 {
+        if leader.is_none() && clusters.len() > 1 {
             let predicate = format!("has members of {} different clusters", clusters.len());
             findings.add(
                 self.workload_finding(Severity::Critical, Code::TimelineDiverged, predicate)
                     .why(self.with_grouping_hint("they cannot form one cluster")),
             );
         }
+    }
+
+    /// The members of the cluster whose first PVC is clearly older than all PVCs of the others.
+    fn oldest_cluster<'c, 'm>(&self, clusters: &'c BTreeMap<&str, Vec<&'m Member>>) -> Option<&'c Vec<&'m Member>> {
+        let created = |member: &&Member| self.database.ordinal_of(&member.pod)?.claims.first()?.claim?.meta.created;
+        let ages = clusters.values().map(|members| Some((members.iter().filter_map(created).min()?, members)));
+        let mut ages: Vec<_> = ages.collect::<Option<_>>()?;
+        ages.sort_by_key(|(created, _)| *created);
+        let [(first, members), (second, _), ..] = ages[..] else { return None };
+        (second.duration_since(first).as_secs() > INSTALLATION_SECONDS).then_some(members)
     }
 
     fn check_replica(&self, member: &Member, findings: &mut Findings) {
@@ -339,7 +357,7 @@ impl ReplicationCheck<'_, '_> {
                 let predicate = format!("has replicas of {source}, which is not the address of any of its pods");
                 self.workload_finding(Severity::Warning, Code::AddressesChanged, predicate)
                     .why("unless that is an external server, the primary has got a new IP address")
-                    .option("point the replicas and any sentinels to the primary by its DNS name", None)
+                    .option("if the primary has all data, point the replicas and any sentinels to its DNS name", None)
             })
     }
 

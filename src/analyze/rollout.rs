@@ -104,15 +104,26 @@ fn stuck_finding(context: &SetContext<'_>) -> Option<RawFinding> {
         finding(format!("has the new revision and blocks the rollout of {set}: {reason}"))
             .why("the controller does not replace it, even after the template is corrected")
             .option(
-                "return to the previous template, or correct it where it is managed",
-                context.command("rollout undo statefulset/{}", &[&set]),
+                "if the new template is the cause, correct it or return to the previous one",
+                Some(context.command("rollout undo statefulset/{}", &[&set])).filter(|_| !has_upgraded_member(context)),
             )
-            .option(format!("after that, delete {pod}; its PVCs are kept"), delete)
+            .option(format!("after the template is corrected, delete {pod}; its PVCs are kept"), delete)
     } else {
         finding(format!("has an old revision and blocks the rollout of {set}: {reason}"))
             .why("the controller waits until it is ready and does not replace it")
             .option(format!("if the new template corrects this, delete {pod}; its PVCs are kept"), delete)
     })
+}
+
+/// Whether a member runs with a new image. Many databases cannot return to the previous version after that.
+fn has_upgraded_member(context: &SetContext<'_>) -> bool {
+    let images = |ordinal: &OrdinalContext<'_>| {
+        ordinal.pod.map(|pod| pod.containers.iter().map(|one| one.image.clone()).collect::<Vec<_>>())
+    };
+    let old = context.desired_ordinals().find(|ordinal| is_outdated(context, ordinal)).map(images);
+    context
+        .desired_ordinals()
+        .any(|ordinal| ordinal.is_ready() && is_updated(context, ordinal) && Some(images(ordinal)) != old)
 }
 
 fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[String]) -> Option<RawFinding> {
@@ -123,7 +134,7 @@ fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[Stri
     let first = context.workload.pod_name(first_updated(context, partition));
     let set = context.workload.meta.name.as_str();
     let finding = |severity, predicate: String| {
-        RawFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).next(context.command(
+        RawFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).option("only if the updated pods have no findings, apply the template to every pod", context.command(
             r#"patch statefulset {} --type merge -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'"#,
             &[&set],
         ))
@@ -133,13 +144,10 @@ fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[Stri
         (Rollout::Partitioned { .. }, _) => finding(
             Severity::Warning,
             format!("has partition {partition}, which keeps {} on the old revision", names::list(outdated)),
-        )
-        .why("the command continues the rollout"),
-        (_, true) => finding(Severity::Note, format!("has partition {partition}: template changes reach no pod"))
-            .why("the command applies changes to every pod"),
+        ),
+        (_, true) => finding(Severity::Note, format!("has partition {partition}: template changes reach no pod")),
         (_, false) => {
             finding(Severity::Note, format!("has partition {partition}: template changes reach only {first} and up"))
-                .why("the command applies changes to every pod")
         }
     })
 }

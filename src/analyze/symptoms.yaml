@@ -5,6 +5,8 @@
 #   texts     one of them is in the message of the finding, in any case; written in lower case
 #   cause     replaces the symptom in the message; begins with a verb
 #   critical  raises the severity
+#   common    the texts also occur in the logs of healthy servers, so only the last lines count
+#   cumulative  all such rows that match add their options
 #   suspect   a finding with this code, if there is one, is the cause of this one
 #   why       replaces the consequence
 #   options   "ACTION" or "ACTION => COMMAND of kubectl". A command that changes something has its condition in the action.
@@ -15,16 +17,6 @@
 
 # Admission
 
-- codes: [pod-missing]
-  texts: [failed quota]
-  cause: lacks requests or limits that a ResourceQuota requires
-  options:
-    - add them to the template, also for init containers => describe resourcequota -n {ns}
-- codes: [pod-missing]
-  texts: [exceeded quota]
-  cause: is refused by a ResourceQuota
-  options:
-    - raise the quota, or free what it counts => describe resourcequota -n {ns}
 - codes: [pod-missing]
   texts: [failed calling webhook]
   cause: cannot be created while an admission webhook is down
@@ -37,6 +29,16 @@
   why: every pod that is deleted now stays missing, too
   options: &template
     - correct the pod template where it is managed, or get an exception from the policy => get statefulset {set} -n {ns} -o yaml
+- codes: [pod-missing]
+  texts: [failed quota]
+  cause: lacks requests or limits that a ResourceQuota requires
+  options:
+    - add them to the template, also for init containers => describe resourcequota -n {ns}
+- codes: [pod-missing]
+  texts: [exceeded quota]
+  cause: is refused by a ResourceQuota
+  options:
+    - raise the quota, or free what it counts => describe resourcequota -n {ns}
 - codes: [pod-missing]
   texts: [violates podsecurity, security context constraint]
   cause: is refused by the pod security policy of its namespace
@@ -88,32 +90,38 @@
 - codes: [pod-pending]
   texts: [exceed max volume count]
   cause: fits on no node, because the attach limit is reached
+  cumulative: true
   options:
     - add a node in the zone of its volume, or move other pods with volumes away => get volumeattachments
 - codes: [pod-pending]
   texts: [didn't find available persistent volumes, did not have enough free storage]
   cause: fits on no node, because none can provide its volume
+  cumulative: true
   options:
     - add a PV or storage capacity that matches the class and the size of its PVC => describe pvc {pvc} -n {ns}
 - codes: [pod-pending]
   texts: [insufficient cpu, insufficient memory, insufficient ephemeral, insufficient hugepages, too many pods]
   cause: fits on no node, because its requests exceed the free resources
+  cumulative: true
   options:
-    - free resources on {pinned}, the only node with its volume => describe node {pinned}
-    - add a node that can use its volumes, or lower the requests in the template => describe pod {pod} -n {ns}
+    - free resources on a node that can use its volumes, or lower the requests in the template => describe pod {pod} -n {ns}
 - codes: [pod-pending]
   texts: [anti-affinity rules, topology spread constraints, didn't have free ports]
   cause: fits on no node, because other pods exclude it
+  cumulative: true
   options:
     - add a node that can use its volumes, or relax the rule in the template => get pods -n {ns} -o wide
 - codes: [pod-pending]
   texts: [volume node affinity conflict, match persistentvolume's node affinity, no available volume zone]
   cause: fits on no node that can use its volume
+  cumulative: true
   options:
-    - add a node in the zone of the volume, or let the pod tolerate and select the nodes there => describe pv {pv}
+    - check the taints, labels and resources of {pinned}, the only node with its volume => describe node {pinned}
+    - add a node in the zone of the volume of {unpinned}, or make one there schedulable => describe pv {pv}
 - codes: [pod-pending]
   texts: [untolerated taint, that the pod didn't tolerate, node affinity/selector, were unschedulable]
   cause: fits on no node, because of taints, cordons or labels
+  cumulative: true
   options:
     - compare the nodes with the selector and the tolerations of the template => get nodes --show-labels
 
@@ -176,6 +184,15 @@
 
 # Disks and permissions
 
+- texts: [could not resize shared memory segment]
+  cause: has no space left in /dev/shm
+  options:
+    - mount a larger emptyDir with medium Memory at /dev/shm
+- texts: [inotify]
+  cause: has reached the inotify limits of its node
+  common: true
+  options:
+    - raise fs.inotify.max_user_watches and max_user_instances on the node => describe node {node}
 - texts: [no space left, disk quota exceeded, disk is full, disk full, out of disk space]
   cause: has no disk space left
   critical: true
@@ -216,20 +233,24 @@
     - invalid credentials
   cause: has a password that the database rejects
   why: pvc/{pvc} is {older} older than the StatefulSet, so it probably has the password of an earlier installation
+  common: true
   options:
     - put the old password into the Secret, or set the new one in the database
     - or, only if the old data is not needed, reinstall with a new PVC
 - texts: *passwords
   cause: has a password that the database rejects
   why: a database reads the password from its Secret only when it is initialised
+  common: true
   options:
     - put the previous password into the Secret, or set the new one in the database
 - texts: [certificate has expired, certificate expired, certificateexpiredexception, certificate_expired]
   cause: uses a certificate that has expired
+  common: true
   options:
     - renew the certificate, then reload or restart the members one at a time
 - texts: [signed by unknown authority, pkix path building failed, certificate verify failed, certificate is valid for]
   cause: does not trust a certificate
+  common: true
   options:
     - give all members the same CA, and certificates for their DNS names
 
@@ -272,6 +293,7 @@
 - engines: *postgres
   texts: [has already been removed]
   cause: needs WAL that the primary has removed
+  common: true
   options:
     - "re-clone it from the primary (Patroni: `patronictl reinit`)"
 - engines: *postgres
@@ -303,10 +325,12 @@
 - engines: *postgres
   texts: [the database system is starting up, the database system is in recovery mode, not yet accepting connections]
   cause: is still starting or recovering
+  codes: [pod-not-ready, probe-failed]
   options:
     - "wait, and do not restart it: the recovery would start again => logs {pod} -c {logs} -n {ns} --tail 20"
 - texts: [too many clients, remaining connection slots, too many connections, max number of clients]
   cause: has no free connections
+  codes: [pod-not-ready, probe-failed]
   options:
     - find the clients that keep connections open; add a pooler, or raise the limit
 - texts: [superuser password is not specified, password option is not specified, environment variable is empty or not set]
@@ -350,10 +374,12 @@
   critical: true
   options:
     - start {replica} empty, and resync it from the master => REBUILD
+    - "if it was the master, first save the data of a replica or promote it: replicas resync from the repaired file"
     - copy the file, then repair it (`redis-check-aof --fix`), which discards everything after the damage
 - engines: [redis]
   texts: [loading the dataset in memory]
   cause: is still loading its data
+  codes: [pod-not-ready, probe-failed]
   options:
     - wait; the liveness probe must allow for that time => logs {pod} -c {logs} -n {ns} --tail 20
 
@@ -426,7 +452,7 @@
   cause: has the data of another cluster
   options: *foreign
 - engines: [etcd, zookeeper, consul, vault]
-  texts: [crc mismatch, failed to recover v3 backend, "freepages: failed to get all reachable pages", unable to load database on disk, is older than the last zxid]
+  texts: [crc mismatch, failed to recover v3 backend, "freepages: failed to get all reachable pages", crc check failed, is older than the last zxid]
   cause: has damaged data files
   critical: true
   options: *damaged
@@ -483,8 +509,13 @@
 
 # Any engine. These texts also occur in the messages above.
 
+- texts: [got signal 11, segmentation fault, sigsegv, exit code 139]
+  cause: crashes with a segmentation fault
+  options:
+    - look for a known defect of this version, or damaged data, in the stack trace => logs {pod} -c {logs} -n {ns} --previous
 - texts: [outofmemoryerror, cannot allocate memory, out of memory]
   cause: runs out of memory
+  common: true
   options:
     - raise the memory limit together with the heap size of the database => describe pod {pod} -n {ns}
 - texts: [too many open files]
@@ -496,13 +527,17 @@
   why: other members may fail in the same way when they restart
   options:
     - correct the setting that the log names => logs {pod} -c {logs} -n {ns} --previous
+- texts: [permission denied for] # SQL, not a file
+  codes: [pod-restarting, pod-not-ready, probe-failed]
 - texts: [could not translate host name, unknownhostexception, no such host, name or service not known, nxdomain, can't resolve instance hostname, failed to resolve hostname]
   cause: cannot resolve a host name
   suspect: service-missing
+  common: true
   options:
     - check the name, and DNS; a pod that is not ready has a name only with publishNotReadyAddresses => get services -n {ns}
-- texts: [permission denied, accessdeniedexception, operation not permitted]
+- texts: [": permission denied", (permission denied), '"permission denied', accessdeniedexception, operation not permitted, errno 13, "errno: 13"]
   cause: has no permission for a file
+  common: true
   options:
     - compare runAsUser and fsGroup in the template with the owner of the files; NFS and hostPath volumes ignore fsGroup => get statefulset {set} -n {ns} -o yaml
 - codes: [pod-restarting]

@@ -162,13 +162,26 @@ fn check_node_access(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &
         }
         NodeAccess::Cordoned(nodes) => (Severity::Warning, Code::VolumeNodeCordoned, "is cordoned".to_owned(), nodes),
     };
-    let predicate = format!("is pinned to {}, which {}", node_names(&nodes), phrase::agree(nodes.len(), &what));
+    let is_specific = |key: &&str| code == Code::VolumeNodeCordoned && !key.starts_with("node.kubernetes.io/");
+    let taints: Vec<&str> = nodes
+        .iter()
+        .take(1)
+        .flat_map(|node| &node.taints)
+        .map(|taint| taint.key.as_str())
+        .filter(is_specific)
+        .collect();
+    let taints = if taints.is_empty() { String::new() } else { format!(": taint {}", phrase::few(&taints)) };
+    let predicate = format!("is pinned to {}, which {}{taints}", node_names(&nodes), phrase::agree(nodes.len(), &what));
     let finding = volume_finding(severity, code, pvc, volume, predicate);
     let first = nodes.first().map(|node| node.meta.name.as_str()).unwrap_or_default();
     Some(if code == Code::VolumeNodeCordoned {
         finding
             .why("a pod that stops there cannot start again until the node is uncordoned")
-            .next(kubectl("uncordon {}", &[&first]))
+            .option(
+                "if the node is being removed or is faulty, move the member with `migrate`",
+                kubectl("describe node {}", &[&first]),
+            )
+            .option("if the work on the node is done, uncordon it", kubectl("uncordon {}", &[&first]))
     } else {
         finding.why("its pod cannot run on another node").next(kubectl("describe node {}", &[&first]))
     })

@@ -282,6 +282,7 @@ impl<'a> StatusView<'a> {
             finding.why = flags.add_to_text(&finding.why);
             finding.next = finding.next.as_deref().map(|command| flags.add_to_command(command));
             for option in &mut finding.options {
+                option.action = flags.add_to_text(&option.action);
                 option.command = option.command.as_deref().map(|command| flags.add_to_command(command));
             }
         }

@@ -227,6 +227,23 @@ impl<'a> VotingGroup<'a> {
         Part::voters("voter", self.listed().iter().filter(|member| member.is_voter).map(vote))
     }
 
+    /// A cluster of which too few members run. These often do not respond without a quorum.
+    fn stopped_majority(&self, workload: &Workload) -> Option<Finding> {
+        let runs = |pod: &Pod| pod.meta.deleting.is_none() && pod.containers.iter().all(|one| pod.runs(&one.name));
+        let running = self.reports.iter().filter(|report| runs(report.pod)).count();
+        let total = self.reports.len().max(workload.replicas as usize);
+        (running > 0 && !is_majority(running, total)).then(|| {
+            let subject = workload.database_display();
+            Finding::new(
+                Severity::Critical,
+                Code::NoPrimary,
+                &subject,
+                format!("{subject} has no quorum: only {running} of {total} members run"),
+            )
+            .why("nothing can be written; the running members may have the last copy of the data")
+        })
+    }
+
     /// Names the leaders if there are several. The member list is then that of only one of their clusters.
     fn several_leaders(&self) -> Option<String> {
         let leaders = self.reports.iter().filter(|report| report.role == Ok(RaftRole::Leader));
@@ -336,6 +353,7 @@ impl<'a> VotingGroup<'a> {
                 .into_iter()
                 .chain(unlisted.map(|report| self.unlisted_finding(report)))
                 .chain(self.several_leaders().map(split))
+                .chain(self.stopped_majority(workload).filter(|_| responders.is_empty()))
                 .collect(),
             ..Topology::unknown([], "")
         }
@@ -365,11 +383,13 @@ impl<'a> VotingGroup<'a> {
 
     fn unlisted_finding(&self, report: &MemberReport<'_>) -> Finding {
         let state = if report.role.is_ok() { "is running but is" } else { "does not respond and is" };
-        non_member_finding(
-            &report.pod.name(),
-            &format!("{state} not in the member list"),
-            self.role_names.unlisted_hint,
-        )
+        let is_split = matches!(self.membership(report), Known::Value(Membership::OtherCluster));
+        let why = if is_split {
+            "it is in a second cluster: compare the data before you delete any PVC"
+        } else {
+            self.role_names.unlisted_hint
+        };
+        non_member_finding(&report.pod.name(), &format!("{state} not in the member list"), why)
     }
 
     /// Summarises the cluster: "3 of 3 voters up, leader etcd-1".

@@ -261,6 +261,8 @@ codes! {
     SeparateCluster = "separate-cluster";
     /// A member accepts writes although another one was elected.
     StalePrimary = "stale-primary";
+    /// The primary has older data than a replica.
+    PrimaryBehind = "primary-behind";
     /// Running members cannot reach each other.
     NetworkPartition = "network-partition";
     /// Members contact each other at addresses that they no longer have.
@@ -369,6 +371,7 @@ impl Code {
                 | Self::PolicyDeletesData
                 | Self::DataWithoutClaim
                 | Self::VolumesInOneZone
+                | Self::PartitionLeft
                 | Self::PdbMissing
                 | Self::PdbBlocks
                 | Self::PdbsOverlap

@@ -134,6 +134,8 @@ pub struct Member {
     pub replication: Option<String>,
     /// Whether replay is paused.
     pub replay_paused: bool,
+    /// Why it lacks changes whatever its lag is, as a predicate: "has replication filters".
+    pub incomplete: Option<String>,
     /// Its timeline or term.
     pub timeline: Option<u32>,
     /// Its replication position, as the engine writes it.
@@ -169,6 +171,7 @@ impl Member {
             source: None,
             replication: None,
             replay_paused: false,
+            incomplete: None,
             timeline: None,
             position: None,
             sync: None,

@@ -11,7 +11,12 @@ use crate::plan::{Objection, ObjectionKind};
 /// Refusals because of roles if only the first `replicas` ordinals remain.
 pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Objection> {
     let members = Members { situation, replicas };
-    let primaries: Vec<&Member> = situation.topology.primaries().collect();
+    // A standby leader that receives nothing may be the real primary, with the settings of an earlier replication.
+    let is_cut_off = |member: &&Member| {
+        member.role == Known::Value(Role::StandbyLeader) && member.receiving != Some(Known::Value(true))
+    };
+    let cut_off = situation.topology.members.iter().filter(is_cut_off);
+    let primaries: Vec<&Member> = situation.topology.primaries().chain(cut_off).collect();
     let mut objections = members.check_roles_known();
     if situation.topology.has_unrelated_members(situation.workload) {
         let measured = format!("the members of {} report different cluster IDs", situation.workload.database_display());

@@ -53,7 +53,9 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
     }
     let (mut steps, mut notes, mut needs_scale_up) = (Vec::new(), Vec::new(), false);
     for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
-        let removal = removal(situation, &row.pod, to, request.throttle);
+        // If the whole database stops, its members keep their slots and votes, so that they can start together again.
+        let stops_all = situation.remaining(request.to).next().is_none();
+        let removal = removal(situation, &row.pod, if stops_all { 0 } else { to }, request.throttle);
         needs_scale_up |= removal.stale_volume_reason.is_some() || !removal.after.is_empty();
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));

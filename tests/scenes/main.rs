@@ -66,6 +66,7 @@ mod kafka;
 mod migrate;
 mod migrate_interference;
 mod mongodb;
+mod mysql;
 mod nats;
 mod offline;
 mod permissions;

@@ -138,3 +138,22 @@ fn synchronous_standby_remains_although_the_probe_commits_locally() {
         refusal_with(|_, server| synchronous(server, "local", [("streaming", "async"), ("streaming", "sync")]));
     assert!(refused.contains("commits wait for 1"), "{refused}");
 }
+
+#[test]
+fn scaling_to_zero_keeps_the_slots_and_does_not_stop_at_the_last_replica() {
+    let scene = postgres();
+    let output =
+        scene.run(&["scale-down", "db", "--replicas", "0", "--to-zero", "--allow", "pdb", "--yes"]).expect_exit(0);
+    assert!(scene.names("pods").is_empty() && !output.contains("replication slot"), "{output:?}");
+}
+
+#[test]
+fn a_node_of_repmgr_is_removed_only_with_an_override() {
+    let scene = postgres();
+    let mut set = scene.object("statefulsets/db");
+    let containers = &mut set["spec"]["template"]["spec"]["containers"];
+    containers[0]["env"] = json!([{"name": "REPMGR_NODE_NAME"}]);
+    scene.patch("statefulsets/db", json!({"spec": {"template": {"spec": {"containers": containers}}}}));
+    let refused = scene.run(&["scale-down", "db", "--by", "1", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("repmgr standby unregister"), "{refused:?}");
+}

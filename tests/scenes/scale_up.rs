@@ -156,7 +156,7 @@ fn etcd_pod_with_a_cluster_of_its_own_is_critical() {
         let (cluster, leader, members) =
             if is_alone { (8, own, vec![member(2)]) } else { (7, 100, vec![member(0), member(1)]) };
         let header = json!({"cluster_id": cluster, "member_id": own});
-        let status = json!({"header": header, "version": "3.5.0", "leader": leader, "raftAppliedIndex": 9});
+        let status = json!({"header": header, "version": "3.5.0", "leader": leader, "raftAppliedIndex": if is_alone { 9 } else { 900 }});
         let answer = if call.args().contains(&"list") {
             json!({"members": members})
         } else {
@@ -168,6 +168,7 @@ fn etcd_pod_with_a_cluster_of_its_own_is_critical() {
     let found = finding(&report, "pod-without-member");
     assert_eq!(found["severity"], "critical");
     assert_eq!(found["next"], "kubectl scale statefulset etcd --replicas 2 -n shop");
+    assert_eq!(finding(&report, "separate-cluster")["options"][1]["command"], found["next"]);
 }
 
 /// db-2 was removed with its slot, and streams only after the slot is created and it is pointed to the primary.

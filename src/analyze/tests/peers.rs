@@ -93,6 +93,6 @@ fn peers_with_different_cluster_ids_are_reported() {
         }
     });
     let message = cluster.finding(Code::SeparateCluster).message;
-    assert_eq!(message, "pod/db-2 is in a separate cluster: its cluster ID is not that of db-0 and db-1");
+    assert_eq!(message, "pod/db-2 is in a separate cluster: another cluster ID than db-0 and db-1");
     assert_eq!(cluster.safe(0), "no clusters");
 }

@@ -47,7 +47,7 @@ fn a_rollout_whose_new_revision_fails_suggests_rollout_undo() {
     });
     let finding = cluster.finding(Code::RolloutStuck);
     assert_eq!(commands(&finding), ["kubectl rollout undo statefulset/db -n shop", "kubectl delete pod db-2 -n shop"]);
-    assert_eq!(cluster.report().first_problem().map(|cause| commands(cause)[0]), Some(commands(&finding)[0]));
+    assert_eq!(cluster.report().first_problem().map(|cause| commands(cause)[1]), Some(commands(&finding)[0]));
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_partition_that_keeps_pods_on_the_old_revision_is_a_warning() {
         (Severity::Warning, "statefulset/db has partition 2, which keeps db-0 and db-1 on the old revision")
     );
     assert_eq!(
-        finding.next.as_deref(),
+        commands(&finding).pop(),
         Some(
             "kubectl patch statefulset db --type merge -p \
              '{\"spec\":{\"updateStrategy\":{\"rollingUpdate\":{\"partition\":0}}}}' -n shop"

@@ -1,7 +1,6 @@
 use super::build::*;
 use crate::model::{
-    ClaimPolicy, Code, Finding, Known, Lag, Member, PodManagement, Resource, Role, Severity, SyncRule, SyncState,
-    UpdateStrategy,
+    ClaimPolicy, Known, Lag, Member, PodManagement, Resource, Role, SyncRule, SyncState, UpdateStrategy,
 };
 
 type Case = (&'static str, Change, [&'static str; 3]);
@@ -24,18 +23,11 @@ const BLOCKERS: &[Case] = &[
         |cluster| *cluster.member(2) = mk_replica("db-2", 18 << 20),
         ["no primary", "no lag", "yes"],
     ),
-    (
-        "a replica applies nothing",
-        |cluster| cluster.member(2).replay_paused = true,
-        ["no primary", "no lastCopy", "yes"],
-    ),
+    ("a replica applies nothing", |cluster| cluster.member(2).replay_paused = true, ["no primary", "no lag", "yes"]),
     (
         "a replica has stopped with an error",
-        |cluster| {
-            let broken = Finding::new(Severity::Critical, Code::ReplicationBroken, "pod/db-2", String::new());
-            cluster.topology.findings.push(broken);
-        },
-        ["no primary", "no lastCopy", "yes"],
+        |cluster| cluster.member(2).incomplete = Some("has stopped".to_owned()),
+        ["no primary", "no lag", "yes"],
     ),
     ("a replica is down", |cluster| cluster.not_ready(2), ["no primary", "no lastCopy", "no alreadyDown"]),
     (

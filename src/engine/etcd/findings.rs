@@ -15,7 +15,12 @@ pub(super) fn collect(workload: &Workload, probed_pods: &[ProbedPod<'_>], group:
 }
 
 /// Completes the findings of pods that are not in the member list, as after a removal and `kubectl scale`.
-pub(super) fn explain_unlisted(workload: &Workload, group: &VotingGroup<'_>, findings: &mut [Finding]) {
+pub(super) fn explain_unlisted(
+    workload: &Workload,
+    probed_pods: &[ProbedPod<'_>],
+    group: &VotingGroup<'_>,
+    findings: &mut [Finding],
+) {
     let (mut unlisted, mut has_own_leader) = (Vec::new(), false);
     for report in &group.reports {
         if let Known::Value(found @ (Membership::Removed | Membership::OtherCluster)) = group.membership(report) {
@@ -23,15 +28,24 @@ pub(super) fn explain_unlisted(workload: &Workload, group: &VotingGroup<'_>, fin
             unlisted.push(report.pod.name());
         }
     }
+    let log = |is_unlisted| {
+        let pods = probed_pods.iter().filter(|probed| unlisted.contains(&probed.pod.name()) == is_unlisted);
+        pods.filter_map(|probed| Some(probed.status.as_ref().ok()?.raft_applied_index)).max()
+    };
+    let is_log_shorter = log(true) < log(false);
     let is_unlisted = |finding: &&mut Finding| {
         finding.code == Code::PodWithoutMember && unlisted.iter().any(|pod| finding.subject == format!("pod/{pod}"))
     };
     for finding in findings.iter_mut().filter(is_unlisted) {
         REJOIN_HINT.clone_into(&mut finding.why);
-        finding.next = scale_back_command(workload, &unlisted);
+        finding.next = scale_back_command(workload, &unlisted).filter(|_| !has_own_leader || is_log_shorter);
         if has_own_leader || is_majority(unlisted.len(), group.reports.len()) {
             finding.severity = Severity::Critical;
-            finding.why = format!("such pods can form a second cluster, whose writes are lost; {REJOIN_HINT}");
+            finding.why = if has_own_leader {
+                "such pods are a second cluster: compare the data before you delete any PVC".to_owned()
+            } else {
+                format!("such pods can form a second cluster, whose writes are lost; {REJOIN_HINT}")
+            };
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Combines the output of all members.
 
+use std::cmp::Reverse;
+
 use super::client::{Query, output_of};
 use super::findings;
 use super::removal::REJOIN_HINT;
@@ -53,7 +55,9 @@ impl<'a> ProbedPod<'a> {
 
 /// Returns the most current member list, or why there is none.
 pub(super) fn member_list<'p>(probed_pods: &'p [ProbedPod<'_>]) -> Result<&'p [ListedMember], &'p str> {
-    let freshest = probed_pods.iter().min_by_key(|probed| (probed.members.is_err(), probed.rank()));
+    // Of two leaders, that with the shorter log has probably started empty.
+    let log = |probed: &ProbedPod<'_>| Reverse(probed.status.as_ref().ok().map(|status| status.raft_applied_index));
+    let freshest = probed_pods.iter().min_by_key(|probed| (probed.members.is_err(), probed.rank(), log(probed)));
     freshest.ok_or("no pods")?.members.as_deref().map_err(String::as_str)
 }
 
@@ -106,7 +110,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     let id = answers().next().map(|status| format!("cluster {}", hex(status.header.cluster_id)));
     topology.cluster = Some(id.into_iter().chain(topology.cluster).collect::<Vec<_>>().join(", "))
         .filter(|summary| !summary.is_empty());
-    findings::explain_unlisted(workload, &group, &mut topology.findings);
+    findings::explain_unlisted(workload, &probed_pods, &group, &mut topology.findings);
     topology.findings.extend(findings::collect(workload, &probed_pods, &group));
     topology
 }

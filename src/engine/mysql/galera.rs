@@ -122,6 +122,18 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
         let why = "queries fail until a majority of members is back or the most advanced member is bootstrapped";
         found.push(finding(Severity::Critical, Code::MemberNotServing, workload.database_display(), message, why));
     }
+    // The sizes also differ while a member joins, but then they add up to more than all members.
+    let sizes = || serving.iter().filter_map(|(_, server)| size(server));
+    if let Some((smallest, largest)) =
+        sizes().min().zip(sizes().max()).filter(|(one, other)| one.saturating_add(*other) <= serving.len())
+    {
+        let message = format!(
+            "{} is split into several Primary Components: of sizes {smallest} and {largest}",
+            workload.database_display()
+        );
+        let why = "each accepts writes that the others do not have";
+        found.push(finding(Severity::Critical, Code::TwoPrimaries, workload.database_display(), message, why));
+    }
     for (probed, server) in responding(probed_pods) {
         let pod = format!("pod/{}", probed.name());
         let state = state(server).map_or_else(|| "in an unknown state".to_owned(), one_line);

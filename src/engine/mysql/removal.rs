@@ -4,6 +4,7 @@
 //! The source of a removed replica may list it for a long time. The plan does not wait for that: the source retains no binary log
 //! for it, and accepts it again if it returns.
 
+use super::channel::Channel;
 use super::probed_pod::ProbedPod;
 use super::server::Server;
 use super::{findings, galera, group, read_pods};
@@ -19,7 +20,11 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         return Removal::default();
     };
     let servers = || probed_pods.iter().filter_map(|one| one.server.as_ref().ok());
-    if servers().any(Server::is_galera) {
+    if request.remaining.is_empty() && servers().any(|server| server.is_galera() || server.is_group_member()) {
+        let rule = "a cluster that is stopped completely must be bootstrapped manually";
+        let objection = Objection::new("lastCopy", ObjectionKind::Permanent, "no member would remain", rule);
+        Removal { objections: vec![objection], ..Removal::default() }
+    } else if servers().any(Server::is_galera) {
         galera_removal(&probed_pods, probed, request)
     } else if servers().any(Server::is_group_member) {
         let mut removal = group_removal(&probed_pods, probed, request);
@@ -67,20 +72,27 @@ fn check_no_errant_transactions(
     // Several primaries are an objection of their own. In a multi-primary group, every member has the transactions of the group.
     let is_writable = |one: &&ProbedPod<'_>| {
         let role = answers.topology.member(&one.pod.name()).and_then(|member| member.role.value());
-        one.name() != probed.name() && matches!(role, Some(Role::Primary | Role::Peer))
+        one.name() != probed.name() && matches!(role, Some(Role::Primary | Role::Peer | Role::StandbyLeader))
     };
     let primary = probed_pods.iter().filter(is_writable).find_map(|one| one.server.as_ref().ok())?;
     let rule = "a member with the only copy of data cannot be removed";
     let member = answers.topology.member(&probed.pod.name())?;
-    let gtids = if member.receiving == Some(Known::Value(true)) {
-        findings::errant_transactions(primary, server)?
-    } else if let Some(gtids) = server.difference(primary) {
-        // It cannot be ahead only because it was probed later.
-        Some(gtids).filter(|gtids| !gtids.is_empty())?
-    } else {
-        let measured = format!("{} does not replicate, and its transactions cannot be compared", probed.name());
-        return Some(Objection::new("errant", ObjectionKind::Unknown, measured, rule).allow("diverged"));
+    let is_receiving = member.receiving == Some(Known::Value(true));
+    let gtids = match server.difference(primary) {
+        // A replica can be ahead because it was probed later, also with the transactions of the source of a standby leader.
+        Some(_) if is_receiving && primary.channels.iter().any(Channel::is_receiving) => {
+            server.own_missing_from(primary)
+        }
+        Some(_) if is_receiving => findings::errant_transactions(primary, server),
+        Some(gtids) => Some(gtids),
+        None if is_receiving && !server.is_writable => None,
+        None => {
+            let state = if is_receiving { "accepts writes" } else { "does not replicate" };
+            let measured = format!("{} {state}, and its transactions cannot be compared", probed.name());
+            return Some(Objection::new("errant", ObjectionKind::Unknown, measured, rule).allow("diverged"));
+        }
     };
+    let gtids = gtids.filter(|gtids| !gtids.is_empty())?;
     Some(
         Objection::new(
             "errant",

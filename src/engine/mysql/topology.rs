@@ -81,6 +81,11 @@ fn member(
         member.replication = Some(channel.state());
         // An applier that stopped without an error was stopped by an administrator.
         member.replay_paused = !channel.is_applying() && channel.applier_error.is_none();
+        member.incomplete = if channel.applier_error.is_some() && !channel.is_applying() {
+            Some("has stopped applying transactions".to_owned())
+        } else {
+            channel.filters.first().map(|filter| format!("has a replication filter ({filter})"))
+        };
         member.sync = primary.as_ref().ok().map(|_| sync_state(server, sync));
     }
     member

@@ -1,9 +1,9 @@
 //! Findings that are specific to PostgreSQL.
 
-use super::server::Server;
+use super::server::{Lsn, Server};
 use super::topology::ProbedPod;
 use crate::engine::answer::one_line;
-use crate::model::{Code, Finding, Pod, Severity, Workload};
+use crate::model::{Code, Finding, Known, Member, Pod, PodName, Severity, Topology, Workload};
 use crate::phrase;
 
 /// A prepared transaction at least this old counts as orphaned: a running transaction manager finishes within seconds.
@@ -44,6 +44,29 @@ pub(super) fn missing_slots(workload: &Workload, probed_pods: &[ProbedPod<'_>]) 
 .next((slot == name.replace('-', "_")).then(repair)))
     };
     standbys.into_iter().filter_map(finding).collect()
+}
+
+/// The primary, and the bytes of WAL that a standby has beyond it. A primary that has lost WAL, or was restored, stays on its timeline.
+/// A standby that streams can seem ahead because it was probed later.
+pub(super) fn wal_ahead<'t>(topology: &'t Topology, standby: &Member) -> Option<(&'t PodName, u64)> {
+    let position = |member: &Member| Some(Lsn::try_from(member.position.clone()?).ok()?.0);
+    let is_comparable =
+        |primary: &&Member| primary.system_id == standby.system_id && standby.receiving == Some(Known::Value(false));
+    let primary = topology.primaries().next().filter(is_comparable)?;
+    Some((&primary.pod, position(standby)?.checked_sub(position(primary)?).filter(|bytes| *bytes > 0)?))
+}
+
+/// A primary with less WAL than a standby of its timeline.
+pub(super) fn primary_behind(topology: &Topology) -> Option<Finding> {
+    let timeline = topology.primaries().next().filter(|_| topology.primaries().count() == 1)?.timeline;
+    let standbys = topology.members.iter().filter(|member| member.timeline == timeline);
+    let ahead = standbys.filter_map(|standby| Some((&standby.pod, wal_ahead(topology, standby)?)));
+    let (standby, (primary, bytes)) = ahead.max_by_key(|(_, (_, bytes))| *bytes)?;
+    let message = format!(
+        "pod/{primary} is the primary with older data than its standby: {standby} has {} more WAL",
+        phrase::bytes(bytes)
+    );
+    Some(Finding::new(Severity::Critical, Code::PrimaryBehind, &format!("pod/{primary}"), message))
 }
 
 /// A replica with a configured replay delay.

@@ -1,7 +1,6 @@
 //! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
 
 use super::operations::{CREATE_SLOTS, DROP_SLOTS};
-use super::server::Lsn;
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology};
 use crate::phrase::bytes;
@@ -16,7 +15,11 @@ const SLOT_TIMEOUT: Timeout = Timeout::seconds(90);
 pub(in crate::engine) fn removal(topology: &Topology, request: &RemovalRequest<'_>) -> Removal {
     let member = topology.member(&request.name);
     Removal {
-        objections: member.map(|member| objections(topology, member)).unwrap_or_default(),
+        objections: member
+            .into_iter()
+            .flat_map(|member| objections(topology, member))
+            .chain(check_repmgr(request))
+            .collect(),
         rejoined_when: member.and_then(streaming_check).into_iter().collect(),
         after: member_slots(topology, request)
             .into_iter()
@@ -51,18 +54,23 @@ pub(in crate::engine) fn objections(topology: &Topology, member: &Member) -> Vec
     check_no_cascade(member).into_iter().chain(check_not_ahead(topology, member)).collect()
 }
 
-/// A primary that has lost WAL, or was restored, stays on its timeline. Only a standby that streams can seem ahead because it was probed later.
 fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {
-    let position = |member: &Member| Some(Lsn::try_from(member.position.clone()?).ok()?.0);
-    let primary = topology.primaries().next().filter(|_| member.receiving == Some(Known::Value(false)))?;
-    let ahead = position(member)?.checked_sub(position(primary)?).filter(|bytes| *bytes > 0)?;
-    let measured = format!("{} has {} of WAL that {} does not have", member.pod, bytes(ahead), primary.pod);
+    let (primary, ahead) = super::findings::wal_ahead(topology, member)?;
+    let measured = format!("{} has {} of WAL that {primary} does not have", member.pod, bytes(ahead));
     let rule = "a member that may have unreplicated transactions cannot be removed";
-    Some(
-        Objection::new("diverged", ObjectionKind::Permanent, measured, rule)
-            .hint("save the data that you need from it first")
-            .allow("diverged"),
-    )
+    let objection = Objection::new("diverged", ObjectionKind::Permanent, measured, rule);
+    Some(objection.hint("save the data that you need from it first").allow("diverged"))
+}
+
+/// repmgr elects a primary with a majority of the registered nodes, and this program does not unregister one.
+fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
+    let mut variables = request.workload.template.containers.iter().flat_map(|container| &container.env_names);
+    (!request.remaining.is_empty() && variables.any(|name| name.starts_with("REPMGR_"))).then(|| {
+        let rule = "a failover needs a majority of the registered nodes";
+        Objection::new("quorum", ObjectionKind::Permanent, "repmgr would still count the removed node", rule)
+            .hint("run `repmgr standby unregister --node-id ID` on the primary right after the removal")
+            .allow("quorum")
+    })
 }
 
 /// Refuses while other standbys stream from this one: they would lose their upstream.

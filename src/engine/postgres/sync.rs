@@ -1,7 +1,7 @@
 //! `synchronous_standby_names`: the standbys that commits wait for.
 
 use super::server::{Server, Standby};
-use crate::model::{Known, Needs, Part, PartCopy, PodName, SyncRule};
+use crate::model::{CopyState, Known, Needs, Part, PartCopy, PodName, SyncRule};
 
 /// Reads the primary's setting; `None` if commits wait for no standby.
 pub(super) fn rule(primary: &Server) -> Option<SyncRule> {
@@ -19,12 +19,18 @@ pub(super) fn rule(primary: &Server) -> Option<SyncRule> {
 /// can turn it on. `pod_of` finds the pod of a standby.
 pub(super) fn optional_part(primary: &Server, pod_of: impl Fn(&Standby) -> Option<PodName>) -> Option<Part> {
     let setting = primary.settings.synchronous_standby_names.as_deref()?.trim();
-    let listed = primary.standbys.iter().filter(|row| row.sync_state.as_deref().is_some_and(|state| state != "async"));
-    let copies = listed.map(|row| PartCopy::new(pod_of(row), row.state.as_deref() == Some("streaming"))).collect();
-    let part =
-        Part { noun: "replica", name: None, needs: Needs::Confirmations(required_standbys(setting) as usize), copies };
+    let is_confirming = |row: &&Standby| {
+        row.state.as_deref() == Some("streaming") && row.sync_state.as_deref().is_some_and(|state| state != "async")
+    };
+    let copy = |row: &Standby| match pod_of(row) {
+        None => PartCopy { pod: None, state: CopyState::Unknown("a synchronous standby matches no pod".to_owned()) },
+        pod => PartCopy::new(pod, true),
+    };
+    let (copies, required): (Vec<_>, _) =
+        (primary.standbys.iter().filter(is_confirming).map(copy).collect(), required_standbys(setting) as usize);
     // Without enough standbys already, no application can depend on the setting.
-    (!setting.is_empty() && rule(primary).is_none() && part.shortage(|_| false).is_none()).then_some(part)
+    let is_usable = !setting.is_empty() && rule(primary).is_none() && copies.len() >= required;
+    is_usable.then_some(Part { noun: "replica", name: None, needs: Needs::Confirmations(required), copies })
 }
 
 /// Counts the standbys that a `synchronous_standby_names` value requires.

@@ -63,7 +63,7 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
             Some(probed_pods.iter().find(|probed| is_row_of(std::ptr::from_ref(row), probed))?.pod.name())
         })
     });
-    Topology {
+    let mut topology = Topology {
         version: version(probed_pods, &primary),
         members: members.collect(),
         slots: responding(probed_pods).flat_map(|(pod, server)| slots(pod, server, probed_pods)).collect(),
@@ -76,7 +76,9 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         objections: Vec::new(),
         findings: responding(probed_pods).flat_map(|(pod, server)| findings::server_findings(pod, server)).collect(),
         sync,
-    }
+    };
+    topology.findings.extend(findings::primary_behind(&topology));
+    topology
 }
 
 /// Lists the pods whose servers responded.

@@ -25,6 +25,7 @@ fn workload_finding(severity: Severity, code: Code, workload: &Workload, predica
 pub(super) fn replication_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let mut found = server_findings(probed_pods);
     found.extend(stale_masters(probed_pods));
+    found.extend(empty_master(probed_pods));
     found.extend(sentinel_findings(workload, probed_pods));
     found
 }
@@ -144,6 +145,23 @@ fn stale_masters(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     masters().filter(|master| master.name() != elected.name()).map(finding).collect()
 }
 
+/// A master that has started without the data of its replicas, before they have resynced from it.
+fn empty_master(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+    let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
+    let [probed @ ProbedPod { server: Ok(master), .. }] = masters[..] else { return None };
+    let replicas = probed_pods.iter().filter_map(|probed| Some((probed.name(), probed.server()?)));
+    let unrelated =
+        replicas.filter(|(_, server)| server.upstream.is_some() && server.comparable_offset(master).is_none());
+    let (keys, replica) = unrelated.filter_map(|(name, server)| Some((*server.keys.value()?, name))).max()?;
+    let own = *master.keys.value().filter(|own| **own < keys / 2)?;
+    let predicate = format!("is the master with less data than its replica: {own} keys, {keys} on {replica}");
+    let why = "replicas delete their data as soon as they connect to it";
+    let action = format!(
+        "unless these keys were deleted on purpose, run `REPLICAOF NO ONE` on {replica} now, and make it the master"
+    );
+    Some(pod_finding(Severity::Critical, Code::PrimaryBehind, probed, &predicate, why).option(action, None))
+}
+
 /// Nodes that respond, while others fail to reach them at an address that their pods no longer have.
 fn changed_addresses(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &ClusterView<'_>) -> Option<Finding> {
     let listed = || probed_pods.iter().filter_map(ProbedPod::nodes).flat_map(|nodes| &nodes.others);
@@ -183,7 +201,10 @@ fn changed_addresses(workload: &Workload, probed_pods: &[ProbedPod<'_>], view: &
     );
     let why = "the nodes cannot find each other, because their pods got new IP addresses";
     let finding = workload_finding(Severity::Warning, Code::AddressesChanged, workload, &predicate, why);
-    Some(finding.option("introduce the nodes at their new addresses; add the login if there is one", meet))
+    Some(finding.option("introduce the nodes at their new addresses; add the login if there is one", meet).option(
+        "afterwards, run `CLUSTER REPLICATE` with the ID of its master on each replica that stays disconnected",
+        None,
+    ))
 }
 
 /// Slots without a master, or a cluster that is down because it has no majority.

@@ -43,9 +43,9 @@ impl Block<'_> {
         let reference = cause.reference();
         let consequences = report.findings.iter().filter(|finding| finding.caused_by.contains(&reference));
         if is_wide {
-            consequences.for_each(|finding| self.line("causes: ", &with_code(finding), DIM));
+            consequences.for_each(|finding| self.line("leads to: ", &with_code(finding), DIM));
         } else {
-            self.line("causes: ", &summarise(consequences), DIM);
+            self.line("leads to: ", &summarise(consequences), DIM);
         }
         if let Some(next) = &cause.next {
             paragraph::command(self.out, indent, next, self.screen);

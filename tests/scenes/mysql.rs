@@ -1,0 +1,80 @@
+//! Removals of MySQL members that may have the only copy of transactions.
+
+use crate::exec::prints;
+use crate::recorded;
+use crate::scene::Scene;
+
+/// The uuid of a server that is not a member.
+const OTHER_SERVER: &str = "00000000-e5b4-11f1-8eda-22812534944c";
+
+/// The output of `scale-down` by one, with the recordings of a state, which `change` edits for each ordinal.
+fn scale_down(state: &'static str, change: fn(usize, String) -> String, more: &[&str]) -> (Option<i32>, String) {
+    let scene = Scene::new("db", "mysql:9", 3);
+    scene.exec(move |_, call| {
+        prints(change(call.ordinal(), recorded(&format!("mysql/9.7.4/{state}-{}.txt", call.pod))))
+    });
+    let output = scene.run(&[&["scale-down", "db", "--dry-run"], more].concat());
+    (output.code, format!("{output:?}"))
+}
+
+#[track_caller]
+fn assert_refused(state: &'static str, change: fn(usize, String) -> String, reason: &str) {
+    let (code, output) = scale_down(state, change, &["--by", "1"]);
+    assert!(code == Some(4) && output.contains(reason), "{output}");
+}
+
+/// The header and the row of the replication channel of db-1, with some other values.
+fn channel(values: &[(&str, &str)]) -> String {
+    let text = recorded("mysql/9.7.4/healthy-db-1.txt");
+    let mut lines = text.lines().skip_while(|line| *line != "replication").skip(1);
+    let (header, row) = (lines.next().unwrap(), lines.next().unwrap());
+    let value = |(name, own)| values.iter().find(|(key, _)| *key == name).map_or(own, |(_, value)| *value);
+    format!("{header}\n{}\n", header.split('\t').zip(row.split('\t')).map(value).collect::<Vec<_>>().join("\t"))
+}
+
+#[test]
+fn a_replica_with_a_stopped_applier_or_a_filter_is_no_copy() {
+    assert_eq!(scale_down("healthy", |_, text| text, &["--by", "1"]).0, Some(0));
+    assert_refused("conflict", |_, text| text, "db-1 has stopped applying transactions");
+    let filtered = |ordinal, text: String| {
+        if ordinal == 1 { text.replace(&channel(&[]), &channel(&[("Replicate_Do_DB", "reports")])) } else { text }
+    };
+    assert_refused("healthy", filtered, "db-1 has a replication filter");
+}
+
+#[test]
+fn a_writable_replica_without_gtids_may_have_transactions_of_its_own() {
+    let change = |ordinal, text: String| {
+        let text = text.replace("gtid_mode\tON", "gtid_mode\tOFF");
+        if ordinal == 2 { text.replace("read_only\tON", "read_only\tOFF") } else { text }
+    };
+    assert_refused("healthy", change, "db-2 accepts writes, and its transactions cannot be compared");
+}
+
+#[test]
+fn a_stopped_channel_on_the_primary_lifts_no_check() {
+    let change = |ordinal, text: String| {
+        let old = [
+            ("Source_Host", "old"),
+            ("Source_UUID", OTHER_SERVER),
+            ("Source_Server_Id", "7"),
+            ("Replica_IO_Running", "No"),
+            ("Replica_SQL_Running", "No"),
+        ];
+        match ordinal {
+            0 => text.replacen("replication\n", &format!("replication\n{}", channel(&old)), 1),
+            2 => {
+                text.replace("gtid_executed\t", &format!("gtid_executed\t153082be-e5b4-11f1-8eda-22812534944c:1-500,"))
+            }
+            _ => text,
+        }
+    };
+    assert_refused("healthy", change, "db-2 has errant transactions");
+    assert!(scale_down("healthy", change, &["--replicas", "1"]).1.contains("only the primary would remain"));
+}
+
+#[test]
+fn a_group_is_not_stopped_completely() {
+    let (code, output) = scale_down("group-healthy", |_, text| text, &["--replicas", "0", "--to-zero"]);
+    assert!(code == Some(4) && output.contains("must be bootstrapped manually"), "{output}");
+}
