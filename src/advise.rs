@@ -38,10 +38,11 @@ impl Planner<'_> {
         let (action, command) = match self.objections(proposal, allowed.clone())?.first() {
             Some(Objection { measured, hint, .. }) => {
                 let hint = hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
-                (format!("{}; refused now: {measured}{hint}", option.action), None)
+                let action = option.action.split(';').next().unwrap_or_default();
+                (format!("{action} (not with this plugin now: {measured}{hint})"), None)
             }
             None => (
-                format!("{}; needs an override: {}", option.action, first.measured),
+                format!("{} (needs --allow, because {})", option.action, first.measured),
                 Some(format!("{command} --allow {} --dry-run", allowed.join(","))),
             ),
         };

@@ -274,16 +274,27 @@ impl<'s, 'a> Subject<'s, 'a> {
                 let claim = pvc()
                     .filter(|pvc| pvc.usage.is_none_or(|usage| usage.used_bytes >= usage.capacity_bytes / 2))?
                     .claim?;
+                (claim.requested_bytes? <= claim.capacity_bytes?).then_some(())?;
                 set.index.class(claim.class.as_ref()?).filter(|class| class.expandable)?;
-                format!("{}Gi", claim.capacity_bytes?.max(claim.requested_bytes?).saturating_mul(3).div_ceil(2 << 30))
+                format!("{}Gi", claim.capacity_bytes?.saturating_mul(3).div_ceil(2 << 30))
             }
             "older" => {
                 let seconds = workload.meta.created?.duration_since(pvc()?.claim?.meta.created?).as_secs();
                 (seconds > EARLIER_SECONDS).then(|| phrase::duration(seconds))?
             }
+            "alive" => self.ordinal.filter(|ordinal| self.takes_part_in_replication(ordinal))?.name.to_string(),
             "id" => self.member_id.clone()?,
             _ => return None,
         })
+    }
+
+    /// Whether a member is seen to run: it responds, it receives changes, or only it can be the source of those that others receive.
+    fn takes_part_in_replication(&self, ordinal: &OrdinalContext<'_>) -> bool {
+        let (members, is_receiving) = (&self.topology.members, super::replication::is_receiving);
+        let are_replicas =
+            members.iter().all(|member| member.pod == ordinal.name || member.role == Known::Value(Role::Replica));
+        self.topology.member(&ordinal.name).is_some_and(|own| own.role.value().is_some() || is_receiving(own))
+            || are_replicas && self.topology.upstream.is_none() && members.iter().any(is_receiving)
     }
 
     /// Whether another member is the only primary, or there are peers that serve.
@@ -315,7 +326,7 @@ fn member_id(member: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older id";
+    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older alive id";
 
     #[test]
     fn the_tables_use_only_known_placeholders_and_engines() {

@@ -3,17 +3,19 @@
 use super::context::{ClaimContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::report::PodState;
-use super::state::{CREATING, STARTUP_GRACE_SECONDS};
+use super::state::CREATING;
 use super::volume_nodes_hint;
 use crate::model::{Code, Node, NodeName, Resource, Severity};
 use crate::phrase::{self, kubectl};
+
+/// After every move of a pod, detaching and attaching may take this long.
+const DETACH_SECONDS: i64 = 120;
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     for ordinal in context.ordinals.iter().filter(|one| matches!(&one.state, PodState::Pending(why) if why == CREATING))
     {
         let Some((pod, node)) = ordinal.pod.and_then(|pod| Some((pod, pod.node.as_ref()?))) else { continue };
-        // Detaching takes some seconds after every move of a pod.
-        let is_overdue = context.index.seconds_since(pod.meta.created).is_none_or(|age| age >= STARTUP_GRACE_SECONDS);
+        let is_overdue = context.index.seconds_since(pod.meta.created).is_none_or(|age| age >= DETACH_SECONDS);
         for pvc in ordinal.claims.iter().filter(|_| is_overdue) {
             findings
                 .add_optional(check_affinity(context, ordinal, pvc).or_else(|| check_attachments(context, node, pvc)));
@@ -62,6 +64,11 @@ fn check_attachments(context: &SetContext<'_>, node: &NodeName, pvc: &ClaimConte
     Some(if host.is_none() && context.index.has_read(Resource::Nodes) {
         finding.option(
             format!("{old} no longer exists: if its machine is off, detach the disk at the provider, then remove the finalizer of the attachment"),
+            kubectl("describe volumeattachment {}", &[&other.meta.name]),
+        )
+    } else if host.is_none_or(Node::is_ready) && other.meta.deleting.is_some() {
+        finding.option(
+            "it is being detached: wait, or correct the error of the driver",
             kubectl("describe volumeattachment {}", &[&other.meta.name]),
         )
     } else if host.is_none_or(Node::is_ready) {

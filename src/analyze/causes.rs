@@ -53,7 +53,14 @@ const REPLICATION: &[Code] = &[Code::ReplicationBroken, Code::TimelineDiverged, 
 const NETWORK: &[Code] = &[Code::AddressesChanged, Code::NetworkPartition];
 
 /// Findings about members that form several clusters.
-const SPLIT: &[Code] = &[Code::SeparateCluster];
+const SPLIT: &[Code] = &[Code::SeparateCluster, Code::TwoPrimaries];
+
+/// Findings about a database whose members fail their readiness probes.
+const UNAVAILABLE: &[Code] = &[Code::AlarmRaised, Code::MemberNotServing, Code::SlotsUnserved];
+
+/// Parts of the suggested commands that replace pods.
+const RESTARTING_COMMANDS: [&str; 4] =
+    ["delete pod ", "rollout undo ", "\"partition\":0", "out-of-service=nodeshutdown"];
 
 /// The longest chain of causes: with `OrderedReady`, all missing pods wait for the same one.
 const MAX_DEPTH: usize = 8;
@@ -66,6 +73,10 @@ pub(super) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
     }
     let causes = Causes::new(database, topology, &all);
     let roots: Vec<Vec<FindingRef>> = all.iter().map(|raw| causes.roots(raw, MAX_DEPTH).unwrap_or_default()).collect();
+    let is_outage = database.ordinals().all(is_stopped);
+    let risk = causes
+        .any(&[Code::ClaimTerminating, Code::ClaimLost, Code::DataWithoutClaim])
+        .map(|raw| raw.finding.code.as_str());
     let mut consequences: HashMap<FindingRef, Vec<Finding>> = HashMap::new();
     for (raw, roots) in all.iter().zip(&roots) {
         for root in roots {
@@ -76,6 +87,23 @@ pub(super) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
         finding.caused_by = roots;
         for consequence in consequences.get(&finding.reference()).into_iter().flatten() {
             inherit(finding, consequence);
+        }
+        if is_outage && finding.is_cause() && finding.code == Code::PodRestarting {
+            finding.severity = Severity::Critical;
+        }
+        if let Some(risk) = &risk {
+            withhold_restarts(finding, risk);
+        }
+    }
+}
+
+/// Removes the commands that replace pods, while that would lose their data.
+fn withhold_restarts(finding: &mut Finding, risk: &str) {
+    let restarts = |command: &mut String| RESTARTING_COMMANDS.iter().any(|words| command.contains(words));
+    for option in &mut finding.options {
+        if option.command.take_if(restarts).is_some() {
+            option.action =
+                format!("not before the data is safe ({risk}): {}", option.action.replace("; its PVCs are kept", ""));
         }
     }
 }
@@ -95,7 +123,10 @@ fn inherit(cause: &mut Finding, consequence: &Finding) {
         cause.options.extend(consequence.next.clone().map(stop));
     }
     let position = match consequence.code {
-        Code::NoPrimary | Code::VolumeFull => 0,
+        Code::VolumeFull => 0,
+        // A pod is mended without losing data; a node may take hours.
+        Code::NoPrimary if cause.code == Code::NodeNotReady => 0,
+        Code::NoPrimary => cause.options.len(),
         // A node or a volume does not fail because of the template.
         Code::RolloutStuck if POD.contains(&cause.code) => cause.options.len(),
         _ => return,
@@ -190,10 +221,15 @@ impl<'s, 'a> Causes<'s, 'a> {
                     .find(|lower| is_ordered && lower.ordinal < ordinal.ordinal && !lower.is_ready());
                 self.storage(ordinal, &[Code::ClaimTerminating]).or_else(|| self.trouble_of(lower?))
             }
-            Code::PodNotReady if is_running => suspect().or_else(|| pod(MEMBER)).or_else(|| pod(REPLICATION)),
+            Code::PodNotReady if is_running => suspect()
+                .or_else(|| pod(MEMBER))
+                .or_else(|| pod(REPLICATION))
+                .or_else(|| self.about(&self.database.first().workload.database_display(), UNAVAILABLE)),
             Code::PodNotReady if matches!(ordinal.state, PodState::Failed(_)) => node(&[Code::NodePressure]),
             Code::PodNotReady | Code::PodRestarting => node_down().or_else(suspect),
-            Code::VolumeFull => pod(&[Code::ArchivingFails])
+            Code::VolumeFull => self
+                .about(&raw.finding.subject, &[Code::ResizePending])
+                .or_else(|| pod(&[Code::ArchivingFails]))
                 .or_else(|| pod(&[Code::SlotInactive]).filter(|_| self.is_filled_by_slots(ordinal))),
             Code::MemberNotServing if raw.suspect.is_some() => {
                 return self.of_each(|other| is_down(other) && !self.has_role(other));
@@ -218,6 +254,7 @@ impl<'s, 'a> Causes<'s, 'a> {
                 return self.of_each(|other| other.name != ordinal.name && !other.is_ready());
             }
             Code::SlotInactive => return self.of_inactive_slots(ordinal),
+            Code::TimelineDiverged => self.any(&[Code::PrimaryBehind]),
             Code::SentinelWrongMaster => self.any(&[Code::StalePrimary]),
             _ => None,
         };
@@ -276,7 +313,13 @@ impl<'s, 'a> Causes<'s, 'a> {
         if self.has_lost_quorum() {
             return self.of_each(is_stopped);
         }
-        if self.topology.members.iter().any(is_receiving) {
+        // If all other members are replicas, the only one without a role was the primary. A system that elects its
+        // primary has a reason of its own for not replacing it.
+        let is_elected = self.topology.findings.iter().any(|finding| finding.code == Code::NoPrimary);
+        let is_only_unknown = self.database.ordinals().filter(|ordinal| !self.has_role(ordinal)).count() == 1
+            && !self.topology.is_peer_cluster()
+            && !is_elected;
+        if is_only_unknown || self.topology.members.iter().any(is_receiving) {
             return self.of_each(|ordinal| !self.has_role(ordinal));
         }
         let was_primary = |ordinal: &OrdinalContext<'_>| {

@@ -91,9 +91,9 @@ pub(super) fn known_error(engine: &str, log: &str, least: Relevance) -> Option<S
     advice::log_texts(engine).find_map(find)
 }
 
-/// The lines of a log, the last first, without the frames of stack traces.
+/// The lines of a log, the last first, without the frames of stack traces and the statements of clients.
 fn messages(log: &str) -> impl Iterator<Item = &str> {
-    log.lines().rev().filter(|line| !line.trim().is_empty() && !line.starts_with('\t'))
+    log.lines().rev().filter(|line| !line.trim().is_empty() && !line.starts_with('\t') && !line.contains("STATEMENT:"))
 }
 
 /// The last error in a log, or else its last line.
@@ -111,7 +111,21 @@ fn excerpt(line: &str, at: usize) -> String {
     // Backticks mark the commands that this program suggests.
     let text: String = line.chars().skip(start).take(MAX_LINE_CHARS).map(|c| if c == '`' { '\'' } else { c }).collect();
     let dots = |is_cut| if is_cut { "..." } else { "" };
-    format!("{}{}{}", dots(start > 0), phrase::clause(&text), dots(start + MAX_LINE_CHARS < total))
+    format!("{}{}{}", dots(start > 0), without_passwords(&phrase::clause(&text)), dots(start + MAX_LINE_CHARS < total))
+}
+
+/// Masks passwords in URLs and in assignments. A log can have secrets in any other form, too.
+fn without_passwords(line: &str) -> String {
+    let mask = |word: &str| {
+        let in_url = word
+            .split_once("://")
+            .and_then(|(scheme, rest)| Some(format!("{scheme}://***@{}", rest.rsplit_once('@')?.1)));
+        let is_secret =
+            |key: &str| ["password", "secret", "token"].iter().any(|end| key.to_ascii_lowercase().ends_with(end));
+        let assigned = || word.split_once('=').filter(|(key, _)| is_secret(key)).map(|(key, _)| format!("{key}=***"));
+        in_url.or_else(assigned).unwrap_or_else(|| word.to_owned())
+    };
+    line.split(' ').map(mask).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
@@ -124,6 +138,12 @@ mod tests {
         assert_eq!(last_error(log).as_deref(), Some("FATAL: no quorum"));
         assert_eq!(last_error("starting\nbye\n").as_deref(), Some("bye"));
         assert_eq!(last_error("\n"), None);
+    }
+
+    #[test]
+    fn passwords_are_masked() {
+        let line = last_error("FATAL: postgresql://repl:hunter2@db-0/x PGPASSWORD=hunter2 port=1").unwrap();
+        assert_eq!(line, "FATAL: postgresql://***@db-0/x PGPASSWORD=*** port=1");
     }
 
     #[test]

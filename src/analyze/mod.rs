@@ -141,7 +141,7 @@ fn analyse(
     let report = |set| assemble(database, set, recognised.clone(), &topology, &replication, criteria);
     let (mut reports, mut findings): (Vec<Report>, Vec<Findings>) = database.sets.iter().map(report).unzip();
     causes::link(database, &topology, &mut findings);
-    let (alarm, safe_to_stop) = verdict::describe(database, &replication, &reports);
+    let (alarm, safe_to_stop) = verdict::describe(database, &topology, &replication, &reports);
     for (report, findings) in reports.iter_mut().zip(findings::finish(findings)) {
         report.head.verdict = format!("{alarm}{safe_to_stop}");
         report.head.alarm.clone_from(&alarm);

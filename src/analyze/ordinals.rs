@@ -241,7 +241,14 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Orphan
     // The undo of a run may need the PVC.
     let has_run =
         context.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == context.workload.meta.uid));
-    !has_run && made_by_set && one_primary && copies && context.desired_ordinals().all(OrdinalContext::is_ready)
+    let in_use = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter_map(|pvc| pvc.claim);
+    let may_be_original = claim.is_some_and(|claim| claim.predates(in_use));
+    !may_be_original
+        && !has_run
+        && made_by_set
+        && one_primary
+        && copies
+        && context.desired_ordinals().all(OrdinalContext::is_ready)
 }
 
 fn describe_deletion(orphaned: &[&OrphanedClaim]) -> String {

@@ -200,7 +200,8 @@ fn check_autoscaler_conflict(context: &SetContext<'_>, topology: &Topology) -> O
         },
     };
     let shares_data = topology.is_peer_cluster() || topology.parts.iter().any(|part| part.needs == Needs::Quorum);
-    let remedy = if shares_data {
+    let removes_data = scaler.desired_replicas < replicas && !context.workload.claim_templates.is_empty();
+    let remedy = if shares_data || removes_data {
         "delete the autoscaler: it removes members that have votes or data".to_owned()
     } else {
         remedy

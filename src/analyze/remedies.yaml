@@ -1,6 +1,10 @@
 # What to do about a finding that has no command of its own. The format is that of symptoms.yaml; the first row that matches applies.
 
 - codes: [node-not-ready]
+  why: "{alive} still takes part in replication, so the machine runs: do not mark it out of service"
+  options:
+    - repair its kubelet, or its connection to the API server => describe node {name}
+- codes: [node-not-ready]
   options:
     - bring the node back => describe node {name}
     - if that machine is certainly powered off, move {unpinned} to another node => MIGRATE
@@ -107,11 +111,11 @@
 - codes: [two-primaries]
   texts: ["primaries:"]
   options:
-    - keep the member with the data that clients need; save the writes of the others, then re-clone them => stateful status {database} -n {ns} -o wide
+    - compare their positions, and keep the member with the data that clients need; save the writes of the others, then re-clone them => stateful status {database} -n {ns} -o wide
     - if they are independent servers on purpose, annotate the StatefulSet with kubectl-stateful.io/engine=generic
 - codes: [stale-primary, two-primaries]
   options:
-    - keep the member with the data that clients need; save the writes of the others, then re-clone them => stateful status {database} -n {ns} -o wide
+    - compare their positions, and keep the member with the data that clients need; save the writes of the others, then re-clone them => stateful status {database} -n {ns} -o wide
 - codes: [network-partition, addresses-changed]
   options:
     - check the network between the members => get networkpolicies -n {ns}
@@ -132,7 +136,7 @@
   texts: [is on timeline]
   options:
     - make it replicate from {primary} => REPAIR
-    - if that fails, save any data that you need from it, then rewind or re-clone it
+    - if it cannot follow the primary, save any data that you need from it, then rewind or re-clone it
 - codes: [timeline-diverged]
   options:
     - find out which member has the right data, then re-clone the others
@@ -227,9 +231,12 @@
   options:
     - wait, and add or remove no member meanwhile
 - codes: [alarm-raised]
+  texts: [nospace]
   options:
-    - "NOSPACE: compact, run `etcdctl defrag` on one member at a time, then `etcdctl alarm disarm`"
-    - "CORRUPT: replace the members that differ in `etcdctl endpoint hashkv --cluster`"
+    - compact, run `etcdctl defrag` on one member at a time, then `etcdctl alarm disarm`
+- codes: [alarm-raised]
+  options:
+    - replace the members that differ in `etcdctl endpoint hashkv --cluster`
 - codes: [schema-disagreement]
   options:
     - if this lasts for minutes, restart the members of the smaller group one at a time
@@ -242,7 +249,7 @@
     - bring back the members with the replicas; forcing a leader without them loses data => get pods -n {ns} -o wide
 - codes: [under-replicated]
   options:
-    - find in the logs of the lagging brokers why they do not fetch; do not restart the brokers that are in sync
+    - find in the logs of the lagging brokers why they do not fetch; do not restart or delete the brokers that are in sync
 - codes: [throttle-left]
   options:
     - delete the throttle of the topics and brokers with `kafka-configs.sh --alter --delete-config`

@@ -15,9 +15,6 @@ use crate::model::{
 };
 use crate::phrase;
 
-/// The PVCs of one installation are created within this time.
-const INSTALLATION_SECONDS: i64 = 3600;
-
 struct ReplicationCheck<'s, 'a> {
     database: &'s DatabaseContext<'a>,
     topology: &'s Topology,
@@ -292,12 +289,13 @@ impl ReplicationCheck<'_, '_> {
 
     /// The members of the cluster whose first PVC is clearly older than all PVCs of the others.
     fn oldest_cluster<'c, 'm>(&self, clusters: &'c BTreeMap<&str, Vec<&'m Member>>) -> Option<&'c Vec<&'m Member>> {
-        let created = |member: &&Member| self.database.ordinal_of(&member.pod)?.claims.first()?.claim?.meta.created;
-        let ages = clusters.values().map(|members| Some((members.iter().filter_map(created).min()?, members)));
-        let mut ages: Vec<_> = ages.collect::<Option<_>>()?;
-        ages.sort_by_key(|(created, _)| *created);
-        let [(first, members), (second, _), ..] = ages[..] else { return None };
-        (second.duration_since(first).as_secs() > INSTALLATION_SECONDS).then_some(members)
+        let claim = |member: &&Member| self.database.ordinal_of(&member.pod)?.claims.first()?.claim;
+        let is_oldest = |(id, members): &(&&str, &Vec<&Member>)| {
+            let others =
+                || clusters.iter().filter(|(other, _)| other != id).flat_map(|(_, members)| members).filter_map(claim);
+            members.iter().filter_map(claim).any(|own| own.predates(others()))
+        };
+        clusters.iter().find(is_oldest).map(|(_, members)| members)
     }
 
     fn check_replica(&self, member: &Member, findings: &mut Findings) {

@@ -82,7 +82,7 @@ pub(super) fn find(context: &SetContext<'_>, rollout: &Rollout, findings: &mut F
                     pronoun_has(&outdated)
                 ),
             )
-            .why("with OnDelete, a pod gets the new revision only after it is deleted manually"),
+            .why("with OnDelete, a pod gets the new revision only after it is deleted; delete one only while it is safe to stop"),
         ),
         Rollout::Complete | Rollout::InProgress { .. } | Rollout::Partitioned { .. } => {}
     }

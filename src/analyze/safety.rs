@@ -9,7 +9,7 @@ use super::replication::{Leadership, ReplicationState};
 use super::report::{Blocker, PodState, Rollout, Safe};
 use super::rollout;
 use crate::engine;
-use crate::model::{Known, Member, Needs, PodManagement, Role, Topology};
+use crate::model::{Code, Known, Member, Needs, PodManagement, Role, Topology};
 
 /// The inputs of the safety checks.
 pub(super) struct SafetyCheck<'s, 'a> {
@@ -70,6 +70,7 @@ impl SafetyCheck<'_, '_> {
             Err(why) => blockers.add_unknown("pdb", why),
         }
         self.check_restartable(ordinal, &mut blockers);
+        self.check_role_kept(ordinal, &mut blockers);
         self.check_data(ordinal, &mut blockers);
         self.check_remaining_members(ordinal, &mut blockers);
         blockers.verdict()
@@ -146,12 +147,27 @@ impl SafetyCheck<'_, '_> {
         }
     }
 
+    /// Whether a replica would start as one. Voters, such as sentinels, tell a new pod its role.
+    fn check_role_kept(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+        let set = self.context.workload;
+        let is_replica = self.member(ordinal).is_some_and(|member| member.role == Known::Value(Role::Replica));
+        let is_for_primary = self.database.sets.len() > 1
+            && set.template.labels.iter().any(|(key, value)| super::is_primary_label(key, value));
+        let is_elected = self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
+        if is_replica && is_for_primary && !is_elected && !set.keeps_role() {
+            blockers.add_unknown("roleReset", "its template is that of the primary: it may restart as a second one");
+        }
+    }
+
     fn check_data(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         if ordinal.pod.is_some() && self.data_without_pvc {
             blockers.add_unsafe("noClaim", "its data is not on a PVC and is deleted with the pod");
         }
         if self.topology.has_unrelated_members(self.context.workload) {
             blockers.add_unsafe("clusters", "the members report different cluster IDs");
+        }
+        if let Some(behind) = self.topology.findings.iter().find(|finding| finding.code == Code::PrimaryBehind) {
+            blockers.add_unsafe("diverged", behind.summary());
         }
         if let Some(how) = self.replication.divergence_of(&ordinal.name) {
             blockers.add_unsafe("diverged", format!("it {how}: it may have unreplicated transactions"));

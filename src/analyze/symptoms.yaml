@@ -35,7 +35,7 @@
   options:
     - add them to the template, also for init containers => describe resourcequota -n {ns}
 - codes: [pod-missing]
-  texts: [exceeded quota]
+  texts: [exceeded quota, insufficient quota]
   cause: is refused by a ResourceQuota
   options:
     - raise the quota, or free what it counts => describe resourcequota -n {ns}
@@ -59,6 +59,13 @@
   cause: has an invalid template
   options:
     - correct the template; a name of a StatefulSet must not be longer than 52 characters => get statefulset {set} -n {ns} -o yaml
+- codes: [pod-missing]
+  texts: [because it is being terminated]
+  cause: is in a namespace that is being deleted
+  critical: true
+  why: its PVCs are deleted with the namespace, and this cannot be undone
+  options:
+    - 'set the reclaim policy of every PV to Retain now => patch pv {pv} --type merge -p ''{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'''
 
 # Provisioning
 
@@ -127,8 +134,15 @@
 
 # Starting
 
+- codes: [pod-pending, volume-not-attached]
+  texts: [invalidvolume.notfound, code = notfound desc = volume, could not find disk, resourcenotfound]
+  cause: has no disk at the storage provider
+  critical: true
+  options:
+    - restore the disk from a snapshot, and create the PV again with its ID => get pv {pv} -o yaml
+    - or start {replica} empty, and resync it from the other members
 - codes: [pod-pending]
-  texts: [multi-attach error, already attached, volumeinuse]
+  texts: [multi-attach error, already attached, volumeinuse, is still being used]
   cause: waits for a volume that is still attached to another node
   options:
     - find that node; detach the volume only if it is no longer mounted there => get volumeattachments
@@ -184,6 +198,10 @@
 
 # Disks and permissions
 
+- texts: [too many open files]
+  cause: has too many open files
+  options:
+    - raise the limit of open files in the container runtime of its node => describe node {node}
 - texts: [could not resize shared memory segment]
   cause: has no space left in /dev/shm
   options:
@@ -518,10 +536,6 @@
   common: true
   options:
     - raise the memory limit together with the heap size of the database => describe pod {pod} -n {ns}
-- texts: [too many open files]
-  cause: has too many open files
-  options:
-    - raise the limit of open files in the container runtime of its node => describe node {node}
 - texts: [unrecognized configuration parameter, contains errors, unknown variable, unknown setting, fatal config file error, unrecognized option, configexception, "invalid yaml", flag provided but not defined]
   cause: has an invalid configuration
   why: other members may fail in the same way when they restart

@@ -37,7 +37,7 @@ fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &Vol
     let severity = if bytes.max(inodes) >= CRITICAL_PERCENT { Severity::Critical } else { Severity::Warning };
     let measured = if bytes >= FULL_PERCENT {
         let (used, all) = (phrase::bytes(usage.used_bytes), phrase::bytes(usage.capacity_bytes));
-        format!("{bytes}% full ({used} of {all})")
+        format!("{} full ({used} of {all})", phrase::percent(usage.used_bytes, usage.capacity_bytes)?)
     } else {
         format!("nearly out of inodes ({inodes}% used; {bytes}% of its bytes used)")
     };

@@ -4,7 +4,7 @@ use super::context::DatabaseContext;
 use super::names;
 use super::replication::{Leadership, ReplicationState};
 use super::report::{Report, Row, Safe};
-use crate::model::Resource;
+use crate::model::{Code, Resource, Topology};
 
 /// The verdict if no pod is safe to stop.
 const NONE_SAFE: &str = "no pod is safe to stop";
@@ -14,6 +14,7 @@ const NONE_SAFE: &str = "no pod is safe to stop";
 /// Each row is judged with all other members up, so several safe pods mean: one at a time.
 pub(super) fn describe(
     database: &DatabaseContext<'_>,
+    topology: &Topology,
     replication: &ReplicationState<'_>,
     reports: &[Report],
 ) -> (String, String) {
@@ -33,6 +34,7 @@ pub(super) fn describe(
         Leadership::None => "NO PRIMARY; ".to_owned(),
         Leadership::NoneKnown(_) if replication.is_primary_behind_login => String::new(),
         Leadership::NoneKnown(_) => "NO KNOWN PRIMARY; ".to_owned(),
+        _ if topology.findings.iter().any(|finding| finding.code == Code::NoPrimary) => "NO LEADER; ".to_owned(),
         Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => String::new(),
     };
     (primaries, safe_pods(rows))

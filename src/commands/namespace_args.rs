@@ -99,7 +99,7 @@ pub(super) fn parse_single_name(args: &[String]) -> Result<WorkloadName, Failure
 fn parse_name(word: &str) -> Result<WorkloadName, Failure> {
     let name = match word.split_once('/') {
         None => word,
-        Some((kind, name)) if KINDS.contains(&kind.to_lowercase().as_str()) => name,
+        Some((kind, name)) if kind == "database" || KINDS.contains(&kind.to_lowercase().as_str()) => name,
         Some((kind, name)) => {
             return Err(Failure::new(FailureKind::Usage, format!("{kind}/{name} is not a StatefulSet"))
                 .hint("pass a StatefulSet: NAME, sts/NAME or statefulset/NAME"));

@@ -41,7 +41,7 @@ pub struct Args {
     /// Allow scaling down to 0 replicas
     #[arg(long)]
     to_zero: bool,
-    /// Delete the PVCs of the removed pods; asks for the name of each PVC
+    /// Delete the PVCs of the removed pods; asks for the name of each, unless --yes is given
     #[arg(long)]
     delete_pvcs: bool,
     /// Override a safety check
@@ -64,6 +64,7 @@ pub struct Args {
 const OVERRIDES: &[&str] = &[
     "autoscaler",
     "diverged",
+    "ephemeral",
     "few-masters",
     "free-space",
     "gitops",

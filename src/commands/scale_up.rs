@@ -33,7 +33,7 @@ pub struct Args {
     /// Number of replicas to add
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u32).range(1..))]
     by: Option<u32>,
-    /// Delete the orphaned PVCs of the added pods, which then start empty; asks for the name of each PVC
+    /// Delete the orphaned PVCs of the added pods, which then start empty; asks for the name of each, unless --yes is given
     #[arg(long)]
     delete_pvcs: bool,
     /// Override a safety check
@@ -50,7 +50,7 @@ pub struct Args {
 }
 
 /// The values of `--allow` that apply to scaling up.
-const OVERRIDES: &[&str] = &["autoscaler", "gitops", "old-data", SELF_JOIN];
+const OVERRIDES: &[&str] = &["autoscaler", "diverged", "gitops", "old-data", SELF_JOIN];
 
 /// The most members that one run adds: its journal is limited to 1 MiB.
 const MAX_ADDED: u32 = 50;

@@ -145,6 +145,18 @@ pub fn is_addition_verified(engine: &Engine) -> bool {
     ["postgres", "etcd", "generic"].contains(&engine.name)
 }
 
+/// Whether a server on an empty volume accepts writes unless the pod template, which is not inspected, makes it a replica.
+#[must_use]
+pub fn starts_writable(engine: &Engine) -> bool {
+    ["mariadb", "mysql", "redis"].contains(&engine.name)
+}
+
+/// Whether a sole primary has all data. The other nodes of Citus, with their shards, may have no pods.
+#[must_use]
+pub fn has_full_copies(engine: &Engine) -> bool {
+    engine.name != "citus"
+}
+
 /// Whether an addition needs [`AdditionRequest::launch_settings`].
 #[must_use]
 pub fn needs_launch_settings(engine: &Engine) -> bool {

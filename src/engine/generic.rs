@@ -150,6 +150,9 @@ fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal 
             let operation = hooks::HOOK.with(&[hooks::UNDO_REMOVAL, name]);
             Undo::by(Effect::Command { pod, container, description, operation }, AppliedWhen::Idempotent, Vec::new())
         }
+        None if request.remaining.is_empty() => {
+            Undo::Impossible { why: "no member remains to add it again".to_owned() }
+        }
         None => Undo::NotNeeded { why: "hook-undo-removal is not set".to_owned() },
     };
     let drain = before.and_then(Result::ok).zip(exec_target).map(|(argv, (pod, container))| {

@@ -80,6 +80,9 @@ impl RetainedData {
 /// The annotation of a PV with the provisioner that created it, and deletes it.
 pub const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 
+/// The PVCs of one installation are created within this time.
+const INSTALLATION_SECONDS: i64 = 3600;
+
 /// The maximum length of a label value.
 const LABEL_LENGTH: usize = 63;
 
@@ -130,6 +133,15 @@ impl Claim {
     #[must_use]
     pub fn name(&self) -> ClaimName {
         ClaimName(self.meta.name.clone())
+    }
+
+    /// Whether it is from an earlier time than all of `others`, of which there is at least one. Their members may have started empty.
+    pub fn predates<'c>(&self, others: impl IntoIterator<Item = &'c Self>) -> bool {
+        let first = others.into_iter().map(|other| other.meta.created).min().flatten();
+        self.meta
+            .created
+            .zip(first)
+            .is_some_and(|(own, first)| first.duration_since(own).as_secs() > INSTALLATION_SECONDS)
     }
 }
 

@@ -72,6 +72,12 @@ impl Workload {
         self.meta.namespace == other.meta.namespace && self.database_name() == other.database_name()
     }
 
+    /// Whether its annotation declares that its pod template never changes the role of an existing member.
+    #[must_use]
+    pub fn keeps_role(&self) -> bool {
+        self.meta.annotations.get("kubectl-stateful.io/keeps-role").is_some_and(|value| value == "true")
+    }
+
     /// Whether a user means it by this name: its own, or that of its database.
     #[must_use]
     pub fn is_called(&self, name: &WorkloadName) -> bool {

@@ -460,13 +460,14 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
     if highest.as_ref() != Some(pod) {
         return Verdict::broken(format!("{pod} does not have the highest ordinal of {} replicas", set.replicas));
     }
-    // On the way to zero, the members that remain for a moment need no replica and no quorum.
-    let replicas = if matches!(plan.goal, Goal::ScaleDown { to: 0, .. }) { 0 } else { set.replicas.saturating_sub(1) };
+    // If the whole database stops, the members that remain for a moment need no replica and no quorum.
+    let stops_all = matches!(plan.goal, Goal::ScaleDown { to: 0, .. }) && situation.remaining(0).next().is_none();
+    let replicas = if stops_all { 0 } else { set.replicas.saturating_sub(1) };
     let mut objections = scale_down_objections(situation, replicas, allowed);
     objections.extend(without_overridden(scale_down::removal(situation, pod, replicas, None).objections, allowed));
-    // `kubectl apply` may have restored a policy that deletes the PVCs which the plan keeps.
-    let deletes_claims = plan.steps.iter().any(|step| matches!(step.effect, Effect::DeleteClaim { .. }));
-    objections.extend(super::objections::check_retention_policy(situation).filter(|_| !deletes_claims));
+    if !plan.steps.iter().any(|step| matches!(step.effect, Effect::DeleteClaim { .. })) {
+        objections.extend(super::objections::check_data_kept(situation, replicas, allowed));
+    }
     judge_objections(&objections)
 }
 

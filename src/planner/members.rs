@@ -4,7 +4,7 @@ use super::Situation;
 use crate::analyze::find_diverged;
 use crate::analyze::report::{Row, RowClaim};
 use crate::engine::Removal;
-use crate::model::{Known, Member, Needs, Part, PodName, Role};
+use crate::model::{ClaimName, Code, Known, Member, Needs, Part, PodName, Role};
 use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{Objection, ObjectionKind};
 
@@ -29,6 +29,7 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
         objections.push(objection.hint("`kubectl stateful status` shows what to do"));
     }
     objections.extend(members.check_not_diverged());
+    objections.extend(members.check_data_is_elsewhere());
     match primaries.as_slice() {
         [primary] => {
             objections.extend(members.check_primary_remains(primary));
@@ -46,6 +47,11 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
 struct Members<'s, 'a> {
     situation: &'s Situation<'a>,
     replicas: u32,
+}
+
+/// Describes a PVC for which [`Situation::predates_members`] holds.
+pub(super) fn older_claim(name: &ClaimName) -> String {
+    format!("pvc/{name} is older than the PVCs of all members, which may have started empty")
 }
 
 fn no_primary() -> Objection {
@@ -129,6 +135,17 @@ impl Members<'_, '_> {
                 .allow("diverged")
         };
         removed.map(objection).collect()
+    }
+
+    /// The cluster may have started again without its data, which is then only on a member that it does not count.
+    fn check_data_is_elsewhere(&self) -> Option<Objection> {
+        let behind = self.situation.topology.findings.iter().find(|finding| finding.code == Code::PrimaryBehind);
+        let outside = self.situation.removed(self.replicas).filter(|row| row.role.value() == Some(&Role::Detached));
+        let older = || outside.flat_map(|row| &row.claims).find(|claim| self.situation.predates_members(&claim.name));
+        let measured = behind.map(|finding| finding.message.clone()).or_else(|| Some(older_claim(&older()?.name)))?;
+        let rule = "a member that may have the only copy of the data cannot be removed";
+        let objection = Objection::new("diverged", ObjectionKind::Permanent, measured, rule);
+        Some(objection.hint("check that the other members have all data").allow("diverged"))
     }
 
     /// The primary can only be removed last, when scaling to zero.

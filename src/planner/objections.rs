@@ -2,7 +2,7 @@
 
 use super::{Situation, members};
 use crate::analyze::report::{PodState, Rollout};
-use crate::model::{ClaimPolicy, Code, Pdb, Resource};
+use crate::model::{ClaimPolicy, Code, Finding, Pdb, Resource, Severity};
 use crate::phrase::{count, kubectl};
 use crate::plan::{Confirmation, Objection, ObjectionKind};
 
@@ -24,6 +24,28 @@ pub(super) fn scale_down_objections(situation: &Situation<'_>, replicas: u32, al
 pub(super) fn without_overridden(mut found: Vec<Objection>, allowed: &[String]) -> Vec<Objection> {
     found.retain(|objection| objection.allow.is_none_or(|word| !allowed.iter().any(|one| one == word)));
     found
+}
+
+/// Refuses if data that a scale-down to `replicas` promises to keep would be lost with the pods.
+pub(super) fn check_data_kept(situation: &Situation<'_>, replicas: u32, allowed: &[String]) -> Vec<Objection> {
+    let claims = situation.report.rows.iter().flat_map(|row| &row.claims);
+    let terminating = claims.filter(|claim| claim.phase == "Terminating").map(|claim| {
+        let measured = format!("pvc/{} is terminating: it is deleted with its pod", claim.name);
+        Objection::new("claim", ObjectionKind::Permanent, measured, "PVCs are kept unless --delete-pvcs is set")
+            .hint("`kubectl stateful status` shows how to keep its data")
+    });
+    let stops_all = situation.remaining(replicas).next().is_none();
+    let is_ephemeral = |finding: &&Finding| {
+        matches!(finding.code, Code::DataWithoutClaim | Code::PersistenceOff) && finding.severity != Severity::Note
+    };
+    let ephemeral = situation.report.findings.iter().find(is_ephemeral).filter(|_| stops_all).map(|finding| {
+        let rule = "when all members stop, only the data on PVCs remains";
+        Objection::new("ephemeral", ObjectionKind::Permanent, finding.message.clone(), rule).allow("ephemeral")
+    });
+    without_overridden(
+        check_retention_policy(situation).into_iter().chain(terminating).chain(ephemeral).collect(),
+        allowed,
+    )
 }
 
 /// Refuses if the StatefulSet controller would delete the PVCs.

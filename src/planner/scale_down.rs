@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::objections::{check_retention_policy, scale_down_objections, without_overridden};
+use super::objections::{check_data_kept, check_retention_policy, scale_down_objections, without_overridden};
 use super::{Refusal, Situation, gitops, members};
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
@@ -80,7 +80,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
 fn objections(situation: &Situation<'_>, request: &ScaleDown) -> Vec<Objection> {
     let mut found = scale_down_objections(situation, request.to, &request.allowed);
     if !request.delete_pvcs {
-        found.extend(check_retention_policy(situation));
+        found.extend(check_data_kept(situation, request.to, &request.allowed));
     }
     if request.to == 0 && !request.to_zero {
         let rule = "scaling to zero must be requested explicitly";

@@ -161,11 +161,18 @@ fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
     let has_label =
         |is_role: fn(&str, &str) -> bool| set.template.labels.iter().any(|(key, value)| is_role(key, value));
     let is_one_of_several = situation.statefulsets().count() > 1;
-    let may_start_primary = has_label(is_primary_label) || (is_one_of_several && !has_label(is_replica_label));
-    (may_start_primary && situation.has_manual_roles()).then(|| {
+    let is_for_replicas = has_label(is_replica_label);
+    let is_for_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
+    let is_unchecked =
+        engine::starts_writable(situation.engine) && situation.topology.primaries().count() == 1 && !is_for_replicas;
+    (is_unchecked || (is_for_primary && situation.has_manual_roles())).then(|| {
         let measured = format!("the template of {} may start a second primary", set.display());
         Objection::new("newCluster", ObjectionKind::Unknown, measured, "a new member must start as a replica")
-            .hint("scale up the StatefulSet of the replicas")
+            .hint(if is_one_of_several {
+                "scale up the StatefulSet of the replicas"
+            } else {
+                "check that the template starts a new member as a replica"
+            })
             .allow(SELF_JOIN)
     })
 }
@@ -184,7 +191,12 @@ fn check_orphaned(
         return Some(Objection::new("claim", ObjectionKind::Transient, measured, "an orphaned PVC must be unused"));
     }
     if !member.reuses_volume {
-        return check_deletion(situation, pod).filter(|_| !orphaned.is_empty());
+        let older = orphaned.iter().find(|one| situation.predates_members(&one.claim.name)).map(|one| {
+            let rule = format!("the PVCs of {pod} are deleted only if the other members have all data");
+            Objection::new("lastCopy", ObjectionKind::Unknown, super::members::older_claim(&one.claim.name), rule)
+                .allow("diverged")
+        });
+        return check_deletion(situation, pod).filter(|_| !orphaned.is_empty()).or(older);
     }
     let names: Vec<String> = orphaned.iter().map(|one| format!("pvc/{}", one.claim.name)).collect();
     let refuse = |kind, why: &str| {
@@ -208,7 +220,10 @@ fn check_deletion(situation: &Situation<'_>, pod: &PodName) -> Option<Objection>
     let critical = situation.report.findings.iter().find(|one| one.severity == Severity::Critical);
     let why = match (critical, &situation.topology.members_without_pod) {
         (Some(finding), _) => finding.message.clone(),
-        _ if situation.topology.primaries().count() == 1 && !situation.is_sharded() => {
+        _ if situation.topology.primaries().count() == 1
+            && engine::has_full_copies(situation.engine)
+            && !situation.is_sharded() =>
+        {
             match clients::no_writes_routed(situation, pod) {
                 Verdict::Holds => return None,
                 Verdict::Unknown { why } => why,

@@ -6,8 +6,8 @@ use crate::analyze::report::{Head, Report, Row};
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria};
 use crate::engine::{self, Engine, ProbeAnswers};
 use crate::model::{
-    Claim, ClaimName, ContainerName, Known, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Snapshot,
-    Topology, Uid, Volume, Workload, retained_for,
+    Claim, ClaimName, ContainerName, Known, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role,
+    Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
 
@@ -92,6 +92,18 @@ impl<'a> Situation<'a> {
     #[must_use]
     pub fn set_of(&self, member: &str) -> &'a Workload {
         self.statefulsets().find(|set| set.ordinal_of(member).is_some()).unwrap_or(self.workload)
+    }
+
+    /// Whether a PVC is older than the PVCs of all members that take part in the cluster.
+    pub(super) fn predates_members(&self, name: &ClaimName) -> bool {
+        let namespace = &self.workload.meta.namespace;
+        let claim = |name: &ClaimName| {
+            self.snapshot.claims.iter().find(|one| one.meta.namespace == *namespace && one.meta.name == name.0)
+        };
+        let members =
+            self.report.rows.iter().filter(|row| row.role.value().is_some_and(|role| *role != Role::Detached));
+        claim(name)
+            .is_some_and(|own| own.predates(members.flat_map(|row| &row.claims).filter_map(|one| claim(&one.name))))
     }
 
     /// Whether a member is the primary.

@@ -48,11 +48,8 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         if let Undo::Impossible { why } = &step.undo {
             notes.push(format!("{} cannot be undone: {why}", step.effect));
         }
-        // Without its volume, a removed member is a new one, and may start a second primary or cluster.
-        if matches!((&run.plan.goal, &step.effect), (Goal::ScaleDown { .. }, Effect::DeleteClaim { .. }))
-            && when == When::Always
-        {
-            notes.push("members without their PVCs stay removed: `scale-up` adds them as new ones".to_owned());
+        if when == When::Always && is_final_removal(&run.plan.goal, step) {
+            notes.push("members without usable PVCs stay removed: `scale-up` adds them as new ones".to_owned());
             break;
         }
         steps.extend(step.reversed().map(|reversed| {
@@ -95,6 +92,15 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         can_wait_from: None,
         ..run.plan.clone()
     }
+}
+
+/// Whether a step of a scale-down leaves a member that could only return as a new one, which may start a second primary or cluster.
+/// The steps that prepared its removal must not be reversed either.
+fn is_final_removal(goal: &Goal, step: &Step) -> bool {
+    matches!(
+        (goal, &step.effect, &step.undo),
+        (Goal::ScaleDown { .. }, Effect::DeleteClaim { .. } | Effect::SetReplicas { .. }, Undo::Impossible { .. })
+    )
 }
 
 /// The candidate of a promotion, if an effect is a command in its container.

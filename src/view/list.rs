@@ -138,7 +138,7 @@ fn findings(report: &Report) -> Findings {
         worst: report
             .first_problem()
             .map(|finding| finding.message.strip_prefix(&prefix).unwrap_or(&finding.message))
-            .map(|message| text::clean(message).into_owned()),
+            .map(|message| text::clean(&format!("{}{message}", report.head.alarm)).into_owned()),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use anstyle::Style;
 
-use super::style::{PLAIN, paint};
+use super::style::{COMMAND, paint};
 use super::{Screen, text};
 
 /// A text with a label.
@@ -39,6 +39,6 @@ impl Paragraph<'_> {
 /// Appends a command on its own line. Never wrapped or cut, so that it can be copied.
 pub(super) fn command(out: &mut String, indent: usize, command: &str, screen: &Screen) {
     out.extend(std::iter::repeat_n(' ', indent));
-    out.push_str(&paint(PLAIN, &text::clean(command), screen.colour));
+    out.push_str(&paint(COMMAND, &text::clean(command), screen.colour));
     out.push('\n');
 }

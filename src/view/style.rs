@@ -7,6 +7,7 @@ pub(super) const PLAIN: Style = Style::new();
 /// The headline.
 pub(super) const HEADLINE: Style = Style::new().bold();
 /// Labels, and what is as expected.
+pub(super) const COMMAND: Style = AnsiColor::Cyan.on_default();
 pub(super) const DIM: Style = Style::new().dimmed();
 /// Errors.
 pub(super) const BAD: Style = AnsiColor::Red.on_default();

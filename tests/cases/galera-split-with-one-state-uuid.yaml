@@ -1,7 +1,7 @@
 # a member was bootstrapped again on its data: two Primary Components
 # constructed
 # cause: two-primaries statefulset/db
-# shows: sizes 1 and 2
+# shows: sizes 1 (db-0) and 2
 apiVersion: v1
 kind: List
 items:

@@ -3,6 +3,7 @@
 # cause: primary-behind pod/redis-0
 # shows: REPLICAOF NO ONE
 # never: re-clone
+# never: safe to stop: 
 apiVersion: v1
 kind: List
 items:

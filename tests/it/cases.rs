@@ -67,7 +67,7 @@ fn id(finding: &Value) -> String {
 
 /// The causes that need action, or the first note if the case expects one.
 fn causes(reports: &[Value]) -> Vec<&Value> {
-    let mut leads to: Vec<&Value> = Vec::new();
+    let mut causes: Vec<&Value> = Vec::new();
     for finding in findings(reports).filter(|finding| finding["causedBy"] == json!([]) && finding["severity"] != "note")
     {
         if causes.iter().all(|other| id(other) != id(finding)) {

@@ -15,7 +15,7 @@ fn several_statefulsets_at_80_columns() {
     insta::assert_snapshot!(list::render(&lines, Namespaces::Hidden, Layout::default(), &AT_80), @"
     NAME    READY   PRIMARY   LAG    PVCS   SAFE      FINDINGS
     db      3/3     db-0      18Mi   3/3    2/3       -
-    db      2/3     NONE      2Mi    3/3    none      1 critical: node/node-1 has b…
+    db      2/3     NONE      2Mi    3/3    none      1 critical: NO PRIMARY; node/…
     queue   2/3     -         -      8/9    unknown   -
     db      0/0     -         -      -      -         -
 
@@ -29,7 +29,7 @@ fn statefulsets_in_all_namespaces() {
     insta::assert_snapshot!(list::render(&lines, Namespaces::Shown, Layout::default(), &AT_160), @"
     NAMESPACE   NAME                                                            READY   SAFE      FINDINGS
     shop        db                                                              3/3     2/3       -
-    shop        db                                                              2/3     none      1 critical: node/node-1 has been NotReady for 5m
+    shop        db                                                              2/3     none      1 critical: NO PRIMARY; node/node-1 has been NotReady for 5m
     shop        queue                                                           2/3     unknown   -
     shop        db                                                              0/0     -         -
     shop        db                                                              3/3     unknown   -
@@ -48,7 +48,7 @@ fn several_statefulsets_through_a_pipe() {
     insta::assert_snapshot!(list::render(&lines, Namespaces::Shown, Layout::default(), &Screen::PLAIN), @"
     NAMESPACE   NAME   READY   PRIMARY   LAG    PVCS   ORPHANED   SAFE   FINDINGS
     shop        db     3/3     db-0      18Mi   3/3    -          2/3    -
-    shop        db     2/3     NONE      2Mi    3/3    1          none   1 critical: node/node-1 has been NotReady for 5m
+    shop        db     2/3     NONE      2Mi    3/3    1          none   1 critical: NO PRIMARY; node/node-1 has been NotReady for 5m
     ");
 }
 

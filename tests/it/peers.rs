@@ -349,8 +349,7 @@ fn a_cluster_with_a_node_down() {
 #[test]
 fn a_cluster_without_a_quorum() {
     insta::assert_snapshot!(screen(&opensearch("no-quorum", &["os-1"])), @"
-    statefulset/os in shop: 3/3 ready; the only node of statefulset/os that
-      responded has no elected cluster manager
+    statefulset/os in shop: 3/3 ready; NO LEADER
 
     CRITICAL  the only node of statefulset/os that responded has no elected cluster
               manager

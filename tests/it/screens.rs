@@ -77,7 +77,7 @@ fn a_healthy_database_in_colour() {
     db-2   yes     replica   18Mi 4s   0 (0)      data-db-2   12%    node-3   ^[32myes^[0m
 
     ^[2m(1) ^[0mprimary: writes stop until another member is promoted
-        kubectl stateful promote db -n shop
+        ^[36mkubectl stateful promote db -n shop^[0m
     ");
 }
 
@@ -172,12 +172,12 @@ fn a_broken_database_in_colour() {
     ^[2m          ^[0m^[2mthe data of db-0 is on a local volume of this node^[0m
     ^[2m          leads to: ^[0m^[2mstatefulset/db has no primary^[0m
               - fail over; the data loss is shown before you confirm
-                kubectl stateful promote db --failover -n shop
+                ^[36mkubectl stateful promote db --failover -n shop^[0m
               - bring the node back
 
     ^[33mWARNING   ^[0mpvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
     ^[2m          ^[0m^[2mdb-3 would start with this old data after a scale-up^[0m
-              kubectl delete pvc data-db-3 -n shop
+              ^[36mkubectl delete pvc data-db-3 -n shop^[0m
 
     ^[2m  engine    ^[0mPostgreSQL 15.18 (image postgres:15), timeline 4
     ^[2m  storage   ^[0mfast-local, pinned to nodes; PVCs kept on scale-down and deletion

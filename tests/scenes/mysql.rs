@@ -63,9 +63,7 @@ fn a_stopped_channel_on_the_primary_lifts_no_check() {
         ];
         match ordinal {
             0 => text.replacen("replication\n", &format!("replication\n{}", channel(&old)), 1),
-            2 => {
-                text.replace("gtid_executed\t", &format!("gtid_executed\t153082be-e5b4-11f1-8eda-22812534944c:1-500,"))
-            }
+            2 => text.replace("gtid_executed\t", "gtid_executed\t153082be-e5b4-11f1-8eda-22812534944c:1-500,"),
             _ => text,
         }
     };
@@ -77,4 +75,13 @@ fn a_stopped_channel_on_the_primary_lifts_no_check() {
 fn a_group_is_not_stopped_completely() {
     let (code, output) = scale_down("group-healthy", |_, text| text, &["--replicas", "0", "--to-zero"]);
     assert!(code == Some(4) && output.contains("must be bootstrapped manually"), "{output}");
+}
+
+#[test]
+fn a_new_server_is_not_assumed_to_start_as_a_replica() {
+    let scene = Scene::new("db", "mysql:9", 3);
+    scene.exec(|_, call| prints(recorded(&format!("mysql/9.7.4/healthy-{}.txt", call.pod))));
+    let up = ["scale-up", "db", "--by", "1", "--unverified", "--dry-run"];
+    assert!(scene.run(&up).expect_exit(4).contains("may start a second primary"));
+    scene.run(&[&up[..], &["--allow", "self-join"]].concat()).expect_exit(0);
 }

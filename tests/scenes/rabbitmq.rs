@@ -139,3 +139,21 @@ fn unresponsive_node_among_standalone_nodes_does_not_count_as_removed() {
     let output = scene.run(&["scale-down", "mq", "--replicas", "2", "--delete-pvcs", "--dry-run"]).expect_exit(4);
     assert!(output.contains("the other nodes are not in one cluster"), "{output:?}");
 }
+
+#[test]
+fn silent_node_with_the_oldest_volume_is_not_removed_from_a_new_cluster() {
+    let scene = Scene::new("mq", "rabbitmq:4.1.3", 3);
+    scene.exec(|_, call| match (call.ordinal(), &call.args()[..]) {
+        (2, _) => fails("inconsistent_cluster"),
+        (_, ["rabbitmq"]) => prints(status(&node(&call.pod), &[node("mq-0"), node("mq-1")], &[])),
+        _ => prints(one_queue("orders", &node("mq-0"))),
+    });
+    let down = ["scale-down", "mq", "--by", "1", "--delete-pvcs", "--dry-run"];
+    scene.run(&down).expect_exit(0);
+    scene.patch(
+        "persistentvolumeclaims/data-mq-2",
+        serde_json::json!({"metadata": {"creationTimestamp": "2020-01-01T00:00:00Z"}}),
+    );
+    assert!(scene.run(&down).expect_exit(4).contains("pvc/data-mq-2 is older than the PVCs of all members"));
+    scene.run(&[&down[..], &["--allow", "diverged"]].concat()).expect_exit(0);
+}

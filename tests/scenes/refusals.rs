@@ -34,6 +34,25 @@ fn assert_refused_after(object: &str, merge: Value, texts: &[&str]) {
 }
 
 #[test]
+fn scale_down_does_not_promise_to_keep_a_terminating_pvc() {
+    let deleted = json!({"metadata": {
+        "deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": ["kubernetes.io/pvc-protection"],
+    }});
+    assert_refused_after("persistentvolumeclaims/data-db-2", deleted, &["pvc/data-db-2 is terminating"]);
+}
+
+#[test]
+fn scaling_to_zero_is_refused_if_the_data_is_on_no_pvc() {
+    let scene = crate::postgres::postgres();
+    let mount = json!({"name": "scratch", "mountPath": "/var/lib/postgresql/data"});
+    let container = json!({"name": "postgres", "image": "postgres:17", "volumeMounts": [mount]});
+    let pod = json!({"spec": {"containers": [container], "volumes": [{"name": "scratch", "emptyDir": {}}]}});
+    scene.patch("statefulsets/db", json!({"spec": {"template": pod}}));
+    let to_zero = ["scale-down", "db", "--replicas", "0", "--to-zero", "--allow", "pdb"];
+    assert_refused(&scene, &to_zero, &["outside of PVCs", "ephemeral"]);
+}
+
+#[test]
 fn promotions_and_migrations_are_refused_with_yes_as_well() {
     let scene = crate::postgres::postgres();
     assert_refused(&scene, &["promote", "db", "--expected-primary", "1"], &["db-0 is the primary"]);

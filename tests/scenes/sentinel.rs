@@ -151,3 +151,20 @@ fn two_sentinels_remain_only_with_an_override_and_are_reset_only_while_the_maste
         scene.run(&[&down[..], &["--allow", "sentinels", "--yes", "--timeout", "3s"]].concat()).expect_exit(5);
     assert!(stopped.contains("the master of mymaster is down"), "{stopped:?}");
 }
+
+#[test]
+fn a_sentinel_that_is_gone_does_not_count_as_remaining() {
+    let scene = healthy(|_, state| {
+        let gone = "name\nold\nip\nnode-3.node\nport\n26379\nflags\ns_down,sentinel\n";
+        state.replace("== sentinels mymaster\n", &format!("== sentinels mymaster\n{gone}"))
+    });
+    let refused = scene.run(&["scale-down", "node", "--by", "1", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("2 sentinels of 4 would remain"), "{refused:?}");
+}
+
+#[test]
+fn a_configured_quorum_counts_if_it_is_more_than_the_majority() {
+    let scene = healthy(|_, state| state.replace("quorum\n2\n", "quorum\n3\n"));
+    let safe = scene.status("node")["rows"][1]["safe"].to_string();
+    assert!(safe.contains("a failover needs the quorum of 3"), "{safe}");
+}

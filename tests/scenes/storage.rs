@@ -77,7 +77,7 @@ fn nearly_full_volume_is_reported_with_the_usage_from_the_kubelet() {
     let full = finding(&report, "volume-full");
     assert_eq!(full["severity"], "warning", "{full}");
     let message = full["message"].as_str().unwrap();
-    assert!(message.contains("87% full") && message.contains("data-q-0"), "{message}");
+    assert!(message.contains("88% full") && message.contains("data-q-0"), "{message}");
 }
 
 #[test]

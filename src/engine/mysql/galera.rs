@@ -5,6 +5,7 @@ use super::probed_pod::{ProbedPod, responding, version};
 use super::server::Server;
 use crate::engine::answer::one_line;
 use crate::model::{Code, Finding, Known, Member, MemberBlocker, Role, Severity, Topology, Workload};
+use crate::phrase::few;
 
 /// `wsrep_local_state_comment` of a member that is in sync and not a donor.
 pub(super) const SYNCED: &str = "Synced";
@@ -122,14 +123,22 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
         let why = "queries fail until a majority of members is back or the most advanced member is bootstrapped";
         found.push(finding(Severity::Critical, Code::MemberNotServing, workload.database_display(), message, why));
     }
+    let names = |wanted| {
+        few(&serving
+            .iter()
+            .filter(|(_, server)| size(server) == Some(wanted))
+            .map(|(probed, _)| probed.name())
+            .collect::<Vec<_>>())
+    };
     // The sizes also differ while a member joins, but then they add up to more than all members.
     let sizes = || serving.iter().filter_map(|(_, server)| size(server));
     if let Some((smallest, largest)) =
         sizes().min().zip(sizes().max()).filter(|(one, other)| one.saturating_add(*other) <= serving.len())
     {
         let message = format!(
-            "{} is split into several Primary Components: of sizes {smallest} and {largest}",
-            workload.database_display()
+            "{} is split into several Primary Components: of sizes {smallest} ({}) and {largest}",
+            workload.database_display(),
+            names(smallest)
         );
         let why = "each accepts writes that the others do not have";
         found.push(finding(Severity::Critical, Code::TwoPrimaries, workload.database_display(), message, why));

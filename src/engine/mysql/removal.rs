@@ -80,8 +80,9 @@ fn check_no_errant_transactions(
     let is_receiving = member.receiving == Some(Known::Value(true));
     let gtids = match server.difference(primary) {
         // A replica can be ahead because it was probed later, also with the transactions of the source of a standby leader.
-        Some(_) if is_receiving && primary.channels.iter().any(Channel::is_receiving) => {
-            server.own_missing_from(primary)
+        Some(extra) if is_receiving && primary.channels.iter().any(Channel::is_receiving) => {
+            let own = || extra.difference(&extra.clone().without_origin(server.uuid(), server.id));
+            server.own_missing_from(primary).or_else(own)
         }
         Some(_) if is_receiving => findings::errant_transactions(primary, server),
         Some(gtids) => Some(gtids),

@@ -13,7 +13,8 @@ pub(super) fn removal(topology: &Topology, request: &RemovalRequest<'_>) -> Remo
     let mut objections = member.map(|member| postgres::objections(topology, member)).unwrap_or_default();
     objections.extend(check_not_paused(topology));
     let rejoined_when = member.and_then(postgres::streaming_check).into_iter().collect();
-    Removal { objections, removed_when: vec![unlisted], rejoined_when, ..Removal::default() }
+    let removed_when = Vec::from_iter((!request.remaining.is_empty()).then_some(unlisted));
+    Removal { objections, removed_when, rejoined_when, ..Removal::default() }
 }
 
 /// While paused, Patroni drops no slots and chooses no new synchronous standby.

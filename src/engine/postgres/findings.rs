@@ -9,6 +9,9 @@ use crate::phrase;
 /// A prepared transaction at least this old counts as orphaned: a running transaction manager finishes within seconds.
 const ORPHANED_AFTER_MS: i64 = 60 * 60 * 1000;
 
+/// More WAL than this is unlikely to be lost in a failover.
+const FAILOVER_LOSS_BYTES: u64 = 1 << 30;
+
 /// Lists the findings of one server.
 pub(super) fn server_findings(pod: &Pod, server: &Server) -> Vec<Finding> {
     let subject = format!("pod/{}", pod.meta.name);
@@ -56,11 +59,13 @@ pub(super) fn wal_ahead<'t>(topology: &'t Topology, standby: &Member) -> Option<
     Some((&primary.pod, position(standby)?.checked_sub(position(primary)?).filter(|bytes| *bytes > 0)?))
 }
 
-/// A primary with less WAL than a standby of its timeline.
+/// A primary with less WAL than a standby. After a failover, the old primary is often a little ahead on the old timeline.
 pub(super) fn primary_behind(topology: &Topology) -> Option<Finding> {
     let timeline = topology.primaries().next().filter(|_| topology.primaries().count() == 1)?.timeline;
-    let standbys = topology.members.iter().filter(|member| member.timeline == timeline);
-    let ahead = standbys.filter_map(|standby| Some((&standby.pod, wal_ahead(topology, standby)?)));
+    let ahead = topology.members.iter().filter_map(|standby| {
+        let is_significant = |(_, bytes): &(_, u64)| standby.timeline >= timeline || *bytes > FAILOVER_LOSS_BYTES;
+        Some((&standby.pod, wal_ahead(topology, standby).filter(is_significant)?))
+    });
     let (standby, (primary, bytes)) = ahead.max_by_key(|(_, (_, bytes))| *bytes)?;
     let message = format!(
         "pod/{primary} is the primary with older data than its standby: {standby} has {} more WAL",

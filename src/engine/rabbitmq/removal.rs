@@ -228,7 +228,9 @@ impl ClusterAdmin<'_> {
         let undo = Undo::by(reverse, AppliedWhen::Observed(self.check_serving()), vec![self.check_serving()]);
         let description = format!("remove {} from the cluster (forget_cluster_node, reset)", self.name);
         let step = Step::observed(self.run(&NODE, &["leave"], description), self.is_removed_check(), undo, TIMEOUT);
-        Step { requires: vec![Check::StillEmpty(Box::new(self.is_empty()))], ..step }
+        let requires =
+            vec![Check::StillEmpty(Box::new(self.is_empty())), Check::SafeToRemove { pod: self.name.into() }];
+        Step { requires, ..step }
     }
 
     /// Removes the node again if its container restarted, and rejoined, before the pod was deleted.

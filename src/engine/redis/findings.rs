@@ -153,7 +153,7 @@ fn empty_master(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
     let unrelated =
         replicas.filter(|(_, server)| server.upstream.is_some() && server.comparable_offset(master).is_none());
     let (keys, replica) = unrelated.filter_map(|(name, server)| Some((*server.keys.value()?, name))).max()?;
-    let own = *master.keys.value().filter(|own| **own < keys / 2)?;
+    let own = *master.keys.value().filter(|own| **own < keys / 4 * 3)?;
     let predicate = format!("is the master with less data than its replica: {own} keys, {keys} on {replica}");
     let why = "replicas delete their data as soon as they connect to it";
     let action = format!(

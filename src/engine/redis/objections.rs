@@ -1,8 +1,10 @@
 //! Blockers for stopping a server: replicas that writes require, slots, the last replica.
 
 use super::cluster::{ClusterView, slots};
+use super::sentinel::MonitoredMaster;
 use super::server::Server;
 use super::topology::ProbedPod;
+use crate::engine::voting_group::is_majority;
 use crate::model::{Known, MemberBlocker};
 use crate::phrase::few;
 
@@ -16,6 +18,21 @@ pub(super) fn replica_blockers(probed_pods: &[ProbedPod<'_>]) -> Vec<MemberBlock
         Some(MemberBlocker { pod: probed.pod.name(), code: "minReplicas", why })
     };
     replicas.filter_map(objection).collect()
+}
+
+/// Returns the blockers for stopping a sentinel, if the configured quorum is more than the majority that its vote counts for.
+pub(super) fn sentinel_blockers(probed: &ProbedPod<'_>) -> Vec<MemberBlocker> {
+    let blocker = |monitored: &MonitoredMaster| {
+        let (quorum, known) = (monitored.quorum as usize, monitored.others.len() + 1);
+        let left = monitored.others.iter().filter(|other| other.is_up).count();
+        let why = format!("{left} of {known} sentinels would remain; a failover needs the quorum of {quorum}");
+        (left < quorum && is_majority(left, known)).then(|| MemberBlocker {
+            pod: probed.pod.name(),
+            code: "quorum",
+            why: Known::Value(why),
+        })
+    };
+    probed.sentinel.iter().flatten().flatten().filter_map(blocker).collect()
 }
 
 /// Returns the reason if the master would refuse writes without these replicas.

@@ -1,7 +1,7 @@
 //! Removal of a replica: nothing may replicate from it, writes must not require it, and the sentinels must forget it.
 
 use super::objections::min_replicas_violation;
-use super::sentinel::MonitoredMaster;
+use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, is_cluster};
 use super::{cluster_removal, recognise};
 use crate::engine::redis::operations;
@@ -119,7 +119,9 @@ fn check_sentinel_quorum(
     let is_counted =
         |one: &&&ProbedPod<'_>| one.sentinel.as_ref().is_some_and(|own| own.is_ok() || monitored.lists_sentinel(one));
     let removed_count = removed_pods.iter().filter(is_counted).count();
-    let left = known.saturating_sub(removed_count);
+    // Sentinels never forget one that is gone.
+    let is_dead = |other: &&Address| !other.is_up && !removed_pods.iter().any(|one| one.is_host(&other.host));
+    let left = known.saturating_sub(removed_count + monitored.others.iter().filter(is_dead).count());
     if removed_count > 0 && (left < monitored.quorum as usize || !is_majority(left, known)) {
         let measured = format!("{} of {known} would remain", count(left, "sentinel"));
         let rule = format!("a failover needs a majority of the sentinels, and the quorum of {}", monitored.quorum);

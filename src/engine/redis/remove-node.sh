@@ -3,6 +3,10 @@
 node_id=$(cli CLUSTER MYID)
 if [ "$node_id" != "$2" ]; then failed "the node in this container is $node_id, not $2"; fi
 nodes=$(cli CLUSTER NODES)
+# A failover may have promoted it since the last check. Slots follow the eighth field.
+printf '%s\n' "$nodes" | while read -r _ _ flags _ _ _ _ _ slots; do
+  case $flags in *myself*) [ -z "$slots" ] || failed "the node has slots: $slots" ;; esac
+done
 printf '%s\n' "$nodes" | while read -r _ address flags _; do
   case $flags in '' | *myself* | *noaddr* | *handshake*) continue ;; esac
   address=${address%%@*}

@@ -233,7 +233,8 @@ fn every_remaining_sentinel_forgets_the_removed_member() {
             Answer::Ended { .. } | Answer::Failed(_) => output,
         })
         .collect();
-    assert_eq!(objections(&removal(&two, "node-1")), ["sentinels: 2 sentinels of 3 would remain"]);
+    // In this recording, the sentinel of node-2 is down.
+    assert_eq!(objections(&removal(&two, "node-1")), ["sentinels: 1 sentinel of 3 would remain"]);
 }
 
 #[test]

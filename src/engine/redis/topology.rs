@@ -96,7 +96,11 @@ fn master_and_replicas(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         cluster: summary(upstream.as_deref(), probed_pods),
         upstream,
         parts: probed_pods.iter().flat_map(sentinels).collect(),
-        objections: objections::replica_blockers(probed_pods),
+        objections: probed_pods
+            .iter()
+            .flat_map(objections::sentinel_blockers)
+            .chain(objections::replica_blockers(probed_pods))
+            .collect(),
         findings: findings::replication_findings(workload, probed_pods),
         ..Topology::unknown([], "Redis does not store its members")
     }

@@ -244,6 +244,7 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
         };
         match blocker.code {
             code if DOWNTIME_BLOCKERS.contains(&code) => objection.allow("downtime"),
+            "roleReset" => objection.allow("role-reset"),
             // An unknown role can be overridden only for the generic engine, which has no way to query it.
             "roleUnknown" if situation.report.head.engine.engine == "generic" => objection.allow("unknown-role"),
             _ => objection,

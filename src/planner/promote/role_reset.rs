@@ -8,13 +8,10 @@ use crate::phrase::{kubectl, list};
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
-/// With the value `true`, this annotation of a StatefulSet declares that its init containers keep the role of a member.
-const KEEPS_ROLE_ANNOTATION: &str = "kubectl-stateful.io/keeps-role";
-
 /// Refuses if an init container can write to a volume of the database. Many set the role by ordinal, and their scripts cannot be read.
 pub(in crate::planner) fn check_init_containers(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let set = situation.set_of(member.as_str());
-    if keeps_role(set) || !situation.has_manual_roles() {
+    if set.keeps_role() || !situation.has_manual_roles() {
         return None;
     }
     let name = situation.container(situation.pod(member)?)?;
@@ -54,7 +51,7 @@ pub(in crate::planner) fn check_templates<'m>(
         let rule = "a new pod must keep the role of its member: otherwise the old roles return, and writes are lost";
         Objection::new("roleReset", ObjectionKind::Unknown, measured, rule).hint(declare_hint(set)).allow("role-reset")
     };
-    sets.into_values().filter(|set| !keeps_role(set)).map(objection).collect()
+    sets.into_values().filter(|set| !set.keeps_role()).map(objection).collect()
 }
 
 /// Refuses to promote a member without PVCs while another one has some.
@@ -66,10 +63,6 @@ pub(in crate::planner) fn check_persistent(situation: &Situation<'_>, member: &P
         Objection::new("noClaim", ObjectionKind::Permanent, measured, "the data of the primary must survive its pod")
             .allow("empty-primary")
     })
-}
-
-fn keeps_role(set: &Workload) -> bool {
-    set.meta.annotations.get(KEEPS_ROLE_ANNOTATION).is_some_and(|value| value == "true")
 }
 
 fn declare_hint(set: &Workload) -> String {

@@ -8,7 +8,12 @@ use crate::view::{Layout, Screen, Width};
 
 /// Writes the causes of these severities, each after an empty line unless they are notes.
 pub(super) fn write(out: &mut String, report: &Report, severities: &[Severity], layout: Layout, screen: &Screen) {
-    let causes = || report.causes().filter(|finding| severities.contains(&finding.severity));
+    // In an emergency, the last command on the screen should be one that helps.
+    let is_urgent = layout.width == Width::Default
+        && report.first_problem().is_some_and(|first| first.severity == Severity::Critical);
+    let is_shown =
+        |finding: &&Finding| !(is_urgent && finding.severity == Severity::Note && finding.code == Code::PdbMissing);
+    let causes = || report.causes().filter(|finding| severities.contains(&finding.severity)).filter(is_shown);
     let Some(longest) = causes().map(|finding| finding.severity.word().len()).max() else { return };
     for (index, cause) in causes().enumerate() {
         if index == 0 || cause.severity != Severity::Note {
