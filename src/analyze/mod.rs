@@ -36,6 +36,7 @@ mod placement;
 mod pods;
 mod policies;
 mod replication;
+mod role_reset;
 mod rollout;
 mod rows;
 mod runs;
@@ -186,7 +187,15 @@ fn assemble<'a>(
     gaps::find(context, &recognised, &mut findings);
     advice::apply(database, context, &recognised.engine, topology, &mut findings);
     let data_without_pvc = policies::ephemeral_data(context, &recognised, topology).is_some();
-    let safety = SafetyCheck { database, context, topology, replication, rollout: &rollout, data_without_pvc };
+    let safety = SafetyCheck {
+        database,
+        context,
+        engine: &recognised.engine,
+        topology,
+        replication,
+        rollout: &rollout,
+        data_without_pvc,
+    };
     let rows: Vec<_> =
         context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, safety.judge(ordinal))).collect();
     let head = head::head(context, recognised, topology, rollout);

@@ -7,7 +7,7 @@ use super::node_access::{self, NodeAccess};
 use super::pdbs;
 use super::replication::{Leadership, ReplicationState};
 use super::report::{Blocker, PodState, Rollout, Safe};
-use super::rollout;
+use super::{role_reset, rollout};
 use crate::engine;
 use crate::model::{Code, Known, Member, Needs, PodManagement, Role, Topology};
 
@@ -16,6 +16,8 @@ pub(super) struct SafetyCheck<'s, 'a> {
     pub(super) database: &'s DatabaseContext<'a>,
     /// The StatefulSet of the ordinal.
     pub(super) context: &'s SetContext<'a>,
+    /// The identifier of the engine.
+    pub(super) engine: &'s str,
     pub(super) topology: &'s Topology,
     pub(super) replication: &'s ReplicationState<'s>,
     pub(super) rollout: &'s Rollout,
@@ -70,7 +72,9 @@ impl SafetyCheck<'_, '_> {
             Err(why) => blockers.add_unknown("pdb", why),
         }
         self.check_restartable(ordinal, &mut blockers);
-        self.check_role_kept(ordinal, &mut blockers);
+        if let Some(why) = role_reset::risk(self.database, self.context, self.engine, self.topology, ordinal) {
+            blockers.add_unknown("roleReset", why);
+        }
         self.check_data(ordinal, &mut blockers);
         self.check_remaining_members(ordinal, &mut blockers);
         blockers.verdict()
@@ -144,18 +148,6 @@ impl SafetyCheck<'_, '_> {
             if broken && !rollout::is_updated(self.context, ordinal) {
                 blockers.add_unsafe("rollout", format!("it would restart with the new revision, which fails on {pod}"));
             }
-        }
-    }
-
-    /// Whether a replica would start as one. Voters, such as sentinels, tell a new pod its role.
-    fn check_role_kept(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
-        let set = self.context.workload;
-        let is_replica = self.member(ordinal).is_some_and(|member| member.role == Known::Value(Role::Replica));
-        let is_for_primary = self.database.sets.len() > 1
-            && set.template.labels.iter().any(|(key, value)| super::is_primary_label(key, value));
-        let is_elected = self.topology.parts.iter().any(|part| part.needs == Needs::Quorum);
-        if is_replica && is_for_primary && !is_elected && !set.keeps_role() {
-            blockers.add_unknown("roleReset", "its template is that of the primary: it may restart as a second one");
         }
     }
 

@@ -124,6 +124,7 @@ const OVERRIDES: &[&str] = &[
     "on-delete",
     "operator",
     "other-node",
+    "role-reset",
     "unknown-role",
 ];
 

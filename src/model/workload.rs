@@ -78,6 +78,20 @@ impl Workload {
         self.meta.annotations.get("kubectl-stateful.io/keeps-role").is_some_and(|value| value == "true")
     }
 
+    /// Describes the init containers that can write to a volume of a container: "clone writes to volume data".
+    #[must_use]
+    pub fn init_writers(&self, container: &ContainerName) -> Vec<String> {
+        let is_writable = |volume: &str| {
+            self.claim_templates.iter().any(|template| template.name == volume)
+                || self.template.ephemeral_volumes.iter().any(|ephemeral| ephemeral.name == volume)
+        };
+        let mounts =
+            || self.template.containers.iter().filter(|one| one.name == *container).flat_map(|one| &one.mounts);
+        let is_shared = |volume: &str| is_writable(volume) && mounts().any(|(own, _)| own == volume);
+        let shared = self.template.init_mounts.iter().filter(|(_, volume)| is_shared(volume));
+        shared.map(|(init, volume)| format!("{init} writes to volume {volume}")).collect()
+    }
+
     /// Whether a user means it by this name: its own, or that of its database.
     #[must_use]
     pub fn is_called(&self, name: &WorkloadName) -> bool {

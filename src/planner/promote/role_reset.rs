@@ -14,15 +14,7 @@ pub(in crate::planner) fn check_init_containers(situation: &Situation<'_>, membe
     if set.keeps_role() || !situation.has_manual_roles() {
         return None;
     }
-    let name = situation.container(situation.pod(member)?)?;
-    let container = set.template.containers.iter().find(|container| container.name == name)?;
-    let is_writable = |volume: &str| {
-        set.claim_templates.iter().any(|template| template.name == volume)
-            || set.template.ephemeral_volumes.iter().any(|ephemeral| ephemeral.name == volume)
-    };
-    let is_shared = |volume: &str| is_writable(volume) && container.mounts.iter().any(|(own, _)| own == volume);
-    let shared = set.template.init_mounts.iter().filter(|(_, volume)| is_shared(volume));
-    let writers: Vec<String> = shared.map(|(init, volume)| format!("{init} writes to volume {volume}")).collect();
+    let writers = set.init_writers(&situation.container(situation.pod(member)?)?);
     (!writers.is_empty()).then(|| {
         Objection::new(
             "roleReset",
