@@ -1,9 +1,9 @@
 //! Pod templates that may undo a change of the primary when a replica restarts.
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
-use super::is_primary_label;
-use crate::engine::{self, Engine, ProbeAnswers};
-use crate::model::{Known, Role, Topology};
+use super::{is_primary_label, is_replica_label};
+use crate::engine::{self, ProbeAnswers};
+use crate::model::{Known, Role, Topology, Workload};
 use crate::phrase::list;
 
 /// Returns why a new pod may not start as the replica that the member of `ordinal` is now.
@@ -16,27 +16,35 @@ pub(super) fn risk(
 ) -> Option<String> {
     let set = context.workload;
     topology.member(&ordinal.name).filter(|member| member.role == Known::Value(Role::Replica) && !set.keeps_role())?;
-    let engine = engine::by_name(engine)?;
-    let why = if database.sets.len() > 1 && set.template.labels.iter().any(|(key, value)| is_primary_label(key, value))
-    {
-        "its template is that of the primary: it may restart as a second one".to_owned()
-    } else {
-        // Templates that set roles by ordinal make the first one the primary.
-        let primary = &topology.primaries().next()?.pod;
-        context.ordinal_of(primary).filter(|primary| primary.ordinal != set.first_ordinal)?;
-        let writers = set.init_writers(&engine::container(engine, set, ordinal.pod?, None)?);
-        let why = format!("it may restart with its role from before {primary} became the primary");
-        (!writers.is_empty()).then(|| format!("{why}: init container {}", list(&writers)))?
-    };
-    has_manual_roles(database, engine, topology).then_some(why)
+    let primary = &topology.primaries().next().filter(|_| topology.primaries().count() == 1)?.pod;
+    let (primary_set, primary_ordinal) =
+        database.sets.iter().find_map(|one| Some((one.workload, one.ordinal_of(primary)?.ordinal)))?;
+    let is_in_other_set = primary_set.meta.uid != set.meta.uid;
+    // Templates that set roles by ordinal make the first one the primary.
+    let has_moved =
+        if is_in_other_set { is_for_primary(set, primary_set) } else { primary_ordinal != set.first_ordinal };
+    let engine = engine::by_name(engine).filter(|_| has_moved && !topology.is_peer_cluster())?;
+
+    let pods: Vec<_> = database.pods().collect();
+    let outputs: Vec<_> = pods.iter().flat_map(|pod| context.index.outputs(pod)).collect();
+    let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology };
+    let promoter = engine.promoter.as_ref().filter(|promoter| !(promoter.has_failover_manager)(&answers))?;
+    if is_in_other_set {
+        return Some("its template may be that of the primary: it may restart as a second one".to_owned());
+    }
+    let container = engine::container(engine, set, ordinal.pod?, None)?;
+    let writers = set.init_writers(&container);
+    let by_init = (!writers.is_empty()).then(|| format!("init container {}", list(&writers)));
+    let why = by_init.or_else(|| (promoter.unsaved_role)(&answers, set, &ordinal.name, &container))?;
+    Some(format!("it may restart with its role from before {primary} became the primary: {why}"))
 }
 
-/// Whether there is one primary, and no failover manager that tells a new pod its role.
-fn has_manual_roles(database: &DatabaseContext<'_>, engine: &Engine, topology: &Topology) -> bool {
-    let pods: Vec<_> = database.pods().collect();
-    let outputs: Vec<_> = pods.iter().flat_map(|pod| database.first().index.outputs(pod)).collect();
-    let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology };
-    topology.primaries().count() == 1
-        && !topology.is_peer_cluster()
-        && engine.promoter.as_ref().is_some_and(|promoter| !(promoter.has_failover_manager)(&answers))
+/// Whether `set`, and not `other`, looks like the StatefulSet that was made for the primary.
+fn is_for_primary(set: &Workload, other: &Workload) -> bool {
+    let has_label = |set: &Workload, is_role: fn(&str, &str) -> bool| {
+        set.template.labels.iter().any(|(key, value)| is_role(key, value))
+    };
+    let is_smaller = set.replicas == 1 && other.replicas > 1 && !has_label(other, is_primary_label);
+    has_label(set, is_primary_label)
+        || !has_label(set, is_replica_label) && (has_label(other, is_replica_label) || is_smaller)
 }

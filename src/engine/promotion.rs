@@ -26,6 +26,8 @@ pub struct Promoter {
     pub shard_primary_of: fn(&ProbeAnswers<'_>, &PodName) -> Option<PodName>,
     /// Whether a failover manager (Patroni, Sentinel) decides who accepts writes. A failed primary that restarts then need not be fenced.
     pub has_failover_manager: fn(&ProbeAnswers<'_>) -> bool,
+    /// Returns why the server in a container may lose its role when its pod is recreated.
+    pub unsaved_role: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
     /// Returns the checks that the failover manager is not about to replace a primary. Only then may the fence of an abandoned run end.
     pub stays_primary: fn(&MemberServer) -> Vec<Check>,
     /// The hint for a failover that is refused because too few members are up.
@@ -43,6 +45,7 @@ impl Promoter {
             disconnect_clients: || None,
             shard_primary_of: |_, _| None,
             has_failover_manager: |_| false,
+            unsaved_role: |_, _, _, _| None,
             stays_primary: |_| Vec::new(),
             quorum_loss_hint: |_| None,
         }

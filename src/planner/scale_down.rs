@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::objections::{check_data_kept, check_retention_policy, scale_down_objections, without_overridden};
-use super::{Refusal, Situation, gitops, members};
+use super::{Refusal, Situation, UNKNOWN_ROLE, gitops, members};
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, NodeName, PodName, Snapshot};
@@ -120,6 +120,7 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     let Removal { before, still_empty, removed_when, rejoined_when, after, stale_volume_reason, .. } = removal;
     let pod = situation.pod(&row.pod).map(|pod| ObjectRef::of(&pod.meta));
     let mut steps = before;
+    let is_allowed = |word: &str| request.allowed.iter().any(|one| one == word);
     let undo = match stale_volume_reason {
         Some(why) => Undo::Impossible { why },
         None if check_retention_policy(situation).is_some() => {
@@ -127,6 +128,9 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
         }
         None if to == 0 && situation.remaining(0).next().is_some() && situation.has_manual_roles() => {
             Undo::Impossible { why: format!("its template may start {} as a second primary", row.pod) }
+        }
+        None if row.role.value().is_none() && situation.has_manual_roles() && is_allowed(UNKNOWN_ROLE) => {
+            Undo::Impossible { why: format!("the role of {} is unknown: it may start as a second primary", row.pod) }
         }
         None => undo_by_scaling_up(to, rejoined_when),
     };

@@ -208,11 +208,19 @@ fn check_orphaned(
     if situation.snapshot.nodes.iter().flat_map(|node| &node.taints).any(|taint| taint.key == fence) {
         return Some(refuse(ObjectionKind::Permanent, "it is a fenced primary, and would accept writes again"));
     }
-    match old_volume {
-        OldVolume::CatchesUp => None,
-        OldVolume::Stale(why) => Some(refuse(ObjectionKind::Permanent, why)),
-        OldVolume::Unknown(why) => Some(refuse(ObjectionKind::Unknown, why).allow("old-data")),
-    }
+    let bound = orphaned.iter().filter(|one| one.claim.phase == "Bound").count();
+    let why = match old_volume {
+        OldVolume::Stale(why) => return Some(refuse(ObjectionKind::Permanent, why)),
+        OldVolume::Unknown(why) => why,
+        OldVolume::CatchesUp if bound < situation.workload.claim_templates.len() => {
+            "some of its PVCs are missing or not bound, so it may start empty"
+        }
+        OldVolume::CatchesUp if clients::no_writes_routed(situation, pod) != Verdict::Holds => {
+            "a Service for writes may select it, so it may have been a primary"
+        }
+        OldVolume::CatchesUp => return None,
+    };
+    Some(refuse(ObjectionKind::Unknown, why).allow("old-data"))
 }
 
 /// Refuses to delete orphaned PVCs that may have the only copy of some data: `kubectl scale` may have removed their pod.

@@ -323,11 +323,14 @@ fn redis_without_a_master_can_be_repaired_by_discarding_the_data_of_the_others()
 }
 
 #[test]
-fn a_replica_is_not_safe_to_stop_if_an_init_container_may_restore_the_earlier_roles() {
+fn a_replica_is_not_safe_to_stop_if_its_template_may_restore_the_earlier_roles() {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     scene.exec(|_, call| prints(redis_state(call, &[1])));
     let may_reset = || scene.status("redis")["rows"][0].to_string().contains("roleReset");
     assert!(!may_reset());
+    scene.exec(|_, call| prints(redis_state(call, &[1]).replace("config_file:/data/", "config_file:/etc/")));
+    assert!(may_reset());
+    scene.exec(|_, call| prints(redis_state(call, &[1])));
     let init = json!({"name": "config", "image": "redis:7", "volumeMounts": [{"name": "data", "mountPath": "/data"}]});
     scene.patch("statefulsets/redis", json!({"spec": {"template": {"spec": {"initContainers": [init]}}}}));
     assert!(may_reset());

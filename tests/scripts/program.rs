@@ -276,7 +276,8 @@ impl StatefulSet {
         };
         let Removal { objections, before, after, .. } =
             self.with_answers(|answers| self.engine.removal(answers, &request));
-        assert_eq!(objections, []);
+        // Three pods leave two sentinels, which needs an override.
+        assert!(objections.iter().all(|objection| objection.allow == Some("sentinels")), "{objections:?}");
         self.run_steps(&before);
         self.delete_last_pod();
         self.run_steps(&after);

@@ -44,6 +44,7 @@ pub(super) const ENGINE: Engine = Engine {
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         shard_primary_of: promotion::shard_primary_of,
         has_failover_manager: promotion::has_failover_manager,
+        unsaved_role: promotion::unsaved_role,
         stays_primary: promotion::stays_primary,
         quorum_loss_hint: promotion::quorum_loss_hint,
         ..Promoter::new(promotion::promotion)

@@ -26,7 +26,7 @@ use super::server::Server;
 use super::topology::{ProbedPod, is_cluster};
 use crate::engine::promotion::MemberAnswers;
 use crate::engine::{MemberServer, OldPrimary, ProbeAnswers, Promotion, PromotionRequest};
-use crate::model::PodName;
+use crate::model::{ContainerName, PodName, Workload};
 use crate::plan::{Check, Objection};
 
 pub(super) use check::judge;
@@ -64,6 +64,21 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
 pub(super) fn has_failover_manager(answers: &ProbeAnswers<'_>) -> bool {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     is_cluster(&probed_pods) || probed_pods.iter().any(|probed| probed.sentinel.is_some())
+}
+
+/// Returns why a server may start with another role: only a configuration file on a PVC keeps it.
+pub(super) fn unsaved_role(
+    answers: &ProbeAnswers<'_>,
+    workload: &Workload,
+    pod: &PodName,
+    container: &ContainerName,
+) -> Option<String> {
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
+    let server = probed_pods.iter().find(|probed| probed.name() == pod.as_str())?.server()?;
+    if !server.file.as_ref().is_some_and(|file| eligibility::is_on_pvc(workload, container, file)) {
+        return Some("it has no configuration file on a PVC".to_owned());
+    }
+    eligibility::check_role_set_by_image(workload, container).pop().map(|objection| objection.measured)
 }
 
 /// Builds the checks that a member is the only master, and that no sentinel is replacing it.
