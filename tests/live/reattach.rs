@@ -145,6 +145,9 @@ fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(n
     let _uncordoned = source.uncordoned_at_end();
     let user = "mover";
     let _roles = namespace.grant(user, &[&CHANGE[..], &["status-cluster", "failover-cluster"]].concat());
+    let role = format!("{}-{user}-status-cluster", namespace.name);
+    let no_attachments = r#"[{"op":"replace","path":"/rules/2/resources","value":["storageclasses"]}]"#;
+    run("kubectl", &["patch", "clusterrole", &role, "--type", "json", "-p", no_attachments]).ok();
     namespace.kubectl(&["create", "role", "evictor", "--verb=create", "--resource=pods/eviction"]).ok();
     namespace.kubectl(&["create", "rolebinding", "evictor", "--role=evictor", "--user", user]).ok();
     let call = |expected: &str| {

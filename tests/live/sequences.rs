@@ -1,7 +1,7 @@
 //! A command is interrupted, somebody does something ordinary, and a command of the plugin leads back to a healthy database.
 
 use crate::failover::{freeze, thaw};
-use crate::support::{Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, run, short};
+use crate::support::{Database, Engine, MARIADB, POSTGRES, REDIS, codes, eventually, finding, run, short};
 
 const FAILOVER: &str = "promote SET --failover --accept-loss any --allow primary-running";
 const UNCORDON: &str = "uncordon node-1 node-2 node-3";
@@ -107,7 +107,10 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     db.kubectl(UNCORDON);
     db.kill_at("migrate redis-2", "unmount the new volume: done");
     db.run("undo redis --abandon");
-    assert_eq!(db.follow_suggestions(&["run-leftover", "volume-node-cordoned"]), 3, "taints, cordon and PV");
+    assert_eq!(db.follow_suggestions(&["run-leftover"]), 2, "taints and PV");
+    let report = db.report();
+    let uncordon = finding(&report, "volume-node-cordoned")["options"][1]["command"].as_str();
+    run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
     db.assert_healthy("migration abandoned before the swap, suggested commands");
     db.run("migrate redis-2 --finish");
     assert!(!codes(&db.report()).iter().any(|code| code.starts_with("volume-re")), "{}", short(&db.report()));
