@@ -145,10 +145,16 @@ pub fn is_addition_verified(engine: &Engine) -> bool {
     ["postgres", "etcd", "generic"].contains(&engine.name)
 }
 
-/// Whether a server on an empty volume accepts writes unless the pod template, which is not inspected, makes it a replica.
+/// Returns what a new member does unless its pod template, which is not inspected, makes it join.
 #[must_use]
-pub fn starts_writable(engine: &Engine) -> bool {
-    ["mariadb", "mysql", "redis"].contains(&engine.name)
+pub fn join_risk(engine: &Engine) -> Option<&'static str> {
+    match engine.name {
+        // Patroni finds its cluster by itself, and a server pool of MinIO cannot grow.
+        name if is_addition_verified(engine) || ["patroni", "minio"].contains(&name) => None,
+        "mariadb" | "mysql" | "redis" => Some("may start a second primary"),
+        "cassandra" => Some("may start a cluster of its own, or a seed, which joins without data"),
+        _ => Some("may start a cluster of its own"),
+    }
 }
 
 /// Whether a sole primary has all data. The other nodes of Citus, with their shards, may have no pods.

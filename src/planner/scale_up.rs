@@ -147,6 +147,15 @@ fn check_cluster(situation: &Situation<'_>, allowed: &[String]) -> Vec<Objection
     let mut found = scale_down_objections(situation, set.replicas, allowed);
     // Another member can only help a PDB and synchronous replication. A paused rollout gives new pods the new revision.
     found.retain(|one| !["pdb", "syncStandby"].contains(&one.code) && (one.code != "rollout" || has_rollout));
+    let split = situation.topology.findings.iter().find(|one| one.code == Code::SeparateCluster);
+    found.extend(split.map(|finding| {
+        Objection::new(
+            "clusters",
+            ObjectionKind::Transient,
+            finding.message.clone(),
+            "all members must be in one cluster",
+        )
+    }));
     let detached = situation.report.rows.iter().filter(|row| row.role == Known::Value(Role::Detached));
     found.extend(detached.map(|row| {
         let measured = format!("{} takes no part in the cluster", row.pod);
@@ -155,7 +164,7 @@ fn check_cluster(situation: &Situation<'_>, allowed: &[String]) -> Vec<Objection
     found
 }
 
-/// Refuses a template that may start a primary. Where a database has several StatefulSets, one of them usually does.
+/// Refuses a template that may start a primary or a cluster. Where a database has several StatefulSets, one of them usually does.
 fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
     let set = situation.workload;
     let has_label =
@@ -163,18 +172,17 @@ fn check_template_role(situation: &Situation<'_>) -> Option<Objection> {
     let is_one_of_several = situation.statefulsets().count() > 1;
     let is_for_replicas = has_label(is_replica_label);
     let is_for_primary = has_label(is_primary_label) || (is_one_of_several && !is_for_replicas);
-    let is_unchecked =
-        engine::starts_writable(situation.engine) && situation.topology.primaries().count() == 1 && !is_for_replicas;
-    (is_unchecked || (is_for_primary && situation.has_manual_roles())).then(|| {
-        let measured = format!("the template of {} may start a second primary", set.display());
-        Objection::new("newCluster", ObjectionKind::Unknown, measured, "a new member must start as a replica")
-            .hint(if is_one_of_several {
-                "scale up the StatefulSet of the replicas"
-            } else {
-                "check that the template starts a new member as a replica"
-            })
-            .allow(SELF_JOIN)
-    })
+    let risk = (is_for_primary && situation.has_manual_roles())
+        .then_some("may start a second primary")
+        .or_else(|| engine::join_risk(situation.engine).filter(|_| !is_for_replicas))?;
+    let measured = format!("the template of {} {risk}", set.display());
+    let hint = if is_one_of_several && situation.has_manual_roles() {
+        "scale up the StatefulSet of the replicas"
+    } else {
+        "check that the template adds a new member to the cluster"
+    };
+    let objection = Objection::new("newCluster", ObjectionKind::Unknown, measured, "a new member must join the others");
+    Some(objection.hint(hint).allow(SELF_JOIN))
 }
 
 /// The reasons not to reuse or to delete the orphaned PVCs of a new member.
@@ -269,7 +277,9 @@ pub(super) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     if other_ids.any(|other| member.system_id.as_ref().is_some_and(|own| own != other)) {
         return Verdict::broken(format!("{pod} has the data of another cluster"));
     }
-    let is_joining = |code| matches!(code, Code::MembersChanging | Code::PodWithoutMember);
+    let is_joining = |code| {
+        matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)
+    };
     if let Some(finding) = topology.findings.iter().find(|finding| is_joining(finding.code)) {
         return Verdict::not_yet(finding.message.clone());
     }

@@ -157,3 +157,17 @@ fn silent_node_with_the_oldest_volume_is_not_removed_from_a_new_cluster() {
     assert!(scene.run(&down).expect_exit(4).contains("pvc/data-mq-2 is older than the PVCs of all members"));
     scene.run(&[&down[..], &["--allow", "diverged"]].concat()).expect_exit(0);
 }
+
+#[test]
+fn a_new_node_with_a_cluster_of_its_own_has_not_joined() {
+    let scene = Scene::new("mq", "rabbitmq:4.1.3", 2);
+    scene.exec(|_, call| match (call.ordinal(), &call.args()[..]) {
+        (2, ["rabbitmq"]) => prints(status(&node("mq-2"), &[node("mq-2")], &[])),
+        (_, ["rabbitmq"]) => prints(status(&node(&call.pod), &[node("mq-0"), node("mq-1")], &[])),
+        _ => prints(one_queue("orders", &node("mq-0"))),
+    });
+    let up = ["scale-up", "mq", "--by", "1", "--unverified", "--yes", "--timeout", "3s"];
+    assert!(scene.run(&up).expect_exit(4).contains("may start a cluster of its own"));
+    let stopped = scene.run(&[&up[..], &["--allow", "self-join"]].concat()).expect_exit(5);
+    assert!(stopped.contains("has started a cluster of its own"), "{stopped:?}");
+}

@@ -50,6 +50,9 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
         let objections = is_running.then(|| other_cluster(&request.name)).into_iter().collect();
         return Removal { objections, drains_data: true, ..Removal::default() };
     }
+    if has_several_clusters(&probed_pods) {
+        return refused("the nodes are not in one cluster");
+    }
     let remaining = || probed_pods.iter().filter(|probed| request.remains(probed.pod));
     let reported =
         remaining().find_map(|probed| Some((probed, probed.cluster.as_ref().ok()?, probed.queues.as_ref().ok()?)));

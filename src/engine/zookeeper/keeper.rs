@@ -5,8 +5,10 @@
 use super::server::ID;
 use super::topology::topology;
 use crate::engine::fingerprint::Fingerprint;
+use crate::engine::removal::{current_objections, no_checks, require_removed};
 use crate::engine::script::single_probe;
-use crate::engine::{Engine, RemovalMethod, Resync};
+use crate::engine::{Engine, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, Resync};
+use crate::model::{Known, MemberBlocker, Pod, ProbeOutput, Topology, Workload};
 
 /// How a workload is recognised as ClickHouse Keeper.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -46,12 +48,42 @@ pub(in crate::engine) const KEEPER: Engine = Engine {
     title: "ClickHouse Keeper",
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
-    read: topology,
-    removal: RemovalMethod::Manual(MANUAL_REMOVAL_HINT),
+    read,
+    removal: RemovalMethod::Steps(removal, no_checks),
     leader_transfer_hint: Some("to change the leader anyway, send `rqld` to the server that should become the leader"),
     resync: Resync::Never("a server with an empty volume could elect a leader that lacks committed transactions"),
     ..Engine::UNKNOWN
 };
+
+/// The ports of a ClickHouse server: HTTP and native.
+const SERVER_PORTS: [u16; 2] = [8123, 9000];
+
+/// Keeper may run inside or beside a ClickHouse server, whose tables this engine does not query.
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+    let mut topology = topology(workload, pods, outputs);
+    if workload
+        .template
+        .containers
+        .iter()
+        .flat_map(|container| &container.ports)
+        .any(|port| SERVER_PORTS.contains(port))
+    {
+        let why = Known::unknown("the pod also runs a ClickHouse server, whose tables `--engine clickhouse` checks");
+        topology.objections.extend(pods.iter().map(|pod| MemberBlocker {
+            pod: pod.name(),
+            code: "tables",
+            why: why.clone(),
+        }));
+    }
+    topology
+}
+
+fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
+    let mut removal = require_removed(answers, request, MANUAL_REMOVAL_HINT);
+    let rule = "a member that may have the only copy of a table cannot be removed";
+    removal.objections.extend(current_objections(answers, request, rule, |blocker| blocker.code == "tables"));
+    removal
+}
 
 #[cfg(test)]
 mod tests {
@@ -59,7 +91,7 @@ mod tests {
     use crate::engine::tests::{
         blockers_of, pod, probe_stdout, read, recorded, removal_refusals, replace_in_outputs, role_names, shown_states,
     };
-    use crate::model::{Known, Pod, ProbeOutput};
+    use crate::model::{ContainerSpec, Known, Pod, ProbeOutput, Workload};
 
     fn pods() -> [Pod; 3] {
         ["keeper-0", "keeper-1", "keeper-2"].map(pod)
@@ -78,6 +110,16 @@ mod tests {
         assert_eq!((role_names(&topology), topology.objections), (vec!["peer"; 3], vec![]));
         let topology = read(&KEEPER, &pods(), &answers(&["leader", "follower"]));
         assert_eq!(blockers_of(&topology, "keeper-1").len(), 1);
+    }
+
+    #[test]
+    fn the_tables_of_a_server_in_the_same_pod_are_unknown() {
+        let mut workload = Workload::default();
+        workload.template.containers =
+            vec![ContainerSpec { ports: vec![8123, 2181, 9444], ..ContainerSpec::default() }];
+        let (pods, outputs) = (pods(), answers(&["leader", "follower", "follower"]));
+        let topology = KEEPER.read(&workload, &pods.each_ref(), &outputs.iter().collect::<Vec<_>>());
+        assert!(blockers_of(&topology, "keeper-1").concat().contains("also runs a ClickHouse server"));
     }
 
     #[test]
