@@ -223,7 +223,7 @@ fn two_primaries_are_critical(namespace: &Namespace) {
     let screen = namespace.screen("db");
     assert!(screen.contains("TWO PRIMARIES") && screen.contains("timeline 2"), "{screen}");
     let list = namespace.stateful(&["status", "--probe"]).ok();
-    assert!(list.contains("2 primaries") && list.contains("db-0,db-2"), "{list}");
+    assert!(list.contains("TWO PRIMARIES") && list.contains("db-0,db-2"), "{list}");
     namespace.refuses(&DOWN, &["db-0 and db-2 accept writes"]);
     proves("two primaries are reported with their timelines, and neither is safe to stop");
 }

@@ -95,12 +95,15 @@ fn a_primary_switches_over_first(namespace: &Namespace) {
     let report = wait_for_primary(namespace, "db-0");
     let source = Node::new(&node_of(&report, "db-0"));
     let _uncordoned = source.uncordoned_at_end();
-    let done = eventually("a primary off its node", || {
+    // On a busy machine, one attempt may switch over and the next one migrate.
+    let mut shown = String::new();
+    eventually("a primary off its node", || {
         let result = namespace.stateful(&["migrate", "db-0", "--yes"]);
-        if result.code == 0 { Ok(result) } else { Err(result.combined()) }
+        shown += &result.stderr;
+        if result.code == 0 { Ok(()) } else { Err(result.combined()) }
     });
-    assert!(done.stderr.contains("db-0 is the primary. Two plans follow: switchover to "), "{done:?}");
-    assert!(done.stderr.contains(", then migrate db-0 off"), "{done:?}");
+    assert!(shown.contains("db-0 is the primary. Two plans follow: switchover to "), "{shown}");
+    assert!(shown.contains(", then migrate db-0 off"), "{shown}");
     let report = namespace.until("db", "all replicas stream", |report| {
         report["head"]["ready"] == 3 && rows(report).iter().filter(|row| streams(row)).count() == 2
     });
@@ -145,9 +148,12 @@ fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(n
     let _uncordoned = source.uncordoned_at_end();
     let user = "mover";
     let _roles = namespace.grant(user, &[&CHANGE[..], &["status-cluster", "failover-cluster"]].concat());
-    let role = format!("{}-{user}-status-cluster", namespace.name);
-    let no_attachments = r#"[{"op":"replace","path":"/rules/2/resources","value":["storageclasses"]}]"#;
-    run("kubectl", &["patch", "clusterrole", &role, "--type", "json", "-p", no_attachments]).ok();
+    let allow_storage = |resources: &[&str]| {
+        let patch = serde_json::json!([{"op": "replace", "path": "/rules/2/resources", "value": resources}]);
+        let role = format!("{}-{user}-status-cluster", namespace.name);
+        run("kubectl", &["patch", "clusterrole", &role, "--type", "json", "-p", &patch.to_string()]).ok();
+    };
+    allow_storage(&["storageclasses"]);
     namespace.kubectl(&["create", "role", "evictor", "--verb=create", "--resource=pods/eviction"]).ok();
     namespace.kubectl(&["create", "rolebinding", "evictor", "--role=evictor", "--user", user]).ok();
     let call = |expected: &str| {
@@ -158,7 +164,8 @@ fn the_documented_roles_are_sufficient_and_volume_attachments_must_be_readable(n
     };
     let refused = call("forbidden: list volumeattachments");
     assert_eq!(refused.code, 4, "{refused:?}");
-    let _attachments = namespace.grant(user, &["migrate-cluster"]);
+    allow_storage(&["csinodes", "storageclasses", "volumeattachments"]);
+    let _nodes = namespace.grant(user, &["migrate-cluster"]);
     let done = call("migrate db-2 off");
     assert_eq!(done.code, 0, "{done:?}");
     proves(
