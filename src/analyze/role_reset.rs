@@ -3,10 +3,10 @@
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::{is_primary_label, is_replica_label};
 use crate::engine::{self, ProbeAnswers};
-use crate::model::{Known, Role, Topology, Workload};
+use crate::model::{Role, Topology, Workload};
 use crate::phrase::list;
 
-/// Returns why a new pod may not start as the replica that the member of `ordinal` is now.
+/// Returns why a new pod may accept writes, although the member of `ordinal` does not.
 pub(super) fn risk(
     database: &DatabaseContext<'_>,
     context: &SetContext<'_>,
@@ -15,7 +15,9 @@ pub(super) fn risk(
     ordinal: &OrdinalContext<'_>,
 ) -> Option<String> {
     let set = context.workload;
-    topology.member(&ordinal.name).filter(|member| member.role == Known::Value(Role::Replica) && !set.keeps_role())?;
+    let role = *topology.member(&ordinal.name)?.role.value()?;
+    let is_detached = role == Role::Detached;
+    (is_detached || role == Role::Replica && !set.keeps_role()).then_some(())?;
     let primary = &topology.primaries().next().filter(|_| topology.primaries().count() == 1)?.pod;
     let (primary_set, primary_ordinal) =
         database.sets.iter().find_map(|one| Some((one.workload, one.ordinal_of(primary)?.ordinal)))?;
@@ -23,12 +25,15 @@ pub(super) fn risk(
     // Templates that set roles by ordinal make the first one the primary.
     let has_moved =
         if is_in_other_set { is_for_primary(set, primary_set) } else { primary_ordinal != set.first_ordinal };
-    let engine = engine::by_name(engine).filter(|_| has_moved && !topology.is_peer_cluster())?;
+    let engine = engine::by_name(engine).filter(|_| (has_moved || is_detached) && !topology.is_peer_cluster())?;
 
     let pods: Vec<_> = database.pods().collect();
     let outputs: Vec<_> = pods.iter().flat_map(|pod| context.index.outputs(pod)).collect();
     let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology };
     let promoter = engine.promoter.as_ref().filter(|promoter| !(promoter.has_failover_manager)(&answers))?;
+    if is_detached {
+        return Some("it replicates from no member: it may restart as a second primary".to_owned());
+    }
     if is_in_other_set {
         return Some("its template may be that of the primary: it may restart as a second one".to_owned());
     }

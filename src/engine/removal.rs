@@ -110,12 +110,27 @@ pub struct Removal {
     pub stale_volume_reason: Option<String>,
 }
 
+/// The code of the blocker for a pod that runs two servers.
+const OTHER_SERVER: &str = "otherServer";
+
+/// Makes it unknown whether the members are safe to stop or to remove, if their pods declare a port of a server that was not queried.
+pub(super) fn with_other_server(mut topology: Topology, workload: &Workload, ports: &[u16], why: &str) -> Topology {
+    if workload.template.containers.iter().flat_map(|container| &container.ports).any(|port| ports.contains(port)) {
+        let blocker = |pod| model::MemberBlocker { pod, code: OTHER_SERVER, why: Known::unknown(why) };
+        topology.objections.extend(topology.members.iter().map(|member| blocker(member.pod.clone())));
+    }
+    topology
+}
+
 /// Refuses to delete the pod of a member that is still part of its cluster.
 pub(super) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>, hint: &str) -> Removal {
     let (name, rule) = (&request.name, "a member must be removed from its cluster before its pod is deleted");
     let member = answers.topology.member(name);
     let (kind, measured) = match member.map_or_else(|| Known::unknown("pod not found"), |one| one.is_removed.clone()) {
-        Known::Value(true) => return Removal::default(),
+        Known::Value(true) => {
+            let objections = current_objections(answers, request, rule, |blocker| blocker.code == OTHER_SERVER);
+            return Removal { objections: objections.collect(), ..Removal::default() };
+        }
         Known::Value(false) => (ObjectionKind::Permanent, format!("{name} still has data or a vote")),
         Known::Unknown(why) => {
             (ObjectionKind::Unknown, format!("it is unknown whether {name} is still part of its cluster ({why})"))

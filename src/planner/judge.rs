@@ -464,11 +464,21 @@ fn is_safe_to_remove(situation: &Situation<'_>, pod: &PodName, plan: &Plan) -> V
     let stops_all = matches!(plan.goal, Goal::ScaleDown { to: 0, .. }) && situation.remaining(0).next().is_none();
     let replicas = if stops_all { 0 } else { set.replicas.saturating_sub(1) };
     let mut objections = scale_down_objections(situation, replicas, allowed);
-    objections.extend(without_overridden(scale_down::removal(situation, pod, replicas, None).objections, allowed));
+    let removal = scale_down::removal(situation, pod, replicas, None);
+    if removal.still_empty.is_some() && !expects_member(plan, pod) {
+        return Verdict::broken(format!("{pod} has joined its cluster since the plan was made"));
+    }
+    objections.extend(without_overridden(removal.objections, allowed));
     if !plan.steps.iter().any(|step| matches!(step.effect, Effect::DeleteClaim { .. })) {
         objections.extend(super::objections::check_data_kept(situation, replicas, allowed));
     }
     judge_objections(&objections)
+}
+
+/// Whether a plan takes the member of a pod out of its cluster. It does not if the member was out already.
+fn expects_member(plan: &Plan, pod: &PodName) -> bool {
+    let steps = plan.steps.iter().filter(|step| step.requires.contains(&Check::SafeToRemove { pod: pod.clone() }));
+    steps.flat_map(|step| &step.requires).any(|check| matches!(check, Check::StillEmpty(_)))
 }
 
 fn judge_objections(objections: &[Objection]) -> Verdict {

@@ -36,7 +36,8 @@ pub(super) fn check_data_kept(situation: &Situation<'_>, replicas: u32, allowed:
     });
     let stops_all = situation.remaining(replicas).next().is_none();
     let is_ephemeral = |finding: &&Finding| {
-        matches!(finding.code, Code::DataWithoutClaim | Code::PersistenceOff) && finding.severity != Severity::Note
+        matches!(finding.code, Code::DataWithoutClaim | Code::PersistenceOff | Code::PersistenceFails)
+            && finding.severity != Severity::Note
     };
     let ephemeral = situation.report.findings.iter().find(is_ephemeral).filter(|_| stops_all).map(|finding| {
         let rule = "when all members stop, only the data on PVCs remains";

@@ -6,7 +6,7 @@ use super::objections::{check_data_kept, check_retention_policy, scale_down_obje
 use super::{Refusal, Situation, UNKNOWN_ROLE, gitops, members};
 use crate::analyze::report::{PodState, Row, RowClaim};
 use crate::engine::{Removal, RemovalRequest};
-use crate::model::{Known, NodeName, PodName, Snapshot};
+use crate::model::{Known, NodeName, PodName, Role, Snapshot};
 use crate::phrase::{bytes, count, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
@@ -121,12 +121,14 @@ fn removal_steps(situation: &Situation<'_>, request: &ScaleDown, row: &Row, remo
     let pod = situation.pod(&row.pod).map(|pod| ObjectRef::of(&pod.meta));
     let mut steps = before;
     let is_allowed = |word: &str| request.allowed.iter().any(|one| one == word);
+    let is_no_replica =
+        (to == 0 || row.role == Known::Value(Role::Detached)) && situation.remaining(to).next().is_some();
     let undo = match stale_volume_reason {
         Some(why) => Undo::Impossible { why },
         None if check_retention_policy(situation).is_some() => {
             Undo::Impossible { why: format!("Kubernetes deletes the PVCs of {} (whenScaled: Delete)", row.pod) }
         }
-        None if to == 0 && situation.remaining(0).next().is_some() && situation.has_manual_roles() => {
+        None if is_no_replica && situation.has_manual_roles() => {
             Undo::Impossible { why: format!("its template may start {} as a second primary", row.pod) }
         }
         None if row.role.value().is_none() && situation.has_manual_roles() && is_allowed(UNKNOWN_ROLE) => {

@@ -85,3 +85,14 @@ fn a_new_server_is_not_assumed_to_start_as_a_replica() {
     assert!(scene.run(&up).expect_exit(4).contains("may start a second primary"));
     scene.run(&[&up[..], &["--allow", "self-join"]].concat()).expect_exit(0);
 }
+
+#[test]
+fn a_read_only_server_without_a_source_may_restart_as_a_primary() {
+    let scene = Scene::new("db", "mysql:9", 3);
+    scene.exec(|_, call| {
+        let text = recorded(&format!("mysql/9.7.4/healthy-{}.txt", call.pod));
+        prints(if call.ordinal() == 1 { text.replace(&channel(&[]), "") } else { text })
+    });
+    let row = scene.status("db")["rows"][1].to_string();
+    assert!(row.contains("detached") && row.contains("may restart as a second primary"), "{row}");
+}

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::json;
 
-use crate::exec::{Call, fails, prints, sections};
+use crate::exec::{Call, fails, prints, sections, unreachable};
 use crate::report::row;
 use crate::scene::Scene;
 use crate::{assert_fixed, recorded};
@@ -170,4 +170,29 @@ fn a_new_node_with_a_cluster_of_its_own_has_not_joined() {
     assert!(scene.run(&up).expect_exit(4).contains("may start a cluster of its own"));
     let stopped = scene.run(&[&up[..], &["--allow", "self-join"]].concat()).expect_exit(5);
     assert!(stopped.contains("has started a cluster of its own"), "{stopped:?}");
+}
+
+/// Answers as a cluster of four nodes without mq-3.
+fn without_last_node(call: &Call) -> Option<crate::exec::Answer> {
+    Busy { removed: vec![node("mq-3")], ..Busy::default() }.answer(call)
+}
+
+#[test]
+fn ready_node_that_cannot_be_queried_does_not_count_as_removed() {
+    let scene = Scene::new("mq", "rabbitmq:4.1.3", 4);
+    scene.exec(|_, call| if call.ordinal() == 3 { Some(unreachable("i/o timeout")) } else { without_last_node(call) });
+    let output = scene.run(&["scale-down", "mq", "--by", "1", "--dry-run"]).expect_exit(4);
+    assert!(output.contains("--allow unknown-role"), "{output:?}");
+}
+
+#[test]
+fn node_that_has_joined_since_the_plan_was_made_is_not_stopped() {
+    let scene = Scene::new("mq", "rabbitmq:4.1.3", 4);
+    scene.exec(|_, call| without_last_node(call));
+    let is_journaled = |cluster: &crate::cluster::Cluster| !cluster.names("configmaps", |_| true).is_empty();
+    scene.kill_when(&["scale-down", "mq", "--by", "1", "--yes"], is_journaled);
+    scene.exec(|_, call| Busy::default().answer(call));
+    let output = scene.run(&["resume", "mq", "--yes"]);
+    assert!(output.contains("mq-3 has joined its cluster"), "{output:?}");
+    assert_eq!(scene.object("statefulsets/mq")["spec"]["replicas"], 4);
 }

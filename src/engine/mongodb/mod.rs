@@ -17,7 +17,9 @@ use super::fingerprint::Fingerprint;
 use super::script::single_probe;
 use super::sections::Sections;
 use super::{Engine, RemovalMethod, Resync};
-use crate::model::{Known, Lag, Member, MemberBlocker, Part, PartCopy, Pod, ProbeOutput, Role, Sessions, Topology};
+use crate::model::{
+    Known, Lag, Member, MemberBlocker, Needs, Part, PartCopy, Pod, ProbeOutput, Role, Sessions, Topology,
+};
 use crate::phrase::count;
 
 /// How a workload is recognised as MongoDB.
@@ -182,7 +184,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         without_pod.map(|one| one_line(&one.name)).collect()
     };
     let votes_unknown = |(pod, answer): (&Pod, &Answer)| {
-        let why = Known::Unknown(voters(pod, answer, primary, &unresponsive).err()?);
+        let why = Known::Unknown(parts(pod, answer, primary, &unresponsive).err()?);
         Some(MemberBlocker { pod: pod.name(), code: "quorum", why })
     };
     let is_unlisted = |(pod, answer): &(&Pod, &Answer)| {
@@ -206,7 +208,10 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         listed_hosts: status.iter().flat_map(|status| &status.members).map(|member| member.name.clone()).collect(),
         cluster: status
             .map(|status| format!("replica set {}, {}", one_line(&status.set), count(status.members.len(), "member"))),
-        parts: answers().filter_map(|(pod, answer)| voters(pod, answer, primary, &unresponsive).ok()).collect(),
+        parts: answers()
+            .filter_map(|(pod, answer)| parts(pod, answer, primary, &unresponsive).ok())
+            .flatten()
+            .collect(),
         objections: answers().filter_map(votes_unknown).collect(),
         ..Topology::unknown([], "")
     }
@@ -256,9 +261,9 @@ fn lag(answer: &Answer, newest: Option<OplogPosition>) -> Lag {
     Lag::of_timestamps(primary.t.saturating_sub(own.t).saturating_mul(1000))
 }
 
-/// The voters as the member of a pod reports them, or why they are unknown. Other members notice an unresponsive one only after some
-/// seconds, so members without a response do not count.
-fn voters(pod: &Pod, answer: &Answer, primary: Option<&Answer>, unresponsive: &[&Pod]) -> Result<Part, String> {
+/// The voters and those with data, as the member of a pod reports them, or why they are unknown. Other members notice an unresponsive one only
+/// after some seconds, so members without a response do not count.
+fn parts(pod: &Pod, answer: &Answer, primary: Option<&Answer>, unresponsive: &[&Pod]) -> Result<Vec<Part>, String> {
     // An arbiter has no users: without the localhost exception, its status cannot be read. The primary's is used instead.
     let instead = primary.filter(|_| answer.hello.arbiter_only && answer.status.is_err());
     let is_own = |one: &MemberStatus| if instead.is_some() { one.belongs_to(pod) } else { one.is_self };
@@ -270,5 +275,9 @@ fn voters(pod: &Pod, answer: &Answer, primary: Option<&Answer>, unresponsive: &[
     }
     let is_up = |one: &MemberStatus| one.is_up() && !unresponsive.iter().any(|pod| one.belongs_to(pod));
     let vote = |one: &MemberStatus| PartCopy::new(is_own(one).then(|| pod.name()), is_up(one));
-    Ok(Part::voters("voter", status.members.iter().map(vote)))
+    // Arbiters raise the majority, but acknowledge no writes.
+    let copies: Vec<PartCopy> = status.members.iter().filter(|one| one.state_str != "ARBITER").map(vote).collect();
+    let needs = Needs::Writable(copies.len().min(voting / 2 + 1), "with write concern majority");
+    let writers = (copies.len() < voting).then(|| Part::data("replica set", one_line(&status.set), needs, copies));
+    Ok(std::iter::once(Part::voters("voter", status.members.iter().map(vote))).chain(writers).collect())
 }

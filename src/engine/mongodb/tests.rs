@@ -75,6 +75,15 @@ fn with_one_member_down_no_other_is_safe_to_stop() {
 }
 
 #[test]
+fn an_arbiter_does_not_count_for_majority_writes() {
+    let arbiter = r#""members":[{"name":"arbiter-0:27017","stateStr":"ARBITER"},{"_id":0,"name""#;
+    let outputs = replace_in_outputs(&answers("healthy", &[0, 1, 2]), r#""members":[{"_id":0,"name""#, arbiter);
+    let outputs = replace_in_outputs(&outputs, r#""votingMembersCount":3"#, r#""votingMembersCount":4"#);
+    let no_writes = "inSync: replica set orders would accept no writes (with write concern majority)";
+    assert_eq!(blockers_of(&read(&ENGINE, &pods(), &outputs), "orders-mongo-1"), [no_writes]);
+}
+
+#[test]
 fn without_a_quorum_there_is_no_primary() {
     let topology = read(&ENGINE, &pods(), &answers("quorum-lost", &[0]));
     assert_eq!(role_names(&topology), ["replica", "?", "?"]);

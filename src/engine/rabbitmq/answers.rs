@@ -9,7 +9,7 @@ use crate::engine::answer::one_line;
 use crate::engine::script::probe_argv;
 use crate::engine::sections::Sections;
 use crate::engine::voting_group::is_majority;
-use crate::model::{ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput};
+use crate::model::{Answer, ContainerName, Needs, Part, PartCopy, Pod, PodName, Probe, ProbeOutput};
 
 /// ID of the probe for the cluster status.
 const STATUS: &str = "rabbitmq";
@@ -163,11 +163,20 @@ pub(super) struct ProbedPod<'a> {
     /// Name of the node, and the cluster as it reports it.
     pub(super) cluster: Result<(String, ClusterView), String>,
     pub(super) queues: Result<Vec<Queue>, String>,
+    /// Whether the pod is ready, but its probe did not end: the node may serve clients.
+    pub(super) is_unreachable: bool,
 }
 
 impl<'a> ProbedPod<'a> {
     pub(super) fn all(pods: &[&'a Pod], outputs: &[&ProbeOutput]) -> Vec<Self> {
-        pods.iter().map(|pod| Self { pod, cluster: status(outputs, pod), queues: queues(outputs, pod) }).collect()
+        let probed = |pod: &&'a Pod| {
+            let has_failed = |output: &&ProbeOutput| {
+                output.pod == pod.name() && output.id == STATUS && matches!(output.answer, Answer::Failed(_))
+            };
+            let is_unreachable = pod.is_ready() && outputs.iter().any(has_failed);
+            Self { pod, cluster: status(outputs, pod), queues: queues(outputs, pod), is_unreachable }
+        };
+        pods.iter().map(probed).collect()
     }
 }
 

@@ -14,7 +14,11 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         let probed = probed_pods.iter().find(|probed| probed.pod.meta.name == pod.meta.name).ok_or("not queried")?;
         match &probed.cluster {
             Ok((own, cluster)) => Ok(peer(own, cluster, &probed.queues, &probed_pods)),
-            Err(_) if is_removed(&probed_pods, pod) && !has_several_clusters(&probed_pods) => Ok(removed_peer(pod)),
+            Err(_)
+                if !probed.is_unreachable && is_removed(&probed_pods, pod) && !has_several_clusters(&probed_pods) =>
+            {
+                Ok(removed_peer(pod))
+            }
             Err(why) => Err(why.clone()),
         }
     });

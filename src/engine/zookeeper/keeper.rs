@@ -5,10 +5,10 @@
 use super::server::ID;
 use super::topology::topology;
 use crate::engine::fingerprint::Fingerprint;
-use crate::engine::removal::{current_objections, no_checks, require_removed};
+use crate::engine::removal::with_other_server;
 use crate::engine::script::single_probe;
-use crate::engine::{Engine, ProbeAnswers, Removal, RemovalMethod, RemovalRequest, Resync};
-use crate::model::{Known, MemberBlocker, Pod, ProbeOutput, Topology, Workload};
+use crate::engine::{Engine, RemovalMethod, Resync};
+use crate::model::{Pod, ProbeOutput, Topology, Workload};
 
 /// How a workload is recognised as ClickHouse Keeper.
 const FINGERPRINT: Fingerprint = Fingerprint {
@@ -49,7 +49,7 @@ pub(in crate::engine) const KEEPER: Engine = Engine {
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
-    removal: RemovalMethod::Steps(removal, no_checks),
+    removal: RemovalMethod::Manual(MANUAL_REMOVAL_HINT),
     leader_transfer_hint: Some("to change the leader anyway, send `rqld` to the server that should become the leader"),
     resync: Resync::Never("a server with an empty volume could elect a leader that lacks committed transactions"),
     ..Engine::UNKNOWN
@@ -60,29 +60,8 @@ const SERVER_PORTS: [u16; 2] = [8123, 9000];
 
 /// Keeper may run inside or beside a ClickHouse server, whose tables this engine does not query.
 fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-    let mut topology = topology(workload, pods, outputs);
-    if workload
-        .template
-        .containers
-        .iter()
-        .flat_map(|container| &container.ports)
-        .any(|port| SERVER_PORTS.contains(port))
-    {
-        let why = Known::unknown("the pod also runs a ClickHouse server, whose tables `--engine clickhouse` checks");
-        topology.objections.extend(pods.iter().map(|pod| MemberBlocker {
-            pod: pod.name(),
-            code: "tables",
-            why: why.clone(),
-        }));
-    }
-    topology
-}
-
-fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-    let mut removal = require_removed(answers, request, MANUAL_REMOVAL_HINT);
-    let rule = "a member that may have the only copy of a table cannot be removed";
-    removal.objections.extend(current_objections(answers, request, rule, |blocker| blocker.code == "tables"));
-    removal
+    let why = "the pod also runs a ClickHouse server, whose tables `--engine clickhouse` checks";
+    with_other_server(topology(workload, pods, outputs), workload, &SERVER_PORTS, why)
 }
 
 #[cfg(test)]
