@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
-use super::{nodes, owners, state};
+use super::{nodes, owners, rollout, state};
 use crate::engine;
 use crate::model::{Code, Finding, Known, Proposal, Remedy, Role, Severity, Topology};
 use crate::phrase;
@@ -283,6 +283,7 @@ impl<'s, 'a> Subject<'s, 'a> {
                 (seconds > EARLIER_SECONDS).then(|| phrase::duration(seconds))?
             }
             "alive" => self.ordinal.filter(|ordinal| self.takes_part_in_replication(ordinal))?.name.to_string(),
+            "corrected" => self.ordinal.filter(|ordinal| rollout::is_left_behind(set, ordinal))?.name.to_string(),
             "id" => self.member_id.clone()?,
             _ => return None,
         })
@@ -294,6 +295,11 @@ impl<'s, 'a> Subject<'s, 'a> {
         let are_replicas =
             members.iter().all(|member| member.pod == ordinal.name || member.role == Known::Value(Role::Replica));
         self.topology.member(&ordinal.name).is_some_and(|own| own.role.value().is_some() || is_receiving(own))
+            || self
+                .topology
+                .findings
+                .iter()
+                .any(|one| one.code == Code::StalePrimary && one.subject == Kind::Pod.subject(&ordinal.name))
             || are_replicas && self.topology.upstream.is_none() && members.iter().any(is_receiving)
     }
 
@@ -326,7 +332,7 @@ fn member_id(member: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older alive id";
+    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older alive corrected id";
 
     #[test]
     fn the_tables_use_only_known_placeholders_and_engines() {

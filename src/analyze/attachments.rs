@@ -1,11 +1,12 @@
 //! Volumes that a scheduled pod cannot use on its node.
 
 use super::context::{ClaimContext, OrdinalContext, SetContext};
+use super::evidence;
 use super::findings::{Findings, Kind, RawFinding};
 use super::report::PodState;
 use super::state::CREATING;
 use super::volume_nodes_hint;
-use crate::model::{Code, Node, NodeName, Resource, Severity};
+use crate::model::{Code, Node, NodeName, Pod, Resource, Severity};
 use crate::phrase::{self, kubectl};
 
 /// After every move of a pod, detaching and attaching may take this long.
@@ -17,8 +18,9 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         let Some((pod, node)) = ordinal.pod.and_then(|pod| Some((pod, pod.node.as_ref()?))) else { continue };
         let is_overdue = context.index.seconds_since(pod.meta.created).is_none_or(|age| age >= DETACH_SECONDS);
         for pvc in ordinal.claims.iter().filter(|_| is_overdue) {
-            findings
-                .add_optional(check_affinity(context, ordinal, pvc).or_else(|| check_attachments(context, node, pvc)));
+            findings.add_optional(
+                check_affinity(context, ordinal, pvc).or_else(|| check_attachments(context, pod, node, pvc)),
+            );
         }
     }
 }
@@ -41,7 +43,12 @@ fn check_affinity(
     )
 }
 
-fn check_attachments(context: &SetContext<'_>, node: &NodeName, pvc: &ClaimContext<'_>) -> Option<RawFinding> {
+fn check_attachments<'a>(
+    context: &SetContext<'a>,
+    pod: &'a Pod,
+    node: &NodeName,
+    pvc: &ClaimContext<'_>,
+) -> Option<RawFinding> {
     let attachments = context.index.attachments(&pvc.volume?.meta.name);
     let finding = |predicate| {
         RawFinding::new(Severity::Warning, Code::VolumeNotAttached, Kind::Claim, pvc.name.as_str(), predicate)
@@ -71,6 +78,11 @@ fn check_attachments(context: &SetContext<'_>, node: &NodeName, pvc: &ClaimConte
             "it is being detached: wait, or correct the error of the driver",
             kubectl("describe volumeattachment {}", &[&other.meta.name]),
         )
+    } else if let Some(user) = other_user(context, pod, pvc, old).filter(|_| host.is_none_or(Node::is_ready)) {
+        finding.option(
+            format!("{user} uses it there: wait until that pod has ended, or stop it"),
+            context.command("describe pod {}", &[&user]),
+        )
     } else if host.is_none_or(Node::is_ready) {
         finding
             .option(
@@ -86,5 +98,15 @@ fn check_attachments(context: &SetContext<'_>, node: &NodeName, pvc: &ClaimConte
             "only if that machine is certainly powered off, mark it out of service, which detaches its volumes",
             kubectl("taint nodes {} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute", &[old]),
         )
+    })
+}
+
+/// The name of another pod that uses a PVC on a node. Only the pods of StatefulSets are read, but an event names the others.
+fn other_user<'a>(context: &SetContext<'a>, pod: &'a Pod, pvc: &ClaimContext<'_>, node: &NodeName) -> Option<String> {
+    let users = context.index.users(context.namespace(), pvc.name.as_str());
+    let user = users.iter().find(|user| user.node.as_ref() == Some(node) && user.phase == "Running");
+    user.map(|user| user.meta.name.clone()).or_else(|| {
+        let event = evidence::start_failure(context.index, pod)?;
+        Some(event.split_once("already used by pod(s) ")?.1.split([',', ' ']).next()?.to_owned())
     })
 }

@@ -62,6 +62,9 @@ const UNAVAILABLE: &[Code] = &[Code::AlarmRaised, Code::MemberNotServing, Code::
 const RESTARTING_COMMANDS: [&str; 4] =
     ["delete pod ", "rollout undo ", "\"partition\":0", "out-of-service=nodeshutdown"];
 
+/// Parts of the suggested commands that start a member which is down.
+const STARTING_COMMANDS: [&str; 4] = ["delete pod ", "uncordon ", "stateful migrate ", "out-of-service=nodeshutdown"];
+
 /// The longest chain of causes: with `OrderedReady`, all missing pods wait for the same one.
 const MAX_DEPTH: usize = 8;
 
@@ -73,10 +76,12 @@ pub(super) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
     }
     let causes = Causes::new(database, topology, &all);
     let roots: Vec<Vec<FindingRef>> = all.iter().map(|raw| causes.roots(raw, MAX_DEPTH).unwrap_or_default()).collect();
-    let is_outage = database.ordinals().all(is_stopped);
-    let risk = causes
-        .any(&[Code::ClaimTerminating, Code::ClaimLost, Code::DataWithoutClaim])
-        .map(|raw| raw.finding.code.as_str());
+    let is_outage = database.ordinals().all(is_down);
+    let risk = |codes, commands: &'static [&str]| Some((causes.any(codes)?.finding.code, commands));
+    let risks = [
+        risk(&[Code::ClaimTerminating, Code::ClaimLost, Code::DataWithoutClaim], &RESTARTING_COMMANDS),
+        risk(&[Code::FormerPrimary], &STARTING_COMMANDS),
+    ];
     let mut consequences: HashMap<FindingRef, Vec<Finding>> = HashMap::new();
     for (raw, roots) in all.iter().zip(&roots) {
         for root in roots {
@@ -85,25 +90,28 @@ pub(super) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
     }
     for (RawFinding { finding, .. }, roots) in sets.iter_mut().flat_map(|findings| &mut findings.0).zip(roots) {
         finding.caused_by = roots;
-        for consequence in consequences.get(&finding.reference()).into_iter().flatten() {
+        let own = consequences.get(&finding.reference()).map_or(&[][..], Vec::as_slice);
+        for consequence in own {
             inherit(finding, consequence);
         }
-        if is_outage && finding.is_cause() && finding.code == Code::PodRestarting {
+        let is_symptom = |one: &Finding| one.severity == Severity::Warning && POD.contains(&one.code);
+        if is_outage && finding.is_cause() && (is_symptom(finding) || own.iter().any(is_symptom)) {
             finding.severity = Severity::Critical;
         }
-        if let Some(risk) = &risk {
-            withhold_restarts(finding, risk);
+        for (risk, commands) in risks.into_iter().flatten() {
+            withhold(finding, commands, risk);
         }
     }
 }
 
-/// Removes the commands that replace pods, while that would lose their data.
-fn withhold_restarts(finding: &mut Finding, risk: &str) {
-    let restarts = |command: &mut String| RESTARTING_COMMANDS.iter().any(|words| command.contains(words));
+/// Removes the commands that would lose data while there is a finding with the code `risk`.
+fn withhold(finding: &mut Finding, commands: &[&str], risk: Code) {
+    let is_harmful = |command: &mut String| commands.iter().any(|words| command.contains(words));
     for option in &mut finding.options {
-        if option.command.take_if(restarts).is_some() {
-            option.action =
-                format!("not before the data is safe ({risk}): {}", option.action.replace("; its PVCs are kept", ""));
+        if option.command.take_if(is_harmful).is_some() {
+            option.proposal = None;
+            let action = option.action.replace("; its PVCs are kept", "");
+            option.action = format!("not before the data is safe ({}): {action}", risk.as_str());
         }
     }
 }
@@ -123,7 +131,7 @@ fn inherit(cause: &mut Finding, consequence: &Finding) {
         cause.options.extend(consequence.next.clone().map(stop));
     }
     let position = match consequence.code {
-        Code::VolumeFull => 0,
+        Code::VolumeFull | Code::FormerPrimary => 0,
         // A pod is mended without losing data; a node may take hours.
         Code::NoPrimary if cause.code == Code::NodeNotReady => 0,
         Code::NoPrimary => cause.options.len(),
@@ -179,6 +187,7 @@ impl<'s, 'a> Causes<'s, 'a> {
         match raw.finding.code {
             Code::TwoPrimaries => one(self.any(&[Code::SeparateCluster, Code::StalePrimary])),
             Code::NoPrimary | Code::MemberNotServing => one(self.any(NETWORK)).or_else(|| self.of_no_primary()),
+            Code::WritesToReplica => one(self.any(&[Code::SeparateCluster, Code::PrimaryBehind])),
             Code::AddressesChanged => one(self.any(&[Code::PrimaryBehind])),
             Code::MemberWithoutPod => self.of_each(|ordinal| ordinal.pod.is_none() && is_missing(ordinal)),
             Code::DataUnserved
@@ -254,8 +263,8 @@ impl<'s, 'a> Causes<'s, 'a> {
                 return self.of_each(|other| other.name != ordinal.name && !other.is_ready());
             }
             Code::SlotInactive => return self.of_inactive_slots(ordinal),
-            Code::TimelineDiverged => self.any(&[Code::PrimaryBehind]),
-            Code::SentinelWrongMaster => self.any(&[Code::StalePrimary]),
+            Code::TimelineDiverged => self.any(&[Code::PrimaryBehind, Code::StalePrimary]),
+            Code::SentinelWrongMaster | Code::FormerPrimary => self.any(&[Code::StalePrimary]),
             _ => None,
         };
         cause.map(|cause| vec![cause])

@@ -22,27 +22,24 @@ const START_EVENTS: &[&str] =
 /// The kubelet repeats this after every more specific error of a volume.
 const MOUNT_TIMEOUT: &str = "Unable to attach or mount volumes";
 
-/// The pods of the StatefulSets of a snapshot.
-fn member_pods(snapshot: &Snapshot) -> Vec<&Pod> {
-    snapshot.pods_of(&Vec::from_iter(&snapshot.workloads))
-}
-
 /// Whether a pod keeps crashing or has not been ready for a while, so that its events are worth reading.
 #[must_use]
 pub fn has_troubled_pod(snapshot: &Snapshot) -> bool {
     let now = snapshot.taken_at;
     let is_old =
         |pod: &Pod| pod.meta.created.is_none_or(|at| now.duration_since(at).as_secs() >= STARTUP_GRACE_SECONDS);
-    member_pods(snapshot)
+    snapshot
+        .pods_of(&Vec::from_iter(&snapshot.workloads))
         .into_iter()
         .any(|pod| !pod.is_ready() && is_old(pod) || state::crash_looping_container(pod, now).is_some())
 }
 
-/// The containers that keep crashing, at most one of each pod.
+/// The containers that keep crashing: at most one of each pod, and `limit` of each StatefulSet.
 #[must_use]
-pub fn crashed_containers(snapshot: &Snapshot) -> Vec<(&Pod, &ContainerState)> {
+pub fn crashed_containers(snapshot: &Snapshot, limit: usize) -> Vec<(&Pod, &ContainerState)> {
     let crashed = |pod| Some((pod, state::crash_looping_container(pod, snapshot.taken_at)?));
-    member_pods(snapshot).into_iter().filter_map(crashed).collect()
+    let of_set = |set| snapshot.pods_of(&[set]).into_iter().filter_map(crashed).take(limit);
+    snapshot.workloads.iter().flat_map(of_set).collect()
 }
 
 /// The newest warning about a pod that `is_relevant` selects.

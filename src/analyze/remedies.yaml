@@ -174,7 +174,7 @@
 - codes: [slot-missing]
   options:
     - create the slot on the primary with `SELECT pg_create_physical_replication_slot('NAME')`
-- codes: [writes-to-replica]
+- codes: [writes-to-replica, former-primary]
   options:
     - move the label or the selector to the primary
 - codes: [failover-paused]

@@ -243,6 +243,7 @@ impl ReplicationCheck<'_, '_> {
 
     fn check_divergence(&self, findings: &mut Findings) {
         let leader = self.topology.members.iter().find(|member| is_leader(member));
+        let has_several = matches!(self.replication.leadership, Leadership::Several(_));
         let mut clusters: BTreeMap<&str, Vec<&Member>> = BTreeMap::new();
         for member in &self.topology.members {
             if let Some(id) = &member.system_id {
@@ -254,8 +255,8 @@ impl ReplicationCheck<'_, '_> {
         let is_majority = |members: &&Vec<&Member>| 2 * members.len() > self.topology.members.len();
         let main = match leader {
             _ if clusters.len() < 2 || self.database.sets.len() > 1 => None,
-            Some(leader) => oldest.filter(|members| members[0].system_id != leader.system_id),
-            None => oldest.or_else(|| clusters.values().find(is_majority)),
+            Some(leader) if !has_several => oldest.filter(|members| members[0].system_id != leader.system_id),
+            _ => oldest.or_else(|| clusters.values().find(is_majority)),
         };
         if let Some(main) = main {
             let names = names::list(&main.iter().map(|member| member.pod.to_string()).collect::<Vec<_>>());

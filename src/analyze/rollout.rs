@@ -40,6 +40,14 @@ fn is_outdated(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
     !update.is_empty() && ordinal.pod.and_then(|pod| pod.revision()).is_some_and(|revision| revision != update)
 }
 
+/// Whether a pod would get the current template if it were deleted, and another one is ready with that.
+pub(super) fn is_left_behind(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
+    let is_held = matches!(context.workload.update, UpdateStrategy::RollingUpdate { partition, .. } if ordinal.ordinal < first_updated(context, partition));
+    !is_held
+        && is_outdated(context, ordinal)
+        && context.desired_ordinals().any(|other| other.is_ready() && is_updated(context, other))
+}
+
 /// The first ordinal that is updated: the partition counts from the StatefulSet's first ordinal.
 fn first_updated(context: &SetContext<'_>, partition: u32) -> u32 {
     context.workload.first_ordinal.saturating_add(partition)

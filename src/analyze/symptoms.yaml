@@ -171,6 +171,12 @@
 - codes: [pod-pending, pod-not-ready]
   texts: [imagepullbackoff, errimagepull, invalidimagename, errimageneverpull]
   cause: cannot pull its image
+  why: other members run with the current template, but {corrected} keeps its old revision
+  options:
+    - delete the pod, and the new one gets the current template; its PVCs are kept => delete pod {pod} -n {ns}
+- codes: [pod-pending, pod-not-ready]
+  texts: [imagepullbackoff, errimagepull, invalidimagename, errimageneverpull]
+  cause: cannot pull its image
   why: other members may fail in the same way when they restart
   options:
     - correct the name, the tag or the pull secret in the template, then delete the pod => describe pod {pod} -n {ns}

@@ -1,4 +1,4 @@
-//! Services and labels that send writes to a replica.
+//! Services and labels that send writes to another member than the primary.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +18,11 @@ const REPLICA_ROLES: [&str; 6] = ["replica", "replicas", "read", "secondary", "s
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let mut primaries = topology.primaries();
     let primary = primaries.next().filter(|_| primaries.next().is_none()).map(|member| member.pod.as_str());
+    // Such a primary may lack the data that clients need.
+    let is_doubtful =
+        topology.has_several_clusters() || topology.findings.iter().any(|one| one.code == Code::PrimaryBehind);
+    let primary = primary.filter(|_| !is_doubtful);
+    findings.add_optional(primary.and_then(|primary| find_former_primary(context, topology, primary)));
     let mut services = BTreeSet::new();
     for ordinal in replicas(context, topology) {
         let labels = context.labels_of(ordinal);
@@ -48,6 +53,33 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     }
 }
 
+/// Finds a member that is down and still selected for writes, as after a manual failover.
+fn find_former_primary(context: &SetContext<'_>, topology: &Topology, primary: &str) -> Option<RawFinding> {
+    // A promotion moves the Service first.
+    if context.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == context.workload.meta.uid)) {
+        return None;
+    }
+    let has_role = |pod| topology.member(pod).is_some_and(|member| member.role.value().is_some());
+    context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !has_role(&ordinal.name)).find_map(|ordinal| {
+        let services = context.index.services_selecting(context.namespace(), context.labels_of(ordinal));
+        let service = services.into_iter().find(|one| is_for_writes(one) && one.selector.contains_key(POD_NAME_LABEL))?;
+        let (pod, name) = (ordinal.name.as_str(), service.meta.name.as_str());
+        let predicate = format!("may be the former primary: service/{name} selects it, but the primary is {primary}");
+        Some(
+            RawFinding::new(Severity::Critical, Code::FormerPrimary, Kind::Pod, pod, predicate)
+                .why("clients cannot write; if it starts with its old data, it is a second primary and gets their writes")
+                .option(format!("if {primary} was promoted on purpose, send the clients there"), select(context, name, primary))
+                .option(format!("before {pod} starts, make it a replica of {primary}, or re-clone it"), None),
+        )
+    })
+}
+
+/// The command that points a Service to a pod.
+fn select(context: &SetContext<'_>, service: &str, pod: &str) -> String {
+    let template = r#"patch service {} --type merge -p '{"spec":{"selector":{"{}":"{}"}}}'"#;
+    context.command(template, &[&service, &POD_NAME_LABEL, &pod])
+}
+
 fn replicas<'s, 'a>(
     context: &'s SetContext<'a>,
     topology: &'s Topology,
@@ -67,10 +99,7 @@ fn misrouted_finding(
     let finding = RawFinding::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate)
         .why("its clients cannot write");
     match primary {
-        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => finding.next(context.command(
-            r#"patch service {} --type merge -p '{"spec":{"selector":{"{}":"{}"}}}'"#,
-            &[&name, &POD_NAME_LABEL, &primary],
-        )),
+        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => finding.next(select(context, name, primary)),
         _ => finding.next(context.command("describe service {}", &[&name])),
     }
 }

@@ -332,9 +332,13 @@ fn too_large(path: &str, limit: u64, hint: &'static str) -> ArchiveError {
 /// A kind without any object is unknown, not absent: it may not have been requested from kubectl.
 fn gaps_of(snapshot: &Snapshot) -> Vec<Gap> {
     let missing = |resource, asked| Gap { resource, why: "not in the file".to_owned(), attempted: asked };
+    // If StatefulSets that should have pods report none, an empty list is right.
+    let sets = || snapshot.workloads.iter();
+    let has_no_pods = sets().any(|set| set.replicas > 0)
+        && sets().all(|set| set.status.observed_generation.is_some() && set.status.replicas == 0);
     // The missing kinds that matter are reported on the screen, the others only in the JSON output.
     let important = [
-        (Resource::Pods, snapshot.pods.is_empty()),
+        (Resource::Pods, snapshot.pods.is_empty() && !has_no_pods),
         (Resource::Claims, snapshot.claims.is_empty()),
         (Resource::Volumes, snapshot.volumes.is_empty()),
         (Resource::Nodes, snapshot.nodes.is_empty()),

@@ -1,6 +1,6 @@
 //! The events, logs and objects that explain why a pod does not run. They are read only if there is such a pod.
 
-use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt};
 
 use super::migration::{read_attachments, read_unreachable_nodes};
 use super::{Collected, Keep, read};
@@ -9,8 +9,11 @@ use crate::cluster::{Cluster, ClusterError, Filter, Scope};
 use crate::model::{ContainerLog, Gap, Phase, Resource};
 use crate::wire;
 
-/// The logs of so many containers are read: members usually crash for the same reason.
+/// The logs of so many containers of a StatefulSet are read: members usually crash for the same reason.
 const MAX_LOGS: usize = 3;
+
+/// How many logs are requested at the same time.
+const MAX_CONCURRENT_LOGS: usize = 16;
 
 /// What is read about pods that do not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,13 +60,13 @@ pub async fn read_diagnostics(
 }
 
 async fn read_logs(cluster: &Cluster, collected: &mut Collected) {
-    let crashed = crashed_containers(&collected.snapshot).into_iter().take(MAX_LOGS);
-    let logs = join_all(crashed.map(async |(pod, container)| {
+    let crashed = stream::iter(crashed_containers(&collected.snapshot, MAX_LOGS));
+    let logs = crashed.map(async |(pod, container)| {
         let is_previous = !matches!(container.now, Phase::Ended(_));
         let text = cluster.log_tail(pod, &container.name, is_previous).await?;
         Ok::<_, ClusterError>(ContainerLog { pod_uid: pod.meta.uid.clone(), container: container.name.clone(), text })
-    }));
-    for log in logs.await {
+    });
+    for log in logs.buffered(MAX_CONCURRENT_LOGS).collect::<Vec<_>>().await {
         match log {
             Ok(log) => collected.snapshot.logs.push(log),
             Err(error) => {

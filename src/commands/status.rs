@@ -61,7 +61,7 @@ pub struct Args {
     /// Update the output every 2 seconds until interrupted
     #[arg(long, short, conflicts_with = "from")]
     watch: bool,
-    /// When listing StatefulSets, also query their databases and volume usage
+    /// When listing StatefulSets, also query their databases, volume usage, and why pods do not run
     #[arg(long, conflicts_with = "no_probe")]
     probe: bool,
     #[command(flatten)]
@@ -171,7 +171,7 @@ impl<'a> StatusView<'a> {
             None => probing.await,
             Some(draft) => self.context.ui.show_draft_during(&progress, &draft, probing).await?,
         }
-        if !self.names.is_empty() {
+        if self.reads_details() {
             read_diagnostics(cluster, &request.scope, Diagnostics::WithOutput, Keep::Nothing, &mut collected).await?;
         }
         drop(progress);
@@ -193,16 +193,19 @@ impl<'a> StatusView<'a> {
         Ok(Some(self.render(&partial, &self.context.ui.screen())?.0))
     }
 
+    /// Whether requests are sent for single pods and nodes. A plain list needs none, however large the cluster is.
+    fn reads_details(&self) -> bool {
+        !self.names.is_empty() || self.args.probe
+    }
+
     fn read_request(&self, cluster: &Cluster) -> ReadRequest {
-        let named = !self.names.is_empty();
-        let skip_reason =
-            (!named && !self.args.probe).then_some("not queried for a list of StatefulSets (use --probe)");
+        let skip_reason = (!self.reads_details()).then_some("not queried for a list of StatefulSets (use --probe)");
         ReadRequest {
             scope: self.context.namespaces.scope(cluster),
             names: self.names.clone(),
             labels: self.args.selector.clone(),
             probe: self.args.probes.probing(skip_reason),
-            usage: named || self.args.probe,
+            usage: self.reads_details(),
             attachments: false,
             container: self.args.probes.engine.container.clone(),
             engine: self.args.probes.engine.engine.clone(),

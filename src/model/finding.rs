@@ -261,6 +261,8 @@ codes! {
     SeparateCluster = "separate-cluster";
     /// A member accepts writes although another one was elected.
     StalePrimary = "stale-primary";
+    /// Writes are sent to a member that is down, and another one is the primary.
+    FormerPrimary = "former-primary";
     /// The primary has older data than a replica.
     PrimaryBehind = "primary-behind";
     /// Running members cannot reach each other.

@@ -35,6 +35,8 @@ fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_show
     };
     assert_eq!([reads_log(&["status"]), reads_log(&["snapshot"])], [(false, false); 2]);
     assert_eq!(reads_log(&["snapshot", "--logs"]), (true, true));
+    let list = scene.run(&["status", "--probe", "-o", "wide"]).expect_exit(0);
+    assert!(list.stdout.contains("log: no disk"), "{list:?}");
 
     let log = scene.shell(restarting["next"].as_str().unwrap()).expect_exit(0);
     assert_eq!(log.stdout, "no disk\n");

@@ -242,8 +242,15 @@ fn unresponsive_primary() {
 
 #[test]
 fn no_primary() {
-    let scene = postgres_scene(|call| prints(recorded("postgres/15/gone-db-1.json").replace("db-1", &call.pod)));
+    let scene =
+        postgres_scene(|call| prints(recorded("postgres/15/disconnected-db-1.json").replace("db-1", &call.pod)));
     assert_refused(&scene, &TO_TWO, &["no member is known to be the primary"]);
+}
+
+#[test]
+fn standby_of_an_external_primary() {
+    let scene = postgres_scene(|call| prints(recorded("postgres/15/gone-db-1.json").replace("db-1", &call.pod)));
+    assert_refused(&scene, &TO_TWO, &["where its replication slot cannot be dropped"]);
 }
 
 /// CockroachDB, whose plans were never run on a real cluster. The example output has three nodes; the fourth is a copy of the third.

@@ -74,6 +74,25 @@ pub(super) fn primary_behind(topology: &Topology) -> Option<Finding> {
     Some(Finding::new(Severity::Critical, Code::PrimaryBehind, &format!("pod/{primary}"), message))
 }
 
+/// A member that does not respond, but still sends WAL of a timeline that `primary` has left.
+pub(super) fn hidden_primary(primary: &Server, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+    probed_pods.iter().find_map(|standby| {
+        let server = standby.server.as_ref().ok()?;
+        let host = server.streaming_from().filter(|_| server.system_identifier == primary.system_identifier)?;
+        let (own, newest) = server.timeline().zip(primary.timeline()).filter(|(own, newest)| own < newest)?;
+        let source = probed_pods.iter().find(|probed| probed.server.is_err() && probed.pod.is_host(host))?.pod.name();
+        let message = format!(
+            "pod/{source} seems to be a second primary: {} still streams timeline {own} from it, and the primary is on {newest}",
+            standby.pod.meta.name
+        );
+        Some(
+            Finding::new(Severity::Critical, Code::StalePrimary, &format!("pod/{source}"), message)
+                .why("each accepts writes that the other does not have")
+                .option("disconnect its clients or stop it, save what was written to it, then rewind or re-clone it", None),
+        )
+    })
+}
+
 /// A replica with a configured replay delay.
 fn replay_delayed(subject: &str, server: &Server) -> Option<Finding> {
     let delay_ms = server.settings.recovery_min_apply_delay.as_deref()?.parse().ok().filter(|delay| *delay > 0)?;

@@ -19,6 +19,7 @@ pub(in crate::engine) fn removal(topology: &Topology, request: &RemovalRequest<'
             .into_iter()
             .flat_map(|member| objections(topology, member))
             .chain(check_repmgr(request))
+            .chain(member.and_then(|member| check_external_slot(topology, member)))
             .collect(),
         rejoined_when: member.and_then(streaming_check).into_iter().collect(),
         after: member_slots(topology, request)
@@ -60,6 +61,19 @@ fn check_not_ahead(topology: &Topology, member: &Member) -> Option<Objection> {
     let rule = "a member that may have unreplicated transactions cannot be removed";
     let objection = Objection::new("diverged", ObjectionKind::Permanent, measured, rule);
     Some(objection.hint("save the data that you need from it first").allow("diverged"))
+}
+
+fn check_external_slot(topology: &Topology, member: &Member) -> Option<Objection> {
+    let upstream =
+        topology.upstream.as_ref().filter(|upstream| member.source.as_ref().is_none_or(|own| own == *upstream))?;
+    let measured = format!("{} streams from {upstream}, where its replication slot cannot be dropped", member.pod);
+    let objection = Objection::new(
+        "upstream",
+        ObjectionKind::Permanent,
+        measured,
+        "an unused slot retains WAL until the disk is full",
+    );
+    Some(objection.hint("use `kubectl scale`, then drop any slot on that server"))
 }
 
 /// repmgr elects a primary with a majority of the registered nodes, and this program does not unregister one.

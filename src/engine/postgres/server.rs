@@ -190,6 +190,12 @@ pub(super) struct Archiver {
 }
 
 impl Server {
+    /// The host from which a standby is streaming.
+    pub(super) fn streaming_from(&self) -> Option<&str> {
+        let receiver = self.wal_receiver.as_ref().filter(|one| one.status.as_deref() == Some("streaming"))?;
+        receiver.sender_host.as_deref().or(self.primary_host.as_deref())
+    }
+
     /// Reads the output of one pod; incomplete output is an error.
     pub(in crate::engine) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Result<Self, String> {
         let text = answer::stdout_of(outputs, pod, probe::ID)?.trim();

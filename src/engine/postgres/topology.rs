@@ -63,22 +63,37 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
             Some(probed_pods.iter().find(|probed| is_row_of(std::ptr::from_ref(row), probed))?.pod.name())
         })
     });
+    let upstream = upstream(probed_pods);
     let mut topology = Topology {
         version: version(probed_pods, &primary),
         members: members.collect(),
         slots: responding(probed_pods).flat_map(|(pod, server)| slots(pod, server, probed_pods)).collect(),
         members_without_pod: standbys_without_pod(probed_pods, &primary),
         listed_hosts: Vec::new(),
-        upstream: None,
+        cluster: upstream.as_ref().map(|host| format!("standby of {host}")),
+        upstream,
         title: None,
-        cluster: None,
         parts: Vec::from_iter(optional_sync),
         objections: Vec::new(),
         findings: responding(probed_pods).flat_map(|(pod, server)| findings::server_findings(pod, server)).collect(),
         sync,
     };
     topology.findings.extend(findings::primary_behind(&topology));
+    topology.findings.extend(primary.ok().and_then(|primary| findings::hidden_primary(primary, probed_pods)));
     topology
+}
+
+/// Returns the server outside the database from which a standby streams, if no member is or might be a primary.
+fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+    probed_pods.iter().all(|probed| probed.server.as_ref().is_ok_and(|server| server.in_recovery)).then_some(())?;
+    probed_pods.iter().find_map(|probed| {
+        let host = probed.server.as_ref().ok()?.streaming_from()?;
+        // The host may be a Service that leads to a member.
+        let is_source = |(pod, server): (&Pod, &Server)| {
+            pod.is_host(host) || find_replication_row(server, probed, probed_pods).is_some()
+        };
+        (!responding(probed_pods).any(is_source)).then(|| one_line(host))
+    })
 }
 
 /// Lists the pods whose servers responded.

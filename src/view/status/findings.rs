@@ -50,7 +50,8 @@ impl Block<'_> {
         if is_wide {
             consequences.for_each(|finding| self.line("leads to: ", &with_code(finding), DIM));
         } else {
-            self.line("leads to: ", &summarise(consequences), DIM);
+            let others = consequences.filter(|finding| finding.summary() != cause.summary());
+            self.line("leads to: ", &summarise(others), DIM);
         }
         if let Some(next) = &cause.next {
             paragraph::command(self.out, indent, next, self.screen);
