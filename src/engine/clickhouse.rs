@@ -9,7 +9,6 @@ use serde_json::Value;
 use super::answer::one_line;
 use super::fingerprint::Fingerprint;
 use super::peers::{self, Peer, PeerObjection};
-use super::removal::with_other_server;
 use super::script::single_probe;
 use super::sections::Sections;
 use super::{Engine, RemovalMethod, Resync};
@@ -56,9 +55,6 @@ echo '# end'
 "#
 );
 
-/// The usual ports on which the servers of Keeper reach each other.
-const KEEPER_PORTS: [u16; 2] = [9234, 9444];
-
 /// How to remove a server manually.
 const MANUAL_REMOVAL_HINT: &str = "stop writing to it; run `SYSTEM SYNC REPLICA TABLE` on the other servers, so that they \
                          fetch its data; drop its tables; once its pod is deleted, run \
@@ -70,10 +66,7 @@ pub(super) const ENGINE: Engine = Engine {
     title: "ClickHouse",
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
-    read: |workload, pods, outputs| {
-        let why = "the pod also runs Keeper, whose quorum `--engine clickhouse-keeper` checks";
-        with_other_server(read(pods, outputs), workload, &KEEPER_PORTS, why)
-    },
+    read: |_, pods, outputs| read(pods, outputs),
     removal: RemovalMethod::Manual(MANUAL_REMOVAL_HINT),
     leader_transfer_hint: Some(
         "every replica accepts writes: redirect clients in the proxy or load balancer in front of it",

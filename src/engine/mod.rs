@@ -120,6 +120,10 @@ enum Resync {
     When(fn(&ProbeAnswers<'_>, &PodName) -> Result<Check, Objection>),
 }
 
+/// Systems that may run in the pods of another database, with the usual ports on which their servers reach each other.
+const QUORUM_PORTS: [(&str, &[u16]); 3] =
+    [("etcd", &[2380]), ("zookeeper", &[3888]), ("clickhouse-keeper", &[9234, 9444])];
+
 impl Engine {
     /// The defaults: nothing is read, and every change that depends on the engine is refused.
     const UNKNOWN: Self = Self {
@@ -162,7 +166,11 @@ impl Engine {
     /// in the order of StatefulSets and ordinals; `workload` is the first StatefulSet, and `outputs` has only the output of these pods.
     #[must_use]
     pub fn read(&self, workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
-        (self.read)(workload, pods, outputs)
+        let others = QUORUM_PORTS.iter().filter(|(engine, ..)| self.name != *engine && self.name != "generic");
+        others.fold((self.read)(workload, pods, outputs), |topology, (engine, ports)| {
+            let why = format!("the pod also runs {engine}, whose quorum is checked with that value of --engine");
+            removal::with_other_server(topology, workload, ports, &why)
+        })
     }
 
     /// Plans the removal of a member, and returns the reasons against it.
@@ -170,11 +178,17 @@ impl Engine {
     /// Checks that are the same for all engines (readiness, roles, replicas of a primary, PDBs) are not done here.
     #[must_use]
     pub fn removal(&self, answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
-        match &self.removal {
+        let mut planned = match &self.removal {
             RemovalMethod::Manual(hint) => removal::require_removed(answers, request, hint),
             RemovalMethod::Voter(voter) => voter.plan(answers, request),
             RemovalMethod::Steps(plan, _) => plan(answers, request),
+        };
+        for objection in removal::check_other_server(answers, request) {
+            if planned.objections.iter().all(|own| own.code != objection.code) {
+                planned.objections.push(objection);
+            }
         }
+        planned
     }
 
     /// Evaluates one of the engine's own checks.

@@ -122,15 +122,19 @@ pub(super) fn with_other_server(mut topology: Topology, workload: &Workload, por
     topology
 }
 
+/// Refuses to remove a member together with a server that was not queried.
+pub(super) fn check_other_server(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Vec<Objection> {
+    let rule = "every server in a pod must be removed from its cluster";
+    let objections = current_objections(answers, request, rule, |blocker| blocker.code == OTHER_SERVER);
+    objections.filter(|_| !request.remaining.is_empty()).collect()
+}
+
 /// Refuses to delete the pod of a member that is still part of its cluster.
 pub(super) fn require_removed(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>, hint: &str) -> Removal {
     let (name, rule) = (&request.name, "a member must be removed from its cluster before its pod is deleted");
     let member = answers.topology.member(name);
     let (kind, measured) = match member.map_or_else(|| Known::unknown("pod not found"), |one| one.is_removed.clone()) {
-        Known::Value(true) => {
-            let objections = current_objections(answers, request, rule, |blocker| blocker.code == OTHER_SERVER);
-            return Removal { objections: objections.collect(), ..Removal::default() };
-        }
+        Known::Value(true) => return Removal::default(),
         Known::Value(false) => (ObjectionKind::Permanent, format!("{name} still has data or a vote")),
         Known::Unknown(why) => {
             (ObjectionKind::Unknown, format!("it is unknown whether {name} is still part of its cluster ({why})"))

@@ -194,6 +194,10 @@ fn accept_group_primaries(topology: &mut Topology, list: &[Result<NodeList, Stri
         (member.system_id, member.timeline) = (None, None);
         let unknown = local.other_databases().map(Known::Unknown);
         objections.extend(unknown.map(|why| MemberBlocker { pod: member.pod.clone(), code: "lastCopy", why }));
+        if list.iter().flatten().all(|other| other.nodes.is_empty()) {
+            let why = Known::unknown("no node has the metadata, so its shards are unknown");
+            objections.push(MemberBlocker { pod: member.pod.clone(), code: "lastCopy", why });
+        }
         let why = match local.shards() {
             _ if local.is_coordinator() => "the coordinator: clients connect to it".to_owned(),
             0 => continue,

@@ -1,6 +1,6 @@
 //! Removes a node: moves its shards to other nodes and excludes it from voting first; clears both exclusions afterwards.
 
-use super::node::{self, Settings};
+use super::node::{ListedNode, Settings};
 use super::operations::{CLEAR_VOTING_EXCLUSIONS, EXCLUDE_FROM_VOTING, SET_EXCLUSIONS};
 use super::topology::{ClusterView, ProbedPod};
 use super::{maintenance, objections, watermark};
@@ -40,6 +40,13 @@ pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) 
     objections.extend(check_settings(probed.name(), &view));
     objections.extend(watermark::objection(probed.name(), &removed, &view));
     objections.extend(last_pod(request));
+    let has_no_pod = |node: &ListedNode| probed_pods.iter().all(|one| one.name() != node.name);
+    if probed.node.is_err()
+        && view.row(probed.name()).is_none()
+        && view.nodes.value().is_some_and(|nodes| nodes.iter().any(has_no_pod))
+    {
+        objections.push(unknown(format!("{} does not respond, and may be one of the listed nodes", request.name)));
+    }
     let Some((pod, container)) = request.any_remaining_pod() else {
         return Removal { objections, ..Removal::default() };
     };
@@ -99,7 +106,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
             return vec![unknown(format!("the location of the shards is unknown ({why})"))];
         }
     };
-    let remains = |row: &&node::ListedNode| !removed.contains(&row.name.as_str());
+    let remains = |row: &&ListedNode| !removed.contains(&row.name.as_str());
     let left = rows.iter().filter(remains).filter(|row| holds_data(row)).count();
     let mut over_replicated = shards.indices_with_more_copies_than(left);
     // An index with auto_expand_replicas drops a replica as soon as a node is excluded.
@@ -128,7 +135,7 @@ fn too_few_nodes(removed: &[&str], view: &ClusterView) -> Vec<Objection> {
 }
 
 /// Whether a node has a data role of any tier. Whether a tier accepts the shards is seen only while they move.
-pub(super) fn holds_data(row: &node::ListedNode) -> bool {
+pub(super) fn holds_data(row: &ListedNode) -> bool {
     row.roles.contains(['d', 'h', 'w', 'c', 's', 'f'])
 }
 

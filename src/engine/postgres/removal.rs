@@ -89,7 +89,7 @@ fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
 
 /// Refuses while other standbys stream from this one: they would lose their upstream.
 fn check_no_cascade(member: &Member) -> Vec<Objection> {
-    let is_replica = matches!(member.role, Known::Value(Role::Replica));
+    let is_replica = matches!(member.role, Known::Value(Role::Replica | Role::StandbyLeader));
     let downstream = member.followers.iter().flatten().cloned().collect::<Vec<_>>();
     if !is_replica || downstream.is_empty() {
         return Vec::new();

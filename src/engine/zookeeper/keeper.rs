@@ -102,6 +102,14 @@ mod tests {
     }
 
     #[test]
+    fn the_quorum_of_keeper_in_the_pod_of_another_database_is_unknown() {
+        let mut workload = Workload::default();
+        workload.template.containers = vec![ContainerSpec { ports: vec![8123, 9444], ..ContainerSpec::default() }];
+        let topology = crate::engine::clickhouse::ENGINE.read(&workload, &pods().each_ref(), &[]);
+        assert!(blockers_of(&topology, "keeper-1").concat().contains("also runs clickhouse-keeper"));
+    }
+
+    #[test]
     fn the_probe_is_not_among_the_connections() {
         let topology = read(&KEEPER, &pods(), &answers(&["leader"]));
         assert_eq!(topology.members[0].sessions.value().map(|sessions| sessions.total()), Some(4));

@@ -47,7 +47,7 @@ pub(super) const ENGINE: Engine = Engine {
     title: "ZooKeeper",
     recognition: &FINGERPRINT,
     probes: |_, _, container| vec![server::probe(container)],
-    read: topology::topology,
+    read: topology::read,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
     leader_transfer_hint: Some(
         "to change the leader anyway, delete the leader's pod: the other servers elect a new one",

@@ -2,7 +2,7 @@
 //! deleted.
 
 use super::server::{SCRIPT, host};
-use super::topology::{ProbedPod, voting_group};
+use super::topology::{ProbedPod, hidden_vote, voting_group};
 use crate::engine::operation::Parameter::{Host, Number, Optional, Word};
 use crate::engine::operation::operations;
 use crate::engine::script::change_argv;
@@ -34,6 +34,9 @@ operations! {
 pub(super) fn removal(answers: &ProbeAnswers<'_>, request: &RemovalRequest<'_>) -> Removal {
     let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let group = voting_group(&probed_pods);
+    if let Some(why) = hidden_vote(&probed_pods, &request.name) {
+        return request.refuse_unknown("quorum", why, "a majority of the remaining voters must be up");
+    }
     let mut objections = group.removal_objections(request);
     let own = group.report(&request.name);
     let Some((pod, member)) = own.and_then(|report| Some((report.pod, group.member_of(report.pod)?))) else {

@@ -1,7 +1,7 @@
 use super::ENGINE;
 use crate::engine::tests::{
-    blockers_of, findings_of, objection_texts, pod, probe_stdout, read, recorded_outputs, removal, roles, shown_states,
-    without_pod,
+    blockers_of, findings_of, objection_texts, pod, probe_stdout, read, recorded_outputs, removal, replace_in_outputs,
+    roles, shown_states, without_pod,
 };
 use crate::engine::{ProbeAnswers, Removal, recognise};
 use crate::model::{Answer, Code, ContainerSpec, Known, ProbeOutput, Role, Severity, Topology, Workload};
@@ -43,6 +43,14 @@ fn without_a_quorum_a_server_has_no_leader_and_no_version() {
     let message = "the only member of statefulset/db that responded has no leader";
     assert_eq!(findings_of(&topology), [(Severity::Critical, Code::NoPrimary, message)]);
     assert_eq!(topology.version, Known::unknown("servers do not report it without a quorum"));
+}
+
+#[test]
+fn a_follower_that_only_the_configuration_file_has_dropped_may_still_vote() {
+    let outputs = replace_in_outputs(&answers("removed", &THREE), "reconfigEnabled=true", "reconfigEnabled=false");
+    assert!(blockers_of(&read(&ENGINE, &THREE.map(pod), &outputs), "zk-2").concat().contains("still follows"));
+    let refused = removal(&ENGINE, &THREE.map(pod), &outputs, "zk-2", &["zk-0", "zk-1"]);
+    assert!(objection_texts(&refused).concat().contains("still follows"));
 }
 
 #[test]
