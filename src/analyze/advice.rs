@@ -6,10 +6,17 @@ use serde::Deserialize;
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
-use super::{nodes, owners, rollout, state};
+use super::{nodes, owners, role_reset, rollout, state};
 use crate::engine;
-use crate::model::{Code, Finding, Known, Proposal, Remedy, Role, Severity, Topology};
+use crate::model::{Code, Finding, Known, PodManagement, Proposal, Remedy, Role, Severity, Topology};
 use crate::phrase;
+
+/// Findings whose remedies start a member with the data that it had when it went down.
+const KEEP_MEMBER_DOWN: [Code; 3] = [Code::NodeNotReady, Code::VolumeNotAttached, Code::VolumeNodeCordoned];
+
+/// What comes before these remedies.
+const DEMOTE_FIRST: &str =
+    "first, if {pod} was the primary when it went down, make sure that it starts as a replica of {primary}";
 
 /// Messages of Kubernetes and of the engines, with their causes.
 static SYMPTOMS: LazyLock<Vec<Advice>> = LazyLock::new(|| parse(include_str!("symptoms.yaml")));
@@ -109,6 +116,10 @@ pub(super) fn apply<'a>(
             && let Some(remedy) = REMEDIES.iter().find(matches)
         {
             subject.add(remedy, raw);
+        }
+        let may_return = |ordinal| role_reset::may_return_as_primary(database, subject.set, engine, topology, ordinal);
+        if KEEP_MEMBER_DOWN.contains(&code) && subject.ordinal.is_some_and(may_return) {
+            raw.finding.options.splice(..0, subject.remedy(DEMOTE_FIRST));
         }
     }
 }
@@ -284,6 +295,10 @@ impl<'s, 'a> Subject<'s, 'a> {
             }
             "alive" => self.ordinal.filter(|ordinal| self.takes_part_in_replication(ordinal))?.name.to_string(),
             "corrected" => self.ordinal.filter(|ordinal| rollout::is_left_behind(set, ordinal))?.name.to_string(),
+            "held" => {
+                let is_ordered = workload.pod_management == PodManagement::OrderedReady;
+                set.desired_ordinals().find(|ordinal| is_ordered && ordinal.pod.is_none())?.name.to_string()
+            }
             "id" => self.member_id.clone()?,
             _ => return None,
         })
@@ -332,7 +347,7 @@ fn member_id(member: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older alive corrected id";
+    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older alive corrected held id";
 
     #[test]
     fn the_tables_use_only_known_placeholders_and_engines() {

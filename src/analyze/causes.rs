@@ -263,6 +263,7 @@ impl<'s, 'a> Causes<'s, 'a> {
                 return self.of_each(|other| other.name != ordinal.name && !other.is_ready());
             }
             Code::SlotInactive => return self.of_inactive_slots(ordinal),
+            Code::ErrantTransactions => self.any(&[Code::PrimaryBehind]),
             Code::TimelineDiverged => self.any(&[Code::PrimaryBehind, Code::StalePrimary]),
             Code::SentinelWrongMaster | Code::FormerPrimary => self.any(&[Code::StalePrimary]),
             _ => None,

@@ -132,7 +132,7 @@ fn most_relevant_event<'a>(context: &SetContext<'a>, claim: &'a Claim) -> Option
 }
 
 fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<RawFinding> {
-    let failed = condition(claim, &["ControllerResizeError", "NodeResizeError"]);
+    let failed = condition(claim, &["ControllerResizeError", "NodeResizeError"]).map(|failed| &failed.message);
     let waiting = condition(claim, &["FileSystemResizePending"]);
     let running = condition(claim, &["Resizing"]);
     let (requested, capacity) = (claim.requested_bytes, claim.capacity_bytes);
@@ -140,6 +140,8 @@ fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim)
     if !grows && failed.is_none() && waiting.is_none() && running.is_none() {
         return None;
     }
+    let event = most_relevant_event(context, claim).filter(|event| event.reason.ends_with("ResizeFailed"));
+    let failed = failed.or(event.map(|event| &event.message));
     let sizes = match (capacity, requested) {
         (Some(capacity), Some(requested)) if requested > capacity => {
             format!("has {} of the requested {}", phrase::bytes(capacity), phrase::bytes(requested))
@@ -149,7 +151,7 @@ fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim)
     let not_expandable =
         claim.class.as_ref().and_then(|class| context.index.class(class)).filter(|class| !class.expandable);
     let (severity, why) = match (failed, not_expandable, waiting) {
-        (Some(failed), _, _) => (Severity::Warning, format!("resizing failed: {}", phrase::clause(&failed.message))),
+        (Some(failed), _, _) => (Severity::Warning, format!("resizing failed: {}", phrase::clause(failed))),
         (None, Some(class), _) => (Severity::Warning, format!("StorageClass {} forbids expansion", class.meta.name)),
         (None, None, Some(_)) => (
             Severity::Warning,

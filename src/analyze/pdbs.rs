@@ -186,12 +186,16 @@ fn check_autoscaler_conflict(context: &SetContext<'_>, topology: &Topology) -> O
     // An autoscaler is inactive while its target has no replicas.
     let scaler =
         scalers.iter().find(|one| replicas > 0 && one.desired_replicas > 0 && one.desired_replicas != replicas)?;
+    // KEDA creates its autoscalers again.
+    let autoscaler =
+        scaler.meta.labels.get(KEDA_LABEL).map_or("the autoscaler".to_owned(), |name| format!("ScaledObject {name}"));
     let (other, remedy) = match scalers.iter().find(|other| other.meta.name != scaler.meta.name) {
         Some(other) => (format!("hpa/{}", other.meta.name), "delete one of the autoscalers".to_owned()),
         None => match owners::of(context.workload).filter(|owner| owner.reverts)? {
             Owner { title, is_gitops: true, .. } => {
-                let remedy =
-                    format!("remove `replicas` from the manifest that {title} applies, or delete the autoscaler");
+                let remedy = format!(
+                    "make {title} ignore `replicas`, or delete {autoscaler}; removing `replicas` from the manifest can scale to 1"
+                );
                 (title, remedy)
             }
             Owner { title, .. } => {
@@ -202,7 +206,7 @@ fn check_autoscaler_conflict(context: &SetContext<'_>, topology: &Topology) -> O
     let shares_data = topology.is_peer_cluster() || topology.parts.iter().any(|part| part.needs == Needs::Quorum);
     let removes_data = scaler.desired_replicas < replicas && !context.workload.claim_templates.is_empty();
     let remedy = if shares_data || removes_data {
-        "delete the autoscaler: it removes members that have votes or data".to_owned()
+        format!("delete {autoscaler}: it removes members that have votes or data")
     } else {
         remedy
     };

@@ -105,9 +105,9 @@
   options:
     - find out which cluster has the data that clients need; save the writes of the other one, then let its members join with empty data
 - codes: [primary-behind]
-  why: the standby may have the only copy of these transactions; do not re-clone it
+  why: the replica may have the only copy of these transactions; do not re-clone it
   options:
-    - unless the primary was restored on purpose, stop its clients, and continue with the data of the standby
+    - unless the primary was restored on purpose, stop its clients, and continue with the data of the replica
 - codes: [two-primaries]
   texts: ["primaries:"]
   options:

@@ -166,12 +166,10 @@ fn stale_primary(primaries: &[&Member]) -> Option<RawFinding> {
         pod_finding(Severity::Critical, Code::StalePrimary, old, predicate)
             .why("each accepts writes that the other does not have")
             .option(
-                format!(
-                    "disconnect its clients, save what was written to it, then rewind or re-clone it from {}",
-                    new.pod
-                ),
+                format!("if {0} was promoted on purpose, disconnect the clients of {1}, save what was written to it, then rewind or re-clone it from {0}", new.pod, old.pod),
                 None,
             )
+            .option(format!("otherwise keep {}: save what was written to {}, then re-clone the others", old.pod, new.pod), None)
     })
 }
 

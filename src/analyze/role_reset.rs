@@ -27,10 +27,8 @@ pub(super) fn risk(
         if is_in_other_set { is_for_primary(set, primary_set) } else { primary_ordinal != set.first_ordinal };
     let engine = engine::by_name(engine).filter(|_| (has_moved || is_detached) && !topology.is_peer_cluster())?;
 
-    let pods: Vec<_> = database.pods().collect();
-    let outputs: Vec<_> = pods.iter().flat_map(|pod| context.index.outputs(pod)).collect();
-    let answers = ProbeAnswers { pods: &pods, outputs: &outputs, topology };
-    let promoter = engine.promoter.as_ref().filter(|promoter| !(promoter.has_failover_manager)(&answers))?;
+    let promoter =
+        engine.promoter.as_ref().filter(|promoter| !with_answers(database, topology, promoter.has_failover_manager))?;
     if is_detached {
         return Some("it replicates from no member: it may restart as a second primary".to_owned());
     }
@@ -40,8 +38,33 @@ pub(super) fn risk(
     let container = engine::container(engine, set, ordinal.pod?, None)?;
     let writers = set.init_writers(&container);
     let by_init = (!writers.is_empty()).then(|| format!("init container {}", list(&writers)));
-    let why = by_init.or_else(|| (promoter.unsaved_role)(&answers, set, &ordinal.name, &container))?;
+    let unsaved = |answers: &ProbeAnswers<'_>| (promoter.unsaved_role)(answers, set, &ordinal.name, &container);
+    let why = by_init.or_else(|| with_answers(database, topology, unsaved))?;
     Some(format!("it may restart with its role from before {primary} became the primary: {why}"))
+}
+
+/// Whether a member that is down has the ordinal of a first primary, and nothing would demote it beside the present one.
+pub(super) fn may_return_as_primary(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+    topology: &Topology,
+    ordinal: &OrdinalContext<'_>,
+) -> bool {
+    let is_down =
+        topology.member(&ordinal.name).is_none_or(|member| member.role.value().is_none()) && !ordinal.is_ready();
+    let is_replaced = topology.primaries().any(|primary| context.ordinal_of(&primary.pod).is_some());
+    let promoter = engine::by_name(engine).and_then(|engine| engine.promoter.as_ref());
+    is_down
+        && is_replaced
+        && ordinal.ordinal == context.workload.first_ordinal
+        && promoter.is_some_and(|promoter| !with_answers(database, topology, promoter.has_failover_manager))
+}
+
+fn with_answers<T>(database: &DatabaseContext<'_>, topology: &Topology, read: impl Fn(&ProbeAnswers<'_>) -> T) -> T {
+    let pods: Vec<_> = database.pods().collect();
+    let outputs: Vec<_> = pods.iter().flat_map(|pod| database.first().index.outputs(pod)).collect();
+    read(&ProbeAnswers { pods: &pods, outputs: &outputs, topology })
 }
 
 /// Whether `set`, and not `other`, looks like the StatefulSet that was made for the primary.

@@ -169,6 +169,11 @@
   options:
     - check the disk or the file server, and the log of the storage driver on the node => describe pod {pod} -n {ns}
 - codes: [pod-pending, pod-not-ready]
+  texts: [no match for platform, no matching manifest for]
+  cause: has no image for the architecture of its node
+  options:
+    - select nodes with another architecture, or use another image => get nodes -L kubernetes.io/arch
+- codes: [pod-pending, pod-not-ready]
   texts: [imagepullbackoff, errimagepull, invalidimagename, errimageneverpull]
   cause: cannot pull its image
   why: other members run with the current template, but {corrected} keeps its old revision
@@ -502,10 +507,15 @@
 - engines: [rabbitmq]
   texts: [timeout_waiting_for_tables, waiting for mnesia tables]
   cause: waits for the node that stopped last
-  why: with OrderedReady, that node is not created while this one is not ready
+  why: with OrderedReady, {held} is not created while this one is not ready
   options:
     - let all pods start (podManagementPolicy Parallel, or a readiness probe that only pings)
     - or run `rabbitmqctl force_boot`, which discards what the other nodes have accepted since this one stopped
+- engines: [rabbitmq]
+  texts: [timeout_waiting_for_tables, waiting for mnesia tables]
+  cause: cannot get its tables from the other nodes
+  options:
+    - start the node that stopped last; if the others run, compare the Erlang cookies and check the network => logs {pod} -c {logs} -n {ns} --tail 100
 - engines: [rabbitmq]
   texts: [inconsistent_cluster, "thinks it's clustered with"]
   cause: has data that does not match the member list of its cluster
@@ -559,7 +569,7 @@
   cause: has no permission for a file
   common: true
   options:
-    - compare runAsUser and fsGroup in the template with the owner of the files; NFS and hostPath volumes ignore fsGroup => get statefulset {set} -n {ns} -o yaml
+    - compare runAsUser and fsGroup in the template with the owner of the files; NFS and hostPath volumes ignore fsGroup, and SMB shares do not suit most databases => get statefulset {set} -n {ns} -o yaml
 - codes: [pod-restarting]
   texts: [liveness probe failed, startup probe failed, liveness probe errored]
   cause: is restarted by its own probe

@@ -395,9 +395,9 @@ pub fn not_found_message(missing: &WorkloadName, scope: &Scope, existing: &[Stri
     std::iter::once(message).chain(operator_hints).collect::<Vec<_>>().join("; ")
 }
 
-/// Whether events may explain a problem: pods are missing, or PVCs are not bound.
+/// Whether events may explain a problem: pods are missing, or PVCs are not bound or not resized.
 fn needs_events(snapshot: &Snapshot) -> bool {
-    snapshot.claims.iter().any(|claim| claim.phase != "Bound")
+    snapshot.claims.iter().any(|claim| claim.phase != "Bound" || claim.requested_bytes > claim.capacity_bytes)
         || snapshot.workloads.iter().any(|set| set.status.replicas < set.replicas)
 }
 

@@ -244,6 +244,26 @@ impl<'a> VotingGroup<'a> {
         })
     }
 
+    /// A cluster without a leader whose member list has only IP addresses that no pod has.
+    fn outdated_addresses(&self, workload: &Workload) -> Option<Finding> {
+        let is_outdated = |host: &String| {
+            host.parse::<std::net::IpAddr>().is_ok_and(|ip| !ip.is_loopback() && !ip.is_unspecified())
+                && self.reports.iter().all(|report| !report.pod.is_host(host))
+        };
+        let mut hosts = self.listed().iter().flat_map(|member| &member.hosts).filter(|host| host.contains(['.', ':']));
+        let first = hosts.next().filter(|first| is_outdated(first) && hosts.all(is_outdated))?;
+        self.reports.iter().all(|report| report.role == Ok(RaftRole::NoLeader)).then(|| {
+            let subject = workload.database_display();
+            let message = format!("{subject} lists its members with IP addresses that no pod has: {first}");
+            Finding::new(Severity::Critical, Code::AddressesChanged, &subject, message)
+                .why("the members cannot reach each other")
+                .option(
+                    "take a snapshot of the volumes, then recover the member list with the DNS names of the pods",
+                    None,
+                )
+        })
+    }
+
     /// Names the leaders if there are several. The member list is then that of only one of their clusters.
     fn several_leaders(&self) -> Option<String> {
         let leaders = self.reports.iter().filter(|report| report.role == Ok(RaftRole::Leader));
@@ -353,6 +373,7 @@ impl<'a> VotingGroup<'a> {
                 .into_iter()
                 .chain(unlisted.map(|report| self.unlisted_finding(report)))
                 .chain(self.several_leaders().map(split))
+                .chain(self.outdated_addresses(workload))
                 .chain(self.stopped_majority(workload).filter(|_| responders.is_empty()))
                 .collect(),
             ..Topology::unknown([], "")

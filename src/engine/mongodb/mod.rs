@@ -18,7 +18,8 @@ use super::script::single_probe;
 use super::sections::Sections;
 use super::{Engine, RemovalMethod, Resync};
 use crate::model::{
-    Known, Lag, Member, MemberBlocker, Needs, Part, PartCopy, Pod, ProbeOutput, Role, Sessions, Topology,
+    Code, Finding, Known, Lag, Member, MemberBlocker, Needs, Part, PartCopy, Pod, ProbeOutput, Role, Sessions,
+    Severity, Topology, Workload,
 };
 use crate::phrase::count;
 
@@ -43,7 +44,7 @@ pub(super) const ENGINE: Engine = Engine {
     title: "MongoDB",
     recognition: &FINGERPRINT,
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
-    read: |_, pods, outputs| read(pods, outputs),
+    read,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
     leader_transfer_hint: Some(
         "run `rs.stepDown()` on the primary: an up-to-date secondary becomes the primary, or nothing changes",
@@ -157,7 +158,7 @@ impl Answer {
     }
 }
 
-fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
+fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
     let all: Vec<(&Pod, Result<Answer, String>)> = pods.iter().map(|pod| (*pod, Answer::read(outputs, pod))).collect();
     let answers = || all.iter().filter_map(|(pod, answer)| Some((*pod, answer.as_ref().ok()?)));
     let why = all.iter().find_map(|(_, answer)| answer.as_ref().err());
@@ -198,6 +199,7 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
             .filter(is_unlisted)
             .map(|(pod, _)| unlisted_member(ID, &pod.name()))
             .chain(separate)
+            .chain(no_valid_configuration(workload, &all))
             .collect(),
         version: first.map_or_else(
             || Known::unknown(why.map_or("no pods", String::as_str)),
@@ -215,6 +217,24 @@ fn read(pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topology {
         objections: answers().filter_map(votes_unknown).collect(),
         ..Topology::unknown([], "")
     }
+}
+
+/// Reports a replica set in which no member is the primary or a secondary.
+fn no_valid_configuration(workload: &Workload, all: &[(&Pod, Result<Answer, String>)]) -> Option<Finding> {
+    let is_idle = |(_, answer): &(&Pod, Result<Answer, String>)| {
+        answer.as_ref().is_ok_and(|Answer { hello, .. }| {
+            !(hello.is_writable_primary || hello.secondary || hello.set_name.is_some())
+        })
+    };
+    (!all.is_empty() && all.iter().all(is_idle)).then_some(())?;
+    let subject = workload.database_display();
+    let message = format!("{subject} has no member with a valid replica set configuration");
+    Some(
+        Finding::new(Severity::Critical, Code::NoPrimary, &subject, message)
+            .why("nothing can be read or written")
+            .option("if their addresses have changed, run `rs.reconfig(CONFIG, {force: true})` with DNS names on the member with the newest data", None)
+            .option("if the replica set is new, run `rs.initiate()` on one member", None),
+    )
 }
 
 fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPosition>) -> Member {

@@ -22,7 +22,7 @@ pub(super) struct Channel {
     /// State of the applier (SQL) thread: `Yes` or `No`.
     applier_state: String,
     /// Last error of the receiver thread, number and text.
-    receiver_error: Option<String>,
+    pub(super) receiver_error: Option<String>,
     /// Last error of the applier thread, number and text.
     pub(super) applier_error: Option<String>,
     /// Applied up to this file and position of the source's binary log.

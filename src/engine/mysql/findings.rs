@@ -2,7 +2,7 @@
 
 use super::channel::Channel;
 use super::history::Gtids;
-use super::probed_pod::{ProbedPod, responding};
+use super::probed_pod::{ProbedPod, responding, source};
 use super::semi_sync;
 use super::server::Server;
 use super::topology::{main_channel, role};
@@ -10,6 +10,7 @@ use crate::model::{Code, Finding, Role, Severity};
 
 /// Returns the findings of servers that use asynchronous or semi-synchronous replication.
 pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Option<&Server>) -> Vec<Finding> {
+    let circular = circular_replication(probed_pods);
     let pod_findings = |(probed, server): (&ProbedPod<'_>, &Server)| {
         let pod = format!("pod/{}", probed.name());
         let role = role(probed_pods, server);
@@ -21,12 +22,51 @@ pub(super) fn replication_findings(probed_pods: &[ProbedPod<'_>], primary: Optio
             detached_from.and_then(|primary| diverged_without_source(&pod, primary, server)),
             main_channel(probed_pods, server).and_then(|channel| replication_broken(&pod, channel)),
             main_channel(probed_pods, server).and_then(|channel| replay_delayed(&pod, channel.delay_seconds)),
-            (replica && server.is_writable).then(|| writable_replica(&pod)),
+            (replica && server.is_writable && circular.is_none()).then(|| writable_replica(&pod)),
             (!replica).then(|| semi_sync_off(&pod, server)).flatten(),
         ];
         found.into_iter().flatten()
     };
-    responding(probed_pods).flat_map(pod_findings).chain(server_findings(probed_pods)).collect()
+    let behind = primary.and_then(|primary| primary_behind(probed_pods, primary));
+    let found = responding(probed_pods).flat_map(pod_findings).chain(behind).chain(circular.clone());
+    found.chain(server_findings(probed_pods)).collect()
+}
+
+/// A primary that was restored or has started empty. It lacks its own transactions, or most of those of a replica.
+fn primary_behind(probed_pods: &[ProbedPod<'_>], primary: &Server) -> Option<Finding> {
+    let name = responding(probed_pods).find(|(_, server)| std::ptr::eq(*server, primary))?.0.name();
+    let own = primary.executed_gtids()?;
+    responding(probed_pods).find_map(|(probed, replica)| {
+        let channel = main_channel(probed_pods, replica)?;
+        let extra = replica.executed_gtids()?.difference(&own)?;
+        let foreign = extra.clone().without_origin(primary.uuid(), primary.id);
+        // A replica that receives can seem ahead because it was probed later.
+        let has_lost_own = foreign != extra && !channel.is_receiving() && channel.receiver_error.is_some();
+        (has_lost_own || foreign.without_origin(replica.uuid(), replica.id).count() > own.count()).then(|| {
+            let message = format!(
+                "pod/{name} is the primary with older data than its replica: {} also has {extra}",
+                probed.name()
+            );
+            Finding::new(Severity::Critical, Code::PrimaryBehind, &format!("pod/{name}"), message)
+        })
+    })
+}
+
+/// Servers that replicate from each other, so that the writable one has the role of a replica.
+fn circular_replication(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+    let has_source = |probed: &ProbedPod<'_>| {
+        let mut channels = probed.server.iter().flat_map(|server| &server.channels);
+        channels.any(|channel| channel.is_receiving() && source(probed_pods, channel).is_some())
+    };
+    let (writable, _) =
+        responding(probed_pods).find(|(_, server)| server.is_writable && probed_pods.iter().all(has_source))?;
+    let first = format!("pod/{}", writable.name());
+    let message = format!("{first} accepts writes, but every member replicates from another one");
+    Some(
+        Finding::new(Severity::Warning, Code::NoPrimary, &first, message)
+            .why("with circular replication, this program does not know which member is the primary")
+            .option("if that is intended, make sure that only one member is writable", None),
+    )
 }
 
 /// Returns the findings that do not depend on the kind of replication.
