@@ -64,7 +64,8 @@ fn switchover_loses_no_data_and_survives_restarts() {
     set.run_switchover(0, 1, SwitchoverPath::Auto);
     assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
     for pod in &set.pods {
-        pod.sh("kill $(cat /server)");
+        // A server still responds while it shuts down.
+        pod.sh("old=$(cat /server); kill $old; while kill -0 $old 2>/dev/null; do sleep 0.05; done");
     }
     set.wait_until_all_replicate_from(1);
     assert_eq!(redis_cli(&set, 1, "DBSIZE"), "3");
