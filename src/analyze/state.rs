@@ -69,7 +69,11 @@ pub(super) fn crash_looping_container(pod: &Pod, now: jiff::Timestamp) -> Option
         let is_recent = last_end(container)
             .and_then(|end| end.at)
             .is_some_and(|at| now.duration_since(at).as_secs() <= RECENT_RESTART_SECONDS);
-        waits || (container.restarts >= RESTART_LOOP_THRESHOLD && is_recent)
+        // For most of a back-off, the kubelet may report only that the container has ended.
+        let has_failed_again = matches!(&container.now, Phase::Ended(end) if end.exit_code != 0)
+            && container.last_end.as_ref().is_some_and(|end| end.exit_code != 0)
+            && pod.meta.deleting.is_none();
+        waits || is_recent && (has_failed_again || container.restarts >= RESTART_LOOP_THRESHOLD)
     })
 }
 

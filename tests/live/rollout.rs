@@ -1,6 +1,6 @@
 //! A rollout that is stuck, and pods that do not start.
 
-use crate::support::{Namespace, codes, finding, plain_set, proves, row, run_suggestion, short};
+use crate::support::{Namespace, codes, eventually, finding, plain_set, proves, row, run_suggestion, short};
 
 /// This image does not exist, and is never pulled.
 const BROKEN: &str = "main=docker.io/library/busybox:no-such-tag";
@@ -50,6 +50,10 @@ fn the_log_of_a_crashing_container_and_the_events_of_a_waiting_one_name_the_caus
         proves(namespace.screen(set).lines().next().unwrap_or_default());
     }
     assert!(!namespace.stateful(&["snapshot", "full"]).ok().contains("PANIC"));
-    assert!(namespace.stateful(&["snapshot", "full", "--logs"]).ok().contains("PANIC"));
+    // The container runs for a moment after each back-off.
+    eventually("the log in a snapshot", || {
+        let snapshot = namespace.stateful(&["snapshot", "full", "--logs"]).ok();
+        if snapshot.contains("PANIC") { Ok(()) } else { Err(snapshot) }
+    });
     proves("a snapshot has logs only with --logs");
 }

@@ -47,6 +47,18 @@ fn restarting_container_is_reported_with_its_exit_code_and_the_command_that_show
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the program compares it with the clock of this machine")]
+fn container_that_has_failed_twice_is_restarting_before_the_kubelet_reports_a_back_off() {
+    let scene = Scene::new("q", "busybox:1.37", 1);
+    let now = jiff::Timestamp::now().to_string();
+    let ended = json!({"terminated": {"exitCode": 1, "reason": "Error", "finishedAt": now}});
+    let container = json!({"name": "main", "ready": false, "restartCount": 1, "state": ended, "lastState": ended});
+    let unready = json!({"type": "Ready", "status": "False"});
+    scene.patch("pods/q-0", json!({"status": {"containerStatuses": [container], "conditions": [unready]}}));
+    assert_eq!(finding(&scene.status("q"), "pod-restarting")["subject"], "pod/q-0");
+}
+
+#[test]
 fn unschedulable_pod_is_pending_with_the_message_of_the_scheduler() {
     let scene = Scene::new("q", "busybox:1.37", 1);
     let message = "0/3 nodes are available: 3 node(s) didn't match Pod's node affinity/selector. no new claims to deallocate, \
