@@ -355,7 +355,7 @@ impl<'s, 'a> Causes<'s, 'a> {
     }
 
     fn has_role(&self, ordinal: &OrdinalContext<'_>) -> bool {
-        self.topology.member(&ordinal.name).is_some_and(|member| member.role.value().is_some())
+        self.topology.has_role(&ordinal.name)
     }
 
     /// The finding about the member from which an ordinal replicates.

@@ -51,8 +51,7 @@ pub(super) fn may_return_as_primary(
     topology: &Topology,
     ordinal: &OrdinalContext<'_>,
 ) -> bool {
-    let is_down =
-        topology.member(&ordinal.name).is_none_or(|member| member.role.value().is_none()) && !ordinal.is_ready();
+    let is_down = !topology.has_role(&ordinal.name) && !ordinal.is_ready();
     let is_replaced = topology.primaries().any(|primary| context.ordinal_of(&primary.pod).is_some());
     let promoter = engine::by_name(engine).and_then(|engine| engine.promoter.as_ref());
     is_down

@@ -59,8 +59,7 @@ fn find_former_primary(context: &SetContext<'_>, topology: &Topology, primary: &
     if context.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == context.workload.meta.uid)) {
         return None;
     }
-    let has_role = |pod| topology.member(pod).is_some_and(|member| member.role.value().is_some());
-    context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !has_role(&ordinal.name)).find_map(|ordinal| {
+    context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !topology.has_role(&ordinal.name)).find_map(|ordinal| {
         let services = context.index.services_selecting(context.namespace(), context.labels_of(ordinal));
         let service = services.into_iter().find(|one| is_for_writes(one) && one.selector.contains_key(POD_NAME_LABEL))?;
         let (pod, name) = (ordinal.name.as_str(), service.meta.name.as_str());

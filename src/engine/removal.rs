@@ -161,6 +161,14 @@ pub(super) fn other_cluster(name: &PodName) -> Objection {
     Objection::new("lastCopy", ObjectionKind::Permanent, measured, rule)
 }
 
+/// The reason not to remove a member from which others replicate; `hint` says how to move them.
+pub(super) fn check_no_followers(member: &model::Member, hint: &str) -> Option<Objection> {
+    let followers = member.followers.as_ref().filter(|followers| !followers.is_empty())?;
+    let measured = format!("{} has replicas: {}", member.pod, followers.join(", "));
+    let rule = "no member may replicate from a member that is removed";
+    Some(Objection::new("cascade", ObjectionKind::Permanent, measured, rule).hint(hint))
+}
+
 /// The reason not to remove the last pod of a StatefulSet from a cluster that continues outside its database.
 pub(super) fn last_pod(request: &RemovalRequest<'_>) -> Option<Objection> {
     request.remaining.is_empty().then(|| {

@@ -73,6 +73,12 @@ impl Topology {
         self.members.iter().find(|member| member.pod == *pod)
     }
 
+    /// Whether the role of a pod's member is known.
+    #[must_use]
+    pub fn has_role(&self, pod: &PodName) -> bool {
+        self.member(pod).is_some_and(|member| member.role.value().is_some())
+    }
+
     /// Whether all members are equal: such a cluster has no primary and needs none.
     #[must_use]
     pub fn is_peer_cluster(&self) -> bool {

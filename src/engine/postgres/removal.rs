@@ -1,6 +1,7 @@
 //! Removal of a standby: no other standby may stream from it, and its replication slots are dropped afterwards.
 
 use super::operations::{CREATE_SLOTS, DROP_SLOTS};
+use crate::engine::removal::check_no_followers;
 use crate::engine::{Removal, RemovalRequest};
 use crate::model::{Known, Member, PodName, Role, Topology};
 use crate::phrase::bytes;
@@ -88,21 +89,9 @@ fn check_repmgr(request: &RemovalRequest<'_>) -> Option<Objection> {
 }
 
 /// Refuses while other standbys stream from this one: they would lose their upstream.
-fn check_no_cascade(member: &Member) -> Vec<Objection> {
-    let is_replica = matches!(member.role, Known::Value(Role::Replica | Role::StandbyLeader));
-    let downstream = member.followers.iter().flatten().cloned().collect::<Vec<_>>();
-    if !is_replica || downstream.is_empty() {
-        return Vec::new();
-    }
-    vec![
-        Objection::new(
-            "cascade",
-            ObjectionKind::Permanent,
-            format!("{} has replicas: {}", member.pod, downstream.join(", ")),
-            "no member may replicate from a member that is removed",
-        )
-        .hint("make them replicate from the primary first (`primary_conninfo`)"),
-    ]
+fn check_no_cascade(member: &Member) -> Option<Objection> {
+    let is_standby = matches!(member.role, Known::Value(Role::Replica | Role::StandbyLeader));
+    check_no_followers(member, "make them replicate from the primary first (`primary_conninfo`)").filter(|_| is_standby)
 }
 
 /// Drops the slot of a removed standby: otherwise it retains WAL until the disk is full.

@@ -5,6 +5,7 @@ use super::sentinel::{Address, MonitoredMaster};
 use super::topology::{ProbedPod, is_cluster};
 use super::{cluster_removal, recognise};
 use crate::engine::redis::operations;
+use crate::engine::removal::check_no_followers;
 use crate::engine::shortage::SAFE_SIZE;
 use crate::engine::voting_group::is_majority;
 use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
@@ -75,15 +76,7 @@ pub(super) fn replicating_check(pod: &PodName) -> Check {
 /// Replicas of the removed replica would stop replicating.
 pub(super) fn check_no_cascade(answers: &ProbeAnswers<'_>, pod: &PodName) -> Option<Objection> {
     let member = answers.topology.member(pod).filter(|member| member.role == Known::Value(Role::Replica))?;
-    let downstream = member.followers.as_ref().filter(|downstream| !downstream.is_empty())?;
-    let measured = format!("{} has replicas: {}", member.pod, downstream.join(", "));
-    let objection = Objection::new(
-        "cascade",
-        ObjectionKind::Permanent,
-        measured,
-        "no member may replicate from a member that is removed",
-    );
-    Some(objection.hint("make them replicate from the master first (`REPLICAOF`)"))
+    check_no_followers(member, "make them replicate from the master first (`REPLICAOF`)")
 }
 
 /// The master must not refuse writes because of missing replicas.
