@@ -8,7 +8,7 @@ use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::{nodes, owners, role_reset, rollout, state};
 use crate::engine;
-use crate::model::{Code, Finding, Known, PodManagement, Proposal, Remedy, Role, Severity, Topology};
+use crate::model::{Code, Finding, Known, PodManagement, Remedy, Role, Severity, Topology};
 use crate::phrase;
 
 /// Findings whose remedies start a member with the data that it had when it went down.
@@ -188,30 +188,23 @@ impl<'s, 'a> Subject<'s, 'a> {
     /// Builds an option; `None` if it does not apply to these objects.
     fn remedy(&self, option: &str) -> Option<Remedy> {
         let (action, command) = option.split_once(" => ").map_or((option, None), |(action, rest)| (action, Some(rest)));
-        let pod = || self.ordinal.map(|ordinal| ordinal.name.clone());
-        let (command, proposal) = match command {
+        let command = match command {
             Some("FAILOVER") if !self.needs_failover() => return None,
-            Some("FAILOVER") => (Some("stateful promote {database} --failover -n {ns}"), Some(Proposal::Failover)),
+            Some("FAILOVER") => Some("stateful promote {database} --failover -n {ns}"),
             Some("ELECT") if !self.are_roles_known() => return None,
-            Some("ELECT") => (Some("stateful promote {database} -n {ns}"), Some(Proposal::Repair(None))),
-            Some("REPAIR") => {
-                let primary = Proposal::Repair(Some(self.value("primary")?.into()));
-                (Some("stateful promote {database} --to {primary} -n {ns}"), Some(primary))
-            }
-            Some("MIGRATE") => (Some("stateful migrate {pod} -n {ns}"), Some(Proposal::Migrate(pod()?))),
+            Some("ELECT") => Some("stateful promote {database} -n {ns}"),
+            Some("REPAIR") => Some("stateful promote {database} --to {primary} -n {ns}"),
+            Some("MIGRATE") => Some("stateful migrate {pod} -n {ns}"),
             // Only local volumes can be rebuilt by this program.
-            Some("REBUILD") if self.value("pinned").is_none() => (None, None),
-            Some("REBUILD") => {
-                (Some("stateful migrate {pod} --strategy rebuild -n {ns}"), Some(Proposal::Rebuild(pod()?)))
-            }
-            other => (other, None),
+            Some("REBUILD") => self.value("pinned").map(|_| "stateful migrate {pod} --strategy rebuild -n {ns}"),
+            other => other,
         };
         let checked = |name: &str| phrase::command("{}", &[&name]);
         let command = match command {
             Some(command) => Some(format!("kubectl {}", self.fill(command, checked)?)),
             None => None,
         };
-        Some(Remedy { action: self.fill(action, checked)?, command, proposal })
+        Some(Remedy { action: self.fill(action, checked)?, command })
     }
 
     /// Whether a replica could replace a failed primary. If one still receives changes, a primary is probably running.

@@ -58,13 +58,6 @@ const SPLIT: &[Code] = &[Code::SeparateCluster, Code::TwoPrimaries];
 /// Findings about a database whose members fail their readiness probes.
 const UNAVAILABLE: &[Code] = &[Code::AlarmRaised, Code::MemberNotServing, Code::SlotsUnserved];
 
-/// Parts of the suggested commands that replace pods.
-const RESTARTING_COMMANDS: [&str; 4] =
-    ["delete pod ", "rollout undo ", "\"partition\":0", "out-of-service=nodeshutdown"];
-
-/// Parts of the suggested commands that start a member which is down.
-const STARTING_COMMANDS: [&str; 4] = ["delete pod ", "uncordon ", "stateful migrate ", "out-of-service=nodeshutdown"];
-
 /// The longest chain of causes: with `OrderedReady`, all missing pods wait for the same one.
 const MAX_DEPTH: usize = 8;
 
@@ -77,11 +70,6 @@ pub(super) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
     let causes = Causes::new(database, topology, &all);
     let roots: Vec<Vec<FindingRef>> = all.iter().map(|raw| causes.roots(raw, MAX_DEPTH).unwrap_or_default()).collect();
     let is_outage = database.ordinals().all(is_down);
-    let risk = |codes, commands: &'static [&str]| Some((causes.any(codes)?.finding.code, commands));
-    let risks = [
-        risk(&[Code::ClaimTerminating, Code::ClaimLost, Code::DataWithoutClaim], &RESTARTING_COMMANDS),
-        risk(&[Code::FormerPrimary], &STARTING_COMMANDS),
-    ];
     let mut consequences: HashMap<FindingRef, Vec<Finding>> = HashMap::new();
     for (raw, roots) in all.iter().zip(&roots) {
         for root in roots {
@@ -98,21 +86,6 @@ pub(super) fn link(database: &DatabaseContext<'_>, topology: &Topology, sets: &m
         if is_outage && finding.is_cause() && (is_symptom(finding) || own.iter().any(is_symptom)) {
             finding.severity = Severity::Critical;
         }
-        for (risk, commands) in risks.into_iter().flatten() {
-            withhold(finding, commands, risk);
-        }
-    }
-}
-
-/// Removes the commands that would lose data while there is a finding with the code `risk`.
-fn withhold(finding: &mut Finding, commands: &[&str], risk: Code) {
-    let is_harmful = |command: &mut String| commands.iter().any(|words| command.contains(words));
-    for option in &mut finding.options {
-        if option.command.take_if(is_harmful).is_some() {
-            option.proposal = None;
-            let action = option.action.replace("; its PVCs are kept", "");
-            option.action = format!("not before the data is safe ({}): {action}", risk.as_str());
-        }
     }
 }
 
@@ -123,11 +96,8 @@ fn inherit(cause: &mut Finding, consequence: &Finding) {
         && consequence.subject == cause.subject
         && cause.code == Code::SeparateCluster
     {
-        let stop = |command| Remedy {
-            action: "stop the pods of the second cluster".to_owned(),
-            command: Some(command),
-            proposal: None,
-        };
+        let stop =
+            |command| Remedy { action: "stop the pods of the second cluster".to_owned(), command: Some(command) };
         cause.options.extend(consequence.next.clone().map(stop));
     }
     let position = match consequence.code {

@@ -35,9 +35,16 @@ pub(super) fn describe(
         Leadership::NoneKnown(_) if replication.is_primary_behind_login => String::new(),
         Leadership::NoneKnown(_) => "NO KNOWN PRIMARY; ".to_owned(),
         _ if topology.findings.iter().any(|finding| finding.code == Code::NoPrimary) => "NO LEADER; ".to_owned(),
+        _ if reports_blocked_writes(topology) => "WRITES BLOCKED; ".to_owned(),
         Leadership::Unknown | Leadership::One(_) | Leadership::Peers | Leadership::External => String::new(),
     };
     (primaries, safe_pods(rows))
+}
+
+/// Whether the primary lacks the replicas that it requires for a write.
+fn reports_blocked_writes(topology: &Topology) -> bool {
+    topology.sync.as_ref().is_some_and(|rule| rule.confirming.value().is_some_and(|count| *count < rule.wanted))
+        || topology.findings.iter().any(|finding| finding.code == Code::MinReplicasUnmet)
 }
 
 fn safe_pods(rows: &[&Row]) -> String {

@@ -278,8 +278,11 @@ impl<'a> StatusView<'a> {
             let text = if lines.is_empty() { String::new() } else { list::render(&lines, namespaces, layout, screen) };
             return Ok((text, worst));
         }
-        let mut reports: Vec<Report> = databases.flatten().collect();
-        advise::check_proposals(snapshot, &criteria, self.args.probes.engine.container.as_deref(), &mut reports);
+        let mut reports: Vec<Report> = Vec::new();
+        for mut sets in databases {
+            advise::check_commands(snapshot, &criteria, self.args.probes.engine.container.as_deref(), &mut sets);
+            reports.append(&mut sets);
+        }
         let flags = self.context.ui.flags();
         for finding in reports.iter_mut().flat_map(|report| &mut report.findings) {
             finding.why = flags.add_to_text(&finding.why);

@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::PodName;
-
 /// A problem, its object, and how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -50,7 +48,7 @@ impl Finding {
     /// Adds an option.
     #[must_use]
     pub fn option(mut self, action: impl Into<String>, command: impl Into<Option<String>>) -> Self {
-        self.options.push(Remedy { action: action.into(), command: command.into(), proposal: None });
+        self.options.push(Remedy { action: action.into(), command: command.into() });
         self
     }
 
@@ -91,22 +89,6 @@ pub struct Remedy {
     pub action: String,
     /// The command for it, if there is one.
     pub command: Option<String>,
-    /// The change that the command would plan. `advise` removes the command if the plan would be refused.
-    #[serde(skip)]
-    pub proposal: Option<Proposal>,
-}
-
-/// A change by this program that a finding suggests.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Proposal {
-    /// `promote --failover`.
-    Failover,
-    /// `promote --to` the primary, or `promote` if there is none.
-    Repair(Option<PodName>),
-    /// `migrate`.
-    Migrate(PodName),
-    /// `migrate --strategy rebuild`.
-    Rebuild(PodName),
 }
 
 /// The severity of a finding.

@@ -18,7 +18,7 @@ mod unreachable;
 mod workload;
 
 pub use attachment::{Attachment, CsiDriver, CsiNode};
-pub use finding::{Code, Finding, FindingRef, Proposal, Remedy, Severity};
+pub use finding::{Code, Finding, FindingRef, Remedy, Severity};
 pub use known::Known;
 pub use meta::{Condition, Meta, OwnerReference, Requirement, Selector};
 pub use names::{

@@ -119,6 +119,42 @@ impl Snapshot {
         self.workloads.extract_if(.., |set| !selected.contains(&key(set))).collect()
     }
 
+    /// A copy with only the database of a StatefulSet, and without most objects of others, so that it is cheap to analyse again.
+    #[must_use]
+    pub fn around(&self, set: &Uid) -> Self {
+        fn copy<T: Clone>(list: &[T], is_kept: impl Fn(&T) -> bool) -> Vec<T> {
+            list.iter().filter(|one| is_kept(one)).cloned().collect()
+        }
+        let Some(set) = self.workloads.iter().find(|one| one.meta.uid == *set) else { return Self::default() };
+        let (sets, namespace) = (self.database_of(set), &set.meta.namespace);
+        let is_own =
+            |of: &Namespace, name: &str| of == namespace && sets.iter().any(|set| name.contains(&set.meta.name));
+        let pods = copy(&self.pods, |pod| is_own(&pod.meta.namespace, &pod.meta.name));
+        let is_used = |name: &str| pods.iter().flat_map(|pod| &pod.claims).any(|(_, claim)| claim.as_str() == name);
+        let is_claim = |of: &Namespace, name: &str| is_own(of, name) || of == namespace && is_used(name);
+        Self {
+            taken_at: self.taken_at,
+            workloads: sets.iter().copied().cloned().collect(),
+            claims: copy(&self.claims, |claim| is_claim(&claim.meta.namespace, &claim.meta.name)),
+            volumes: copy(&self.volumes, |pv| pv.claim.iter().any(|pvc| is_claim(&pvc.namespace, pvc.name.as_str()))),
+            classes: self.classes.clone(),
+            nodes: self.nodes.clone(),
+            attachments: self.attachments.clone(),
+            pdbs: copy(&self.pdbs, |pdb| pdb.meta.namespace == *namespace),
+            autoscalers: copy(&self.autoscalers, |one| one.meta.namespace == *namespace),
+            services: copy(&self.services, |service| service.meta.namespace == *namespace),
+            endpoints: copy(&self.endpoints, |one| one.pod.iter().any(|pod| is_own(&one.namespace, pod.as_str()))),
+            events: copy(&self.events, |event| is_own(&event.namespace, &event.name)),
+            logs: self.logs.clone(),
+            usage: copy(&self.usage, |usage| is_own(&usage.namespace, usage.pod.as_str())),
+            probes: copy(&self.probes, |output| is_own(&output.namespace, output.pod.as_str())),
+            runs: self.runs.clone(),
+            gaps: self.gaps.clone(),
+            pods,
+            ..Self::default()
+        }
+    }
+
     /// Finds a pod. It is known to be deleted only if all pods were read.
     #[must_use]
     pub fn pod(&self, uid: &Uid) -> Known<Option<&Pod>> {

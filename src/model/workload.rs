@@ -127,6 +127,19 @@ impl Workload {
     pub fn display(&self) -> String {
         format!("statefulset/{}", self.meta.name)
     }
+
+    /// The reference by which its pods name it as their controller.
+    #[must_use]
+    pub fn as_owner(&self) -> super::OwnerReference {
+        let (api_version, kind) = ("apps/v1".to_owned(), "StatefulSet".to_owned());
+        super::OwnerReference {
+            api_version,
+            kind,
+            name: self.meta.name.clone(),
+            uid: self.meta.uid.clone(),
+            controller: true,
+        }
+    }
 }
 
 /// Parses an ordinal as the controller writes it: decimal, without sign or leading zeros.

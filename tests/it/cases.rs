@@ -91,7 +91,7 @@ fn faults(case: &Case, reports: &[Value]) -> Vec<String> {
     let found: Vec<String> = causes.iter().map(|cause| id(cause)).collect();
     require(found == expected, format!("found {found:?}"));
     require(code == if has_problem { 8 } else { 0 }, format!("exit code {code}"));
-    for text in case.expected("never") {
+    for text in case.expected("never").into_iter().chain(["the effect of its command is unknown"]) {
         require(!screen.contains(text), format!("untrue: {text}"));
     }
     let first = causes.first().map(ToString::to_string).unwrap_or_default().replace(" --context prod", "");

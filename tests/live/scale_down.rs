@@ -124,7 +124,7 @@ fn a_removed_standby_is_added_again(namespace: &Namespace) {
         report["head"]["ready"] == 3 && codes(report).contains(&"slot-missing")
     });
     namespace.screen("db");
-    assert!(finding(&report, "slot-missing")["next"].to_string().contains("stateful promote db --to db-0"));
+    assert!(finding(&report, "slot-missing")["options"].to_string().contains("stateful promote db --to db-0"));
     namespace.changes(&["promote", "db", "--to", "db-0", "--yes"]);
     assert!(streams(row(&namespace.report("db", &[]), "db-2")));
     proves("after kubectl scale, status names the missing slot, and the suggested repair makes the standby stream");

@@ -215,7 +215,10 @@ fn standby_without_a_slot_needs_an_override_and_gets_its_slot() {
 fn missing_slot_is_reported_with_the_repair() {
     let scene = postgres_without_slot();
     scale(&scene, "db", 3);
-    assert_eq!(finding(&scene.status("db"), "slot-missing")["next"], "kubectl stateful promote db --to db-0 -n shop");
+    assert_eq!(
+        finding(&scene.status("db"), "slot-missing")["options"][0]["command"],
+        "kubectl stateful promote db --to db-0 -n shop"
+    );
 }
 
 #[test]

@@ -42,9 +42,15 @@ pub(super) fn missing_slots(workload: &Workload, probed_pods: &[ProbedPod<'_>]) 
                 &[&workload.meta.name, primary, &workload.meta.namespace],
             )
         };
-        is_missing.then(|| Finding::new(Severity::Warning, Code::SlotMissing, &format!("pod/{name}"), format!("pod/{name} needs replication slot {}, which does not exist on {primary}", one_line(slot))).why("it cannot stream without the slot, and must be re-cloned once the primary has removed the WAL that it needs")
-// A repair creates only slots that are named after members.
-.next((slot == name.replace('-', "_")).then(repair)))
+        let message =
+            format!("pod/{name} needs replication slot {}, which does not exist on {primary}", one_line(slot));
+        let why = "it cannot stream without the slot, and must be re-cloned once the primary has removed the WAL that it needs";
+        let mut finding = Finding::new(Severity::Warning, Code::SlotMissing, &format!("pod/{name}"), message).why(why);
+        // A repair creates only slots that are named after members.
+        if slot == name.replace('-', "_") {
+            finding = finding.option("create the slot", repair());
+        }
+        is_missing.then_some(finding)
     };
     standbys.into_iter().filter_map(finding).collect()
 }

@@ -1,0 +1,64 @@
+//! A suggested command, split into words as a shell does.
+
+use crate::model::Namespace;
+
+/// The arguments of kubectl.
+pub(super) struct Command {
+    /// All except the namespace.
+    words: Vec<String>,
+    /// Empty for objects outside namespaces.
+    pub(super) namespace: Namespace,
+}
+
+impl Command {
+    /// Parses commands that are joined by `&&`. `None` if one is not a call of kubectl.
+    pub(super) fn parse_all(text: &str) -> Option<Vec<Self>> {
+        shell_words::split(text).ok()?.split(|word| word == "&&").map(Self::parse).collect()
+    }
+
+    fn parse(words: &[String]) -> Option<Self> {
+        let mut words = words.strip_prefix(&["kubectl".to_owned()])?.to_vec();
+        let flag = words.windows(2).position(|pair| pair[0] == "-n");
+        let namespace = flag.and_then(|at| words.drain(at..at + 2).next_back()).unwrap_or_default();
+        Some(Self { words, namespace: namespace.into() })
+    }
+
+    pub(super) fn words(&self) -> Vec<&str> {
+        self.words.iter().map(String::as_str).collect()
+    }
+
+    pub(super) fn is_plugin(&self) -> bool {
+        matches!(self.words()[..], ["stateful", ..])
+    }
+
+    /// Whether it changes objects. `exec` does not: a snapshot cannot show what it does in a database.
+    pub(super) fn is_change(&self) -> bool {
+        !matches!(
+            self.words()[..],
+            ["get" | "describe" | "logs" | "top" | "exec", ..] | ["rollout" | "stateful", "history" | "status", ..]
+        )
+    }
+
+    /// Whether pods of the database are deleted and created again.
+    pub(super) fn replaces_pods(&self) -> bool {
+        match self.words()[..] {
+            ["delete", "pod", ..] | ["rollout", "undo", ..] => true,
+            ["patch", "statefulset", .., patch] => patch.contains("updateStrategy"),
+            ["taint", "nodes", _, taint] => !taint.ends_with('-'),
+            _ => false,
+        }
+    }
+
+    /// Whether a member that is down may start.
+    pub(super) fn starts_member(&self) -> bool {
+        matches!(
+            self.words()[..],
+            ["delete", "pod" | "volumeattachment", ..] | ["uncordon" | "taint", ..] | ["stateful", "migrate", ..]
+        )
+    }
+}
+
+/// The beginning of a command as an action that cannot be copied by mistake: "create pdb", "stateful migrate".
+pub(super) fn summary(text: &str) -> String {
+    text.split(' ').skip(1).take(2).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,94 @@
+//! Plans the commands of this program, so that none is shown that would be refused.
+
+use std::collections::BTreeSet;
+
+use super::command::Command;
+use super::{Checker, Verdict};
+use crate::model::{PodName, Uid};
+use crate::plan::{Objection, Plan, RunId};
+use crate::planner::{self, AcceptedLoss, Migrate, Promote, Refusal, Situation, Strategy};
+
+/// A change by this program that a finding suggests.
+pub(super) enum Proposal {
+    /// `promote --failover`.
+    Failover,
+    /// `promote --to` the primary, or `promote` if there is none.
+    Repair(Option<PodName>),
+    Migrate(PodName, Strategy),
+    /// `migrate --finish`.
+    Finish(PodName),
+}
+
+impl Proposal {
+    pub(super) fn of(command: &Command) -> Option<Self> {
+        Some(match command.words()[1..] {
+            ["promote", _, "--failover"] => Self::Failover,
+            ["promote", _] => Self::Repair(None),
+            ["promote", _, "--to", primary] => Self::Repair(Some(primary.into())),
+            ["migrate", pod] => Self::Migrate(pod.into(), Strategy::Auto),
+            ["migrate", pod, "--strategy", "rebuild"] => Self::Migrate(pod.into(), Strategy::Rebuild),
+            ["migrate", pod, "--finish"] => Self::Finish(pod.into()),
+            _ => return None,
+        })
+    }
+}
+
+impl Checker<'_> {
+    /// Plans a proposal as it is, and if that is refused, with all overrides that the refusal offers.
+    pub(super) fn plan(&self, proposal: &Proposal) -> Verdict {
+        let Some(objections) = self.objections(proposal, Vec::new()) else { return Verdict::Needless };
+        let Some(first) = objections.first() else { return Verdict::Safe };
+        let allowed: BTreeSet<String> = objections.iter().filter_map(|one| Some(one.allow?.to_owned())).collect();
+        let allowed = Vec::from_iter(allowed);
+        match self.objections(proposal, allowed.clone()).as_deref() {
+            None => Verdict::Needless,
+            Some([]) => Verdict::NeedsOverride { allowed, why: first.measured.clone() },
+            Some([Objection { measured, hint, .. }, ..]) => {
+                let hint = hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
+                Verdict::Withheld(format!("not with this plugin now: {measured}{hint}"))
+            }
+        }
+    }
+
+    fn situation(&self, set: &Uid) -> Option<Situation<'_>> {
+        Situation::new(self.snapshot, set, self.container, self.criteria)
+    }
+
+    /// The reasons against a proposal; `None` if it does not apply to any member.
+    fn objections(&self, proposal: &Proposal, allowed: Vec<String>) -> Option<Vec<Objection>> {
+        let situation = self.situation(self.set)?;
+        let (id, now) = (RunId(String::new()), self.snapshot.taken_at);
+        let promoted = |request: &Promote| self.situation(&planner::promoted_set(&situation, request).meta.uid);
+        let of_member = |pod: &PodName| self.situation(&situation.set_of(pod.as_str()).meta.uid);
+        match proposal {
+            Proposal::Migrate(pod, strategy) => {
+                let request = Migrate { strategy: *strategy, allowed, ..Migrate::default() };
+                Some(objections_to(planner::migrate(&of_member(pod)?, pod, &request, id, now)))
+            }
+            Proposal::Finish(pod) => Some(objections_to(planner::finish(&of_member(pod)?, pod, id, now))),
+            Proposal::Repair(primary) => {
+                let request = Promote { allowed, ..Promote::default() };
+                let situation = promoted(&request)?;
+                let members =
+                    situation.statefulsets().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
+                let choices = members.filter(|member| primary.as_ref().is_none_or(|primary| primary == member));
+                let plans = choices
+                    .filter_map(|to| planner::repair(&situation, &to, &request, None, id.clone(), now).transpose());
+                plans.map(objections_to).min_by_key(Vec::len)
+            }
+            // The plan itself needs the data loss, which only the command measures.
+            Proposal::Failover => {
+                let request = Promote { failover: Some(AcceptedLoss::Confirm), allowed, ..Promote::default() };
+                match planner::candidates(&promoted(&request)?, &request) {
+                    Ok(candidates) => candidates.into_iter().next().map(|best| best.objections),
+                    Err(refusal) => Some(refusal.objections),
+                }
+            }
+        }
+    }
+}
+
+fn objections_to(plan: Result<Plan, Refusal>) -> Vec<Objection> {
+    let verified = plan.and_then(|plan| planner::require_verified_engine(plan, false));
+    verified.err().map(|refusal| refusal.objections).unwrap_or_default()
+}
