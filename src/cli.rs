@@ -33,7 +33,7 @@ pub struct Cli {
     /// When to color the output; respects `NO_COLOR`
     #[arg(long, global = true, value_enum, value_name = "WHEN", default_value_t)]
     color: ColourChoice,
-    /// Print only the result, warnings and errors
+    /// Print only the plan, the result, warnings and errors
     #[arg(long, global = true, conflicts_with = "verbose")]
     quiet: bool,
     /// Also print the number and size of the API requests

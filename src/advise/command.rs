@@ -42,11 +42,19 @@ impl Command {
     /// Whether pods of the database are deleted and created again.
     pub(super) fn replaces_pods(&self) -> bool {
         match self.words()[..] {
-            ["delete", "pod", ..] | ["rollout", "undo", ..] => true,
-            ["patch", "statefulset", .., patch] => patch.contains("updateStrategy"),
+            ["delete", "pod", ..] => true,
             ["taint", "nodes", _, taint] => !taint.ends_with('-'),
-            _ => false,
+            _ => self.starts_rollout(),
         }
+    }
+
+    /// Whether the controller then replaces ready pods, regardless of PDBs and quorums.
+    pub(super) fn starts_rollout(&self) -> bool {
+        matches!(self.words()[..], ["patch", "statefulset", .., patch] if patch.contains("updateStrategy"))
+    }
+
+    pub(super) fn scales(&self) -> bool {
+        matches!(self.words()[..], ["scale", ..])
     }
 
     /// Whether a member that is down may start.
@@ -58,7 +66,8 @@ impl Command {
     }
 }
 
-/// The beginning of a command as an action that cannot be copied by mistake: "create pdb", "stateful migrate".
+/// A command without its long and common parts, as an action: "create pdb db", "scale statefulset db --replicas 3".
 pub(super) fn summary(text: &str) -> String {
-    text.split(' ').skip(1).take(2).collect::<Vec<_>>().join(" ")
+    let is_short = |word: &&str| !["-n", "-l", "--type", "--selector", "&&"].iter().any(|end| word.starts_with(end));
+    text.split(' ').skip(1).take_while(is_short).collect::<Vec<_>>().join(" ")
 }

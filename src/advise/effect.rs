@@ -44,11 +44,6 @@ pub(super) fn apply(command: &Command, snapshot: &mut Snapshot) -> Result<(), St
         ["scale", "statefulset", name, "--replicas", replicas] => {
             scale(snapshot, name, replicas.parse().or(Err(UNKNOWN))?)?
         }
-        ["rollout", "undo", set] => {
-            for set in sets(snapshot, set.trim_start_matches("statefulset/")) {
-                set.status.update_revision.clone_from(&set.status.current_revision);
-            }
-        }
         ["patch", kind, name, "--type", "merge", "-p", patch] => {
             merge(snapshot, kind, name, &serde_json::from_str(patch).or(Err(UNKNOWN))?).ok_or(UNKNOWN)?;
         }

@@ -11,26 +11,39 @@ mod tests;
 
 use crate::analyze::report::Report;
 use crate::analyze::{Criteria, analyze};
-use crate::model::{Code, Finding, Remedy, Severity, Snapshot, Uid};
+use crate::model::{Code, Finding, FindingRef, Remedy, Severity, Snapshot, Uid};
 use command::Command;
 use proposal::Proposal;
 
 /// While there is such a finding, a pod that is replaced loses its data.
 const LOST_WITH_POD: [Code; 3] = [Code::ClaimTerminating, Code::ClaimLost, Code::DataWithoutClaim];
 
+/// While there is such a finding, a member that starts takes the clients or the replicas of one with newer data.
+const HARMFUL_START: [Code; 2] = [Code::FormerPrimary, Code::PrimaryRestartsEmpty];
+
 /// Findings that follow from any change of the pods: a snapshot has no answers of new ones.
 const EXPECTED: [Code; 3] = [Code::PodMissing, Code::ClaimsOrphaned, Code::ProbeFailed];
+
+/// Findings that their command ends without waiting for a pod.
+const MENDED_AT_ONCE: [Code; 7] = [
+    Code::WritesUnrouted,
+    Code::WritesToReplica,
+    Code::FormerPrimary,
+    Code::PodNotOwned,
+    Code::PdbMissing,
+    Code::PartitionLeft,
+    Code::NodeOutOfService,
+];
 
 /// The commands of these findings depend on the journal of a run, which a snapshot does not have.
 const FROM_JOURNAL: [Code; 2] = [Code::UnfinishedRun, Code::RunLeftover];
 
 /// Checks the commands in the reports of one database.
 pub fn check_commands(snapshot: &Snapshot, criteria: &Criteria, container: Option<&str>, reports: &mut [Report]) {
-    let all = reports.iter().flat_map(|report| &report.findings);
-    let troubles: Vec<Code> = all.filter(|one| one.severity != Severity::Note).map(|one| one.code).collect();
+    let all: Vec<Finding> = reports.iter().flat_map(|report| report.findings.clone()).collect();
     for Report { head, findings, .. } in reports {
         for finding in findings {
-            Checker { snapshot, criteria, container, set: &head.uid, code: finding.code, troubles: &troubles }
+            Checker { snapshot, criteria, container, set: &head.uid, finding: finding.reference(), all: &all }
                 .check(finding);
         }
     }
@@ -54,10 +67,9 @@ struct Checker<'a> {
     container: Option<&'a str>,
     /// The StatefulSet of the finding.
     set: &'a Uid,
-    /// The code of the finding.
-    code: Code,
-    /// The codes of the warnings and critical findings of the database.
-    troubles: &'a [Code],
+    finding: FindingRef,
+    /// The findings of the database.
+    all: &'a [Finding],
 }
 
 impl Checker<'_> {
@@ -69,15 +81,16 @@ impl Checker<'_> {
 
     fn amend(&self, option: Remedy) -> Option<Remedy> {
         let Remedy { action, command: Some(command) } = option else { return Some(option) };
+        // The rest of the action describes the command without overrides.
+        let brief = action.split(';').next().unwrap_or_default();
         let (action, command) = match self.judge(&command) {
             Verdict::Safe => (action, Some(command)),
             Verdict::Needless => return None,
             Verdict::NeedsOverride { allowed, why } => (
-                format!("{action} (needs --allow, because {why})"),
+                format!("{brief} (needs --allow, because {why})"),
                 Some(format!("{command} --allow {} --dry-run", allowed.join(","))),
             ),
-            // The rest of the action describes the command.
-            Verdict::Withheld(why) => (format!("{} ({why})", action.split(';').next().unwrap_or_default()), None),
+            Verdict::Withheld(why) => (format!("{brief} ({why})"), None),
         };
         Some(Remedy { action, command })
     }
@@ -85,23 +98,34 @@ impl Checker<'_> {
     fn judge(&self, text: &str) -> Verdict {
         let Some(commands) = Command::parse_all(text) else { return unknown_effect() };
         let changes: Vec<&Command> = commands.iter().filter(|command| command.is_change()).collect();
-        if let Some(risk) = changes.iter().find_map(|command| self.risk(command)) {
-            return Verdict::Withheld(format!("not before the data is safe: {}", risk.as_str()));
+        if let Some(why) = changes.iter().find_map(|command| self.obstacle(command)) {
+            return Verdict::Withheld(why);
         }
         match changes[..] {
             [] => Verdict::Safe,
-            [only] if only.is_plugin() && FROM_JOURNAL.contains(&self.code) => Verdict::Safe,
+            [only] if only.is_plugin() && FROM_JOURNAL.contains(&self.finding.code) => Verdict::Safe,
             [only] if only.is_plugin() => Proposal::of(only).map_or_else(unknown_effect, |one| self.plan(&one)),
             _ => self.simulate(&changes),
         }
     }
 
-    /// The finding because of which a command loses data. No later analysis would show that: the finding ends with the data.
-    fn risk(&self, command: &Command) -> Option<Code> {
-        self.troubles.iter().copied().find(|code| {
-            LOST_WITH_POD.contains(code) && command.replaces_pods()
-                || *code == Code::FormerPrimary && command.starts_member()
-        })
+    /// The reason against a command in the present findings. A later analysis would not show it: a finding ends with its data.
+    fn obstacle(&self, command: &Command) -> Option<String> {
+        let find = |codes: &[Code]| self.all.iter().find(|finding| codes.contains(&finding.code));
+        let problems = || self.all.iter().filter(|finding| finding.severity != Severity::Note);
+        let loses_data = |finding: &&Finding| {
+            LOST_WITH_POD.contains(&finding.code) && command.replaces_pods()
+                || HARMFUL_START.contains(&finding.code) && command.starts_member()
+        };
+        if let Some(risk) = problems().find(loses_data) {
+            return Some(format!("not before the data is safe: {}", risk.code.as_str()));
+        }
+        if let Some(problem) = problems().find(|one| command.starts_rollout() && !one.code.is_precaution()) {
+            return Some(format!("not while {}", problem.summary()));
+        }
+        let by_autoscaler = find(&[Code::AutoscalerPresent]).filter(|_| command.scales());
+        let by_owner = find(&[Code::OwnedByOperator]).filter(|_| command.scales() || command.starts_rollout());
+        Some(format!("not with kubectl, which would be reverted: {}", by_autoscaler.or(by_owner)?.summary()))
     }
 
     fn simulate(&self, changes: &[&Command]) -> Verdict {
@@ -113,7 +137,8 @@ impl Checker<'_> {
         }
         let is_trouble =
             |one: &Finding| one.severity == Severity::Critical || one.severity == Severity::Warning && one.is_cause();
-        match findings(&snapshot).find(|one| is_trouble(one) && !known.contains(&one.code)) {
+        let remains = |one: &Finding| one.reference() == self.finding && MENDED_AT_ONCE.contains(&one.code);
+        match findings(&snapshot).find(|one| remains(one) || is_trouble(one) && !known.contains(&one.code)) {
             Some(new) => Verdict::Withheld(format!("not now: afterwards, {}", new.summary())),
             None => Verdict::Safe,
         }

@@ -37,7 +37,7 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
             "not now: the API server refuses new pods of statefulset/db",
         ),
         (
-            "rollout undo statefulset/db -n shop",
+            "delete pod db-1 -n shop",
             |cluster| cluster.claim(1).meta.deleting = ago(5),
             "not before the data is safe: pvc-terminating",
         ),

@@ -292,6 +292,16 @@ impl<'s, 'a> Subject<'s, 'a> {
                 let is_ordered = workload.pod_management == PodManagement::OrderedReady;
                 set.desired_ordinals().find(|ordinal| is_ordered && ordinal.pod.is_none())?.name.to_string()
             }
+            "original" => {
+                let others = set.ordinals.iter().filter(|other| Some(&other.name) != self.ordinal.map(|own| &own.name));
+                let is_oldest = pvc()?.claim?.predates(others.filter_map(|other| other.claims.first()?.claim));
+                is_oldest.then_some(self.ordinal?.name.to_string())?
+            }
+            "most" => {
+                let (down, all) =
+                    (set.index.nodes().filter(|node| !node.is_ready()).count(), set.index.nodes().count());
+                (down >= 3 && 4 * down >= 3 * all).then(|| format!("{down} of {all}"))?
+            }
             "id" => self.member_id.clone()?,
             _ => return None,
         })
@@ -340,7 +350,7 @@ fn member_id(member: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older alive corrected held id";
+    const WORDS: &str = "name ns set unmanaged database service pod logs crashed pvc pv node pinned unpinned replica primary larger older alive corrected held original most id";
 
     #[test]
     fn the_tables_use_only_known_placeholders_and_engines() {

@@ -11,7 +11,7 @@ use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding, unique};
 use super::replication::is_receiving;
 use super::report::PodState;
-use super::{is_for_writes, is_primary_label, nodes, ordinals};
+use super::{is_for_writes, is_primary_label, nodes, ordinals, services};
 use crate::model::{Code, Finding, FindingRef, Needs, PodManagement, Remedy, Severity, Topology};
 
 /// Findings about a PVC or a PV that keep a pod from starting.
@@ -151,15 +151,20 @@ impl<'s, 'a> Causes<'s, 'a> {
             return self.of_ordinal(raw, set, ordinal);
         }
         let one = |cause: Option<&'s RawFinding>| cause.map(|cause| vec![cause]);
+        let scaled_away = || self.any(&[Code::ScaledAway]);
         let is_missing = |ordinal: &OrdinalContext<'_>| {
             raw.finding.message.split([' ', '.', '(', '@', ',']).any(|word| word == ordinal.name.as_str())
         };
         match raw.finding.code {
-            Code::TwoPrimaries => one(self.any(&[Code::SeparateCluster, Code::StalePrimary])),
-            Code::NoPrimary | Code::MemberNotServing => one(self.any(NETWORK)).or_else(|| self.of_no_primary()),
+            Code::TwoPrimaries => one(self.any(&[Code::SeparateCluster, Code::StalePrimary, Code::PrimaryBehind])),
+            Code::NoPrimary | Code::MemberNotServing => {
+                one(self.any(NETWORK).or_else(scaled_away)).or_else(|| self.of_no_primary())
+            }
             Code::WritesToReplica => one(self.any(&[Code::SeparateCluster, Code::PrimaryBehind])),
             Code::AddressesChanged => one(self.any(&[Code::PrimaryBehind])),
-            Code::MemberWithoutPod => self.of_each(|ordinal| ordinal.pod.is_none() && is_missing(ordinal)),
+            Code::MemberWithoutPod => {
+                self.of_each(|ordinal| ordinal.pod.is_none() && is_missing(ordinal)).or_else(|| one(scaled_away()))
+            }
             Code::DataUnserved
             | Code::SlotsUnserved
             | Code::ShardsUnassigned
@@ -169,7 +174,7 @@ impl<'s, 'a> Causes<'s, 'a> {
             | Code::MemberDown => one(self.any(NETWORK)).or_else(|| self.of_down_members()),
             Code::PdbBlocks if raw.suspect.is_some() => self.of_down_members(),
             Code::AutoscalerPresent | Code::OwnedByOperator | Code::ClaimsOrphaned => {
-                one(self.any(&[Code::AutoscalerConflict]))
+                one(self.any(&[Code::AutoscalerConflict, Code::ScaledAway]))
             }
             _ => None,
         }
@@ -185,6 +190,8 @@ impl<'s, 'a> Causes<'s, 'a> {
         // A failing readiness probe is a consequence of the member's state; every other state of a pod is its cause.
         let is_running = ordinal.is_ready() || ordinal.fails_readiness_probe() && pod(&[Code::PodRestarting]).is_none();
         let stopped = || node_down().or_else(|| pod(POD).filter(|_| !is_running));
+        // An engine suggests stopping a pod only if that cannot start as a member.
+        let removed = pod(&[Code::PodWithoutMember]).filter(|one| one.finding.next.is_some());
         let cause = match raw.finding.code {
             Code::VolumeNodeNotReady | Code::PodStuckTerminating => node_down(),
             Code::ClaimPending if raw.finding.severity == Severity::Note => pod(POD),
@@ -203,9 +210,11 @@ impl<'s, 'a> Causes<'s, 'a> {
             Code::PodNotReady if is_running => suspect()
                 .or_else(|| pod(MEMBER))
                 .or_else(|| pod(REPLICATION))
-                .or_else(|| self.about(&self.database.first().workload.database_display(), UNAVAILABLE)),
+                .or_else(|| self.about(&self.database.first().workload.database_display(), UNAVAILABLE))
+                .or_else(|| self.any(&[Code::ScaledAway])),
             Code::PodNotReady if matches!(ordinal.state, PodState::Failed(_)) => node(&[Code::NodePressure]),
-            Code::PodNotReady | Code::PodRestarting => node_down().or_else(suspect),
+            Code::PodRestarting => node_down().or(removed).or_else(suspect),
+            Code::PodNotReady => node_down().or_else(suspect),
             Code::VolumeFull => self
                 .about(&raw.finding.subject, &[Code::ResizePending])
                 .or_else(|| pod(&[Code::ArchivingFails]))
@@ -216,6 +225,7 @@ impl<'s, 'a> Causes<'s, 'a> {
             Code::RolloutStuck => self.trouble_of(ordinal),
             // In a split cluster, the member list is that of one side.
             Code::PodWithoutMember if self.any(SPLIT).is_some() => pod(SPLIT).or_else(|| self.any(SPLIT)),
+            Code::PodWithoutMember if removed.is_some() && pod(&[Code::PodRestarting]).is_some() => node_down(),
             Code::ProbeFailed | Code::PodWithoutMember | Code::NameMissing | Code::PersistenceFails => {
                 stopped().or_else(suspect).or_else(|| pod(&[Code::SeparateCluster])).or_else(|| {
                     self.any(&[Code::NoPrimary]).filter(|_| {
@@ -228,12 +238,13 @@ impl<'s, 'a> Causes<'s, 'a> {
                 .or_else(|| self.any(&[Code::PrimaryBehind, Code::SeparateCluster]))
                 .or_else(|| self.any(NETWORK))
                 .or_else(|| self.source_trouble(ordinal))
+                .or_else(|| self.any(&[Code::ServiceMissing]).filter(|_| self.needs_names(ordinal)))
                 .or_else(|| self.any(&[Code::NoPrimary])),
             Code::SemiSyncOff | Code::MinReplicasUnmet => {
                 return self.of_each(|other| other.name != ordinal.name && !other.is_ready());
             }
             Code::SlotInactive => return self.of_inactive_slots(ordinal),
-            Code::ErrantTransactions => self.any(&[Code::PrimaryBehind]),
+            Code::ErrantTransactions | Code::MemberNotServing => self.any(&[Code::PrimaryBehind]),
             Code::TimelineDiverged => self.any(&[Code::PrimaryBehind, Code::StalePrimary]),
             Code::SentinelWrongMaster | Code::FormerPrimary => self.any(&[Code::StalePrimary]),
             _ => None,
@@ -332,6 +343,14 @@ impl<'s, 'a> Causes<'s, 'a> {
     fn source_trouble(&self, ordinal: &OrdinalContext<'_>) -> Option<&'s RawFinding> {
         let host = self.topology.member(&ordinal.name)?.source.as_ref()?;
         self.trouble_of(self.database.ordinals().find(|source| source.is_host(host) && is_down(source))?)
+    }
+
+    /// Whether a replica may reach its primary by the DNS name of a pod.
+    fn needs_names(&self, ordinal: &OrdinalContext<'_>) -> bool {
+        let source = self.topology.member(&ordinal.name).and_then(|member| member.source.as_ref());
+        let is_pod_name =
+            |host: &String| self.database.ordinals().any(|one| host.starts_with(&format!("{}.", one.name)));
+        source.is_some_and(is_pod_name) || services::has_unreachable_primary(self.topology)
     }
 
     /// Whether the WAL of an inactive slot is at least a quarter of the data of an ordinal.

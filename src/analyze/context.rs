@@ -146,6 +146,11 @@ impl<'a> SetContext<'a> {
         self.ordinals.iter().filter_map(|ordinal| ordinal.pod)
     }
 
+    /// Whether a run of this program is known to be unfinished.
+    pub(super) fn has_run(&self) -> bool {
+        self.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == self.workload.meta.uid))
+    }
+
     pub(super) fn ordinal_of(&self, pod: &PodName) -> Option<&OrdinalContext<'a>> {
         let ordinal = self.workload.ordinal_of(pod.as_str())?;
         let found = self.ordinals.binary_search_by_key(&ordinal, |entry| entry.ordinal).ok()?;

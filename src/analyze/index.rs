@@ -56,6 +56,11 @@ fn group_by_name<'a, V>(pairs: impl Iterator<Item = (Name<'a>, V)>) -> Named<'a,
     groups
 }
 
+fn in_namespace<'l, T>(sorted: &'l [T], namespace: &str, meta: fn(&T) -> &Meta) -> &'l [T] {
+    let start = sorted.partition_point(|one| meta(one).namespace.as_str() < namespace);
+    &sorted[start..sorted.partition_point(|one| meta(one).namespace.as_str() <= namespace)]
+}
+
 fn lookup<'m, V>(groups: &'m Named<'_, Vec<V>>, namespace: &str, name: &str) -> &'m [V] {
     groups.get(namespace).and_then(|names| names.get(name)).map_or(&[], Vec::as_slice)
 }
@@ -229,9 +234,15 @@ impl<'a> Index<'a> {
 
     /// The PDBs of a namespace, whatever they select.
     pub(super) fn pdbs_in(&self, namespace: &str) -> &'a [Pdb] {
-        let pdbs = &self.snapshot.pdbs;
-        let start = pdbs.partition_point(|pdb| pdb.meta.namespace.as_str() < namespace);
-        &pdbs[start..pdbs.partition_point(|pdb| pdb.meta.namespace.as_str() <= namespace)]
+        in_namespace(&self.snapshot.pdbs, namespace, |pdb| &pdb.meta)
+    }
+
+    pub(super) fn services_in(&self, namespace: &str) -> &'a [Service] {
+        in_namespace(&self.snapshot.services, namespace, |service| &service.meta)
+    }
+
+    pub(super) fn pods_in(&self, namespace: &str) -> &'a [Pod] {
+        in_namespace(&self.snapshot.pods, namespace, |pod| &pod.meta)
     }
 
     pub(super) fn class(&self, class: &str) -> Option<&'a StorageClass> {

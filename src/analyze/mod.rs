@@ -41,6 +41,7 @@ mod rollout;
 mod rows;
 mod runs;
 mod safety;
+mod scaled_away;
 mod services;
 mod slots;
 mod state;
@@ -167,6 +168,7 @@ fn assemble<'a>(
     rollout::find(context, &rollout, &mut findings);
     ordinals::find(context, &mut findings);
     ordinals::find_orphaned(context, topology, &orphaned_claims, &mut findings);
+    scaled_away::find(database, context, topology, &orphaned_claims, &mut findings);
     claims::find(context, &mut findings);
     volumes::find(context, &mut findings);
     attachments::find(context, &mut findings);
@@ -185,6 +187,7 @@ fn assemble<'a>(
     writes::find(context, topology, &mut findings);
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);
+    replication::find_idle(context, topology, &mut findings);
     advice::apply(database, context, &recognised.engine, topology, &mut findings);
     let data_without_pvc = policies::ephemeral_data(context, &recognised, topology).is_some();
     let safety = SafetyCheck {

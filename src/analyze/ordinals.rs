@@ -162,34 +162,21 @@ pub(super) fn find_orphaned(
     } else {
         let pods: Vec<String> =
             orphaned.iter().map(|orphaned| context.workload.pod_name(orphaned.ordinal).to_string()).collect();
-        let consequence = format!("{} would start with {old} after a scale-up", names::list(&unique(pods.iter())));
-        if removable {
-            format!("{consequence}; the command deletes {}", describe_deletion(&orphaned))
-        } else {
-            consequence
-        }
+        format!("{} would start with {old} after a scale-up", names::list(&unique(pods.iter())))
     };
-    findings.add(
-        Finding::new(
-            if is_expected { Severity::Note } else { Severity::Warning },
-            Code::ClaimsOrphaned,
-            &Kind::Claim.subject(&first.claim.name),
-            format!("{noun}{listed} {is} orphaned: {}", describe_range(context)),
-        )
-        .why(why)
-        .next(match primary {
-            // Beside another primary, it would start as a second one.
-            Some(_) if has_only_replicas(context, topology) => {
-                orphaned.last().and_then(|last| scale_up_command(context, last.ordinal))
-            }
-            Some(_) | None => removable.then(|| phrase::delete_claims(&names, context.namespace())),
-        }),
+    let finding = Finding::new(
+        if is_expected { Severity::Note } else { Severity::Warning },
+        Code::ClaimsOrphaned,
+        &Kind::Claim.subject(&first.claim.name),
+        format!("{noun}{listed} {is} orphaned: {}", describe_range(context)),
     );
-}
-
-fn scale_up_command(context: &SetContext<'_>, ordinal: u32) -> Option<String> {
-    let replicas = ordinal.checked_sub(context.workload.first_ordinal)?.saturating_add(1);
-    Some(context.command("scale statefulset {} --replicas {}", &[&context.workload.meta.name, &replicas]))
+    findings.add(if removable {
+        // A removed member may have been the primary, and have writes that no other one has received.
+        let action = format!("only if this data is not needed, delete {}", describe_deletion(&orphaned));
+        finding.why(why).option(action, phrase::delete_claims(&names, context.namespace()))
+    } else {
+        finding.why(why)
+    });
 }
 
 fn has_only_replicas(context: &SetContext<'_>, topology: &Topology) -> bool {
@@ -238,13 +225,11 @@ fn is_removable(context: &SetContext<'_>, topology: &Topology, orphaned: &Orphan
         member.role.value() == Some(&Role::Replica)
             && member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&true))
     });
-    // The undo of a run may need the PVC.
-    let has_run =
-        context.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == context.workload.meta.uid));
     let in_use = context.ordinals.iter().flat_map(|ordinal| &ordinal.claims).filter_map(|pvc| pvc.claim);
     let may_be_original = claim.is_some_and(|claim| claim.predates(in_use));
     !may_be_original
-        && !has_run
+        // The undo of a run may need the PVC.
+        && !context.has_run()
         && made_by_set
         && one_primary
         && copies

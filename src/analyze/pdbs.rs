@@ -42,9 +42,11 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
             .why("draining two nodes at once takes down two members at once");
         findings.add(finding.next(create_pdb_command(context)));
     }
+    let is_pod_starting = context.desired_ordinals().any(|ordinal| !ordinal.is_ready())
+        && findings.0.iter().all(|raw| raw.finding.severity == Severity::Note || raw.finding.code.is_precaution());
     let running = context.pods().next().is_some();
     for pdb in pdbs.iter().filter(|pdb| running && pdb.observed && pdb.disruptions_allowed <= 0) {
-        findings.add(blocking_finding(context, pdb));
+        findings.add(blocking_finding(context, pdb, is_pod_starting));
     }
     report_overlaps(context, findings);
 }
@@ -76,7 +78,7 @@ fn create_pdb_command(context: &SetContext<'_>) -> Option<String> {
     plain.then(|| context.command(&format!("create pdb {{}} --selector={selector} --max-unavailable=1"), &names))
 }
 
-fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> RawFinding {
+fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb, is_pod_starting: bool) -> RawFinding {
     let (have, need) = (pdb.current_healthy, pdb.desired_healthy);
     let predicate = format!("allows no disruption: {have} healthy, {need} required ({})", rule(pdb));
     let finding = |severity| RawFinding::new(severity, Code::PdbBlocks, Kind::Pdb, pdb.meta.name.as_str(), predicate);
@@ -95,7 +97,8 @@ fn blocking_finding(context: &SetContext<'_>, pdb: &Pdb) -> RawFinding {
     } else {
         "draining a node waits until more pods are healthy"
     };
-    let mut finding = finding(Severity::Warning).why(why);
+    let mut finding =
+        finding(if is_pod_starting && !requires_all { Severity::Note } else { Severity::Warning }).why(why);
     finding.suspect = (!requires_all).then_some(Code::PodNotReady);
     finding
 }

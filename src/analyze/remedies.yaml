@@ -1,6 +1,10 @@
 # What to do about a finding that has no command of its own. The format is that of symptoms.yaml; the first row that matches applies.
 
 - codes: [node-not-ready]
+  why: "{most} nodes are NotReady, so they probably run without a connection to the API server: mark none out of service"
+  options:
+    - check the network, the load balancer of the API server, and the certificates of the kubelets => get nodes -o wide
+- codes: [node-not-ready]
   why: "{alive} still takes part in replication, so the machine runs: do not mark it out of service"
   options:
     - repair its kubelet, or its connection to the API server => describe node {name}
@@ -120,10 +124,15 @@
   options:
     - check the network between the members => get networkpolicies -n {ns}
 - codes: [no-primary]
+  texts: [which is outside]
+  options:
+    - repair the connection to that server; a member that is promoted while it runs is a second primary
+    - only if it is certainly stopped for good, make the member with the newest data the primary => ELECT
+- codes: [no-primary]
   engines: [postgres, patroni, citus, mysql, mariadb, redis]
   options:
     - fail over; the data loss is shown before you confirm => FAILOVER
-    - make the member with the newest data the primary, which loses nothing => ELECT
+    - make the member with the newest data the primary; this loses nothing => ELECT
     - bring the previous primary back with its data
 - codes: [no-primary]
   options:
@@ -177,6 +186,15 @@
 - codes: [writes-to-replica, former-primary]
   options:
     - move the label or the selector to the primary
+- codes: [writes-unrouted]
+  options:
+    - give the primary the role label that it selects; if an operator or Patroni sets that, read its log => describe service {name} -n {ns}
+- codes: [scaled-away]
+  options:
+    - scale back, with the PVCs of the removed members
+- codes: [primary-restarts-empty]
+  options:
+    - before the master starts, run `REPLICAOF NO ONE` on the replica with the highest offset, and point the others to it => stateful status {database} -n {ns} -o wide
 - codes: [failover-paused]
   options:
     - run `patronictl resume` when the maintenance is over
@@ -217,6 +235,21 @@
   options:
     - bring the missing members back, and check the network between them
     - only if they are certainly down, bootstrap from the member with the most transactions
+- codes: [member-not-serving]
+  engines: [mysql]
+  texts: [": offline", ": error"]
+  options:
+    - if a group is running, correct the error in its log, then run `START GROUP_REPLICATION` => logs {pod} -c {logs} -n {ns} --tail 50
+    - if no member is online, run `dba.rebootClusterFromCompleteOutage()`, or bootstrap the one with the largest GTID set => stateful status {database} -n {ns} -o wide
+- codes: [member-not-serving]
+  engines: [mongodb]
+  texts: [recovering]
+  options:
+    - if its log reports that it is too stale, resync it from an empty data directory => logs {pod} -c {logs} -n {ns} --tail 50
+- codes: [member-not-serving]
+  texts: [maintenance mode]
+  options:
+    - run `rabbitmq-upgrade revive` when the maintenance is over
 - codes: [probe-failed]
   texts: [forbidden]
   options:
@@ -230,6 +263,10 @@
 - codes: [members-changing, cleanup-running]
   options:
     - wait, and add or remove no member meanwhile
+- codes: [alarm-raised]
+  engines: [rabbitmq]
+  options:
+    - let consumers drain the largest queues, or give that node more memory or disk space; the alarm then ends by itself
 - codes: [alarm-raised]
   texts: [nospace]
   options:

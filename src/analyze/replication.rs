@@ -15,6 +15,10 @@ use crate::model::{
 };
 use crate::phrase;
 
+/// Findings about a database because of which members do not serve.
+const EXPLAIN_IDLE_MEMBERS: [Code; 4] =
+    [Code::NoPrimary, Code::MemberNotServing, Code::MembersChanging, Code::UnfinishedRun];
+
 struct ReplicationCheck<'s, 'a> {
     database: &'s DatabaseContext<'a>,
     topology: &'s Topology,
@@ -66,7 +70,7 @@ pub(super) fn find(
     }
 }
 
-fn is_disconnected(member: &Member) -> bool {
+pub(super) fn is_disconnected(member: &Member) -> bool {
     member.receiving.as_ref().is_some_and(|receiving| receiving.value() == Some(&false))
 }
 
@@ -208,7 +212,9 @@ impl ReplicationCheck<'_, '_> {
             }
             Leadership::None => {
                 let members = self.topology.members.len();
-                let none = if members == 1 {
+                let none = if let Some(host) = self.external_source() {
+                    format!("its members cannot replicate from {host}, which is outside this database")
+                } else if members == 1 {
                     "its only member accepts no writes".to_owned()
                 } else {
                     format!("none of its {members} members accepts writes")
@@ -221,6 +227,17 @@ impl ReplicationCheck<'_, '_> {
             Leadership::NoneKnown(_) if self.replication.is_primary_behind_login => {}
             Leadership::NoneKnown(unresponsive) => findings.add(self.no_known_primary(unresponsive)),
         }
+    }
+
+    /// The source of all members, if it is neither the name of a pod or a Service here, nor an address that a pod may have had.
+    fn external_source(&self) -> Option<&str> {
+        let (members, set) = (&self.topology.members, self.database.first());
+        let host = members.first()?.source.as_deref()?;
+        let name = host.split('.').next()?;
+        let is_local = host.parse::<std::net::IpAddr>().is_ok()
+            || set.index.service(set.namespace(), name).is_some_and(|service| service.is_host(host))
+            || self.database.sets.iter().any(|set| set.workload.ordinal_of(name).is_some());
+        (!is_local && members.iter().all(|member| member.source.as_deref() == Some(host))).then_some(host)
     }
 
     /// Reports that no primary responded. If a replica still receives changes, a primary is probably running.
@@ -391,6 +408,27 @@ impl ReplicationCheck<'_, '_> {
                 )
                 .why("it does not count as a copy of the data"),
             );
+        }
+    }
+}
+
+/// Reports members that run without serving, unless a finding explains that: their readiness probes often pass.
+pub(super) fn find_idle(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
+    let is_idle = |member: &&Member| member.role == Known::Value(Role::Detached);
+    let severity =
+        if topology.members.iter().all(|one| is_idle(&one)) { Severity::Critical } else { Severity::Warning };
+    for member in topology.members.iter().filter(is_idle).filter(|member| member.stores_data != Known::Value(false)) {
+        let subject = Kind::Pod.subject(&member.pod);
+        let explains = |RawFinding { finding, .. }: &RawFinding| {
+            finding.subject == subject && finding.code != Code::PodNotReady
+                || EXPLAIN_IDLE_MEMBERS.contains(&finding.code) && !finding.subject.starts_with("pod/")
+        };
+        if context.ordinal_of(&member.pod).is_some_and(|ordinal| ordinal.wanted) && !findings.0.iter().any(explains) {
+            let state = member.shown_as.as_ref().or(member.replication.as_ref());
+            let state = state.map_or("it is neither the primary nor a replica", String::as_str);
+            let finding =
+                pod_finding(severity, Code::MemberNotServing, member, format!("runs without serving: {state}"));
+            findings.add(finding.why("it is no copy of the current data"));
         }
     }
 }

@@ -109,12 +109,16 @@ fn stuck_finding(context: &SetContext<'_>) -> Option<RawFinding> {
     let set = &context.workload.meta.name;
     let finding = |predicate: String| RawFinding::new(Severity::Warning, Code::RolloutStuck, Kind::Pod, pod, predicate);
     Some(if is_updated(context, ordinal) {
+        // Without a number, `rollout undo` selects the last template before this one, which may be broken, too.
+        let (action, revision) = if has_upgraded_member(context) {
+            ("correct it; do not go back, because a member already runs the new image", None)
+        } else {
+            let number = context.command("get controllerrevision {}", &[&context.workload.status.current_revision]);
+            ("correct it, or run `rollout undo --to-revision` with the number of the last good one", Some(number))
+        };
         finding(format!("has the new revision and blocks the rollout of {set}: {reason}"))
             .why("the controller does not replace it, even after the template is corrected")
-            .option(
-                "if the new template is the cause, correct it or return to the previous one",
-                Some(context.command("rollout undo statefulset/{}", &[&set])).filter(|_| !has_upgraded_member(context)),
-            )
+            .option(format!("if the new template is the cause, {action}"), revision)
             .option(format!("after the template is corrected, delete {pod}; its PVCs are kept"), delete)
     } else {
         finding(format!("has an old revision and blocks the rollout of {set}: {reason}"))
@@ -142,7 +146,7 @@ fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[Stri
     let first = context.workload.pod_name(first_updated(context, partition));
     let set = context.workload.meta.name.as_str();
     let finding = |severity, predicate: String| {
-        RawFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).option("only if the updated pods have no findings, apply the template to every pod", context.command(
+        RawFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).option("if the updated pods work as intended, apply the template to every pod", context.command(
             r#"patch statefulset {} --type merge -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'"#,
             &[&set],
         ))

@@ -3,6 +3,7 @@
 use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::index::selects_labels;
+use super::replication::is_disconnected;
 use super::report::ServiceSummary;
 use crate::model::{Code, Known, Resource, Severity, Topology};
 
@@ -47,7 +48,8 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     let severity = |is_needed| if is_needed { Severity::Warning } else { Severity::Note };
     let Some(service) = context.service else {
         // A member that is not ready may be waiting for the name of another one.
-        let may_wait = context.workload.replicas > 1 && context.desired_ordinals().any(|ordinal| !ordinal.is_ready());
+        let may_wait = context.workload.replicas > 1 && context.desired_ordinals().any(|ordinal| !ordinal.is_ready())
+            || has_unreachable_primary(topology);
         findings.add(
             finding(severity(may_wait || uses_missing_name(context, topology)), Code::ServiceMissing, "does not exist")
                 .why("it is the governing Service: without it, members cannot find each other by DNS name"),
@@ -79,6 +81,12 @@ fn uses_missing_name(context: &SetContext<'_>, topology: &Topology) -> bool {
         let name = format!("{}.{}", ordinal.name, context.workload.service);
         hosts().any(|host| host.contains(&name))
     })
+}
+
+/// Whether the primary runs, and all other members are disconnected from a source that they do not name.
+pub(super) fn has_unreachable_primary(topology: &Topology) -> bool {
+    let cut_off = topology.members.iter().filter(|member| is_disconnected(member) && member.source.is_none()).count();
+    cut_off > 0 && topology.primaries().count() == 1 && cut_off + 1 == topology.members.len()
 }
 
 /// Endpoints of a Service without a selector are managed by a user or another controller.

@@ -285,8 +285,18 @@
 
 # Members
 
+- codes: [volume-not-attached]
+  texts: [is still attached to]
+  why: "{alive} still takes part in replication, so its old process runs: do not detach the volume, or mark that node out of service"
+  options:
+    - repair the kubelet of that node, or power its machine off => get nodes
+- codes: [separate-cluster]
+  texts: [is a cluster of its own]
+  why: the PVC of {original} is older than those of the other members, so it probably has the data; do not empty it
+  options:
+    - save the writes of the other members, then empty them, and add them to {original}
 - codes: [replica-disconnected]
-  texts: [access denied for user, authentication requires secure connection]
+  texts: [access denied for user, authentication requires secure connection, authentication failed]
   cause: cannot log in to its primary
   options:
     - make the account for replication and the settings of the replica agree, then start replication; it needs no re-clone
@@ -328,11 +338,14 @@
 - engines: *postgres
   texts: [is not a child of this server's history, is not in this server's history, forked off current database system timeline]
   cause: has diverged from the primary
+  critical: true
   options:
     - "save the data that you need from it, then run `pg_rewind` or re-clone it (Patroni: `patronictl reinit`)"
 - engines: *postgres
   texts: [system id mismatch, system identifier differs]
   cause: has the data of another cluster
+  critical: true
+  why: the primary may be the one that has started empty
   options: &foreign
     - find out which cluster has the right data; then re-clone the other members, or restore the previous cluster ID
 - engines: *postgres
@@ -496,6 +509,11 @@
   cause: has a configuration that contradicts its data
   options:
     - return to the previous broker ID in the configuration => rollout history statefulset/{set} -n {ns}
+- engines: [kafka]
+  texts: [failed authentication due to]
+  cause: cannot log in to the other nodes
+  options:
+    - give all nodes the same SASL credentials and the same CA
 - engines: [kafka]
   texts: [zookeeperclienttimeoutexception, unable to register with the controller quorum]
   cause: cannot reach ZooKeeper or its controllers

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
+use super::index::selects_labels;
 use crate::model::{Code, Role, Service, Severity, Topology, WRITES_ANNOTATION};
+use crate::phrase;
 
 /// The label by which a Service can select a single pod.
 pub(crate) const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -22,7 +24,11 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     let is_doubtful =
         topology.has_several_clusters() || topology.findings.iter().any(|one| one.code == Code::PrimaryBehind);
     let primary = primary.filter(|_| !is_doubtful);
-    findings.add_optional(primary.and_then(|primary| find_former_primary(context, topology, primary)));
+    // A promotion moves the Service first.
+    if let Some(primary) = primary.filter(|_| !context.has_run()) {
+        findings
+            .add_optional(find_former_primary(context, topology, primary).or_else(|| find_unrouted(context, primary)));
+    }
     let mut services = BTreeSet::new();
     for ordinal in replicas(context, topology) {
         let labels = context.labels_of(ordinal);
@@ -55,10 +61,6 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
 
 /// Finds a member that is down and still selected for writes, as after a manual failover.
 fn find_former_primary(context: &SetContext<'_>, topology: &Topology, primary: &str) -> Option<RawFinding> {
-    // A promotion moves the Service first.
-    if context.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == context.workload.meta.uid)) {
-        return None;
-    }
     context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !topology.has_role(&ordinal.name)).find_map(|ordinal| {
         let services = context.index.services_selecting(context.namespace(), context.labels_of(ordinal));
         let service = services.into_iter().find(|one| is_for_writes(one) && one.selector.contains_key(POD_NAME_LABEL))?;
@@ -67,16 +69,57 @@ fn find_former_primary(context: &SetContext<'_>, topology: &Topology, primary: &
         Some(
             RawFinding::new(Severity::Critical, Code::FormerPrimary, Kind::Pod, pod, predicate)
                 .why("clients cannot write; if it starts with its old data, it is a second primary and gets their writes")
-                .option(format!("if {primary} was promoted on purpose, send the clients there"), select(context, name, primary))
+                .option(format!("if {primary} was promoted on purpose, send the clients there"), select(context, service, primary))
                 .option(format!("before {pod} starts, make it a replica of {primary}, or re-clone it"), None),
         )
     })
 }
 
-/// The command that points a Service to a pod.
-fn select(context: &SetContext<'_>, service: &str, pod: &str) -> String {
-    let template = r#"patch service {} --type merge -p '{"spec":{"selector":{"{}":"{}"}}}'"#;
-    context.command(template, &[&service, &POD_NAME_LABEL, &pod])
+/// Finds a Service for writes that belongs to the StatefulSet of the primary, and selects none of its ready pods.
+fn find_unrouted(context: &SetContext<'_>, primary: &str) -> Option<RawFinding> {
+    let labels = context.labels_of(context.ordinal_of(&primary.into()).filter(|ordinal| ordinal.is_ready())?);
+    let template = &context.workload.template.labels;
+    let is_own = |service: &Service| match service.selector.get(POD_NAME_LABEL) {
+        Some(pod) => context.workload.ordinal_of(pod).is_some(),
+        // A role in the template belongs to another StatefulSet.
+        None => {
+            let is_role = |key: &String| is_role_key(key) && !template.contains_key(key);
+            service.selector.len() > 1
+                && service.selector.iter().all(|(key, value)| is_role(key) || template.get(key) == Some(value))
+        }
+    };
+    let is_unrouted = |service: &&Service| {
+        let mut ready = context.index.pods_in(context.namespace()).iter().filter(|pod| pod.is_ready());
+        is_for_writes(service) && is_own(service) && !ready.any(|pod| selects_labels(service, &pod.meta.labels))
+    };
+    let service = context.index.services_in(context.namespace()).iter().find(is_unrouted)?;
+    let name = service.meta.name.as_str();
+    let (key, value) = service.selector.iter().find(|(key, value)| labels.get(*key) != Some(value))?;
+    let predicate = format!("selects no ready pod: the primary, {primary}, lacks the label {key}={value}");
+    let finding = RawFinding::new(Severity::Critical, Code::WritesUnrouted, Kind::Service, name, predicate)
+        .why("its clients cannot connect");
+    Some(if service.selector.contains_key(POD_NAME_LABEL) {
+        finding.option(
+            format!("if {primary} has the right data, send the clients there"),
+            select(context, service, primary),
+        )
+    } else {
+        finding
+    })
+}
+
+/// The command that points a Service to a pod: it corrects each label of the selector that the pod does not have.
+fn select(context: &SetContext<'_>, service: &Service, pod: &str) -> String {
+    let labels = context.index.pod(context.namespace(), pod).map(|pod| &pod.meta.labels);
+    let own = |key: &String| if key == POD_NAME_LABEL { Some(pod) } else { labels?.get(key).map(String::as_str) };
+    let entry = |key: &String| match own(key) {
+        Some(value) => phrase::command(r#""{}":"{}""#, &[key, &value]),
+        None => phrase::command(r#""{}":null"#, &[key]),
+    };
+    let differing = service.selector.iter().filter(|(key, value)| own(key) != Some(value));
+    let selector = differing.map(|(key, _)| entry(key)).collect::<Vec<_>>().join(",");
+    let template = format!(r#"patch service {{}} --type merge -p '{{"spec":{{"selector":{{{selector}}}}}}}'"#);
+    context.command(&template, &[&service.meta.name])
 }
 
 fn replicas<'s, 'a>(
@@ -98,7 +141,9 @@ fn misrouted_finding(
     let finding = RawFinding::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate)
         .why("its clients cannot write");
     match primary {
-        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => finding.next(select(context, name, primary)),
+        Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => {
+            finding.next(select(context, service, primary))
+        }
         _ => finding.next(context.command("describe service {}", &[&name])),
     }
 }

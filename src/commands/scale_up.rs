@@ -13,7 +13,7 @@ use crate::engine::{self, SELF_JOIN};
 use crate::failure::{Failure, FailureKind};
 use crate::model::Pod;
 use crate::plan::WorkloadRef;
-use crate::planner::{ScaleUp, scale_up};
+use crate::planner::{ScaleUp, scale_up, unverified_objection};
 
 /// Arguments of `scale-up`.
 #[derive(Clone, Debug, clap::Args)]
@@ -97,8 +97,12 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         let (allowed, step_timeout) = (args.allow.clone(), args.step_timeout.map(to_timeout));
         let request = ScaleUp { to, delete_pvcs: args.delete_pvcs, allowed, step_timeout, launch_settings };
         let now = (context.now)();
-        scale_up(&input.situation(&snapshot, &criteria)?, &request, run_id(now), now)
-            .map_err(|refusal| change.refusal_failure(&refusal))
+        scale_up(&input.situation(&snapshot, &criteria)?, &request, run_id(now), now).map_err(|mut refusal| {
+            // Most engines need this flag, so it is named with the other reasons and not after them.
+            let needs_flag = !change.unverified && !engine::is_addition_verified(engine);
+            refusal.objections.extend(needs_flag.then(|| unverified_objection(engine)));
+            change.refusal_failure(&refusal)
+        })
     };
     change.plan_and_run(workload_ref.clone(), build_plan).await
 }

@@ -119,7 +119,7 @@ pub(super) fn separate_cluster(engine: &str, pod: &PodName, evidence: &str) -> F
         Severity::Critical,
         Code::SeparateCluster,
         &subject,
-        format!("{subject} has started a cluster of its own: {evidence}"),
+        format!("{subject} is a cluster of its own: {evidence}"),
     )
     .why("its clients do not see the data of the other members, and their writes exist only there")
     .option(
@@ -155,6 +155,15 @@ pub fn join_risk(engine: &Engine) -> Option<&'static str> {
         "cassandra" => Some("may start a cluster of its own, or a seed, which joins without data"),
         _ => Some("may start a cluster of its own"),
     }
+}
+
+/// What to prepare before a removal, so that the member can be added again without an outage.
+#[must_use]
+pub fn addition_note(engine: &Engine) -> Option<&'static str> {
+    (engine.name == "etcd").then_some(
+        "scale-up needs initial-cluster-state=existing in the pod template: if that is missing, set it first, \
+         while a member can restart without a loss of quorum",
+    )
 }
 
 /// Whether a sole primary has all data. The other nodes of Citus, with their shards, may have no pods.

@@ -45,8 +45,8 @@ mod yugabytedb;
 mod zookeeper;
 
 pub use addition::{
-    Addition, AdditionRequest, OldVolume, SELF_JOIN, addition, has_full_copies, is_addition_verified, join_risk,
-    needs_launch_settings,
+    Addition, AdditionRequest, OldVolume, SELF_JOIN, addition, addition_note, has_full_copies, is_addition_verified,
+    join_risk, needs_launch_settings,
 };
 pub use etcd::{member_id_query, with_member_id};
 pub use hooks::{hook_argv, is_hook, remove_probe_hooks};

@@ -239,7 +239,7 @@ codes! {
     NodeShared = "node-shared";
     /// Several members run in the same zone.
     ZoneShared = "zone-shared";
-    /// A member has started a cluster of its own.
+    /// A member is a cluster of its own.
     SeparateCluster = "separate-cluster";
     /// A member accepts writes although another one was elected.
     StalePrimary = "stale-primary";
@@ -323,6 +323,12 @@ codes! {
     SlotsUnserved = "slots-unserved";
     /// A Service or label routes writes to a replica.
     WritesToReplica = "writes-to-replica";
+    /// A Service for writes selects no ready pod, although there is a primary.
+    WritesUnrouted = "writes-unrouted";
+    /// A lower `replicas` has removed the primary, or voters that the quorum needs.
+    ScaledAway = "scaled-away";
+    /// A failed primary would start empty, and its replicas would resync from it.
+    PrimaryRestartsEmpty = "primary-restarts-empty";
     /// Automatic failover is paused.
     FailoverPaused = "failover-paused";
     /// A switchover is scheduled.

@@ -72,6 +72,7 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
         let command = kubectl("stateful scale-up {} --by 1 -n {}", &[&set.meta.name, &set.meta.namespace]);
         format!("add a member again with `{command}`, not with kubectl scale")
     }));
+    notes.extend(crate::engine::addition_note(situation.engine).filter(|_| request.to == 2).map(str::to_owned));
     notes.extend(gitops::revert_notes(situation, request.to));
     let goal = Goal::ScaleDown { from: set.replicas, to: request.to };
     Ok(Plan { notes, steps, ..situation.plan(id, now, goal, &request.allowed) })

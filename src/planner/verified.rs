@@ -23,14 +23,17 @@ pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan,
         plan.overrides.push(UNVERIFIED.to_owned());
         return Ok(plan);
     }
-    let title = engine.title;
-    let measured = format!("this operation was never tested on a real cluster of {title}");
-    let rule = "untested operations need --unverified";
-    let objection = Objection::new("unverified", ObjectionKind::Permanent, measured, rule)
-        .hint("review the plan with `--unverified --dry-run`, try it on a test cluster, then pass --unverified");
     let Plan { goal, workload, .. } = plan;
     let operation = format!("statefulset/{} in {}, {goal}", workload.name, workload.namespace);
-    Err(Refusal { operation, objections: vec![objection] })
+    Err(Refusal { operation, objections: vec![unverified_objection(engine)] })
+}
+
+/// The reason against an operation that was never tested with an engine.
+#[must_use]
+pub fn unverified_objection(engine: &Engine) -> Objection {
+    let measured = format!("this operation was never tested on a real cluster of {}", engine.title);
+    Objection::new("unverified", ObjectionKind::Permanent, measured, "untested operations need --unverified")
+        .hint("review the plan with `--unverified --dry-run`, try it on a test cluster, then pass --unverified")
 }
 
 #[cfg(test)]

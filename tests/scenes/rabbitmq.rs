@@ -169,7 +169,7 @@ fn a_new_node_with_a_cluster_of_its_own_has_not_joined() {
     let up = ["scale-up", "mq", "--by", "1", "--unverified", "--yes", "--timeout", "3s"];
     assert!(scene.run(&up).expect_exit(4).contains("may start a cluster of its own"));
     let stopped = scene.run(&[&up[..], &["--allow", "self-join"]].concat()).expect_exit(5);
-    assert!(stopped.contains("has started a cluster of its own"), "{stopped:?}");
+    assert!(stopped.contains("is a cluster of its own"), "{stopped:?}");
 }
 
 /// Answers as a cluster of four nodes without mq-3.

@@ -225,7 +225,7 @@ fn missing_slot_is_reported_with_the_repair() {
 fn pvc_of_a_pod_that_a_service_for_writes_selects_is_not_deleted() {
     let scene = postgres_without_slot();
     scene.patch("services/db-rw", json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}));
-    assert_refused(&scene, &[&DB_UP[..], &["--delete-pvcs"]].concat(), "a Service for writes selects db-2");
+    assert_refused(&scene, &[&DB_UP[..], &["--delete-pvcs"]].concat(), "service/db-rw selects no ready pod");
 }
 
 #[test]

@@ -143,12 +143,10 @@ fn deleting_an_orphaned_pvc_is_suggested_if_the_data_is_replicated() {
     });
     let finding = cluster.finding(Code::ClaimsOrphaned);
     assert_eq!(finding.message, "pvc/data-db-3 (20Gi, node-2) is orphaned: the StatefulSet has ordinals 0-2");
-    assert_eq!(finding.next.as_deref(), Some("kubectl delete pvc data-db-3 -n shop"));
-    assert_eq!(
-        finding.why,
-        "db-3 would start with this old data after a scale-up; the command deletes the PVC and the data on its volume \
-         permanently"
-    );
+    assert_eq!(commands(&finding), ["kubectl delete pvc data-db-3 -n shop"]);
+    assert_eq!(finding.why, "db-3 would start with this old data after a scale-up");
+    let action = "only if this data is not needed, delete the PVC and the data on its volume permanently";
+    assert_eq!(finding.options[0].action, action);
     let report = cluster.report();
     assert_eq!(report.orphaned_claims.len(), 1);
     assert_eq!(report.orphaned_claims[0].node.as_ref().unwrap().as_str(), "node-2");
@@ -180,7 +178,7 @@ fn a_primary_that_was_scaled_away_is_brought_back() {
     });
     let finding = cluster.finding(Code::ClaimsOrphaned);
     assert!(finding.why.starts_with("db-3 may have been the primary"), "{}", finding.why);
-    assert_eq!(finding.next.as_deref(), Some("kubectl scale statefulset db --replicas 4 -n shop"));
+    assert_eq!(commands(&cluster.finding(Code::ScaledAway)), ["kubectl scale statefulset db --replicas 4 -n shop"]);
 }
 
 #[test]

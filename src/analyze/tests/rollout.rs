@@ -40,13 +40,13 @@ fn a_rollout_blocked_by_a_pod_of_an_old_revision_suggests_to_delete_that_pod() {
 }
 
 #[test]
-fn a_rollout_whose_new_revision_fails_suggests_rollout_undo() {
+fn a_rollout_whose_new_revision_fails_names_the_last_good_revision() {
     let cluster = TestCluster::with(|cluster| {
         changed(cluster, &[2]);
         crash(cluster, 2);
     });
     let finding = cluster.finding(Code::RolloutStuck);
-    assert_eq!(commands(&finding), ["kubectl rollout undo statefulset/db -n shop", "kubectl delete pod db-2 -n shop"]);
+    assert_eq!(commands(&finding), ["kubectl get controllerrevision rev-1 -n shop", "kubectl delete pod db-2 -n shop"]);
     assert_eq!(cluster.report().first_problem().map(|cause| commands(cause)[1]), Some(commands(&finding)[0]));
 }
 

@@ -80,7 +80,7 @@ fn check_joins(request: &AdditionRequest<'_>, size: usize) -> Option<Objection> 
     let states = setting(request.launch_settings, "--initial-cluster-state", "ETCD_INITIAL_CLUSTER_STATE");
     if states != ["existing"] {
         let objection = refuse("the pod template does not set the initial cluster state to existing".to_owned(), rule)
-            .hint("set ETCD_INITIAL_CLUSTER_STATE=existing in the pod template first");
+            .hint("set ETCD_INITIAL_CLUSTER_STATE=existing in the pod template first; that restarts the members, which pauses writes if there are fewer than 3");
         // A script or a configuration file may set it.
         return Some(if states == ["new"] { objection } else { objection.allow(SELF_JOIN) });
     }

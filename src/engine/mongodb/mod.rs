@@ -87,6 +87,9 @@ struct MemberStatus {
     optime: Option<OpTime>,
     #[serde(default)]
     sync_source_host: String,
+    /// Why another member is not reachable.
+    #[serde(default)]
+    last_heartbeat_message: String,
 }
 
 /// The configured members with all their settings (`rs.conf()`).
@@ -252,6 +255,9 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
     };
     let idle = || if set_name.is_some() { "neither primary nor secondary" } else { "not in a replica set" }.to_owned();
     let receiving = own.as_ref().map(|own| own.is_some_and(|own| !own.sync_source_host.is_empty()));
+    let is_cut_off = role == Role::Replica && receiving == Ok(false);
+    let others = answer.status.iter().flat_map(|status| &status.members).filter(|one| !one.is_self && !one.is_up());
+    let heartbeat_error = others.map(|one| &one.last_heartbeat_message).find(|message| !message.is_empty());
     Member {
         role: Known::Value(role),
         stores_data: Known::Value(!arbiter_only),
@@ -264,6 +270,7 @@ fn member(pod: &Pod, answer: &Result<Answer, String>, newest: Option<OplogPositi
         lag: (role == Role::Replica).then(|| lag(answer, newest)),
         receiving: (role == Role::Replica)
             .then(|| receiving.map_or_else(|why| Known::unknown(why.as_str()), Known::Value)),
+        replication: heartbeat_error.filter(|_| is_cut_off).map(|error| format!("heartbeat: {}", one_line(error))),
         sessions: answer.connections.clone().map(|unclassified| Sessions { unclassified, ..Sessions::default() }),
         ..Member::unknown(pod.name(), "")
     }

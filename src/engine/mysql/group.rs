@@ -45,6 +45,7 @@ pub(super) fn topology(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> To
         objections: probed_pods.iter().flat_map(|one| objections(probed_pods, one)).collect(),
         findings: cluster_findings(workload, probed_pods)
             .into_iter()
+            .chain(group_behind(probed_pods))
             .chain(findings::server_findings(probed_pods))
             .collect(),
     }
@@ -164,6 +165,19 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
         found.push(blocker("quorum", Known::Value(why)));
     }
     found
+}
+
+/// A group that was bootstrapped from a member with older data: a server outside has transactions of the group that it lacks.
+fn group_behind(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+    let (writer, group) =
+        responding(probed_pods).find(|(_, server)| matches!(role(server), Role::Primary | Role::Peer))?;
+    responding(probed_pods).filter(|(_, server)| role(server) == Role::Detached).find_map(|(probed, server)| {
+        let extra = server.difference(group)?.without_origin(server.uuid(), server.id);
+        let (pod, other) = (format!("pod/{}", writer.name()), probed.name());
+        let message =
+            format!("{pod} is the primary with older data than a member outside the group: {other} also has {extra}");
+        (!extra.is_empty()).then(|| Finding::new(Severity::Critical, Code::PrimaryBehind, &pod, message))
+    })
 }
 
 /// Returns the findings about the group.

@@ -47,7 +47,10 @@ pub(super) fn source<'s, 'a>(probed_pods: &'s [ProbedPod<'a>], channel: &Channel
         .or_else(|| {
             find_unique(probed_pods, |one| uuid.is_some() && one.server.as_ref().ok().and_then(Server::uuid) == uuid)
         })
-        .or_else(|| find_unique(probed_pods, |probed| channel.source_id.is_some_and(|id| probed.has_server_id(id))))
+        // Unrelated servers often have the same `server_id`, but only MariaDB has no UUID.
+        .or_else(|| {
+            find_unique(probed_pods, |one| uuid.is_none() && channel.source_id.is_some_and(|id| one.has_server_id(id)))
+        })
 }
 
 /// Finds the pod of a registered replica.

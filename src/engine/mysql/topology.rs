@@ -6,6 +6,7 @@ use super::channel::Channel;
 use super::probed_pod::{ProbedPod, display_name, member as registered_member, responding, source, version};
 use super::server::{RegisteredReplica, Server};
 use super::{findings, semi_sync};
+use crate::engine::answer::one_line;
 use crate::model::{Known, Lag, Member, Role, SyncRule, SyncState, Topology};
 
 /// The primary and its server, or the reason why there is none to compare with.
@@ -19,20 +20,31 @@ pub(super) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         Ok(server) => member(probed_pods, probed, server, &primary, sync.as_ref()),
         Err(why) => Member::unknown(probed.pod.name(), why),
     });
+    let upstream = upstream(probed_pods);
     Topology {
         version: version(probed_pods, primary.as_ref().ok().map(|(_, server)| *server)),
         members: members.collect(),
         slots: Vec::new(),
         members_without_pod: members_without_pod(probed_pods),
         listed_hosts: Vec::new(),
-        upstream: None,
+        cluster: upstream.as_ref().map(|host| format!("all replicate from {host}")),
+        upstream,
         title: None,
-        cluster: None,
         parts: Vec::new(),
         objections: Vec::new(),
         findings: findings::replication_findings(probed_pods, primary.as_ref().ok().map(|(_, server)| *server)),
         sync,
     }
+}
+
+/// Returns the server outside the database from which all members replicate. Only a member that receives proves that it exists.
+fn upstream(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+    let outside = |probed: &ProbedPod<'_>| {
+        let channel = main_channel(probed_pods, probed.server.as_ref().ok()?)?;
+        source(probed_pods, channel).is_none().then(|| (channel.is_receiving(), one_line(&channel.host)))
+    };
+    let sources: Vec<(bool, String)> = probed_pods.iter().map(outside).collect::<Option<_>>()?;
+    sources.into_iter().find_map(|(is_receiving, host)| is_receiving.then_some(host))
 }
 
 /// Returns the role of a server. With a channel it is a replica, even if it is writable; a writable server without a

@@ -80,7 +80,7 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     keep_slots_of_primaries(&mut topology);
     topology.members_without_pod = members_without_pod(&topology, cluster, &probed_pods);
     if topology.primaries().next().is_none() {
-        topology.findings.extend(cluster.and_then(|cluster| no_leader(workload, cluster)));
+        topology.findings.extend(no_leader(workload, &api_states, cluster));
     }
     topology.findings.extend(findings(workload, &probed_pods, &api_states, cluster));
     topology
@@ -174,19 +174,36 @@ fn findings(
     pause.into_iter().chain(scheduled_switchover(workload, cluster)).chain(unlisted).chain(unresponsive).collect()
 }
 
-/// A cluster whose leader key has expired. Patroni promotes no replica whose lag exceeds `maximum_lag_on_failover`.
-fn no_leader(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
+/// A cluster whose leader key has expired, with the reason why no member takes it.
+fn no_leader(
+    workload: &Workload,
+    api_states: &[Result<ApiState, String>],
+    cluster: Option<&ClusterView>,
+) -> Option<Finding> {
+    let states = || api_states.iter().flatten();
+    let subject = workload.database_display();
+    let finding = |evidence: &str| {
+        let message = format!("{subject} has no Patroni leader: {evidence}");
+        Finding::new(Severity::Critical, Code::NoPrimary, &subject, message).why("every write fails")
+    };
+    let Some(cluster) = cluster else {
+        let action = "restore their access to etcd, Consul or the API server; Patroni then elects a leader, so promote none manually";
+        let is_unlocked = states().any(|state| state.status.cluster_unlocked == Some(true));
+        return is_unlocked.then(|| finding("no member can read the DCS").option(action, None));
+    };
     let lags = cluster.members.iter().filter_map(|one| Some((one.lag.as_ref()?.as_u64()?, &one.name)));
     let (lag, name) = lags.min().filter(|_| !cluster.members.iter().any(ClusterMember::is_leader))?;
-    let subject = workload.database_display();
+    if states().any(ApiState::is_paused) {
+        let action = "start the previous primary, or run `patronictl resume` to let Patroni elect one";
+        return Some(finding("it is paused").option(action, None));
+    }
     let best = format!(
         "the most advanced replica, {}, is {} behind the last leader",
         one_line(name),
         crate::phrase::bytes(lag)
     );
-    let finding =
-        Finding::new(Severity::Critical, Code::NoPrimary, &subject, format!("{subject} has no Patroni leader: {best}"));
-    Some(finding.why("every write fails; Patroni promotes no replica whose lag exceeds maximum_lag_on_failover"))
+    let why = "every write fails; Patroni promotes no replica whose lag exceeds maximum_lag_on_failover";
+    Some(if lag > 0 { finding(&best).why(why) } else { finding(&best) })
 }
 
 /// A scheduled switchover.

@@ -39,6 +39,8 @@ pub(super) struct MemberStatus {
     pub(super) role: Option<String>,
     /// `streaming` or `in archive recovery`, on a replica, since 3.0.4.
     pub(super) replication_state: Option<String>,
+    /// Set while the member knows of no leader.
+    pub(super) cluster_unlocked: Option<bool>,
     /// Whether the cluster is paused; absent if not.
     pub(super) pause: Option<bool>,
     /// The member's identity.

@@ -48,7 +48,8 @@ pub(super) fn missing_slots(workload: &Workload, probed_pods: &[ProbedPod<'_>]) 
         let mut finding = Finding::new(Severity::Warning, Code::SlotMissing, &format!("pod/{name}"), message).why(why);
         // A repair creates only slots that are named after members.
         if slot == name.replace('-', "_") {
-            finding = finding.option("create the slot", repair());
+            finding =
+                finding.option("create the slot with a repair of replication; the primary stays the same", repair());
         }
         is_missing.then_some(finding)
     };

@@ -33,6 +33,7 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
         .flat_map(|(cluster, queues)| queues.iter().map(|queue| (queue.display_name(), queue.accepts_writes(cluster))));
     topology.findings.extend(data_without_writes(workload, queues));
     topology.findings.extend(network_partition(workload, &probed_pods));
+    topology.findings.extend(reported.and_then(|(_, cluster)| alarm(workload, cluster)));
     // A node that was reset and does not find its peers starts a cluster of its own.
     let is_alone = |probed: &&ProbedPod<'_>| probed.cluster.as_ref().is_ok_and(|(_, own)| own.nodes().count() == 1);
     if has_several_clusters(&probed_pods) {
@@ -43,6 +44,16 @@ pub(super) fn topology(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutp
     }
     topology.objections.extend(peers::unresponsive_peers(&topology.members, outputs));
     topology
+}
+
+fn alarm(workload: &Workload, cluster: &ClusterView) -> Option<Finding> {
+    let alarm = cluster.alarms.first()?;
+    let field = |name: &str| alarm[name].as_str().map(one_line);
+    let (resource, node) = (field("resource").or_else(|| field("type")), field("node"));
+    let evidence = resource.zip(node).map(|(resource, node)| format!(": {resource} on {node}")).unwrap_or_default();
+    let subject = workload.database_display();
+    let message = format!("{subject} has {} in effect{evidence}", count(cluster.alarms.len(), "alarm"));
+    Some(Finding::new(Severity::Critical, Code::AlarmRaised, &subject, message).why("all nodes block their publishers"))
 }
 
 /// Reports a network partition with the nodes on its smallest side.

@@ -26,6 +26,7 @@ pub(super) fn replication_findings(workload: &Workload, probed_pods: &[ProbedPod
     let mut found = server_findings(probed_pods);
     found.extend(stale_masters(probed_pods));
     found.extend(empty_master(probed_pods));
+    found.extend(failed_master_without_persistence(workload, probed_pods));
     found.extend(sentinel_findings(workload, probed_pods));
     found
 }
@@ -139,21 +140,54 @@ fn stale_masters(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
         let (name, total) = (elected.name(), sentinels.len());
         let predicate =
             format!("is a second master: {} of {total} sentinels report {name} as the master", votes(elected));
+        if let Some((own, keys)) = fewer_keys(elected, stale) {
+            let predicate =
+                format!("is the elected master with less data than another: {own} keys, {keys} on {}", stale.name());
+            let action = format!(
+                "unless these keys were deleted on purpose, stop the sentinels now, and make {} the only master",
+                stale.name()
+            );
+            let why = format!("the sentinels will make {} a replica, which deletes its data", stale.name());
+            return pod_finding(Severity::Critical, Code::PrimaryBehind, elected, &predicate, &why)
+                .option(action, None);
+        }
         pod_finding(Severity::Critical, Code::StalePrimary, stale, &predicate, "its writes are not replicated, and its clients read old data")
             .option(format!("save the keys that you need from it, then make it a replica of {name} (`REPLICAOF`), which deletes its data"), None)
     };
     masters().filter(|master| master.name() != elected.name()).map(finding).collect()
 }
 
+/// The keys of both servers, if the first has so few that expiry and recent writes do not explain it.
+fn fewer_keys(first: &ProbedPod<'_>, second: &ProbedPod<'_>) -> Option<(u64, u64)> {
+    let (own, other) = (*first.server()?.keys.value()?, *second.server()?.keys.value()?);
+    (own < other / 4 * 3).then_some((own, other))
+}
+
+/// A master that is down, and whose configuration is probably that of its replicas. Sentinels would replace it by themselves.
+fn failed_master_without_persistence(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
+    let is_at_risk = |server: &Server| {
+        server.persists == Known::Value(false) && server.upstream.as_ref().is_some_and(|upstream| !upstream.is_up)
+    };
+    let servers: Vec<&Server> = probed_pods.iter().filter_map(ProbedPod::server).collect();
+    let is_unmanaged = workload.database.is_none() && probed_pods.iter().all(|probed| probed.sentinel.is_none());
+    let keys = servers.iter().filter_map(|server| server.keys.value()).max().filter(|keys| **keys > 0)?;
+    (is_unmanaged && servers.len() < workload.replicas as usize && servers.iter().all(|server| is_at_risk(server)))
+        .then(|| {
+            let predicate =
+                format!("loses its data when the master starts again: {} without persistence", count(keys, "key"));
+            let why = "the master starts empty, and its replicas then delete their data, too";
+            workload_finding(Severity::Critical, Code::PrimaryRestartsEmpty, workload, &predicate, why)
+        })
+}
+
 /// A master that has started without the data of its replicas, before they have resynced from it.
 fn empty_master(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
     let masters: Vec<&ProbedPod<'_>> = probed_pods.iter().filter(|probed| probed.is_master()).collect();
     let [probed @ ProbedPod { server: Ok(master), .. }] = masters[..] else { return None };
-    let replicas = probed_pods.iter().filter_map(|probed| Some((probed.name(), probed.server()?)));
-    let unrelated =
-        replicas.filter(|(_, server)| server.upstream.is_some() && server.comparable_offset(master).is_none());
-    let (keys, replica) = unrelated.filter_map(|(name, server)| Some((*server.keys.value()?, name))).max()?;
-    let own = *master.keys.value().filter(|own| **own < keys / 4 * 3)?;
+    let is_unrelated = |server: &Server| server.upstream.is_some() && server.comparable_offset(master).is_none();
+    let unrelated = probed_pods.iter().filter(|other| other.server().is_some_and(is_unrelated));
+    let ((own, keys), replica) =
+        unrelated.filter_map(|other| Some((fewer_keys(probed, other)?, other.name()))).max()?;
     let predicate = format!("is the master with less data than its replica: {own} keys, {keys} on {replica}");
     let why = "replicas delete their data as soon as they connect to it";
     let action = format!(

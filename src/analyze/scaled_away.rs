@@ -1,0 +1,87 @@
+//! Members that a lower `replicas` has removed, although the database cannot work without them.
+
+use super::context::{DatabaseContext, SetContext};
+use super::findings::{Findings, Kind, RawFinding};
+use super::names;
+use super::report::OrphanedClaim;
+use crate::model::{Code, Known, Member, Resource, Role, Severity, Topology, Volume};
+
+pub(super) fn find(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    topology: &Topology,
+    orphaned: &[OrphanedClaim],
+    findings: &mut Findings,
+) {
+    let set = context.workload;
+    let (ordinals, what) = if topology.findings.iter().any(|finding| finding.code == Code::NoPrimary) {
+        let listed = topology.members_without_pod.value().into_iter().flatten();
+        (removed_ordinals(context, listed), "the remaining members have no quorum")
+    } else if lacks_source(database, topology) && !context.has_run() {
+        (possible_primaries(context, topology, orphaned), "only replicas remain")
+    } else {
+        return;
+    };
+    let Some(last) = ordinals.last().filter(|_| context.index.has_read(Resource::Claims)) else { return };
+    let pods = names::list(&ordinals.iter().map(|ordinal| set.pod_name(*ordinal).0).collect::<Vec<_>>());
+    let predicate = format!("was scaled to {}, which removed {pods}: {what}", set.replicas);
+    let finding = RawFinding::new(Severity::Critical, Code::ScaledAway, Kind::Set, &set.meta.name, predicate);
+    let replicas = last.saturating_sub(set.first_ordinal).saturating_add(1);
+    let is_kept = |ordinal: &u32| orphaned.iter().any(|one| one.ordinal == *ordinal && one.claim.phase == "Bound");
+    findings.add(match ordinals.iter().find(|ordinal| !is_kept(ordinal)) {
+        None => finding.why("the orphaned PVCs may have the newest data: do not delete them").option(
+            format!("scale back to {replicas}"),
+            context.command("scale statefulset {} --replicas {}", &[&set.meta.name, &replicas]),
+        ),
+        Some(lost) => {
+            let finding = finding.why(format!("{} has no PVC, so it would start empty", set.pod_name(*lost)));
+            match released_volume(context, *lost) {
+                Some(volume) => finding.option(
+                    format!("bind a new PVC of the old name to pv/{}, then scale back to {replicas}", volume.meta.name),
+                    crate::phrase::kubectl("get pv {} -o yaml", &[&volume.meta.name]),
+                ),
+                None => finding.option("continue with the data of the remaining members, or restore a backup", None),
+            }
+        }
+    });
+}
+
+/// Whether all members are replicas, and one of them is not known to follow another.
+fn lacks_source(database: &DatabaseContext<'_>, topology: &Topology) -> bool {
+    let is_replica = |member: &Member| member.role == Known::Value(Role::Replica);
+    let follows_member =
+        |member: &Member| member.source.iter().any(|host| database.ordinals().any(|ordinal| ordinal.is_host(host)));
+    topology.upstream.is_none()
+        && database.ordinals().all(|ordinal| topology.member(&ordinal.name).is_some_and(is_replica))
+        && !topology.members.iter().all(follows_member)
+}
+
+/// The ordinals above the range that these hosts or names of members mention, in ascending order.
+fn removed_ordinals<'t>(context: &SetContext<'_>, texts: impl Iterator<Item = &'t String>) -> Vec<u32> {
+    let set = context.workload;
+    let words = texts.flat_map(|text| text.split([' ', '.', '(', ')', '@', ':']));
+    let ordinals = words.filter_map(|word| set.ordinal_of(word)).filter(|ordinal| *ordinal >= set.ordinals().end);
+    ordinals.collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+}
+
+/// The source of the replicas if they name it; otherwise the removed ordinals that have left a trace.
+fn possible_primaries(context: &SetContext<'_>, topology: &Topology, orphaned: &[OrphanedClaim]) -> Vec<u32> {
+    let named = removed_ordinals(context, topology.members.iter().filter_map(|member| member.source.as_ref()));
+    if !named.is_empty() {
+        return named;
+    }
+    let has_trace = |ordinal: &u32| {
+        orphaned.iter().any(|one| one.ordinal == *ordinal)
+            || released_volume(context, *ordinal).is_some()
+            || *ordinal == context.workload.first_ordinal
+    };
+    (context.workload.ordinals().end..u32::MAX).take_while(has_trace).collect()
+}
+
+fn released_volume<'a>(context: &SetContext<'a>, ordinal: u32) -> Option<&'a Volume> {
+    let pod = context.workload.pod_name(ordinal);
+    context.workload.claim_templates.iter().find_map(|template| {
+        let volumes = context.index.volumes_of(context.namespace(), &format!("{}-{pod}", template.name));
+        volumes.iter().copied().find(|volume| volume.phase == "Released")
+    })
+}
