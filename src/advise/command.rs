@@ -53,6 +53,11 @@ impl Command {
         matches!(self.words()[..], ["patch", "statefulset", .., patch] if patch.contains("updateStrategy"))
     }
 
+    /// Whether it is safe only in a database without problems.
+    pub(super) fn needs_health(&self) -> bool {
+        self.starts_rollout() || matches!(self.words()[..], ["delete", "pvc", ..])
+    }
+
     pub(super) fn scales(&self) -> bool {
         matches!(self.words()[..], ["scale", ..])
     }
@@ -61,7 +66,10 @@ impl Command {
     pub(super) fn starts_member(&self) -> bool {
         matches!(
             self.words()[..],
-            ["delete", "pod" | "volumeattachment", ..] | ["uncordon" | "taint", ..] | ["stateful", "migrate", ..]
+            ["delete", "pod" | "volumeattachment", ..]
+                | ["patch", "pvc", ..]
+                | ["uncordon" | "taint", ..]
+                | ["stateful", "migrate", ..]
         )
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn apply(command: &Command, snapshot: &mut Snapshot) -> Result<(), St
     match command.words()[..] {
         ["delete", "pod", name] => replace_pod(snapshot, name)?,
         ["delete", "pvc", ref names @ ..] => {
-            delete_claims(snapshot, |claim| names.contains(&claim.meta.name.as_str()))?
+            delete_claims(snapshot, |claim| names.contains(&claim.meta.name.as_str()))?;
         }
         ["delete", kinds @ ("pods" | "pods,pvc"), "-l", selector] => {
             let selector = selector_of(selector.split(','));
@@ -42,7 +42,7 @@ pub(super) fn apply(command: &Command, snapshot: &mut Snapshot) -> Result<(), St
         }
         ["create", "pdb", name, selector, "--max-unavailable=1"] => create_pdb(snapshot, namespace, name, selector),
         ["scale", "statefulset", name, "--replicas", replicas] => {
-            scale(snapshot, name, replicas.parse().or(Err(UNKNOWN))?)?
+            scale(snapshot, name, replicas.parse().or(Err(UNKNOWN))?)?;
         }
         ["patch", kind, name, "--type", "merge", "-p", patch] => {
             merge(snapshot, kind, name, &serde_json::from_str(patch).or(Err(UNKNOWN))?).ok_or(UNKNOWN)?;

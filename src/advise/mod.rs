@@ -120,7 +120,7 @@ impl Checker<'_> {
         if let Some(risk) = problems().find(loses_data) {
             return Some(format!("not before the data is safe: {}", risk.code.as_str()));
         }
-        if let Some(problem) = problems().find(|one| command.starts_rollout() && !one.code.is_precaution()) {
+        if let Some(problem) = problems().find(|one| command.needs_health() && !one.code.is_precaution()) {
             return Some(format!("not while {}", problem.summary()));
         }
         let by_autoscaler = find(&[Code::AutoscalerPresent]).filter(|_| command.scales());

@@ -1,6 +1,6 @@
 use super::*;
 use crate::analyze::DEFAULT_MAX_LAG_BYTES;
-use crate::analyze::tests::build::{Change, TestCluster, ago, mk_event};
+use crate::analyze::tests::build::{Change, TestCluster, ago, mk_claim, mk_event, mk_volume};
 use crate::model::ClaimPolicy;
 
 /// The command as it would be shown after a change of a healthy cluster, or its action if it is withheld.
@@ -49,8 +49,9 @@ fn a_command_is_withheld_only_where_it_would_cause_trouble() {
         (
             "delete pvc data-db-3 -n shop",
             |cluster| {
-                "data-db-3".clone_into(&mut cluster.claim(2).meta.name);
-                cluster.pod(2).claims[0].1 = "data-db-3".into();
+                cluster.snapshot.claims.push(mk_claim("data-db-3", "pv-3"));
+                cluster.snapshot.volumes.push(mk_volume("pv-3", "data-db-3", "node-3"));
+                cluster.pod(2).claims.push(("other".to_owned(), "data-db-3".into()));
             },
             "not now: pod/db-2 uses pvc/data-db-3",
         ),

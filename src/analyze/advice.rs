@@ -12,7 +12,8 @@ use crate::model::{Code, Finding, Known, PodManagement, Remedy, Role, Severity, 
 use crate::phrase;
 
 /// Findings whose remedies start a member with the data that it had when it went down.
-const KEEP_MEMBER_DOWN: [Code; 3] = [Code::NodeNotReady, Code::VolumeNotAttached, Code::VolumeNodeCordoned];
+const KEEP_MEMBER_DOWN: [Code; 4] =
+    [Code::NodeNotReady, Code::VolumeNotAttached, Code::VolumeNodeCordoned, Code::VolumeFull];
 
 /// What comes before these remedies.
 const DEMOTE_FIRST: &str =
@@ -292,16 +293,8 @@ impl<'s, 'a> Subject<'s, 'a> {
                 let is_ordered = workload.pod_management == PodManagement::OrderedReady;
                 set.desired_ordinals().find(|ordinal| is_ordered && ordinal.pod.is_none())?.name.to_string()
             }
-            "original" => {
-                let others = set.ordinals.iter().filter(|other| Some(&other.name) != self.ordinal.map(|own| &own.name));
-                let is_oldest = pvc()?.claim?.predates(others.filter_map(|other| other.claims.first()?.claim));
-                is_oldest.then_some(self.ordinal?.name.to_string())?
-            }
-            "most" => {
-                let (down, all) =
-                    (set.index.nodes().filter(|node| !node.is_ready()).count(), set.index.nodes().count());
-                (down >= 3 && 4 * down >= 3 * all).then(|| format!("{down} of {all}"))?
-            }
+            "original" => self.ordinal.filter(|ordinal| has_oldest_claim(set, ordinal))?.name.to_string(),
+            "most" => nodes::most_down(set)?,
             "id" => self.member_id.clone()?,
             _ => return None,
         })
@@ -327,6 +320,13 @@ impl<'s, 'a> Subject<'s, 'a> {
         self.topology.primaries().count() <= 1
             && others.filter_map(|member| member.role.value()).any(|role| matches!(role, Role::Primary | Role::Peer))
     }
+}
+
+/// Whether the PVC of an ordinal is clearly older than those of all others.
+fn has_oldest_claim(set: &SetContext<'_>, own: &OrdinalContext<'_>) -> bool {
+    let others = set.ordinals.iter().filter(|other| other.name != own.name);
+    let claim = own.claims.first().and_then(|pvc| pvc.claim);
+    claim.is_some_and(|claim| claim.predates(others.filter_map(|other| other.claims.first()?.claim)))
 }
 
 /// Splits a text at its first `{word}`. Other braces are those of JSON.

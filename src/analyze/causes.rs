@@ -158,7 +158,12 @@ impl<'s, 'a> Causes<'s, 'a> {
         match raw.finding.code {
             Code::TwoPrimaries => one(self.any(&[Code::SeparateCluster, Code::StalePrimary, Code::PrimaryBehind])),
             Code::NoPrimary | Code::MemberNotServing => {
-                one(self.any(NETWORK).or_else(scaled_away)).or_else(|| self.of_no_primary())
+                let needs_names = |_: &&RawFinding| {
+                    services::uses_missing_name(self.database.first(), self.topology)
+                        && !self.database.ordinals().any(is_stopped)
+                };
+                let names = || self.any(&[Code::ServiceMissing, Code::ServiceSelectsNothing]).filter(needs_names);
+                one(self.any(NETWORK).or_else(scaled_away).or_else(names)).or_else(|| self.of_no_primary())
             }
             Code::WritesToReplica => one(self.any(&[Code::SeparateCluster, Code::PrimaryBehind])),
             Code::AddressesChanged => one(self.any(&[Code::PrimaryBehind])),

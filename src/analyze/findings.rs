@@ -189,9 +189,13 @@ pub(super) fn finish(sets: Vec<Findings>) -> Vec<Vec<Finding>> {
     }
     let finish_set = |groups: &Vec<Vec<RawFinding>>| {
         let mut findings: Vec<Finding> = groups.iter().map(|group| merge(group, &merged_into)).collect();
-        // Mending anything else first may give a second or an empty primary its clients.
-        let can_wait =
-            |one: &Finding| !matches!(one.code, Code::StalePrimary | Code::FormerPrimary | Code::PrimaryRestartsEmpty);
+        // Mending anything else first may give a second or an empty primary its clients, or discard data.
+        let can_wait = |one: &Finding| {
+            !matches!(
+                one.code,
+                Code::StalePrimary | Code::FormerPrimary | Code::PrimaryRestartsEmpty | Code::ScaledAway
+            )
+        };
         let order = |one: &Finding| (!one.is_cause(), one.severity, one.code.is_precaution(), can_wait(one), one.code);
         findings.sort_by(|a, b| {
             order(a)

@@ -24,6 +24,7 @@ mod findings;
 mod gaps;
 mod grouping;
 mod head;
+mod idle;
 mod index;
 mod members;
 mod names;
@@ -184,10 +185,11 @@ fn assemble<'a>(
     replication::find(database, topology, replication, criteria, &mut findings);
     replication::find_unresponsive(database, context, &recognised, topology, &mut findings);
     credentials::find(database, &recognised, topology, &mut findings);
-    writes::find(context, topology, &mut findings);
+    findings.add_optional(role_reset::find_empty_restart(database, context, &recognised.engine, topology));
+    writes::find(database, context, &recognised.engine, topology, &mut findings);
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);
-    replication::find_idle(context, topology, &mut findings);
+    idle::find(context, topology, &mut findings);
     advice::apply(database, context, &recognised.engine, topology, &mut findings);
     let data_without_pvc = policies::ephemeral_data(context, &recognised, topology).is_some();
     let safety = SafetyCheck {

@@ -40,6 +40,12 @@ pub(super) fn down_since(context: &SetContext<'_>, nodes: &[&Node]) -> String {
     )
 }
 
+/// "4 of 4" if so many nodes of the cluster are not ready that separate failures are unlikely.
+pub(super) fn most_down(context: &SetContext<'_>) -> Option<String> {
+    let (down, all) = (context.index.nodes().filter(|node| !node.is_ready()).count(), context.index.nodes().count());
+    (down >= 3 && 4 * down >= 3 * all).then(|| format!("{down} of {all}"))
+}
+
 fn not_ready(context: &SetContext<'_>, node: &Node) -> RawFinding {
     let is_there =
         |ordinal: &&OrdinalContext<'_>| node_of(context, ordinal).is_some_and(|one| one.meta.name == node.meta.name);

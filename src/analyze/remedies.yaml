@@ -307,7 +307,7 @@
     - look at the steps of the run => stateful history {set} -n {ns}
 - codes: [credentials-missing]
   options:
-    - give the container the password in one of the variables that docs/support.md lists
+    - give the container the password in one of the variables that the page of its engine lists (docs/engines)
 - codes: [not-read]
   options:
     - get the permissions in docs/rbac.md, or a snapshot that has these objects

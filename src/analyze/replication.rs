@@ -6,7 +6,9 @@ use super::Criteria;
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::credentials;
 use super::findings::{Findings, Kind, RawFinding};
+use super::idle::first_sync;
 use super::names;
+use super::scaled_away::external_source;
 use super::slots;
 use crate::engine;
 use crate::model::{
@@ -14,10 +16,6 @@ use crate::model::{
     Topology,
 };
 use crate::phrase;
-
-/// Findings about a database because of which members do not serve.
-const EXPLAIN_IDLE_MEMBERS: [Code; 4] =
-    [Code::NoPrimary, Code::MemberNotServing, Code::MembersChanging, Code::UnfinishedRun];
 
 struct ReplicationCheck<'s, 'a> {
     database: &'s DatabaseContext<'a>,
@@ -151,7 +149,7 @@ pub(crate) fn find_diverged(topology: &Topology) -> Vec<(&Member, String)> {
     topology.members.iter().filter_map(|member| Some((member, differs(member)?))).collect()
 }
 
-fn pod_finding(severity: Severity, code: Code, member: &Member, predicate: String) -> RawFinding {
+pub(super) fn pod_finding(severity: Severity, code: Code, member: &Member, predicate: String) -> RawFinding {
     RawFinding::new(severity, code, Kind::Pod, member.pod.as_str(), predicate)
 }
 
@@ -212,7 +210,7 @@ impl ReplicationCheck<'_, '_> {
             }
             Leadership::None => {
                 let members = self.topology.members.len();
-                let none = if let Some(host) = self.external_source() {
+                let none = if let Some(host) = external_source(self.database, self.topology) {
                     format!("its members cannot replicate from {host}, which is outside this database")
                 } else if members == 1 {
                     "its only member accepts no writes".to_owned()
@@ -227,17 +225,6 @@ impl ReplicationCheck<'_, '_> {
             Leadership::NoneKnown(_) if self.replication.is_primary_behind_login => {}
             Leadership::NoneKnown(unresponsive) => findings.add(self.no_known_primary(unresponsive)),
         }
-    }
-
-    /// The source of all members, if it is neither the name of a pod or a Service here, nor an address that a pod may have had.
-    fn external_source(&self) -> Option<&str> {
-        let (members, set) = (&self.topology.members, self.database.first());
-        let host = members.first()?.source.as_deref()?;
-        let name = host.split('.').next()?;
-        let is_local = host.parse::<std::net::IpAddr>().is_ok()
-            || set.index.service(set.namespace(), name).is_some_and(|service| service.is_host(host))
-            || self.database.sets.iter().any(|set| set.workload.ordinal_of(name).is_some());
-        (!is_local && members.iter().all(|member| member.source.as_deref() == Some(host))).then_some(host)
     }
 
     /// Reports that no primary responded. If a replica still receives changes, a primary is probably running.
@@ -321,6 +308,9 @@ impl ReplicationCheck<'_, '_> {
         }
         let may_have_primary = !matches!(self.replication.leadership, Leadership::None);
         let has_diverged = self.replication.divergence_of(&member.pod).is_some();
+        if let Some(note) = first_sync(self.database.first(), self.database.ordinal_of(&member.pod), member) {
+            return findings.add(note);
+        }
         if is_disconnected(member) && may_have_primary && !has_diverged {
             let describe =
                 |state: &String| if state.contains(": ") { format!(": {state}") } else { format!(" ({state})") };
@@ -408,27 +398,6 @@ impl ReplicationCheck<'_, '_> {
                 )
                 .why("it does not count as a copy of the data"),
             );
-        }
-    }
-}
-
-/// Reports members that run without serving, unless a finding explains that: their readiness probes often pass.
-pub(super) fn find_idle(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
-    let is_idle = |member: &&Member| member.role == Known::Value(Role::Detached);
-    let severity =
-        if topology.members.iter().all(|one| is_idle(&one)) { Severity::Critical } else { Severity::Warning };
-    for member in topology.members.iter().filter(is_idle).filter(|member| member.stores_data != Known::Value(false)) {
-        let subject = Kind::Pod.subject(&member.pod);
-        let explains = |RawFinding { finding, .. }: &RawFinding| {
-            finding.subject == subject && finding.code != Code::PodNotReady
-                || EXPLAIN_IDLE_MEMBERS.contains(&finding.code) && !finding.subject.starts_with("pod/")
-        };
-        if context.ordinal_of(&member.pod).is_some_and(|ordinal| ordinal.wanted) && !findings.0.iter().any(explains) {
-            let state = member.shown_as.as_ref().or(member.replication.as_ref());
-            let state = state.map_or("it is neither the primary nor a replica", String::as_str);
-            let finding =
-                pod_finding(severity, Code::MemberNotServing, member, format!("runs without serving: {state}"));
-            findings.add(finding.why("it is no copy of the current data"));
         }
     }
 }

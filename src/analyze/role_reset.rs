@@ -1,9 +1,11 @@
-//! Pod templates that may undo a change of the primary when a replica restarts.
+//! Pod templates that may undo a change of the primary, or lose its data, when a member restarts.
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
+use super::findings::{Kind, RawFinding};
+use super::replication::is_disconnected;
 use super::{is_primary_label, is_replica_label};
 use crate::engine::{self, ProbeAnswers};
-use crate::model::{Role, Topology, Workload};
+use crate::model::{Code, Role, Severity, Topology, Workload};
 use crate::phrase::list;
 
 /// Returns why a new pod may accept writes, although the member of `ordinal` does not.
@@ -53,11 +55,33 @@ pub(super) fn may_return_as_primary(
 ) -> bool {
     let is_down = !topology.has_role(&ordinal.name) && !ordinal.is_ready();
     let is_replaced = topology.primaries().any(|primary| context.ordinal_of(&primary.pod).is_some());
-    let promoter = engine::by_name(engine).and_then(|engine| engine.promoter.as_ref());
     is_down
         && is_replaced
         && ordinal.ordinal == context.workload.first_ordinal
-        && promoter.is_some_and(|promoter| !with_answers(database, topology, promoter.has_failover_manager))
+        && has_manual_roles(database, engine, topology)
+}
+
+/// Whether the engine has a primary, and no failover manager demotes a second one.
+pub(super) fn has_manual_roles(database: &DatabaseContext<'_>, engine: &str, topology: &Topology) -> bool {
+    let promoter = engine::by_name(engine).and_then(|engine| engine.promoter.as_ref());
+    promoter.is_some_and(|promoter| !with_answers(database, topology, promoter.has_failover_manager))
+}
+
+/// Finds a Redis master without a PVC that is down. Replicas of other engines refuse to follow an empty primary.
+pub(super) fn find_empty_restart(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+    topology: &Topology,
+) -> Option<RawFinding> {
+    let waits = || topology.primaries().next().is_none() && topology.members.iter().any(is_disconnected);
+    (engine == "redis" && waits() && has_manual_roles(database, engine, topology)).then_some(())?;
+    topology.findings.iter().all(|one| one.code != Code::PrimaryRestartsEmpty).then_some(())?;
+    let master = context.desired_ordinals().find(|one| !topology.has_role(&one.name) && one.claims.is_empty())?;
+    let predicate = "may be the master, and has no PVC: its next pod starts empty";
+    let finding =
+        RawFinding::new(Severity::Critical, Code::PrimaryRestartsEmpty, Kind::Pod, master.name.as_str(), predicate);
+    Some(finding.why("its replicas then delete their data, too"))
 }
 
 fn with_answers<T>(database: &DatabaseContext<'_>, topology: &Topology, read: impl Fn(&ProbeAnswers<'_>) -> T) -> T {

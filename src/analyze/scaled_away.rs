@@ -19,6 +19,9 @@ pub(super) fn find(
         (removed_ordinals(context, listed), "the remaining members have no quorum")
     } else if lacks_source(database, topology) && !context.has_run() {
         (possible_primaries(context, topology, orphaned), "only replicas remain")
+    } else if lacks_data(database, topology) {
+        let has_pvc = |ordinal: &u32| orphaned.iter().any(|one| one.ordinal == *ordinal);
+        ((set.ordinals().end..u32::MAX).take_while(has_pvc).collect(), "the data that is unavailable may be there")
     } else {
         return;
     };
@@ -33,9 +36,9 @@ pub(super) fn find(
             format!("scale back to {replicas}"),
             context.command("scale statefulset {} --replicas {}", &[&set.meta.name, &replicas]),
         ),
-        Some(lost) => {
-            let finding = finding.why(format!("{} has no PVC, so it would start empty", set.pod_name(*lost)));
-            match released_volume(context, *lost) {
+        Some(empty) => {
+            let finding = finding.why(format!("{} has no PVC, so it would start empty", set.pod_name(*empty)));
+            match released_volume(context, *empty) {
                 Some(volume) => finding.option(
                     format!("bind a new PVC of the old name to pv/{}, then scale back to {replicas}", volume.meta.name),
                     crate::phrase::kubectl("get pv {} -o yaml", &[&volume.meta.name]),
@@ -52,8 +55,27 @@ fn lacks_source(database: &DatabaseContext<'_>, topology: &Topology) -> bool {
     let follows_member =
         |member: &Member| member.source.iter().any(|host| database.ordinals().any(|ordinal| ordinal.is_host(host)));
     topology.upstream.is_none()
+        && external_source(database, topology).is_none()
         && database.ordinals().all(|ordinal| topology.member(&ordinal.name).is_some_and(is_replica))
         && !topology.members.iter().all(follows_member)
+}
+
+/// Whether data is unavailable although all pods run.
+fn lacks_data(database: &DatabaseContext<'_>, topology: &Topology) -> bool {
+    let is_about_data = |code| matches!(code, Code::DataUnserved | Code::SlotsUnserved | Code::ShardsUnassigned);
+    topology.findings.iter().any(|one| one.severity == Severity::Critical && is_about_data(one.code))
+        && database.ordinals().all(|ordinal| topology.has_role(&ordinal.name))
+}
+
+/// The source of all members, if it is neither the name of a pod or a Service here, nor an address that a pod may have had.
+pub(super) fn external_source<'t>(database: &DatabaseContext<'_>, topology: &'t Topology) -> Option<&'t str> {
+    let (members, set) = (&topology.members, database.first());
+    let host = members.first()?.source.as_deref()?;
+    let name = host.split('.').next()?;
+    let is_local = host.parse::<std::net::IpAddr>().is_ok()
+        || set.index.service(set.namespace(), name).is_some_and(|service| service.is_host(host))
+        || database.sets.iter().any(|set| set.workload.ordinal_of(name).is_some());
+    (!is_local && members.iter().all(|member| member.source.as_deref() == Some(host))).then_some(host)
 }
 
 /// The ordinals above the range that these hosts or names of members mention, in ascending order.
@@ -64,10 +86,11 @@ fn removed_ordinals<'t>(context: &SetContext<'_>, texts: impl Iterator<Item = &'
     ordinals.collect::<std::collections::BTreeSet<_>>().into_iter().collect()
 }
 
-/// The source of the replicas if they name it; otherwise the removed ordinals that have left a trace.
+/// The removed members that the others still name; otherwise the removed ordinals that have left a trace.
 fn possible_primaries(context: &SetContext<'_>, topology: &Topology, orphaned: &[OrphanedClaim]) -> Vec<u32> {
-    let named = removed_ordinals(context, topology.members.iter().filter_map(|member| member.source.as_ref()));
-    if !named.is_empty() {
+    let sources = topology.members.iter().filter_map(|member| member.source.as_ref());
+    let named = removed_ordinals(context, sources.chain(&topology.listed_hosts));
+    if !named.is_empty() || !topology.listed_hosts.is_empty() {
         return named;
     }
     let has_trace = |ordinal: &u32| {

@@ -75,8 +75,14 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
 }
 
 /// Whether a member is known by, or replicates from, the DNS name of a pod that has none.
-fn uses_missing_name(context: &SetContext<'_>, topology: &Topology) -> bool {
-    let hosts = || topology.members.iter().flat_map(|member| member.source.iter().chain(&member.name));
+pub(super) fn uses_missing_name(context: &SetContext<'_>, topology: &Topology) -> bool {
+    let hosts = || {
+        topology
+            .members
+            .iter()
+            .flat_map(|member| member.source.iter().chain(&member.name))
+            .chain(&topology.listed_hosts)
+    };
     context.desired_ordinals().filter(|ordinal| dns(context, ordinal).is_none()).any(|ordinal| {
         let name = format!("{}.{}", ordinal.name, context.workload.service);
         hosts().any(|host| host.contains(&name))

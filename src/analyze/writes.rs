@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::context::{OrdinalContext, SetContext};
+use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::index::selects_labels;
+use super::replication::is_receiving;
+use super::role_reset;
 use crate::model::{Code, Role, Service, Severity, Topology, WRITES_ANNOTATION};
 use crate::phrase;
 
@@ -17,7 +19,17 @@ const PRIMARY_ROLES: [&str; 3] = ["primary", "master", "leader"];
 /// Values of a role label that mean a replica.
 const REPLICA_ROLES: [&str; 6] = ["replica", "replicas", "read", "secondary", "standby", "slave"];
 
-pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
+pub(super) fn find(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+    topology: &Topology,
+    findings: &mut Findings,
+) {
+    // The Services of a standby cluster wait for its promotion.
+    if topology.upstream.is_some() {
+        return;
+    }
     let mut primaries = topology.primaries();
     let primary = primaries.next().filter(|_| primaries.next().is_none()).map(|member| member.pod.as_str());
     // Such a primary may lack the data that clients need.
@@ -26,8 +38,10 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
     let primary = primary.filter(|_| !is_doubtful);
     // A promotion moves the Service first.
     if let Some(primary) = primary.filter(|_| !context.has_run()) {
-        findings
-            .add_optional(find_former_primary(context, topology, primary).or_else(|| find_unrouted(context, primary)));
+        findings.add_optional(
+            find_former_primary(database, context, engine, topology, primary)
+                .or_else(|| find_unrouted(context, primary)),
+        );
     }
     let mut services = BTreeSet::new();
     for ordinal in replicas(context, topology) {
@@ -60,33 +74,55 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
 }
 
 /// Finds a member that is down and still selected for writes, as after a manual failover.
-fn find_former_primary(context: &SetContext<'_>, topology: &Topology, primary: &str) -> Option<RawFinding> {
-    context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !topology.has_role(&ordinal.name)).find_map(|ordinal| {
+fn find_former_primary(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+    topology: &Topology,
+    primary: &str,
+) -> Option<RawFinding> {
+    let present = database.ordinal_of(&primary.into())?;
+    let selects_former = |service: &&Service| {
+        let is_missed = || present.pod.is_some_and(|pod| !selects_labels(service, &pod.meta.labels));
+        let by_label = || is_missed() && role_reset::has_manual_roles(database, engine, topology);
+        is_for_writes(service) && (service.selector.contains_key(POD_NAME_LABEL) || by_label())
+    };
+    let mut down =
+        context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !topology.has_role(&ordinal.name));
+    let (former, service) = down.find_map(|ordinal| {
         let services = context.index.services_selecting(context.namespace(), context.labels_of(ordinal));
-        let service = services.into_iter().find(|one| is_for_writes(one) && one.selector.contains_key(POD_NAME_LABEL))?;
-        let (pod, name) = (ordinal.name.as_str(), service.meta.name.as_str());
-        let predicate = format!("may be the former primary: service/{name} selects it, but the primary is {primary}");
-        Some(
-            RawFinding::new(Severity::Critical, Code::FormerPrimary, Kind::Pod, pod, predicate)
-                .why("clients cannot write; if it starts with its old data, it is a second primary and gets their writes")
-                .option(format!("if {primary} was promoted on purpose, send the clients there"), select(context, service, primary))
-                .option(format!("before {pod} starts, make it a replica of {primary}, or re-clone it"), None),
-        )
-    })
+        Some((ordinal, services.into_iter().find(selects_former)?))
+    })?;
+    let (pod, name) = (former.name.as_str(), service.meta.name.as_str());
+    let first_claim = |ordinal: &OrdinalContext<'_>| ordinal.claims.first()?.claim.cloned();
+    let is_newer = first_claim(former).zip(first_claim(present)).is_some_and(|(old, new)| old.predates([&new]));
+    if is_newer && !topology.members.iter().any(is_receiving) {
+        let predicate =
+            format!("is a primary that may have started empty: service/{name} selects {pod}, whose PVC is older");
+        let finding = RawFinding::new(Severity::Critical, Code::SeparateCluster, Kind::Pod, primary, predicate);
+        let action = format!("bring {pod} back, and compare the data of both before you re-clone either");
+        return Some(finding.why(format!("{pod} may have the only copy of the data")).option(action, None));
+    }
+    let predicate = format!("may be the former primary: service/{name} selects it, but the primary is {primary}");
+    let command = service.selector.contains_key(POD_NAME_LABEL).then(|| select(context, service, primary));
+    Some(
+        RawFinding::new(Severity::Critical, Code::FormerPrimary, Kind::Pod, pod, predicate)
+            .why("clients cannot write; if it starts with its old data, it is a second primary and gets their writes")
+            .option(format!("if {primary} was promoted on purpose, send the clients there"), command)
+            .option(format!("in that case, make {pod} a replica of {primary} before it starts, or re-clone it"), None),
+    )
 }
 
-/// Finds a Service for writes that belongs to the StatefulSet of the primary, and selects none of its ready pods.
+/// Finds a Service for writes that belongs to this StatefulSet, and selects no ready pod.
 fn find_unrouted(context: &SetContext<'_>, primary: &str) -> Option<RawFinding> {
-    let labels = context.labels_of(context.ordinal_of(&primary.into()).filter(|ordinal| ordinal.is_ready())?);
+    let labels = &context.index.pod(context.namespace(), primary).filter(|pod| pod.is_ready())?.meta.labels;
     let template = &context.workload.template.labels;
-    let is_own = |service: &Service| match service.selector.get(POD_NAME_LABEL) {
-        Some(pod) => context.workload.ordinal_of(pod).is_some(),
-        // A role in the template belongs to another StatefulSet.
-        None => {
-            let is_role = |key: &String| is_role_key(key) && !template.contains_key(key);
-            service.selector.len() > 1
-                && service.selector.iter().all(|(key, value)| is_role(key) || template.get(key) == Some(value))
-        }
+    let is_role = |key: &String| is_role_key(key) && !template.contains_key(key);
+    let is_own = |Service { selector, .. }: &Service| {
+        let by_labels = || {
+            selector.len() > 1 && selector.iter().all(|(key, value)| is_role(key) || template.get(key) == Some(value))
+        };
+        selector.get(POD_NAME_LABEL).map_or_else(by_labels, |pod| context.workload.ordinal_of(pod).is_some())
     };
     let is_unrouted = |service: &&Service| {
         let mut ready = context.index.pods_in(context.namespace()).iter().filter(|pod| pod.is_ready());

@@ -314,7 +314,7 @@ fn suggested_commands_have_the_context_and_no_options_from_a_file() {
     };
     assert!(status("\"namespace\": \"shop").expect_exit(7).contains("is not a valid name"));
     let label = status("\"app\": \"q").expect_exit(0);
-    assert!(label.contains("--selector=app=INVALID_NAME ") && !label.contains("evil"), "{label:?}");
+    assert!(!label.contains("kubectl create pdb") && !label.contains("evil"), "{label:?}");
 }
 
 /// Adds a field with a secret to every object in a value, except to the maps that are labels.

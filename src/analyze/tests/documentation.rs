@@ -9,3 +9,12 @@ fn the_headings_of_the_documentation_are_the_codes_of_the_findings() {
     let codes: BTreeSet<&str> = Code::ALL.iter().map(|code| code.as_str()).collect();
     assert_eq!(headings, codes);
 }
+
+#[test]
+fn every_finding_has_an_example_a_cause_and_a_command() {
+    for section in include_str!("../../../docs/findings.md").split("\n### ").skip(1) {
+        for label in ["Example", "What is wrong", "What to run"] {
+            assert!(section.contains(&format!("\n- **{label}**:")), "{label}: {section}");
+        }
+    }
+}

@@ -53,3 +53,12 @@ fn out_of_service_nodes_that_are_down_or_unrelated_are_not_reported() {
         assert!(!TestCluster::with(change).has_finding(Code::NodeOutOfService), "case {at}");
     }
 }
+
+#[test]
+fn a_node_under_pressure_is_reported() {
+    let cluster = TestCluster::with(|cluster| {
+        cluster.node(1).conditions.push(super::build::condition("DiskPressure", "True", "", ""));
+    });
+    assert_eq!(cluster.finding(Code::NodePressure).message, "node/node-2 has DiskPressure");
+    assert!(!TestCluster::healthy().has_finding(Code::NodePressure));
+}

@@ -63,19 +63,23 @@ fn network_partition(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Opti
         let name = |node: &String| pod_of(probed_pods, cluster, node).map_or_else(|| one_line(node), |pod| pod.0);
         cluster.nodes().filter(|node| cluster.is_running(node)).map(name).collect()
     };
-    let minority: Vec<String> =
-        views.filter(|cluster| !cluster.partitions.is_empty()).map(running).min_by_key(Vec::len)?;
+    let sides = || views.clone().filter(|cluster| !cluster.partitions.is_empty()).map(running);
+    let minority: Vec<String> = sides().min_by_key(Vec::len)?;
     let subject = workload.database_display();
-    let message = format!("{subject} has a network partition: {} cut off", few(&minority));
+    let finding = |sides: String| {
+        let message = format!("{subject} has a network partition: {sides}");
+        Finding::new(Severity::Critical, Code::NetworkPartition, &subject, message).why("it does not end by itself")
+    };
+    if 2 * minority.len() >= probed_pods.len() || sides().any(|side| side != minority && side.len() == minority.len()) {
+        let action =
+            "keep the side with the messages that clients need, and restart the other nodes, which lose theirs";
+        return Some(finding("no side has a majority".to_owned()).option(action, None));
+    }
     let restart = minority.first().filter(|pod| probed_pods.iter().any(|probed| probed.pod.meta.name == **pod));
-    Some(
-        Finding::new(Severity::Critical, Code::NetworkPartition, &subject, message)
-            .why("it does not end by itself")
-            .option(
-                "restart each node that is cut off; it rejoins, and loses the messages that only it has accepted",
-                restart.map(|pod| kubectl("delete pod {} -n {}", &[pod, &workload.meta.namespace])),
-            ),
-    )
+    Some(finding(format!("{} cut off", few(&minority))).option(
+        "restart each node that is cut off; it rejoins, and loses the messages that only it has accepted",
+        restart.map(|pod| kubectl("delete pod {} -n {}", &[pod, &workload.meta.namespace])),
+    ))
 }
 
 fn peer(own: &str, cluster: &ClusterView, queues: &Result<Vec<Queue>, String>, probed_pods: &[ProbedPod<'_>]) -> Peer {
