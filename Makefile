@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .ONESHELL:
 .DEFAULT_GOAL := help
-.PHONY: help root packages build cluster demo test bench dist clean-cluster
+.PHONY: help root packages build cluster demo test bench book dist clean-cluster
 
 CLUSTER := tests/cluster/cluster
 
@@ -41,6 +41,9 @@ bench: ## measure the plugin against kubectl and the engines' own tools: 30,000 
 	tests/bench/promote
 	tests/bench/migrate
 	tests/bench/mover
+
+book: ## the documentation as a website, in target/book
+	@scripts/tool mdbook build
 
 dist: ## the release archive of this machine's platform and the krew manifest, in dist
 	@scripts/dist

@@ -43,6 +43,8 @@ spec:
           to: .
         - from: kubectl-stateful-mover-linux-arm64
           to: .
+        - from: man
+          to: .
         - from: LICENSE
           to: .
     # linux_arm64
@@ -61,6 +63,8 @@ spec:
         - from: kubectl-stateful-mover-linux-amd64
           to: .
         - from: kubectl-stateful-mover-linux-arm64
+          to: .
+        - from: man
           to: .
         - from: LICENSE
           to: .
@@ -81,6 +85,8 @@ spec:
           to: .
         - from: kubectl-stateful-mover-linux-arm64
           to: .
+        - from: man
+          to: .
         - from: LICENSE
           to: .
     # darwin_arm64
@@ -100,6 +106,8 @@ spec:
           to: .
         - from: kubectl-stateful-mover-linux-arm64
           to: .
+        - from: man
+          to: .
         - from: LICENSE
           to: .
     # windows_amd64
@@ -118,6 +126,29 @@ spec:
         - from: kubectl-stateful-mover-linux-amd64
           to: .
         - from: kubectl-stateful-mover-linux-arm64
+          to: .
+        - from: man
+          to: .
+        - from: LICENSE
+          to: .
+    # windows_arm64
+    - selector:
+        matchLabels:
+          os: windows
+          arch: arm64
+      uri: https://github.com/kubectl-stateful/kubectl-stateful/releases/download/v{{version}}/kubectl-stateful_v{{version}}_windows_arm64.tar.gz
+      sha256: "{{sha256}}"
+      bin: kubectl-stateful.exe
+      files:
+        - from: kubectl-stateful.exe
+          to: .
+        - from: completions/kubectl_complete-stateful
+          to: .
+        - from: kubectl-stateful-mover-linux-amd64
+          to: .
+        - from: kubectl-stateful-mover-linux-arm64
+          to: .
+        - from: man
           to: .
         - from: LICENSE
           to: .

@@ -38,7 +38,7 @@ pub struct ChangeArgs {
     #[arg(long, value_enum, value_name = "client|server", num_args = 0..=1, require_equals = true,
           default_missing_value = "client")]
     dry_run: Option<DryRun>,
-    /// Machine-readable output: the plan of a dry run, or one JSON progress event per line
+    /// Output format: wide adds the details of each step; json and yaml print the plan of a dry run, or one JSON event per line
     #[arg(long, short, value_enum, value_name = "FORMAT")]
     output: Option<Format>,
     /// Timeout of the whole run [default: the sum of the timeouts of its steps]
@@ -50,6 +50,15 @@ pub struct ChangeArgs {
 }
 
 impl ChangeArgs {
+    fn detail(&self) -> plan::Detail {
+        if self.output == Some(Format::Wide) { plan::Detail::Checks } else { plan::Detail::Effect }
+    }
+
+    /// The format of the output if it is for a program.
+    fn data_format(&self) -> Option<Format> {
+        self.output.filter(|format| *format != Format::Wide)
+    }
+
     /// Whether the plan runs without confirmation (`--yes`, no dry run).
     pub(super) fn skips_confirmation(&self) -> bool {
         self.yes && self.dry_run.is_none()
@@ -65,9 +74,11 @@ enum DryRun {
     Server,
 }
 
-/// Output formats for programs.
+/// Output formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Format {
+    /// Text, with the checks, the timeout and the undo of each step
+    Wide,
     /// JSON
     Json,
     /// YAML
@@ -122,7 +133,7 @@ impl Change<'_> {
         };
         if let Some(dry_run) = self.args.dry_run {
             let built = build_plan().await?;
-            return Box::pin(self.show(&built, |screen| plan::plan(&built, screen), dry_run)).await;
+            return Box::pin(self.show(&built, |screen| plan::plan(&built, self.args.detail(), screen), dry_run)).await;
         }
         let mut journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
         // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
@@ -137,7 +148,7 @@ impl Change<'_> {
         self.check_permissions(&first, &journals).await?;
         let mut plan = first;
         let approved = loop {
-            let consent = self.confirm_plan(&plan, |screen| plan::plan(&plan, screen))?;
+            let consent = self.confirm_plan(&plan, |screen| plan::plan(&plan, self.args.detail(), screen))?;
             // Plan again, because the cluster may have changed while the prompt was open.
             let fresh = build_plan().await?;
             if fresh.is_equivalent(&plan) {
@@ -214,7 +225,7 @@ impl Change<'_> {
             self.validate_on_server(shown).await?;
         }
         let text = match self.args.output {
-            None => self.context.ui.flags().add_to_text(&draw(&self.context.ui.screen())),
+            None | Some(Format::Wide) => self.context.ui.flags().add_to_text(&draw(&self.context.ui.screen())),
             Some(Format::Json) => json::document(shown).map_err(unexpected)?,
             Some(Format::Yaml) => json::yaml_document(shown).map_err(unexpected)?,
         };

@@ -20,12 +20,15 @@ pub const VARIABLE: &str = "KUBECTL_STATEFUL_COMPLETE";
 
 /// Arguments of `completion`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(after_help = "kubectl completes this plugin if kubectl_complete-stateful is on PATH:
+#[command(after_help = "Examples:
+  # Let kubectl complete this plugin; the file must be on PATH, and executable
   kubectl stateful completion kubectl > ~/.local/bin/kubectl_complete-stateful
-  chmod +x ~/.local/bin/kubectl_complete-stateful
 
-The other scripts complete the command kubectl-stateful:
-  source <(kubectl stateful completion bash)")]
+  # Complete the command kubectl-stateful in bash
+  kubectl stateful completion bash > ~/.local/share/bash-completion/completions/kubectl-stateful
+
+  # The same in fish
+  kubectl stateful completion fish > ~/.config/fish/completions/kubectl-stateful.fish")]
 pub struct Args {
     /// Shell to complete in; `kubectl` prints the script that kubectl runs to complete this plugin
     #[arg(value_enum)]

@@ -19,20 +19,14 @@ use kubectl_stateful_mover::program::find_mover;
 /// Arguments of `migrate`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  # Show the plan, ask for confirmation, run it
+  # Move db-2 with its volumes to another node
   kubectl stateful migrate db-2 -n shop
 
-  # Migrate ordinal 2 of db to node-3
-  kubectl stateful migrate db/2 --to node-3
+  # Show the plan for moving it to node-3
+  kubectl stateful migrate db-2 --to node-3 --dry-run
 
-  # Show the plan only
-  kubectl stateful migrate db-2 --dry-run
-
-  # Migrate all StatefulSet pods off node-3
-  kubectl stateful migrate --from-node node-3 -n shop
-
-  # Undo the migration if db-2 is not on its new node 20s after its eviction
-  kubectl stateful migrate db-2 --max-downtime 20s")]
+  # Move all StatefulSet pods of a namespace off node-3
+  kubectl stateful migrate --from-node node-3 -n shop")]
 pub struct Args {
     /// Member to migrate: name of its pod, or NAME/ORDINAL
     #[arg(value_name = "POD|NAME/ORDINAL", required_unless_present = "from_node", conflicts_with = "from_node")]

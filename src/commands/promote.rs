@@ -24,14 +24,11 @@ use crate::{collect, view};
 /// Arguments of `promote`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  # Show the candidates and the plan, ask for confirmation, run it
+  # Show the candidates and the plan of a switchover, ask for confirmation, run it
   kubectl stateful promote db -n shop
 
-  # Promote db-1
-  kubectl stateful promote db --to db-1
-
-  # Show the plan only
-  kubectl stateful promote db --to 1 --dry-run
+  # Show the plan for promoting db-1
+  kubectl stateful promote db --to db-1 --dry-run
 
   # Replace a primary that does not respond; shows the data loss first
   kubectl stateful promote db --failover")]

@@ -13,6 +13,7 @@ use crate::phrase::{self, kubectl};
 use crate::plan::{CURRENT_VOLUME, Goal, NEW_VOLUME, OLD_VOLUME, Run, RunStatus, Stage, WorkloadRef};
 use crate::planner::{OUT_OF_SCOPE, UNKNOWN_ROLE};
 use crate::ui::{Ui, Written};
+use crate::view::plan::Detail;
 use crate::view::{Layout, Screen, history, plan};
 
 /// Arguments of `resume` and `undo`.
@@ -30,6 +31,15 @@ pub struct Args {
 
 /// Arguments of `resume`.
 #[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Continue the unfinished run of db
+  kubectl stateful resume db -n shop
+
+  # Show the remaining steps only
+  kubectl stateful resume db --dry-run
+
+  # Continue a run whose process has died, without waiting for its lock to expire
+  kubectl stateful resume db --take-over")]
 pub struct ResumeArgs {
     /// Override a safety check of an interrupted run or undo
     #[arg(long, value_name = "CHECK", value_parser = super::allowed_parser(&[CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, OUT_OF_SCOPE, UNKNOWN_ROLE]))]
@@ -40,6 +50,15 @@ pub struct ResumeArgs {
 
 /// Arguments of `undo`.
 #[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Revert the latest run of db
+  kubectl stateful undo db -n shop
+
+  # Show the plan only
+  kubectl stateful undo db --dry-run
+
+  # Close an unfinished run, and keep its changes
+  kubectl stateful undo db --abandon")]
 pub struct UndoArgs {
     /// Abandon an unfinished run or undo: skip its remaining steps, and keep the changes made so far
     #[arg(long)]
@@ -53,6 +72,15 @@ pub struct UndoArgs {
 
 /// Arguments of `history`.
 #[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # List the runs of all StatefulSets of a namespace
+  kubectl stateful history -n shop
+
+  # List the runs of db
+  kubectl stateful history db
+
+  # Show the steps of one run
+  kubectl stateful history db --run 20261220-030952-056")]
 pub struct HistoryArgs {
     /// The StatefulSet: NAME, sts/NAME or statefulset/NAME [default: all in the namespace]
     #[arg(value_name = "NAME", num_args = 0..=2)]
@@ -133,8 +161,8 @@ pub async fn list(args: HistoryArgs, context: &Context) -> Result<(), Failure> {
     let mut journals = open_journals(&args.names, &args.journal_args, context, &cluster).await?;
     if let Some(id) = &args.run {
         let run = select_run(&context.ui, &mut journals, Some(id), "shown", |_| true).await?;
-        let draw = if journals.is_own(&run) { plan::plan } else { plan::plan_with_operations };
-        let text = draw(&run.plan, &screen) + "\n" + &plan::run(&run, &screen);
+        let detail = if journals.is_own(&run) { Detail::Checks } else { Detail::Operations };
+        let text = plan::plan(&run.plan, detail, &screen) + "\n" + &plan::run(&run, &screen);
         let (Written::All | Written::ReaderGone) = context.ui.print(&text)?;
         return Ok(());
     }

@@ -18,8 +18,11 @@ use crate::planner::{ScaleUp, scale_up, unverified_objection};
 /// Arguments of `scale-up`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  # Show the plan, ask for confirmation, run it
+  # Add members until there are five
   kubectl stateful scale-up db --replicas 5 -n shop
+
+  # Show the plan only
+  kubectl stateful scale-up db --by 1 --dry-run
 
   # Start the new member empty, although its ordinal has an orphaned PVC
   kubectl stateful scale-up db --by 1 --delete-pvcs")]

@@ -32,14 +32,11 @@ const WATCH_STALE_AFTER: Duration = Duration::from_secs(5);
 /// Arguments of `status`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:
-  # List the StatefulSets of the namespace
-  kubectl stateful status
-
-  # Show one StatefulSet with a row for each ordinal
+  # Show the members of one database, what is wrong, and what to do
   kubectl stateful status db -n shop
 
-  # Exit with code 8 if any StatefulSet has a warning
-  kubectl stateful status -A --check
+  # Exit with code 8 if any database of the cluster has a warning
+  kubectl stateful status -A --probe --check
 
   # Show a saved snapshot, without a cluster
   kubectl stateful status db --from db.json")]

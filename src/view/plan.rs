@@ -9,19 +9,20 @@ use crate::plan::{ChangeKind, Effect, Goal, Plan, Progress, Run, RunStatus, Step
 /// Columns before the text of a step.
 const INDENT: usize = 6;
 
+/// How much of each step is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Detail {
+    /// What it does.
+    Effect,
+    /// Also its checks, its timeout and its undo (`-o wide`).
+    Checks,
+    /// Also the operations that it runs, for a plan whose descriptions cannot be trusted.
+    Operations,
+}
+
 /// Writes a plan that has not been started.
 #[must_use]
-pub fn plan(plan: &Plan, screen: &Screen) -> String {
-    draw_plan(plan, false, screen)
-}
-
-/// Writes a plan whose descriptions cannot be trusted: each step also shows the operations that it runs.
-#[must_use]
-pub fn plan_with_operations(plan: &Plan, screen: &Screen) -> String {
-    draw_plan(plan, true, screen)
-}
-
-fn draw_plan(plan: &Plan, with_operations: bool, screen: &Screen) -> String {
+pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
     let mut out = String::new();
     Paragraph { prefix: "", prefix_style: PLAIN, body: &headline(plan), body_style: HEADLINE, indent: 2 }
         .write(&mut out, screen);
@@ -35,7 +36,10 @@ fn draw_plan(plan: &Plan, with_operations: bool, screen: &Screen) -> String {
         }
         point_of_no_return(&mut out, plan, index, screen);
         draw_step(&mut out, index, step, screen);
-        if with_operations {
+        if detail >= Detail::Checks {
+            draw_checks(&mut out, step, screen);
+        }
+        if detail == Detail::Operations {
             draw_operations(&mut out, "runs       ", &step.effect, screen);
             step.reversed().into_iter().for_each(|undo| draw_operations(&mut out, "undo runs  ", &undo.effect, screen));
         }
@@ -43,7 +47,12 @@ fn draw_plan(plan: &Plan, with_operations: bool, screen: &Screen) -> String {
             line(&mut out, &format!("--- {} ---", downtime_markers(plan).1), screen);
         }
     }
-    out + &notes(&plan.notes, screen) + &notes(&plan.interim_notes, screen)
+    out += &(notes(&plan.notes, screen) + &notes(&plan.interim_notes, screen));
+    if detail == Detail::Effect {
+        let body = "-o wide shows the checks, the timeout and the undo of each step";
+        Paragraph { prefix: "  ", prefix_style: PLAIN, body, body_style: DIM, indent: 4 }.write(&mut out, screen);
+    }
+    out
 }
 
 /// The markers before and after the steps with downtime.
@@ -149,6 +158,9 @@ fn draw_step(out: &mut String, index: usize, step: &Step, screen: &Screen) {
     };
     Paragraph { prefix: &prefix, prefix_style: DIM, body: &body, body_style: HEADLINE, indent: INDENT }
         .write(out, screen);
+}
+
+fn draw_checks(out: &mut String, step: &Step, screen: &Screen) {
     let describe = |checks: &[crate::plan::Check]| {
         let descriptions: Vec<String> = checks.iter().map(ToString::to_string).collect();
         descriptions.join("; ")
@@ -215,16 +227,16 @@ mod tests {
         let done = Check::Replicas { are: 2 };
         let undo = Undo::NotNeeded { why: "a test".to_owned() };
         let mut step = Step::observed(Effect::SetReplicas { from: 3, to: 2 }, done, undo, Timeout::seconds(30));
-        let second_line = |step: &Step| {
+        let first_line = |step: &Step| {
             let mut out = String::new();
-            draw_step(&mut out, 0, step, &Screen::PLAIN);
-            out.lines().nth(1).unwrap().trim().to_owned()
+            draw_checks(&mut out, step, &Screen::PLAIN);
+            out.lines().next().unwrap().trim().to_owned()
         };
         step.ensures.push(Check::Ready { ordinals: 2 });
-        assert_eq!(second_line(&step), "done when  spec.replicas is 2; 2 pods are ready (timeout 30s)");
+        assert_eq!(first_line(&step), "done when  spec.replicas is 2; 2 pods are ready (timeout 30s)");
         step.ensures.clear();
-        assert_eq!(second_line(&step), "done when  spec.replicas is 2 (timeout 30s)");
+        assert_eq!(first_line(&step), "done when  spec.replicas is 2 (timeout 30s)");
         step.applied_when = AppliedWhen::Idempotent;
-        assert_eq!(second_line(&step), "timeout    30s");
+        assert_eq!(first_line(&step), "timeout    30s");
     }
 }

@@ -69,7 +69,7 @@ fn scripts_are_valid_in_their_shells() {
     }
 }
 
-const ALL: [&str; 11] = [
+const ALL: [&str; 12] = [
     "status",
     "snapshot",
     "scale-down",
@@ -80,6 +80,7 @@ const ALL: [&str; 11] = [
     "undo",
     "history",
     "completion",
+    "options",
     ":4",
 ];
 

@@ -107,7 +107,10 @@ fn the_filled_template_is_a_valid_manifest() {
         .iter()
         .map(|one| format!("{}/{}", text(one, "/selector/matchLabels/os"), text(one, "/selector/matchLabels/arch")))
         .collect();
-    assert_eq!(platforms, ["linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64"]);
+    assert_eq!(
+        platforms,
+        ["linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64", "windows/arm64"]
+    );
     let version = format!("v{}", env!("CARGO_PKG_VERSION"));
     for platform in list(&manifest, "/spec/platforms") {
         let start = format!("{HOST}/releases/download/{version}/kubectl-stateful_{version}_");
@@ -178,7 +181,10 @@ fn the_manifest_and_the_archives_in_dist_belong_together() {
         let archive = archive.to_str().unwrap();
         let sum = run("sha256sum", &[archive]);
         assert_eq!(sum.split(' ').next(), Some(text(platform, "/sha256")), "{archive}");
-        let actual: BTreeSet<String> = run("tar", &["-tzf", archive]).lines().map(str::to_owned).collect();
+        let actual: BTreeSet<String> = run("tar", &["-tzf", archive])
+            .lines()
+            .map(|file| if file.starts_with("man/") { "man" } else { file }.to_owned())
+            .collect();
         let named: BTreeSet<String> =
             list(platform, "/files").iter().map(|file| text(file, "/from").to_owned()).collect();
         assert_eq!(actual, named, "{archive}");

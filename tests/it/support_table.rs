@@ -47,7 +47,7 @@ fn cell_error(text: &str, engine: &str, cell: &str) -> Option<String> {
         let file = format!("tests/live/{module}.rs");
         let exists = root().join(&file).exists();
         let runs = read("tests/live/main.rs").contains(&format!("\nmod {module};\n"));
-        let is_linked = text.contains(&format!("\n[{module}]: ../{file}\n"));
+        let is_linked = text.contains(&format!("\n[{module}]: {}/blob/main/{file}\n", env!("CARGO_PKG_REPOSITORY")));
         return (!exists || !runs || !is_linked).then(|| format!("live test {module} or the link to it is missing"));
     }
     if let Some(version) = cell.strip_prefix("recorded ") {
@@ -82,21 +82,27 @@ fn only_engines_with_a_live_scale_down_test_count_as_verified() {
     }
 }
 
-/// Replaces links by their text: `[live 17.11][healthy]` becomes `live 17.11`.
-fn without_links(line: &str) -> String {
-    let (mut plain, mut rest) = (String::new(), line);
-    while let Some((before, link)) = rest.split_once("][") {
-        plain += &before.replace('[', "");
-        rest = link.split_once(']').map_or("", |(_, rest)| rest);
+#[test]
+fn the_readme_promises_changes_without_a_flag_only_for_verified_engines() {
+    let readme = read("README.md");
+    for engine in ENGINES.iter().filter(|engine| engine.name != "generic") {
+        let lists =
+            |line: &&str| line.split(['|', ',']).any(|name| engine.title.split(", ").next() == Some(name.trim()));
+        let line = table(&readme).into_iter().find(lists).unwrap_or_else(|| panic!("{} is missing", engine.title));
+        let cells: Vec<&str> = line.split('|').map(str::trim).collect();
+        assert_eq!((cells[3] == "yes", cells[4] != "-"), (engine.is_verified, engine.promoter.is_some()), "{line}");
     }
-    plain + rest
 }
 
 #[test]
-fn the_readme_has_the_same_table() {
-    let (support, readme) = (read("docs/support.md"), read("README.md"));
-    let expected = table(&support).into_iter().map(without_links).collect::<Vec<_>>().join("\n");
-    assert!(readme.contains(&expected), "README.md must have this table:\n{expected}");
+fn every_engine_has_a_page_with_the_same_sections() {
+    for engine in ENGINES {
+        let page = read(&format!("docs/engines/{}.md", engine.name));
+        let sections: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("## ")).collect();
+        let expected =
+            "Recognition, What is measured, Credentials, Changes, What is refused, Guarantees, What was tested";
+        assert_eq!(sections.join(", "), expected, "{}", engine.name);
+    }
 }
 
 #[test]

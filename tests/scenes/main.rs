@@ -50,6 +50,7 @@ mod server;
 mod volumes;
 
 mod absent_nodes;
+mod book;
 mod candidates;
 mod cassandra;
 mod changed;

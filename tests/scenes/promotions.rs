@@ -234,7 +234,7 @@ fn a_repair_restores_the_priority_that_an_abandoned_sentinel_switchover_has_chan
     // A repair that is abandoned too does not hide the leftovers.
     scene.run_with_fault(&["promote", "node", "--to", "0", "--yes"], 3, Fault::Killed(When::BeforeChange));
     scene.run(&["undo", "node", "--abandon", "--yes"]).expect_exit(0);
-    let repair = scene.run(&["promote", "node", "--to", "0", "--dry-run"]).expect_exit(0);
+    let repair = scene.run(&["promote", "node", "--to", "0", "--dry-run", "-o", "wide"]).expect_exit(0);
     assert!(repair.contains("on node-1: redis.set-priority(100)"), "{repair:?}");
     assert!(repair.contains("all sentinels report node-0 as the master"), "{repair:?}");
 }

@@ -179,11 +179,18 @@ impl Scene {
         if !bin.exists() {
             std::fs::create_dir(&bin).unwrap();
             symlink(require_program("kubectl"), bin.join("kubectl")).unwrap();
-            symlink(PROGRAM, bin.join("kubectl-stateful")).unwrap();
+            symlink(&self.program, bin.join("kubectl-stateful")).unwrap();
         }
         let mut shell = self.home.command("sh");
         shell.args(["-c", line]);
         self.finish(shell, &mpsc::channel().1)
+    }
+
+    /// Runs a command line on a terminal with 80 columns, and returns its output with all escape sequences.
+    #[track_caller]
+    pub(crate) fn terminal(&self, line: &str) -> String {
+        let line = shell_words::quote(line);
+        self.shell(&format!("TERM=xterm LANG=C.UTF-8 COLUMNS=80 script -qfc {line} /dev/null")).stdout
     }
 
     /// Runs the command that a finding suggests.

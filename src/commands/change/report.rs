@@ -37,7 +37,7 @@ impl Change<'_> {
 
     /// Reports an event of the run. On a terminal, it updates the progress line; otherwise, it prints a line for each change.
     pub(super) fn report(&self, event: &Event, plan: &Plan, progress: &Progress, last_reported: &RefCell<String>) {
-        if self.args.output.is_some() {
+        if self.args.data_format().is_some() {
             let line = serde_json::to_string(event).expect("events are plain data");
             // A closed pipe must not stop a run between two steps.
             let _ = self.context.ui.print(&(json::escaped(&line) + "\n"));
@@ -70,7 +70,7 @@ impl Change<'_> {
         let deleted = plan.steps.iter().filter_map(|step| step.effect.deleted_storage());
         let deleted: Vec<String> = deleted.map(|(kind, object)| format!("{kind}/{}", object.name)).collect();
         let deleted = if deleted.is_empty() { String::new() } else { format!("; deleted {}", phrase::list(&deleted)) };
-        let text = match self.args.output {
+        let text = match self.args.data_format() {
             Some(_) => "{\"event\":\"finished\"}\n".to_owned(),
             None => format!(
                 "statefulset/{} in namespace {}: {} done{}{deleted}\n",
@@ -94,7 +94,7 @@ impl Change<'_> {
         };
         let (Written::All | Written::ReaderGone) = self.context.ui.print_wrapped(&text)?;
         let ui = &self.context.ui;
-        if self.args.output.is_none() {
+        if self.args.data_format().is_none() {
             ui.print_stderr(&plan::notes(&plan.notes, &ui.stderr_screen()));
         }
         Ok(())
@@ -110,7 +110,7 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         let remaining = run.plan.steps.len() - step;
         let pending = phrase::count(remaining, "step");
-        let text = match self.args.output {
+        let text = match self.args.data_format() {
             Some(_) => format!("{{\"event\":\"finished\",\"pendingSteps\":{remaining}}}\n"),
             None => {
                 format!("statefulset/{}: {} done, {pending} pending: {why}\n", journals.workload.name, run.plan.goal)
@@ -121,7 +121,7 @@ impl Change<'_> {
         for step in run.plan.steps.iter().skip(step) {
             ui.status(&format!("  pending: {}", step.effect));
         }
-        if self.args.output.is_none() {
+        if self.args.data_format().is_none() {
             ui.print_stderr(&plan::notes(
                 &[&run.plan.notes[..], &run.plan.interim_notes].concat(),
                 &ui.stderr_screen(),

@@ -63,14 +63,14 @@ impl Change<'_> {
         screen: &crate::view::Screen,
     ) -> String {
         if journals.is_own(run) {
-            return plan::plan(plan, screen);
+            return plan::plan(plan, self.args.detail(), screen);
         }
         self.context.ui.warn(&format!(
             "run {} was not recorded on this machine. Its texts come from a ConfigMap that other users may be able to write; \
              the lines `runs` show the actual commands",
             run.plan.id
         ));
-        plan::plan_with_operations(plan, screen)
+        plan::plan(plan, plan::Detail::Operations, screen)
     }
 }
 

@@ -1,10 +1,12 @@
 //! Parses the command line and runs the command.
 
+mod help;
+
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches, Parser};
 use clap_complete::env::CompleteEnv;
 
 use crate::cluster::ConnectArgs;
@@ -22,12 +24,18 @@ const COMPLETER: &str = "kubectl_complete-stateful";
 /// Inspect, scale down, switch over and migrate StatefulSets without losing data
 #[derive(Debug, Parser)]
 #[command(name = PROGRAM, bin_name = "kubectl stateful", version, max_term_width = 100, propagate_version = false,
-          disable_help_subcommand = true, after_help = "Exit codes: 0 success, 1 unexpected error, 2 wrong usage, \
-          4 refused, 5 stopped before the end, 6 locked by another run, 7 unreachable or not permitted, \
-          8 findings exist (status --check), 130 interrupted")]
+          disable_help_subcommand = true, after_help = "Examples:
+  # List the databases of all namespaces
+  kubectl stateful status -A --probe
+
+  # Show what is wrong with one, and what to do
+  kubectl stateful status db -n shop
+
+  # Show the flags of a command
+  kubectl stateful promote --help")]
 pub struct Cli {
     #[command(subcommand)]
-    command: Command,
+    command: Subcommand,
     #[command(flatten)]
     namespaces: NamespaceArgs,
     /// When to color the output; respects `NO_COLOR`
@@ -42,6 +50,20 @@ pub struct Cli {
     // Last, because its help heading also applies to the flags that follow it.
     #[command(flatten)]
     connect: ConnectArgs,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Subcommand {
+    #[command(flatten)]
+    Command(Box<Command>),
+    /// Print the flags that all commands have
+    Options,
+}
+
+/// The parser of the command line, with its help.
+#[must_use]
+pub fn parser() -> clap::Command {
+    help::arrange(Cli::command())
 }
 
 /// Runs the program with these arguments; `now` reads the clock.
@@ -59,7 +81,7 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
         typed.pop();
         CompleteEnv::with_factory(|| complete::add_name_completers(Cli::command(), &typed)).var(VARIABLE).complete();
     }
-    let cli = match Cli::try_parse_from(args) {
+    let cli = match parser().try_get_matches_from(args).and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => {
             // Help goes to stdout and is a success, usage errors go to stderr. A closed pipe is not an error.
@@ -68,12 +90,15 @@ pub fn main(args: Vec<OsString>, now: fn() -> jiff::Timestamp) -> ExitCode {
         }
     };
     let ui = Ui::of_process(Settings { colour: cli.color, verbosity: cli.verbosity() }).with_flags(cli.flags());
+    let Subcommand::Command(command) = cli.command else {
+        return finish(ui.print(&help::options(&Cli::command()).to_string()).map(|_| ()).map_err(Failure::from), &ui);
+    };
     let context = Context { connect: cli.connect, namespaces: cli.namespaces, ui, now };
     let outcome = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| Failure::new(FailureKind::Unexpected, format!("cannot start the event loop: {error}")))
-        .and_then(|runtime| runtime.block_on(cli.command.run(&context)));
+        .and_then(|runtime| runtime.block_on(command.run(&context)));
     finish(outcome, &context.ui)
 }
 

@@ -1,0 +1,91 @@
+//! The clusters that the screens of the documentation show.
+
+use serde_json::{Value, json};
+
+use crate::exec::prints;
+use crate::interruptions::{add_finalizer, remove_finalizer};
+use crate::postgres::{on_three_nodes, postgres};
+use crate::promotions::postgres_answer;
+use crate::scene::Scene;
+
+pub(super) fn named(name: &str) -> Scene {
+    match name {
+        "examples" => examples(),
+        "postgres" => healthy(),
+        "dead-node" => dead_node(),
+        "full-volume" => full_volume(),
+        "interrupted" => interrupted(),
+        "etcd" => etcd(),
+        "hooks" => hooks(),
+        _ => panic!("there is no scene {name}"),
+    }
+}
+
+fn examples() -> Scene {
+    let scene = Scene::in_namespace("shop");
+    scene.shell(&format!("ln -s {} examples", shell_words::quote(&format!("{}/examples", super::ROOT)))).expect_exit(0);
+    scene
+}
+
+fn healthy() -> Scene {
+    let mut scene = postgres();
+    scene.install_mover();
+    scene.cluster(|cluster| cluster.make_node("node-4"));
+    scene
+}
+
+fn dead_node() -> Scene {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    scene.cluster(|cluster| {
+        cluster.set_power("node-1", false);
+        cluster.update_conditions("node-1");
+    });
+    scene
+}
+
+fn full_volume() -> Scene {
+    let manifest = include_str!("../../cluster/workloads/postgres.yaml").replace("1Gi", "10Gi");
+    let scene = on_three_nodes(&manifest);
+    scene.exec(|_, call| postgres_answer(call, &[]));
+    scene.patch("storageclasses/local-path", json!({"allowVolumeExpansion": true}));
+    scene.cluster(|cluster| cluster.used_bytes = (10 << 30) / 100 * 92);
+    scene
+}
+
+fn interrupted() -> Scene {
+    let scene = postgres();
+    add_finalizer(&scene, "db-2");
+    let run = scene.start(&["scale-down", "db", "--by", "1", "--yes"]);
+    run.wait_for_text("is terminating");
+    run.interrupt().expect_exit(130);
+    remove_finalizer(&scene, "db-2");
+    scene
+}
+
+fn etcd() -> Scene {
+    let scene =
+        on_three_nodes(&include_str!("../../cluster/workloads/etcd.yaml").replace("replicas: 3", "replicas: 5"));
+    let id = |ordinal: usize| 0x8e9e_05c5_2164_6940_u64 + ordinal as u64;
+    let member = |at| json!({"ID": id(at), "name": format!("etcd-{at}"), "peerURLs": [format!("http://etcd-{at}.etcd:2380")], "clientURLs": ["x"]});
+    let members: Vec<Value> = (0..5).map(member).collect();
+    scene.exec(move |_, call| {
+        let header = json!({"cluster_id": 7, "member_id": id(call.ordinal()), "revision": 1, "raft_term": 2});
+        let status = json!({"header": header, "version": "3.6.4", "dbSize": 1, "leader": id(0), "raftIndex": 9, "raftTerm": 2, "raftAppliedIndex": 9});
+        prints(if call.argv.iter().any(|word| word == "status") {
+            json!([{"Endpoint": "127.0.0.1:2379", "Status": status}]).to_string()
+        } else {
+            json!({"header": header, "members": members}).to_string()
+        })
+    });
+    scene
+}
+
+/// A StatefulSet with the annotations of the page.
+fn hooks() -> Scene {
+    let scene = Scene::new("web", "busybox:1.37", 3);
+    let yaml = include_str!("../../../docs/hooks.md").split("```").find_map(|block| block.strip_prefix("yaml\n"));
+    scene.patch("statefulsets/web", serde_saphyr::from_str(yaml.unwrap()).unwrap());
+    scene.exec(|_, _| prints("peer"));
+    scene
+}
