@@ -41,7 +41,9 @@ const FROM_JOURNAL: [Code; 2] = [Code::UnfinishedRun, Code::RunLeftover];
 /// Checks the commands in the reports of one database.
 pub fn check_commands(snapshot: &Snapshot, criteria: &Criteria, container: Option<&str>, reports: &mut [Report]) {
     let all: Vec<Finding> = reports.iter().flat_map(|report| report.findings.clone()).collect();
-    for Report { head, findings, .. } in reports {
+    for report in reports {
+        proposal::suggest_switchover(snapshot, criteria, container, report);
+        let Report { head, findings, .. } = report;
         for finding in findings {
             Checker { snapshot, criteria, container, set: &head.uid, finding: finding.reference(), all: &all }
                 .check(finding);

@@ -4,9 +4,13 @@ use std::collections::BTreeSet;
 
 use super::command::Command;
 use super::{Checker, Verdict};
-use crate::model::{PodName, Uid};
+use crate::analyze::Criteria;
+use crate::analyze::report::{Report, Safe};
+use crate::engine;
+use crate::model::{PodName, Snapshot, Uid};
+use crate::phrase::kubectl;
 use crate::plan::{Objection, Plan, RunId};
-use crate::planner::{self, AcceptedLoss, Migrate, Promote, Refusal, Situation, Strategy};
+use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Situation, Strategy};
 
 /// A change by this program that a finding suggests.
 pub(super) enum Proposal {
@@ -30,6 +34,26 @@ impl Proposal {
             ["migrate", pod, "--finish"] => Self::Finish(pod.into()),
             _ => return None,
         })
+    }
+}
+
+/// Adds the command for a switchover to the reason why the primary is not safe to stop, if a candidate is eligible.
+pub(super) fn suggest_switchover(
+    snapshot: &Snapshot,
+    criteria: &Criteria,
+    container: Option<&str>,
+    report: &mut Report,
+) {
+    let Report { head, rows, .. } = report;
+    let mut blockers =
+        rows.iter_mut().filter_map(|row| if let Safe::No(all) = &mut row.safe { Some(all) } else { None }).flatten();
+    let Some(blocker) = blockers.find(|blocker| blocker.code == "primary") else { return };
+    let snapshot = snapshot.around(&head.uid);
+    let situation = Situation::new(&snapshot, &head.uid, container, criteria);
+    let candidates = situation.and_then(|situation| planner::candidates(&situation, &Promote::default()).ok());
+    let is_verified = engine::by_name(&head.engine.engine).is_some_and(|engine| engine.is_verified);
+    if is_verified && candidates.iter().flatten().any(Candidate::is_eligible) {
+        blocker.next = Some(kubectl("stateful promote {} -n {}", &[&head.name, &head.namespace]));
     }
 }
 

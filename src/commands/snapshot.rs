@@ -9,6 +9,8 @@ use serde_json::Value;
 use super::Context;
 use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
+use crate::advise;
+use crate::analyze::{AnalysedDatabase, Analysis, Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Collected, Diagnostics, Keep, ReadRequest, probe_members, read_cluster, read_diagnostics};
 use crate::failure::{Failure, FailureKind};
@@ -82,7 +84,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         context.ui.warn(&gap.to_string());
     }
     objects.retain(|object| is_related(object, &snapshot, &scope));
-    snapshot.probes = redacted_probes(&snapshot, request.engine.as_deref());
+    snapshot.probes = redacted_probes(&snapshot, &request);
     let contents = describe_contents(&objects, snapshot.probes.len());
     if snapshot.has_read(Resource::Attachments) {
         let why = "the snapshot has only those of its volumes".to_owned();
@@ -112,13 +114,20 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The output of the probes, reduced to what `status` reads.
-fn redacted_probes(snapshot: &Snapshot, requested: Option<&str>) -> Vec<ProbeOutput> {
+/// The output of the probes, reduced to what `status` reads. That includes what it needs to plan the commands that it suggests.
+fn redacted_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<ProbeOutput> {
+    let criteria = Criteria { max_lag_bytes: DEFAULT_MAX_LAG_BYTES, engine: request.engine.clone() };
     let of_database = |sets: Vec<&Workload>| {
         let pods = snapshot.pods_of(&sets);
         let outputs =
             pods.iter().flat_map(|pod| snapshot.probes.iter().filter(|output| output.pod_uid == pod.meta.uid));
-        engine::redact(engine::recognise(sets[0], requested).0, sets[0], &pods, outputs.cloned().collect())
+        let mut database = snapshot.around(&sets[0].meta.uid);
+        engine::redact(outputs.cloned().collect(), |outputs| {
+            database.probes = outputs;
+            let AnalysedDatabase { mut reports, topology } = Analysis::new(&database, &criteria).database(&sets);
+            advise::check_commands(&database, &criteria, request.container.as_deref(), &mut reports);
+            (reports, topology)
+        })
     };
     snapshot.databases().into_iter().flat_map(of_database).collect()
 }

@@ -280,14 +280,8 @@ impl<'a> StatusView<'a> {
             advise::check_commands(snapshot, &criteria, self.args.probes.engine.container.as_deref(), &mut sets);
             reports.append(&mut sets);
         }
-        let flags = self.context.ui.flags();
-        for finding in reports.iter_mut().flat_map(|report| &mut report.findings) {
-            finding.why = flags.add_to_text(&finding.why);
-            finding.next = finding.next.as_deref().map(|command| flags.add_to_command(command));
-            for option in &mut finding.options {
-                option.action = flags.add_to_text(&option.action);
-                option.command = option.command.as_deref().map(|command| flags.add_to_command(command));
-            }
+        for report in &mut reports {
+            self.context.ui.flags().add_to_report(report);
         }
         let text = match self.args.output {
             Some(Output::Json) => json::json(&reports, snapshot.taken_at).map_err(unexpected)?,

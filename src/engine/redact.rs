@@ -1,13 +1,13 @@
 //! Reduces the output of probes to what a snapshot may contain.
 //!
-//! Servers print their command lines, settings and failed statements. Instead of a list for each engine, its parser decides: a field is
-//! emptied unless the parsed topology depends on it. So a snapshot has what `status` shows, and no more.
+//! Servers print their command lines, settings and failed statements. Instead of a list for each engine, the reader decides: a field is
+//! emptied unless its result depends on it. So a snapshot has what `status` shows, and no more.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use super::{Engine, generic, mysql};
-use crate::model::{Answer, Pod, ProbeOutput, Workload};
+use super::{generic, mysql};
+use crate::model::{Answer, ProbeOutput};
 
 /// Replaces free text.
 pub(super) const REMOVED: &str = "(removed)";
@@ -36,11 +36,13 @@ const KNOWN_ERRORS: &[&str] = &[
 /// How often the output may be parsed. After that, the remaining fields are emptied without a test.
 const MAX_ATTEMPTS: usize = 2000;
 
-/// Removes everything from the output of a StatefulSet's probes that its engine does not read.
-pub fn redact(engine: &Engine, workload: &Workload, pods: &[&Pod], mut outputs: Vec<ProbeOutput>) -> Vec<ProbeOutput> {
+/// Removes everything from the output of a database's probes on which the result of `read` does not depend.
+pub fn redact<T: PartialEq>(
+    mut outputs: Vec<ProbeOutput>,
+    mut read: impl FnMut(Vec<ProbeOutput>) -> T,
+) -> Vec<ProbeOutput> {
     outputs.iter_mut().for_each(remove_error_texts);
-    let parse = |outputs: &[ProbeOutput]| engine.read(workload, pods, &outputs.iter().collect::<Vec<_>>());
-    let topology = parse(&outputs);
+    let complete = read(outputs.clone());
     let keys: BTreeSet<String> =
         outputs.iter_mut().filter_map(stdout).flat_map(|text| fields(text)).map(|(key, _)| key).collect();
     let keys = Vec::from_iter(keys);
@@ -50,7 +52,7 @@ pub fn redact(engine: &Engine, workload: &Workload, pods: &[&Pod], mut outputs: 
     while let Some(group) = groups.pop() {
         attempts += 1;
         let candidate: BTreeSet<&String> = emptied.iter().copied().chain(group).collect();
-        if attempts > MAX_ATTEMPTS || parse(&without(&outputs, &candidate)) == topology {
+        if attempts > MAX_ATTEMPTS || read(without(&outputs, &candidate)) == complete {
             emptied = candidate;
         } else if group.len() > 1 {
             groups.extend(<[_; 2]>::from(group.split_at(group.len() / 2)));

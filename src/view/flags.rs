@@ -1,5 +1,6 @@
 //! The flags of this invocation that a suggested command needs as well. Without `--context`, it would change another cluster.
 
+use crate::analyze::report::{Report, Safe};
 use crate::model::Namespace;
 
 /// Flags as they are written in a shell, each with a leading space.
@@ -35,6 +36,26 @@ impl CommandFlags {
         let (own, remote) =
             command.split_at(command.find(" -- ").or_else(|| command.find(" > ")).unwrap_or(command.len()));
         if verb == "config" { command.to_owned() } else { format!("{own}{}{plugin}{remote}", self.connection) }
+    }
+
+    /// Adds them to all commands in a report.
+    pub fn add_to_report(&self, report: &mut Report) {
+        let add = |command: &mut Option<String>| *command = command.as_deref().map(|one| self.add_to_command(one));
+        for finding in &mut report.findings {
+            finding.why = self.add_to_text(&finding.why);
+            add(&mut finding.next);
+            for option in &mut finding.options {
+                option.action = self.add_to_text(&option.action);
+                add(&mut option.command);
+            }
+        }
+        for row in &mut report.rows {
+            if let Safe::No(blockers) = &mut row.safe {
+                for blocker in blockers {
+                    add(&mut blocker.next);
+                }
+            }
+        }
     }
 
     /// Adds them to the commands in backticks.

@@ -66,6 +66,20 @@ impl Column {
         self.cells.iter().any(|cell| cell.has_value)
     }
 
+    /// Cuts the beginning of names that are longer than `limit`, unless they could then be confused.
+    pub(super) fn abbreviate(&mut self, limit: usize, screen: &Screen) {
+        let dots = if screen.unicode { "…" } else { "..." };
+        let short = |cell: &Cell| {
+            let excess = cell.text.chars().count().saturating_sub(limit);
+            let end = cell.text.chars().skip(excess + text::width(dots));
+            if excess == 0 { cell.text.clone() } else { dots.chars().chain(end).collect() }
+        };
+        let names: Vec<String> = self.cells.iter().map(short).collect();
+        if names.iter().collect::<std::collections::HashSet<_>>().len() == names.len() {
+            self.cells.iter_mut().zip(names).for_each(|(cell, name)| cell.text = name);
+        }
+    }
+
     fn width(&self) -> usize {
         let cells = self.cells.iter().map(|cell| text::width(&cell.text)).max().unwrap_or(0);
         cells.max(text::width(self.title))

@@ -385,7 +385,7 @@ fn twelve_ordinals_stay_in_order() {
 }
 
 #[test]
-fn long_names_are_not_truncated() {
+fn long_names_are_abbreviated_before_the_role_is_left_out() {
     insta::assert_snapshot!(screen(&reports::long_names(), AT_80), @"
     statefulset/a-very-long-name-that-somebody-once-thought-to-be-a-good-name in
       shop: 3/3 ready; safe to stop:
@@ -401,10 +401,10 @@ fn long_names_are_not_truncated() {
       sessions  16 open, 3 active
       rollout   revision db-6d5f8b7c9 complete; pdb/db allows 1 disruption
 
-    POD                                                               READY   SAFE
-    a-very-long-name-that-somebody-once-thought-to-be-a-good-name-0   yes     no (1)
-    a-very-long-name-that-somebody-once-thought-to-be-a-good-name-1   yes     yes
-    a-very-long-name-that-somebody-once-thought-to-be-a-good-name-2   yes     yes
+    POD                                READY   ROLE      LAG       SAFE
+    …nce-thought-to-be-a-good-name-0   yes     primary   -         no (1)
+    …nce-thought-to-be-a-good-name-1   yes     replica   0B 0s     yes
+    …nce-thought-to-be-a-good-name-2   yes     replica   18Mi 4s   yes
 
     (1) primary: writes stop until another member is promoted
         kubectl stateful promote db -n shop

@@ -157,3 +157,12 @@ fn a_node_of_repmgr_is_removed_only_with_an_override() {
     let refused = scene.run(&["scale-down", "db", "--by", "1", "--dry-run"]).expect_exit(4);
     assert!(refused.contains("repmgr standby unregister"), "{refused:?}");
 }
+
+#[test]
+fn the_primary_has_the_command_for_a_switchover_only_if_a_candidate_is_eligible() {
+    let scene = postgres();
+    let next = || scene.status("db")["rows"][0]["safe"]["blockers"][0]["next"].clone();
+    assert_eq!(next(), "kubectl stateful promote db -n shop");
+    scene.patch("statefulsets/db", json!({"metadata": {"annotations": {"kubectl-stateful.io/keeps-role": null}}}));
+    assert_eq!(next(), Value::Null);
+}

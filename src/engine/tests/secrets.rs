@@ -64,7 +64,7 @@ fn a_snapshot_keeps_no_value_of_a_member_that_status_does_not_depend_on() {
                 1,
             );
         }
-        let mut redacted = redact(scene.engine, &workload, &pods, outputs.clone());
+        let mut redacted = redact(outputs.clone(), |left| scene.engine.read(&workload, &pods, &Vec::from_iter(&left)));
         assert_eq!(read(&redacted), read(&outputs), "{}", scene.engine.name);
         for text in redacted.iter_mut().map(stdout) {
             assert!(words(text).into_iter().all(|word| &text[word] != "SECRET"), "{}: {text}", scene.engine.name);
@@ -82,7 +82,9 @@ fn a_snapshot_keeps_no_error_message_of_a_member() {
         probe_stdout("db-0", "mysql", tables),
         ProbeOutput { answer: failed, ..probe_stdout("db-1", "mysql", "") },
     ];
-    let redacted = redact(by_name("mysql").unwrap(), &Workload::default(), &[&pod("db-0"), &pod("db-1")], outputs);
+    let redacted = redact(outputs, |left| {
+        by_name("mysql").unwrap().read(&Workload::default(), &[&pod("db-0"), &pod("db-1")], &Vec::from_iter(&left))
+    });
     let text = format!("{redacted:?}");
     assert!(!text.contains("SECRET") && text.contains("access denied"), "{text}");
 }

@@ -11,9 +11,6 @@ use crate::planner::objections::{check_autoscalers, check_not_deleting, check_ro
 /// member that is already down.
 const IGNORED_BLOCKERS: &[&str] = &["node", "alreadyDown"];
 
-/// Blockers that cause downtime but no data loss: `--allow downtime` overrides them.
-const DOWNTIME_BLOCKERS: &[&str] = &["primary", "lastCopy"];
-
 /// The properties of a migration that select its checks.
 #[derive(Clone, Copy)]
 pub(super) struct MoveKind {
@@ -237,13 +234,10 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
             format!("{pod_name}: {}", blocker.why),
             "the other members must work without it while it is down",
         );
-        let objection = match &blocker.next {
-            Some(next) => objection.hint(format!("`{next}`")),
-            None if blocker.code == "primary" => objection.hint("run a switchover first: `kubectl stateful promote`"),
-            None => objection,
-        };
         match blocker.code {
-            code if DOWNTIME_BLOCKERS.contains(&code) => objection.allow("downtime"),
+            // These two cause downtime, but no data loss.
+            "primary" => objection.hint("run a switchover first: `kubectl stateful promote`").allow("downtime"),
+            "lastCopy" => objection.allow("downtime"),
             "roleReset" => objection.allow("role-reset"),
             // An unknown role can be overridden only for the generic engine, which has no way to query it.
             "roleUnknown" if situation.report.head.engine.engine == "generic" => objection.allow("unknown-role"),

@@ -7,6 +7,9 @@ use crate::model::{Known, NodeName, Sessions, VolumeName};
 use crate::view::table::{self, Cell, Column, OPTIONAL_RANK};
 use crate::view::{Layout, Screen, Width};
 
+/// Names of pods are never cut to less than this.
+const MIN_NAME_WIDTH: usize = 16;
+
 /// A line of the table: an ordinal, or a further PVC of the ordinal above.
 struct Line<'a> {
     row: &'a Row,
@@ -30,6 +33,10 @@ pub(super) fn write(out: &mut String, report: &Report, notes: &Notes, layout: La
     }
     if layout.width == Width::Default && max_width.is_none() {
         columns.retain(|column| column.title != "PV");
+    }
+    // The role is more important than the beginning of a long name, which the headline has.
+    if let Some(width) = max_width {
+        columns[0].abbreviate((width * 2 / 5).max(MIN_NAME_WIDTH), screen);
     }
     table::fit(&mut columns, max_width);
     table::write(out, &columns, !layout.no_headers, max_width, screen);

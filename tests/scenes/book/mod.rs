@@ -78,6 +78,8 @@ fn the_picture_is_the_beginning_of_a_real_screen() {
     let screen = format!("$ {COMMAND}\n{}", paragraphs.collect::<Vec<_>>().join("\n\n"));
     let file = Path::new(ROOT).join("docs/status.svg");
     let picture = anstyle_svg::Term::new().palette(anstyle_svg::WIN10_CONSOLE).render_svg(&screen);
+    // Faint text must stay readable on a web page.
+    let picture = picture.replace("opacity: 0.4", "opacity: 0.7").replace("#C50F1F", "#F14C4C");
     assert_current(&file, &std::fs::read_to_string(&file).unwrap_or_default(), &picture);
 }
 
