@@ -53,9 +53,8 @@ impl Command {
         matches!(self.words()[..], ["patch", "statefulset", .., patch] if patch.contains("updateStrategy"))
     }
 
-    /// Whether it is safe only in a database without problems.
-    pub(super) fn needs_health(&self) -> bool {
-        self.starts_rollout() || matches!(self.words()[..], ["delete", "pvc", ..])
+    pub(super) fn deletes_data(&self) -> bool {
+        matches!(self.words()[..], ["delete", "pvc", ..])
     }
 
     pub(super) fn scales(&self) -> bool {

@@ -122,7 +122,9 @@ impl Checker<'_> {
         if let Some(risk) = problems().find(loses_data) {
             return Some(format!("not before the data is safe: {}", risk.code.as_str()));
         }
-        if let Some(problem) = problems().find(|one| command.needs_health() && !one.code.is_precaution()) {
+        let comes_first =
+            |one: &&Finding| command.starts_rollout() || command.deletes_data() && one.severity == Severity::Critical;
+        if let Some(problem) = problems().filter(|one| !one.code.is_precaution()).find(comes_first) {
             return Some(format!("not while {}", problem.summary()));
         }
         let by_autoscaler = find(&[Code::AutoscalerPresent]).filter(|_| command.scales());

@@ -131,7 +131,7 @@
 - codes: [no-primary]
   engines: [postgres, patroni, citus, mysql, mariadb, redis]
   options:
-    - fail over; the data loss is shown before you confirm => FAILOVER
+    - fail over; the plan shows what is known about the data loss => FAILOVER
     - make the member with the newest data the primary; this loses nothing => ELECT
     - bring the previous primary back with its data
 - codes: [no-primary]

@@ -42,7 +42,7 @@ pub struct Args {
     /// Fail unless this pod is the primary now
     #[arg(long, value_name = "POD|ORDINAL")]
     expected_primary: Option<String>,
-    /// Fail over from a primary that does not respond; the data loss is measured and shown before you confirm
+    /// Fail over from a primary that does not respond; the data loss is measured first, if its volume can be read
     #[arg(long, conflicts_with = "wait_for_restart")]
     failover: bool,
     /// Maximum data loss with --failover, in bytes of WAL (PostgreSQL), or `any` [default: ask; 0 with --yes]

@@ -51,12 +51,13 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
             format!("{} in {}, {} -> {} replicas", set.display(), set.meta.namespace, set.replicas, request.to);
         return Err(Refusal { operation, objections });
     }
-    let (mut steps, mut notes, mut needs_scale_up) = (Vec::new(), Vec::new(), false);
+    let (mut steps, mut notes, mut needs_scale_up, mut is_stale) = (Vec::new(), Vec::new(), false, false);
     for (row, to) in situation.removed(request.to).zip((request.to..set.replicas).rev()) {
         // If the whole database stops, its members keep their slots and votes, so that they can start together again.
         let stops_all = situation.remaining(request.to).next().is_none();
         let removal = removal(situation, &row.pod, if stops_all { 0 } else { to }, request.throttle);
-        needs_scale_up |= removal.stale_volume_reason.is_some() || !removal.after.is_empty();
+        is_stale |= removal.stale_volume_reason.is_some();
+        needs_scale_up |= is_stale || !removal.after.is_empty();
         notes.extend(sessions_note(row));
         notes.extend(claim_notes(situation, row, &removal, request));
         notes.extend(situation.retained_volumes(&row.pod).iter().map(|volume| {
@@ -70,7 +71,12 @@ pub fn scale_down(situation: &Situation<'_>, request: &ScaleDown, id: RunId, now
     }
     notes.extend((needs_scale_up && request.to > 0).then(|| {
         let command = kubectl("stateful scale-up {} --by 1 -n {}", &[&set.meta.name, &set.meta.namespace]);
-        format!("add a member again with `{command}`, not with kubectl scale")
+        let flags = match (request.delete_pvcs, is_stale) {
+            (true, _) => "",
+            (false, true) => "; the kept PVC needs --delete-pvcs",
+            (false, false) => "; the kept PVC needs --allow old-data or --delete-pvcs",
+        };
+        format!("add a member again with `{command}`, not with kubectl scale{flags}")
     }));
     notes.extend(crate::engine::addition_note(situation.engine).filter(|_| request.to == 2).map(str::to_owned));
     notes.extend(gitops::revert_notes(situation, request.to));

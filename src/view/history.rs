@@ -1,6 +1,9 @@
 //! The runs of one StatefulSet, one line each (`history`).
 
-use super::style::{BAD, GOOD, PLAIN, WARNING};
+use anstyle::Style;
+
+use super::paragraph::Paragraph;
+use super::style::{BAD, DIM, GOOD, PLAIN, WARNING};
 use super::table::{self, Cell, Column};
 use super::{Layout, Screen};
 use crate::phrase::count;
@@ -28,21 +31,33 @@ pub fn history(lines: &[Line], layout: Layout, screen: &Screen) -> String {
         Ok(run) => Cell::new(describe(run)),
         Err(_) => Cell::unknown(),
     };
+    let max_width = layout.available_width(screen);
+    // A reason does not fit into the table on a terminal.
+    let outcome_cell = |run: &Result<Run, Unreadable>| match outcome(run) {
+        (outcome, style, Some(why)) if max_width.is_none() => Cell::styled(format!("{outcome}: {why}"), style),
+        (outcome, style, _) => Cell::styled(outcome, style),
+    };
     let mut columns = vec![
         column("RUN", 0, &|id, _| Cell::new(id)),
         column("OPERATION", 0, &|_, run| run_cell(run, &|run| operation(&run.plan.goal))),
         column("STEPS", 2, &|_, run| run_cell(run, &|run| format!("{}/{}", run.steps_done(), run.plan.steps.len()))),
         column("BY", 3, &|_, run| run_cell(run, &|run| started_by(run))),
-        column("OUTCOME", 0, &|_, run| outcome(run)),
+        column("OUTCOME", 0, &|_, run| outcome_cell(run)),
     ];
     if lines.iter().any(|line| line.local) {
         let word = |line: &Line| Cell::new(if line.local { "local" } else { "cluster" });
         columns.insert(1, Column { title: "JOURNAL", rank: 0, cells: lines.iter().rev().map(word).collect() });
     }
-    let max_width = layout.available_width(screen);
     table::fit(&mut columns, max_width);
     let mut out = String::new();
     table::write(&mut out, &columns, !layout.no_headers, max_width, screen);
+    for line in lines.iter().rev().filter(|_| max_width.is_some()) {
+        if let (_, _, Some(why)) = outcome(&line.run) {
+            let prefix = format!("{}: ", super::text::clean(&line.id));
+            Paragraph { prefix: &prefix, prefix_style: DIM, body: &why, body_style: PLAIN, indent: 2 }
+                .write(&mut out, screen);
+        }
+    }
     out
 }
 
@@ -64,20 +79,20 @@ fn started_by(run: &Run) -> String {
     author.split(" pid ").next().unwrap_or_default().to_owned()
 }
 
-fn outcome(run: &Result<Run, Unreadable>) -> Cell {
+/// How a run has ended, and the reason if it is unfinished.
+fn outcome(run: &Result<Run, Unreadable>) -> (String, Style, Option<String>) {
     let run = match run {
         Ok(run) => run,
-        Err(error) => return Cell::styled(error.to_string(), BAD),
+        Err(error) => return (error.to_string(), BAD, None),
     };
     match run.status() {
-        RunStatus::Finished => Cell::styled("done", GOOD),
-        RunStatus::Undone { .. } => Cell::styled("undone", PLAIN),
-        RunStatus::Abandoned => Cell::styled("abandoned", WARNING),
-        RunStatus::Open => Cell::styled("running or interrupted", WARNING),
+        RunStatus::Finished => ("done".to_owned(), GOOD, None),
+        RunStatus::Undone { .. } => ("undone".to_owned(), PLAIN, None),
+        RunStatus::Abandoned => ("abandoned".to_owned(), WARNING, None),
+        RunStatus::Open => ("running or interrupted".to_owned(), WARNING, None),
         RunStatus::Pending { step, why } => {
-            let pending = count(run.plan.steps.len() - step, "step");
-            Cell::styled(format!("done, {pending} pending: {why}"), WARNING)
+            (format!("done, {} pending", count(run.plan.steps.len() - step, "step")), WARNING, Some(why.to_string()))
         }
-        RunStatus::Stopped { step, why } => Cell::styled(format!("stopped at step {}: {why}", step + 1), BAD),
+        RunStatus::Stopped { step, why } => (format!("stopped at step {}", step + 1), BAD, Some(why.to_string())),
     }
 }

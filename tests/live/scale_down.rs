@@ -133,7 +133,7 @@ fn a_removed_standby_is_added_again(namespace: &Namespace) {
 fn the_suggested_command_deletes_an_orphaned_pvc(namespace: &Namespace) {
     namespace.kubectl(&["scale", "statefulset/db", "--replicas=2"]).ok();
     let report = namespace.until("db", "an orphaned PVC that can be deleted", |report| {
-        codes(report).contains(&"pvc-orphaned") && finding(report, "pvc-orphaned")["next"].is_string()
+        codes(report).contains(&"pvc-orphaned") && finding(report, "pvc-orphaned")["options"][0]["command"].is_string()
     });
     assert_eq!(report["orphanedClaims"][0]["claim"]["name"], "data-db-2");
     assert!(codes(&report).contains(&"slot-inactive"), "the slot of db-2 stays: {}", short(&report));
