@@ -91,8 +91,8 @@ fn outcome(run: &Result<Run, Unreadable>) -> (String, Style, Option<String>) {
         RunStatus::Abandoned => ("abandoned".to_owned(), WARNING, None),
         RunStatus::Open => ("running or interrupted".to_owned(), WARNING, None),
         RunStatus::Pending { step, why } => {
-            (format!("done, {} pending", count(run.plan.steps.len() - step, "step")), WARNING, Some(why.to_string()))
+            (format!("done, {} pending", count(run.plan.steps.len() - step, "step")), WARNING, Some(why.clone()))
         }
-        RunStatus::Stopped { step, why } => (format!("stopped at step {}", step + 1), BAD, Some(why.to_string())),
+        RunStatus::Stopped { step, why } => (format!("stopped at step {}", step + 1), BAD, Some(why.clone())),
     }
 }

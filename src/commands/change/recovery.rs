@@ -173,7 +173,8 @@ impl Change<'_> {
                 return refuse(format!("{message}: {why}"), can_return.then_some(hint));
             };
             let command = kubectl("stateful promote {} --to {} -n {}", &[name, from, namespace]);
-            return refuse(message, Some(format!("once it has finished, switch back with `{command}`")));
+            let when = if run.is_unfinished() { "once it has finished, " } else { "" };
+            return refuse(message, Some(format!("{when}switch back with `{command}`")));
         }
         let effects: Vec<_> = undo.steps.iter().map(|step| &step.effect).collect();
         if !undo.allows(OUT_OF_SCOPE)
