@@ -22,7 +22,7 @@ const LOST_WITH_POD: [Code; 3] = [Code::ClaimTerminating, Code::ClaimLost, Code:
 const HARMFUL_START: [Code; 2] = [Code::FormerPrimary, Code::PrimaryRestartsEmpty];
 
 /// Findings that follow from any change of the pods: a snapshot has no answers of new ones.
-const EXPECTED: [Code; 3] = [Code::PodMissing, Code::ClaimsOrphaned, Code::ProbeFailed];
+const EXPECTED: [Code; 2] = [Code::PodMissing, Code::ProbeFailed];
 
 /// Findings that their command ends without waiting for a pod.
 const MENDED_AT_ONCE: [Code; 7] = [
@@ -139,8 +139,12 @@ impl Checker<'_> {
         if let Err(why) = changes.iter().try_for_each(|command| effect::apply(command, &mut snapshot)) {
             return Verdict::Withheld(format!("not now: {why}"));
         }
-        let is_trouble =
-            |one: &Finding| one.severity == Severity::Critical || one.severity == Severity::Warning && one.is_cause();
+        // Of the precautions, only those about PDBs follow from a command itself.
+        let is_acute = |code: Code| !code.is_precaution() || matches!(code, Code::PdbBlocks | Code::PdbsOverlap);
+        let is_trouble = |one: &Finding| {
+            one.severity == Severity::Critical
+                || one.severity == Severity::Warning && one.is_cause() && is_acute(one.code)
+        };
         let remains = |one: &Finding| one.reference() == self.finding && MENDED_AT_ONCE.contains(&one.code);
         match findings(&snapshot).find(|one| remains(one) || is_trouble(one) && !known.contains(&one.code)) {
             Some(new) => Verdict::Withheld(format!("not now: afterwards, {}", new.summary())),

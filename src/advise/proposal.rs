@@ -9,7 +9,7 @@ use crate::analyze::report::{Report, Safe};
 use crate::engine;
 use crate::model::{PodName, Snapshot, Uid};
 use crate::phrase::kubectl;
-use crate::plan::{Objection, Plan, RunId};
+use crate::plan::{Objection, ObjectionKind, Plan, RunId};
 use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Situation, Strategy};
 
 /// A change by this program that a finding suggests.
@@ -89,7 +89,11 @@ impl Checker<'_> {
                 let request = Migrate { strategy: *strategy, allowed, ..Migrate::default() };
                 Some(objections_to(planner::migrate(&of_member(pod)?, pod, &request, id, now)))
             }
-            Proposal::Finish(pod) => Some(objections_to(planner::finish(&of_member(pod)?, pod, id, now))),
+            // A cleanup is not urgent: its command tells the user to wait.
+            Proposal::Finish(pod) => {
+                let objections = objections_to(planner::finish(&of_member(pod)?, pod, id, now));
+                Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
+            }
             Proposal::Repair(primary) => {
                 let request = Promote { allowed, ..Promote::default() };
                 let situation = promoted(&request)?;

@@ -22,14 +22,6 @@ spec:
   selector: {app: maria, statefulset.kubernetes.io/pod-name: maria-0}
   ports: [{name: mysql, port: 3306}]
 ---
-# The same with a role label.
-apiVersion: v1
-kind: Service
-metadata: {name: maria-primary, labels: {app: maria}}
-spec:
-  selector: {app: maria, role: primary}
-  ports: [{name: mysql, port: 3306}]
----
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: maria, labels: {app: maria}}

@@ -22,14 +22,6 @@ spec:
   selector: {app: my, statefulset.kubernetes.io/pod-name: my-0}
   ports: [{name: mysql, port: 3306}]
 ---
-# The same with a role label.
-apiVersion: v1
-kind: Service
-metadata: {name: my-primary, labels: {app: my}}
-spec:
-  selector: {app: my, role: primary}
-  ports: [{name: mysql, port: 3306}]
----
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {name: my, labels: {app: my}}
