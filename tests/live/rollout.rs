@@ -20,6 +20,9 @@ fn the_suggested_commands_free_a_rollout_that_is_stuck_at_a_broken_revision() {
 
     // First the template is reverted. That is not enough: the controller waits for the broken pod.
     let typed = run_suggestion(stuck);
+    let revision = typed.split(' ').skip_while(|word| *word != "controllerrevision").nth(1).expect("a revision");
+    let number = namespace.kubectl(&["get", "controllerrevision", revision, "-o", "jsonpath={.revision}"]).ok();
+    namespace.kubectl(&["rollout", "undo", "statefulset/q", "--to-revision", number.trim()]).ok();
     let report = namespace.until("q", "the old revision is the broken one", |report| {
         codes(report).contains(&"rollout-stuck")
             && finding(report, "rollout-stuck")["message"].to_string().contains("has an old revision")
@@ -31,7 +34,7 @@ fn the_suggested_commands_free_a_rollout_that_is_stuck_at_a_broken_revision() {
     namespace.until("q", "all ready again", |report| {
         report["head"]["ready"] == 2 && report["head"]["rollout"]["state"] == "complete"
     });
-    proves(format!("`{typed}`, then `{deleted}` free a stuck rollout"));
+    proves(format!("`{typed}`, an undo to that revision, then `{deleted}` free a stuck rollout"));
 }
 
 #[test]
