@@ -81,7 +81,7 @@ fn replace_pod(snapshot: &mut Snapshot, name: &str) -> Result<(), String> {
     {
         return Err(format!("it is not created again until {} is ready", set.pod_name(lower)));
     }
-    let is_held = matches!(set.update, UpdateStrategy::RollingUpdate { partition, .. } if ordinal < set.first_ordinal.saturating_add(partition));
+    let is_held = set.is_held_by_partition(ordinal);
     let revision = if is_held { &set.status.current_revision } else { &set.status.update_revision };
     for pod in snapshot.pods.iter_mut().filter(|pod| pod.meta.name == name) {
         pod.meta.labels.insert(REVISION_LABEL.to_owned(), revision.clone());

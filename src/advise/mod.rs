@@ -63,6 +63,24 @@ enum Verdict {
     Withheld(String),
 }
 
+impl Verdict {
+    /// The option that is shown for a command with this verdict.
+    fn amend(self, action: String, command: String) -> Option<Remedy> {
+        // The rest of the action describes the command without overrides.
+        let brief = action.split(';').next().unwrap_or_default();
+        let (action, command) = match self {
+            Self::Safe => (action, Some(command)),
+            Self::Needless => return None,
+            Self::NeedsOverride { allowed, why } => (
+                format!("{brief} (needs --allow, because {why})"),
+                Some(format!("{command} --allow {} --dry-run", allowed.join(","))),
+            ),
+            Self::Withheld(why) => (format!("{brief} ({why})"), None),
+        };
+        Some(Remedy { action, command })
+    }
+}
+
 struct Checker<'a> {
     snapshot: &'a Snapshot,
     criteria: &'a Criteria,
@@ -76,25 +94,19 @@ struct Checker<'a> {
 
 impl Checker<'_> {
     fn check(&self, finding: &mut Finding) {
-        let next = finding.next.take_if(|command| !matches!(self.judge(command), Verdict::Safe));
-        let next = next.map(|command| Remedy { action: command::summary(&command), command: Some(command) });
-        finding.options = next.into_iter().chain(finding.options.drain(..)).filter_map(|one| self.amend(one)).collect();
-    }
-
-    fn amend(&self, option: Remedy) -> Option<Remedy> {
-        let Remedy { action, command: Some(command) } = option else { return Some(option) };
-        // The rest of the action describes the command without overrides.
-        let brief = action.split(';').next().unwrap_or_default();
-        let (action, command) = match self.judge(&command) {
-            Verdict::Safe => (action, Some(command)),
-            Verdict::Needless => return None,
-            Verdict::NeedsOverride { allowed, why } => (
-                format!("{brief} (needs --allow, because {why})"),
-                Some(format!("{command} --allow {} --dry-run", allowed.join(","))),
-            ),
-            Verdict::Withheld(why) => (format!("{brief} ({why})"), None),
+        let check_option = |option: Remedy| match option.command {
+            Some(command) => self.judge(&command).amend(option.action, command),
+            None => Some(option),
         };
-        Some(Remedy { action, command })
+        finding.options = finding.options.drain(..).filter_map(check_option).collect();
+        let Some(command) = finding.next.take() else { return };
+        let verdict = self.judge(&command);
+        if matches!(verdict, Verdict::Safe) {
+            finding.next = Some(command);
+        } else {
+            // Only an option can have a reason.
+            finding.options.splice(..0, verdict.amend(command::summary(&command), command));
+        }
     }
 
     fn judge(&self, text: &str) -> Verdict {

@@ -48,11 +48,13 @@ pub(super) fn suggest_switchover(
     let mut blockers =
         rows.iter_mut().filter_map(|row| if let Safe::No(all) = &mut row.safe { Some(all) } else { None }).flatten();
     let Some(blocker) = blockers.find(|blocker| blocker.code == "primary") else { return };
+    if !engine::by_name(&head.engine.engine).is_some_and(|engine| engine.is_verified) {
+        return;
+    }
     let snapshot = snapshot.around(&head.uid);
     let situation = Situation::new(&snapshot, &head.uid, container, criteria);
     let candidates = situation.and_then(|situation| planner::candidates(&situation, &Promote::default()).ok());
-    let is_verified = engine::by_name(&head.engine.engine).is_some_and(|engine| engine.is_verified);
-    if is_verified && candidates.iter().flatten().any(Candidate::is_eligible) {
+    if candidates.iter().flatten().any(Candidate::is_eligible) {
         blocker.next = Some(kubectl("stateful promote {} -n {}", &[&head.name, &head.namespace]));
     }
 }

@@ -325,8 +325,7 @@ impl<'s, 'a> Subject<'s, 'a> {
 /// Whether the PVC of an ordinal is clearly older than those of all others.
 fn has_oldest_claim(set: &SetContext<'_>, own: &OrdinalContext<'_>) -> bool {
     let others = set.ordinals.iter().filter(|other| other.name != own.name);
-    let claim = own.claims.first().and_then(|pvc| pvc.claim);
-    claim.is_some_and(|claim| claim.predates(others.filter_map(|other| other.claims.first()?.claim)))
+    own.first_claim().is_some_and(|claim| claim.predates(others.filter_map(OrdinalContext::first_claim)))
 }
 
 /// Splits a text at its first `{word}`. Other braces are those of JSON.

@@ -85,7 +85,12 @@ pub(super) struct OrdinalContext<'a> {
     pub(super) claims: Vec<ClaimContext<'a>>,
 }
 
-impl OrdinalContext<'_> {
+impl<'a> OrdinalContext<'a> {
+    /// The PVC whose age stands for that of the member's data.
+    pub(super) fn first_claim(&self) -> Option<&'a Claim> {
+        self.claims.first()?.claim
+    }
+
     pub(super) fn is_ready(&self) -> bool {
         self.state == PodState::Ready
     }

@@ -292,7 +292,7 @@ impl ReplicationCheck<'_, '_> {
 
     /// The members of the cluster whose first PVC is clearly older than all PVCs of the others.
     fn oldest_cluster<'c, 'm>(&self, clusters: &'c BTreeMap<&str, Vec<&'m Member>>) -> Option<&'c Vec<&'m Member>> {
-        let claim = |member: &&Member| self.database.ordinal_of(&member.pod)?.claims.first()?.claim;
+        let claim = |member: &&Member| self.database.ordinal_of(&member.pod)?.first_claim();
         let is_oldest = |(id, members): &(&&str, &Vec<&Member>)| {
             let others =
                 || clusters.iter().filter(|(other, _)| other != id).flat_map(|(_, members)| members).filter_map(claim);
@@ -367,7 +367,7 @@ impl ReplicationCheck<'_, '_> {
 
     fn check_sync_standbys(&self, findings: &mut Findings) {
         let Some(rule) = &self.topology.sync else { return };
-        let Some(confirming) = rule.confirming.value().filter(|confirming| **confirming < rule.wanted) else { return };
+        let Some(confirming) = rule.too_few() else { return };
         let predicate = format!("has {confirming} of {} synchronous replicas ({})", rule.wanted, rule.setting);
         findings.add(
             self.workload_finding(Severity::Critical, Code::SyncStandbyMissing, predicate)

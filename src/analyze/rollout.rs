@@ -19,7 +19,7 @@ pub(super) fn of(context: &SetContext<'_>) -> Rollout {
     let UpdateStrategy::RollingUpdate { partition, .. } = &context.workload.update else {
         return Rollout::WaitsForDeletion { updated };
     };
-    if outdated.iter().all(|entry| entry.ordinal < first_updated(context, *partition)) {
+    if outdated.iter().all(|entry| context.workload.is_held_by_partition(entry.ordinal)) {
         return Rollout::Partitioned { updated, partition: *partition };
     }
     match find_blocking_pod(context) {
@@ -42,8 +42,7 @@ fn is_outdated(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
 
 /// Whether a pod would get the current template if it were deleted, and another one is ready with that.
 pub(super) fn is_left_behind(context: &SetContext<'_>, ordinal: &OrdinalContext<'_>) -> bool {
-    let is_held = matches!(context.workload.update, UpdateStrategy::RollingUpdate { partition, .. } if ordinal.ordinal < first_updated(context, partition));
-    !is_held
+    !context.workload.is_held_by_partition(ordinal.ordinal)
         && is_outdated(context, ordinal)
         && context.desired_ordinals().any(|other| other.is_ready() && is_updated(context, other))
 }

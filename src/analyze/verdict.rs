@@ -43,7 +43,7 @@ pub(super) fn describe(
 
 /// Whether the primary lacks the replicas that it requires for a write.
 fn reports_blocked_writes(topology: &Topology) -> bool {
-    topology.sync.as_ref().is_some_and(|rule| rule.confirming.value().is_some_and(|count| *count < rule.wanted))
+    topology.sync.as_ref().is_some_and(|rule| rule.too_few().is_some())
         || topology.findings.iter().any(|finding| finding.code == Code::MinReplicasUnmet)
 }
 

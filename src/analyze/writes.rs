@@ -94,8 +94,7 @@ fn find_former_primary(
         Some((ordinal, services.into_iter().find(selects_former)?))
     })?;
     let (pod, name) = (former.name.as_str(), service.meta.name.as_str());
-    let first_claim = |ordinal: &OrdinalContext<'_>| ordinal.claims.first()?.claim.cloned();
-    let is_newer = first_claim(former).zip(first_claim(present)).is_some_and(|(old, new)| old.predates([&new]));
+    let is_newer = former.first_claim().zip(present.first_claim()).is_some_and(|(old, new)| old.predates([new]));
     if is_newer && !topology.members.iter().any(is_receiving) {
         let predicate =
             format!("is a primary that may have started empty: service/{name} selects {pod}, whose PVC is older");

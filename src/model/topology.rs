@@ -290,6 +290,14 @@ pub struct SyncRule {
     pub confirming: Known<u32>,
 }
 
+impl SyncRule {
+    /// The number of confirming replicas, if it is known to be too low for a commit.
+    #[must_use]
+    pub fn too_few(&self) -> Option<u32> {
+        self.confirming.value().copied().filter(|confirming| *confirming < self.wanted)
+    }
+}
+
 /// The number of client sessions by state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

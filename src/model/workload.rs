@@ -128,6 +128,12 @@ impl Workload {
         format!("statefulset/{}", self.meta.name)
     }
 
+    /// Whether the partition of a rolling update keeps an ordinal on the old revision. It counts from the first ordinal.
+    #[must_use]
+    pub fn is_held_by_partition(&self, ordinal: u32) -> bool {
+        matches!(self.update, UpdateStrategy::RollingUpdate { partition, .. } if ordinal < self.first_ordinal.saturating_add(partition))
+    }
+
     /// The reference by which its pods name it as their controller.
     #[must_use]
     pub fn as_owner(&self) -> super::OwnerReference {
