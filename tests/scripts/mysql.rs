@@ -328,6 +328,12 @@ fn replication_password_may_contain_a_backslash() {
 
 /// Disconnects the primary, commits some transactions on it, and stops its process: it no longer responds.
 fn fail_primary(set: &StatefulSet, rows: usize) {
+    // Otherwise a replica that is delayed by a busy machine adds to the data loss.
+    let tables = "SELECT count(*) FROM information_schema.tables WHERE table_schema = 'shop'";
+    for ordinal in 1..set.pods.len() {
+        let has_data = || sql(set, ordinal, tables) == "1" && self::rows(set, ordinal) == "3";
+        eventually("a replica with all rows", || has_data().then_some(()).ok_or_else(|| "it is behind".to_owned()));
+    }
     set.disconnect(0);
     for number in 0..rows {
         sql(set, 0, &format!("INSERT INTO shop.written VALUES ({})", 100 + number));

@@ -260,6 +260,9 @@ fn synchronous_replication_continues_after_a_switchover() {
 
 /// Disconnects a primary, commits three transactions on it, and stops its main process: it no longer responds.
 fn fail_primary(set: &StatefulSet, ordinal: usize) {
+    // Otherwise a standby that is delayed by a busy machine is refused as a candidate.
+    let behind = "SELECT count(*) FROM pg_stat_replication WHERE flush_lsn IS DISTINCT FROM pg_current_wal_flush_lsn()";
+    eventually("standbys with all WAL", || Some(sql(set, ordinal, behind)).filter(|n| n != "0").map_or(Ok(()), Err));
     set.disconnect(ordinal);
     for number in 201..204 {
         sql(set, ordinal, &format!("INSERT INTO written VALUES ({number})"));
