@@ -140,8 +140,8 @@ fn orphaned_prepared_transactions(subject: &str, server: &Server) -> Option<Find
             Code::PreparedTransactions,
             subject,
             format!(
-                "{subject} has {} prepared transactions, the oldest is {} old",
-                prepared.count,
+                "{subject} has {}, the oldest is {} old",
+                phrase::count(prepared.count, "prepared transaction"),
                 phrase::duration(oldest_ms / 1000)
             ),
         )

@@ -282,7 +282,7 @@ fn forgotten_prepared_transactions_are_found() {
     let old = recorded("postgres/15/sessions-db-0.json").replace("\"oldest_ms\": 2079", "\"oldest_ms\": 11520000");
     let topology = read(&ENGINE, &pods(), &[probe_stdout("db-0", "postgres", &old)]);
     let [finding] = topology.findings.as_slice() else { panic!("{:?}", topology.findings) };
-    assert_eq!(finding.message, "pod/db-0 has 1 prepared transactions, the oldest is 3h12m old");
+    assert_eq!(finding.message, "pod/db-0 has 1 prepared transaction, the oldest is 3h12m old");
 }
 
 #[test]
