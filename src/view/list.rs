@@ -153,6 +153,9 @@ pub fn render(lines: &[Line], namespaces: Namespaces, layout: Layout, screen: &S
     let max_width = layout.available_width(screen);
     columns.push(findings_column(lines, max_width.map(|_| MIN_FINDINGS_WIDTH), screen));
     table::fit(&mut columns, max_width);
+    if let Some(max_width) = max_width {
+        shorten_names(&mut columns, lines, max_width, screen);
+    }
     let left = max_width.map(|max_width| table::last_column_width(&columns, max_width));
     columns.pop();
     columns.push(findings_column(lines, left, screen));
@@ -170,6 +173,22 @@ pub fn render(lines: &[Line], namespaces: Namespaces, layout: Layout, screen: &S
 const MIN_FINDINGS_WIDTH: usize = 28;
 /// Messages are not cut to fewer columns than this.
 const MIN_MESSAGE_WIDTH: usize = 10;
+/// Names are not cut to fewer columns than this.
+const MIN_NAME_WIDTH: usize = 12;
+
+/// Shortens namespaces and names, but only if the table is too wide even without the messages: users need the names for commands.
+fn shorten_names(columns: &mut [Column], lines: &[Line], max_width: usize, screen: &Screen) {
+    let messages = columns.last().map_or(0, Column::width) - findings_column(lines, Some(0), screen).width();
+    if table::excess(columns, max_width) <= messages {
+        return;
+    }
+    for title in ["NAMESPACE", "NAME"] {
+        let excess = table::excess(columns, max_width);
+        if let Some(column) = columns.iter_mut().find(|column| column.title == title) {
+            column.cut_middle(column.width().saturating_sub(excess).max(MIN_NAME_WIDTH), screen);
+        }
+    }
+}
 
 fn findings_column(lines: &[Line], max_width: Option<usize>, screen: &Screen) -> Column {
     Column {

@@ -1,5 +1,7 @@
 //! A table that leaves out less important columns if it does not fit.
 
+use std::collections::HashSet;
+
 use anstyle::Style;
 use comfy_table::{ContentArrangement, Table as Layouter, presets};
 
@@ -75,12 +77,30 @@ impl Column {
             if excess == 0 { cell.text.clone() } else { dots.chars().chain(end).collect() }
         };
         let names: Vec<String> = self.cells.iter().map(short).collect();
-        if names.iter().collect::<std::collections::HashSet<_>>().len() == names.len() {
+        if names.iter().collect::<HashSet<_>>().len() == names.len() {
             self.cells.iter_mut().zip(names).for_each(|(cell, name)| cell.text = name);
         }
     }
 
-    fn width(&self) -> usize {
+    /// Cuts the middle of names that are longer than `limit`. If different names would look equal, it cuts elsewhere, or less.
+    pub(super) fn cut_middle(&mut self, limit: usize, screen: &Screen) {
+        let count_different = |names: &[String]| names.iter().collect::<HashSet<_>>().len();
+        let full: Vec<String> = self.cells.iter().map(|cell| cell.text.clone()).collect();
+        let different = count_different(&full);
+        let cuts = (limit..self.width()).flat_map(|limit| {
+            let mut starts: Vec<usize> = (0..limit).collect();
+            starts.sort_by_key(|start| start.abs_diff(limit / 2));
+            starts.into_iter().map(move |start| (limit, start))
+        });
+        let mut candidates = cuts.map(|(limit, start)| {
+            full.iter().map(|name| text::cut_after(name, start, limit, screen.unicode)).collect::<Vec<_>>()
+        });
+        if let Some(names) = candidates.find(|names| count_different(names) == different) {
+            self.cells.iter_mut().zip(names).for_each(|(cell, name)| cell.text = name);
+        }
+    }
+
+    pub(super) fn width(&self) -> usize {
         let cells = self.cells.iter().map(|cell| text::width(&cell.text)).max().unwrap_or(0);
         cells.max(text::width(self.title))
     }
@@ -98,6 +118,11 @@ pub(super) fn fit(columns: &mut Vec<Column>, width: Option<usize>) {
             columns.remove(least);
         }
     }
+}
+
+/// By how many columns the table is wider than `width`, with narrow gaps.
+pub(super) fn excess(columns: &[Column], width: usize) -> usize {
+    required_width(columns, NARROW_GAP).saturating_sub(width)
 }
 
 /// The maximum width of the last column in a table that fits into `width`.

@@ -60,6 +60,18 @@ pub fn cut(text: &str, columns: usize, unicode: bool) -> Cow<'_, str> {
     Cow::Owned(format!("{}{dots}", head.trim_end()))
 }
 
+/// Cuts a name to `columns`: keeps up to `start` characters, then an ellipsis, then as much of its end as fits.
+pub(super) fn cut_after(name: &str, start: usize, columns: usize, unicode: bool) -> String {
+    let length = name.chars().count();
+    if length <= columns {
+        return name.to_owned();
+    }
+    let dots = if unicode { "…" } else { "..." };
+    let kept = columns.saturating_sub(width(dots));
+    let start = start.min(kept);
+    name.chars().take(start).chain(dots.chars()).chain(name.chars().skip(length - (kept - start))).collect()
+}
+
 /// Wraps a cleaned string at spaces: the first line has `first` columns, the others `rest`.
 ///
 /// Words and commands in backticks are never broken, even if they are longer than a line, so that they can be copied.

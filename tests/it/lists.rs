@@ -63,3 +63,47 @@ fn without_roles_the_list_omits_their_columns() {
     2 StatefulSets, no warnings
     ");
 }
+
+/// The list of all namespaces at 80 columns, in which the first StatefulSet is broken.
+fn list_of(names: &[(&str, &str)], unicode: bool) -> String {
+    let line = |(at, (namespace, name)): (usize, &(&str, &str))| {
+        let mut report = if at == 0 { reports::broken() } else { reports::healthy() };
+        (report.head.namespace, report.head.name) = ((*namespace).into(), (*name).into());
+        Line::of(&report)
+    };
+    let lines: Vec<Line> = names.iter().enumerate().map(line).collect();
+    list::render(&lines, Namespaces::Shown, Layout::default(), &Screen { unicode, ..AT_80 })
+}
+
+#[test]
+fn long_names_lose_their_middle() {
+    let namespace = "customer-analytics-platform-production-europe-west-frankfurt-01";
+    let name = "customer-analytics-warehouse-postgresql-high-availability-main1";
+    insta::assert_snapshot!(list_of(&[(namespace, name), (namespace, "db"), ("shop", name)], true), @"
+    NAMESPACE     NAME                           READY  FINDINGS
+    custom…rt-01  customer-analy…lability-main1  2/3    1 critical: NO PRIMARY; nod…
+    custom…rt-01  db                             3/3    -
+    shop          customer-analy…lability-main1  3/3    -
+
+    3 StatefulSets, 1 critical
+    ");
+}
+
+#[test]
+fn names_that_fit_without_the_messages_stay_complete() {
+    let name = "prometheus-kube-prometheus-stack-prometheus";
+    assert!(list_of(&[("monitoring", name)], true).contains(name));
+}
+
+#[test]
+fn names_that_differ_in_any_one_character_fit_and_stay_different() {
+    let one = "a".repeat(63);
+    for (at, unicode) in (0..63).flat_map(|at| [(at, true), (at, false)]) {
+        let other = format!("{}b{}", &one[..at], &one[at + 1..]);
+        for (names, column) in [([(&*one, &*one), (&other, &one)], 0), ([(&one, &one), (&one, &other)], 1)] {
+            let list = list_of(&names, unicode);
+            let cell = |row: usize| list.lines().nth(row).unwrap().split_whitespace().nth(column);
+            assert!(cell(1) != cell(2) && list.lines().all(|line| line.chars().count() <= 80), "{list}");
+        }
+    }
+}
