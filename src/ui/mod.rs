@@ -20,7 +20,7 @@ pub use colour::ColourChoice;
 pub use progress::Progress;
 pub use redraw::Redraw;
 
-use crate::view::{CommandFlags, Screen, text};
+use crate::view::{CommandFlags, Screen, style, text};
 use size::Size;
 
 /// Which messages are shown besides the result.
@@ -169,7 +169,7 @@ impl Ui {
 
     /// Shows a warning.
     pub fn warn(&self, message: &str) {
-        self.write_message("warning: ", AnsiColor::Yellow.on_default().bold(), message);
+        self.write_message("warning: ", style::WARNING.bold(), message);
     }
 
     /// Shows an error.
@@ -180,7 +180,7 @@ impl Ui {
     /// Shows what to do next.
     pub fn hint(&self, message: &str) {
         if self.verbosity != Verbosity::Quiet {
-            self.write_message("hint: ", AnsiColor::Cyan.on_default().bold(), message);
+            self.write_message("hint: ", style::COMMAND.bold(), message);
         }
     }
 

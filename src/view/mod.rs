@@ -19,7 +19,7 @@ mod paragraph;
 pub mod plan;
 pub mod refusal;
 pub mod status;
-mod style;
+pub(crate) mod style;
 mod table;
 pub mod text;
 

@@ -72,12 +72,12 @@ fn a_healthy_database_in_colour() {
     ^[2m  rollout   ^[0mrevision 6d5f8b7c9 complete; pdb/db allows 1 disruption
 
     ^[2mPOD^[0m    ^[2mREADY^[0m   ^[2mROLE^[0m      ^[2mLAG^[0m       ^[2mSESSIONS^[0m   ^[2mPVC^[0m         ^[2mUSED^[0m   ^[2mNODE^[0m     ^[2mSAFE^[0m
-    db-0   yes     primary   ^[2m-^[0m         12 (3)     data-db-0   12%    node-1   ^[33mno (1)^[0m
-    db-1   yes     replica   0B 0s     4 (0)      data-db-1   12%    node-2   ^[32myes^[0m
-    db-2   yes     replica   18Mi 4s   0 (0)      data-db-2   12%    node-3   ^[32myes^[0m
+    db-0   yes     primary   ^[2m-^[0m         12 (3)     data-db-0   12%    node-1   ^[38;5;136mno (1)^[0m
+    db-1   yes     replica   0B 0s     4 (0)      data-db-1   12%    node-2   ^[38;5;28myes^[0m
+    db-2   yes     replica   18Mi 4s   0 (0)      data-db-2   12%    node-3   ^[38;5;28myes^[0m
 
     ^[2m(1) ^[0mprimary: writes stop until another member is promoted
-        ^[36mkubectl stateful promote db -n shop^[0m
+        ^[38;5;32mkubectl stateful promote db -n shop^[0m
     ");
 }
 
@@ -172,12 +172,12 @@ fn a_broken_database_in_colour() {
     ^[2m          ^[0m^[2mthe data of db-0 is on a local volume of this node^[0m
     ^[2m          leads to: ^[0m^[2mstatefulset/db has no primary^[0m
               - fail over; the data loss is shown before you confirm
-                ^[36mkubectl stateful promote db --failover -n shop^[0m
+                ^[38;5;32mkubectl stateful promote db --failover -n shop^[0m
               - bring the node back
 
-    ^[33mWARNING   ^[0mpvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
+    ^[38;5;136mWARNING   ^[0mpvc/data-db-3 is orphaned: the StatefulSet has ordinals 0-2
     ^[2m          ^[0m^[2mdb-3 would start with this old data after a scale-up^[0m
-              ^[36mkubectl delete pvc data-db-3 -n shop^[0m
+              ^[38;5;32mkubectl delete pvc data-db-3 -n shop^[0m
 
     ^[2m  engine    ^[0mPostgreSQL 15.18 (image postgres:15), timeline 4
     ^[2m  storage   ^[0mfast-local, pinned to nodes; PVCs kept on scale-down and deletion
@@ -187,9 +187,9 @@ fn a_broken_database_in_colour() {
     ^[2m  safe      ^[0mno pod is safe to stop
 
     ^[2mPOD^[0m   ^[2mREADY^[0m        ^[2mROLE^[0m     ^[2mLAG^[0m      ^[2mSESSIONS^[0m  ^[2mPVC^[0m        ^[2mNODE^[0m    ^[2mSAFE^[0m
-    db-0  ^[31mterminating^[0m  ^[33munknown^[0m  ^[2munknown^[0m  ^[2munknown^[0m   data-db-0  node-1  ^[33mno (1,2)^[0m
-    db-1  yes          replica  0B ?     4 (0)     data-db-1  node-2  ^[33mno (2,3)^[0m
-    db-2  yes          replica  2Mi ?    0 (0)     data-db-2  node-3  ^[33mno (2,3)^[0m
+    db-0  ^[31mterminating^[0m  ^[38;5;136munknown^[0m  ^[2munknown^[0m  ^[2munknown^[0m   data-db-0  node-1  ^[38;5;136mno (1,2)^[0m
+    db-1  yes          replica  0B ?     4 (0)     data-db-1  node-2  ^[38;5;136mno (2,3)^[0m
+    db-2  yes          replica  2Mi ?    0 (0)     data-db-2  node-3  ^[38;5;136mno (2,3)^[0m
 
     ^[2m(1) ^[0mit is already terminating
     ^[2m(2) ^[0mthere is no primary: this may be the newest copy
