@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::Serialize;
 
 use crate::model::{
-    ClaimName, Database, Finding, Known, Lag, Namespace, NodeName, PodName, Recognised, Role, Sessions, Severity,
+    ClaimName, Code, Database, Finding, Known, Lag, Namespace, NodeName, PodName, Recognised, Role, Sessions, Severity,
     SyncRule, SyncState, Uid, VolumeName, WorkloadName,
 };
 
@@ -34,6 +34,19 @@ impl Report {
     #[must_use]
     pub fn first_problem(&self) -> Option<&Finding> {
         self.causes().next().filter(|finding| finding.severity != Severity::Note)
+    }
+
+    /// Whether every member is ready and was measured, and there is no warning. Unknown is not healthy.
+    #[must_use]
+    pub fn is_healthy(&self) -> bool {
+        let is_missing_information =
+            |finding: &Finding| matches!(finding.code, Code::NotRead | Code::ProbeFailed | Code::CredentialsMissing);
+        self.head.replicas > 0
+            && self.head.ready == self.head.replicas
+            && self.head.alarm.is_empty()
+            && self.first_problem().is_none()
+            && !self.findings.iter().any(is_missing_information)
+            && self.rows.iter().all(Row::is_measured)
     }
 
     /// Combines the reports of the StatefulSets of one database. The head has the name and the counts of the database; its other
@@ -266,6 +279,16 @@ pub struct Row {
     /// The unknown facts in addition to [`Safe::No`]. A plan that ignores all reasons of `No` must still check them.
     #[serde(skip)]
     pub also_unknown: Vec<Blocker>,
+}
+
+impl Row {
+    /// Whether its role, its lag and all facts for `safe` are known. Some engines measure the lag only in bytes or only in time.
+    fn is_measured(&self) -> bool {
+        self.role.value().is_some()
+            && self.lag.as_ref().is_none_or(|lag| lag.bytes.value().is_some() || lag.delay_ms.value().is_some())
+            && !matches!(self.safe, Safe::Unknown(_))
+            && self.also_unknown.is_empty()
+    }
 }
 
 /// Whether all members are peers, so that there is no primary.

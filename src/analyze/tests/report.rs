@@ -25,6 +25,23 @@ fn a_healthy_cluster_has_no_findings() {
 }
 
 #[test]
+fn a_database_is_healthy_only_without_warnings_and_unknown_values() {
+    assert!(TestCluster::healthy().report().is_healthy());
+    assert!(TestCluster::with(|cluster| cluster.snapshot.pdbs.clear()).report().is_healthy(), "only a note");
+    let changes: [Change; 6] = [
+        |cluster| cluster.node_down(1),
+        |cluster| cluster.not_ready(2),
+        |cluster| cluster.set().replicas = 0,
+        |cluster| cluster.gap(Resource::Nodes, "forbidden"),
+        |cluster| cluster.member(2).role = Known::Unknown("timeout".to_owned()),
+        TestCluster::without_roles,
+    ];
+    for (at, change) in changes.into_iter().enumerate() {
+        assert!(!TestCluster::with(change).report().is_healthy(), "change {at}");
+    }
+}
+
+#[test]
 fn unreadable_objects_are_one_finding_and_not_reported_as_missing() {
     let cluster = TestCluster::with(|cluster| {
         let snapshot = &mut cluster.snapshot;

@@ -72,6 +72,7 @@ fn headline(report: &Report) -> String {
     let ready = match head.replicas {
         // The verdict is "scaled to 0" then.
         0 => None,
+        replicas if report.is_healthy() => Some(format!("healthy, {}/{replicas} ready", head.ready)),
         replicas => Some(format!("{}/{replicas} ready", head.ready)),
     };
     let verdict = match report.first_problem() {
