@@ -152,17 +152,3 @@ fn a_user_of_one_namespace_sees_the_causes_there_and_what_was_not_read() {
         assert!(not_read["message"].as_str().unwrap().contains("PVs, StorageClasses, nodes"), "{name}: {not_read:#}");
     }
 }
-
-#[test]
-fn the_examples_in_the_documentation_are_messages_of_these_cases() {
-    let reports: Vec<Value> = Case::all().iter().flat_map(Case::reports).collect();
-    for section in include_str!("../../docs/findings.md").split("\n### ").skip(1) {
-        let (code, example) = (
-            section.lines().next().unwrap(),
-            section.lines().nth(1).unwrap().trim_start_matches("- **Example**:").trim_matches(['`', ' ']),
-        );
-        let messages: Vec<&Value> =
-            findings(&reports).filter(|one| one["code"] == code).map(|one| &one["message"]).collect();
-        assert!(messages.is_empty() || messages.iter().any(|message| *message == example), "{example}: {messages:#?}");
-    }
-}

@@ -2,14 +2,11 @@
 //!
 //! A `console` block runs in the scene that the last `<!-- scene: NAME -->` of its page names (`scenes.rs`).
 
+mod commands;
+mod findings;
 mod scenes;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
-
-use clap::error::ErrorKind;
-
-use crate::program::require_program;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -49,9 +46,12 @@ fn with_screens(page: &str) -> String {
     updated
 }
 
+fn is_id(word: &str) -> bool {
+    word.len() > 15 && word.starts_with("20") && word.contains('-')
+}
+
 /// Masks the IDs of runs, which are their times.
 fn without_ids(text: &str) -> Vec<&str> {
-    let is_id = |word: &str| word.len() > 15 && word.starts_with("20") && word.contains('-');
     text.split([' ', '\n']).map(|word| if is_id(word) { "ID" } else { word }).collect()
 }
 
@@ -81,49 +81,6 @@ fn the_picture_is_the_beginning_of_a_real_screen() {
     // Faint text must stay readable on a web page.
     let picture = picture.replace("opacity: 0.4", "opacity: 0.7").replace("#C50F1F", "#F14C4C");
     assert_current(&file, &std::fs::read_to_string(&file).unwrap_or_default(), &picture);
-}
-
-/// The arguments of each call of kubectl in a page: in backticks, or at the beginning of a line of a block.
-fn kubectl_commands(page: &str) -> Vec<Vec<String>> {
-    let commands = page.split("```").enumerate().flat_map(|(at, text)| -> Vec<&str> {
-        if at % 2 == 1 { text.lines().map(str::trim).collect() } else { text.split('`').skip(1).step_by(2).collect() }
-    });
-    let arguments = |command: &str| {
-        let words = shell_words::split(command.strip_prefix("kubectl ")?).unwrap_or_else(|_| panic!("{command}"));
-        Some(words.into_iter().take_while(|word| !["|", ">", "&&", "\\"].contains(&word.as_str())).collect())
-    };
-    commands.filter_map(arguments).collect()
-}
-
-#[test]
-fn every_command_is_accepted_by_its_program() {
-    let mut commands: Vec<Vec<String>> = pages().iter().flat_map(|(_, text)| kubectl_commands(text)).collect();
-    commands.sort();
-    commands.dedup();
-    assert!(commands.len() > 50, "{commands:?}");
-    for words in commands {
-        let error = match words[0].as_str() {
-            "stateful" if words.iter().any(|word| word.starts_with('[') || word == "COMMAND") => None,
-            "stateful" => {
-                let error = kubectl_stateful::cli::parser().try_get_matches_from(&words).err();
-                let is_fragment = [
-                    ErrorKind::MissingRequiredArgument,
-                    ErrorKind::DisplayHelp,
-                    ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand,
-                ];
-                error.filter(|error| !is_fragment.contains(&error.kind())).map(|error| error.to_string())
-            }
-            // `tests/release` installs with the real krew.
-            "krew" => None,
-            // kubectl parses all flags before it prints its help.
-            _ => {
-                let own = words.iter().take_while(|word| *word != "--");
-                let output = Command::new(require_program("kubectl")).args(own).arg("--help").output().unwrap();
-                (!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into_owned())
-            }
-        };
-        assert_eq!(error, None, "kubectl {}", words.join(" "));
-    }
 }
 
 #[test]

@@ -15,6 +15,8 @@ pub(super) fn named(name: &str) -> Scene {
         "dead-node" => dead_node(),
         "full-volume" => full_volume(),
         "interrupted" => interrupted(),
+        "fenced" => fenced(),
+        "two-statefulsets" => crate::databases::two_sets(),
         "etcd" => etcd(),
         "hooks" => hooks(),
         _ => panic!("there is no scene {name}"),
@@ -23,8 +25,12 @@ pub(super) fn named(name: &str) -> Scene {
 
 fn examples() -> Scene {
     let scene = Scene::in_namespace("shop");
-    scene.shell(&format!("ln -s {} examples", shell_words::quote(&format!("{}/examples", super::ROOT)))).expect_exit(0);
+    link_examples(&scene);
     scene
+}
+
+pub(super) fn link_examples(scene: &Scene) {
+    scene.shell(&format!("ln -s {} examples", shell_words::quote(&format!("{}/examples", super::ROOT)))).expect_exit(0);
 }
 
 fn healthy() -> Scene {
@@ -60,6 +66,14 @@ fn interrupted() -> Scene {
     run.wait_for_text("is terminating");
     run.interrupt().expect_exit(130);
     remove_finalizer(&scene, "db-2");
+    scene
+}
+
+/// The taint of an abandoned failover.
+fn fenced() -> Scene {
+    let scene = postgres();
+    let key = kubectl_stateful::model::fence_taint(&"shop".into(), &"db-0".into());
+    scene.patch("nodes/node-1", json!({"spec": {"taints": [{"key": key, "value": "db-0", "effect": "NoSchedule"}]}}));
     scene
 }
 
