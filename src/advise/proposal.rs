@@ -7,10 +7,10 @@ use super::{Checker, Verdict};
 use crate::analyze::Criteria;
 use crate::analyze::report::{Report, Safe};
 use crate::engine;
-use crate::model::{PodName, Snapshot, Uid};
+use crate::model::{PodName, Snapshot, Uid, WorkloadName};
 use crate::phrase::kubectl;
-use crate::plan::{Objection, ObjectionKind, Plan, RunId};
-use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Situation, Strategy};
+use crate::plan::{Objection, ObjectionKind, Plan, RestartKind, RunId};
+use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Restart, Situation, Strategy};
 
 /// A change by this program that a finding suggests.
 pub(super) enum Proposal {
@@ -21,6 +21,10 @@ pub(super) enum Proposal {
     Migrate(PodName, Strategy),
     /// `migrate --finish`.
     Finish(PodName),
+    /// `rollout`, with the StatefulSet and the revision of `--to-revision`.
+    Rollout(Option<(WorkloadName, String)>),
+    /// `rollout --hold`.
+    Hold,
 }
 
 impl Proposal {
@@ -32,6 +36,9 @@ impl Proposal {
             ["migrate", pod] => Self::Migrate(pod.into(), Strategy::Auto),
             ["migrate", pod, "--strategy", "rebuild"] => Self::Migrate(pod.into(), Strategy::Rebuild),
             ["migrate", pod, "--finish"] => Self::Finish(pod.into()),
+            ["rollout", _] => Self::Rollout(None),
+            ["rollout", set, "--to-revision", revision] => Self::Rollout(Some((set.into(), revision.to_owned()))),
+            ["rollout", _, "--hold"] => Self::Hold,
             _ => return None,
         })
     }
@@ -106,6 +113,14 @@ impl Checker<'_> {
                     .filter_map(|to| planner::repair(&situation, &to, &request, None, id.clone(), now).transpose());
                 plans.map(objections_to).min_by_key(Vec::len)
             }
+            Proposal::Rollout(revert) => {
+                let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert.clone());
+                Some(rollout_objections(&situation, &Restart { rolling, allowed }))
+            }
+            Proposal::Hold => {
+                let rolling = planner::select_pods(&situation, RestartKind::Canary, None, None);
+                Some(rollout_objections(&situation, &Restart { rolling, allowed }))
+            }
             // The plan itself needs the data loss, which only the command measures.
             Proposal::Failover => {
                 let request = Promote { failover: Some(AcceptedLoss::Confirm), allowed, ..Promote::default() };
@@ -116,6 +131,10 @@ impl Checker<'_> {
             }
         }
     }
+}
+
+fn rollout_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
+    planner::outline(situation, restart).err().map(|refusal| refusal.objections).unwrap_or_default()
 }
 
 fn objections_to(plan: Result<Plan, Refusal>) -> Vec<Objection> {

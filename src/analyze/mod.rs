@@ -59,6 +59,7 @@ pub(crate) use index::selects_labels;
 pub(crate) use owners::gitops_owner;
 pub use owners::{PODS_ONLY_OPERATORS, pods_only_operator_hints};
 pub(crate) use replication::find_diverged;
+pub(crate) use state::{broken_reason, start_failure};
 pub(crate) use writes::{POD_NAME_LABEL, is_for_writes, is_primary_label, is_replica_label};
 
 use crate::model::{Node, Recognised, Snapshot, Topology, Volume, Workload};
@@ -166,7 +167,7 @@ fn assemble<'a>(
     let orphaned_claims = ordinals::orphaned_claims(context);
     let mut findings = Findings::default();
     rollout::find_set(context, &mut findings);
-    rollout::find(context, &rollout, &mut findings);
+    rollout::find(context, &rollout, (&recognised.engine, topology), &mut findings);
     ordinals::find(context, &mut findings);
     ordinals::find_orphaned(context, topology, &orphaned_claims, &mut findings);
     scaled_away::find(database, context, topology, &orphaned_claims, &mut findings);
@@ -201,8 +202,7 @@ fn assemble<'a>(
         rollout: &rollout,
         data_without_pvc,
     };
-    let rows: Vec<_> =
-        context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, safety.judge(ordinal))).collect();
+    let rows: Vec<_> = context.ordinals.iter().map(|ordinal| rows::row(context, topology, ordinal, &safety)).collect();
     let head = head::head(context, recognised, topology, rollout);
     (Report { head, rows, orphaned_claims, findings: Vec::new() }, findings)
 }

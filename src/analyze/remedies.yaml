@@ -81,7 +81,7 @@
 - codes: [pod-missing, partition-left, controller-behind]
   options:
     - read the events of the StatefulSet => describe statefulset {set} -n {ns}
-- codes: [on-delete-pending]
+- codes: [on-delete-pending, rollout-order]
   options:
     - delete the pods one at a time, each only while it is safe to stop; an operator does that itself
 - codes: [set-deleting]

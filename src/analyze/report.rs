@@ -201,6 +201,9 @@ pub struct Owner {
     pub only_grows: bool,
     /// How to switch the primary over, if it chooses the primary.
     pub switch: Option<String>,
+    /// How to make an operator restart the members, if that is known.
+    #[serde(skip)]
+    pub restart: Option<String>,
     /// Whether it reverts changes to the StatefulSet by itself.
     pub reverts: bool,
     /// Whether it is a deployment tool (Argo CD, Flux, Helm) and not an operator: its refusal can be overridden.
@@ -279,6 +282,9 @@ pub struct Row {
     /// The unknown facts in addition to [`Safe::No`]. A plan that ignores all reasons of `No` must still check them.
     #[serde(skip)]
     pub also_unknown: Vec<Blocker>,
+    /// If its pod is not ready: the further reasons against replacing it.
+    #[serde(skip)]
+    pub unready_blockers: Vec<Blocker>,
 }
 
 impl Row {

@@ -2,10 +2,11 @@
 
 use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
-use super::names;
 use super::report::Rollout;
 use super::state;
-use crate::model::{Code, PodManagement, Resource, Severity, UpdateStrategy};
+use super::{names, owners};
+use crate::engine;
+use crate::model::{Code, PodManagement, Resource, Severity, Topology, UpdateStrategy};
 use crate::phrase;
 
 pub(super) fn of(context: &SetContext<'_>) -> Rollout {
@@ -65,64 +66,111 @@ fn find_blocking_pod<'s, 'a>(context: &'s SetContext<'a>) -> Option<(&'s Ordinal
     if ordered { broken_pods.into_iter().next() } else { broken_pods.pop() }
 }
 
-pub(super) fn find(context: &SetContext<'_>, rollout: &Rollout, findings: &mut Findings) {
+pub(super) fn find(
+    context: &SetContext<'_>,
+    rollout: &Rollout,
+    (engine, topology): (&str, &Topology),
+    findings: &mut Findings,
+) {
     if !context.index.has_read(Resource::Pods) {
         return;
     }
-    let set = context.workload.meta.name.as_str();
+    let has_operator = owners::of(context.workload).is_some_and(|owner| owner.reverts && !owner.is_gitops);
+    let engine = engine::by_name(engine).filter(|engine| engine.is_verified && !has_operator);
+    let command = engine.map(|_| context.command("stateful rollout {}", &[&context.workload.meta.name]));
     let outdated: Vec<String> = context
         .desired_ordinals()
         .filter(|ordinal| is_outdated(context, ordinal))
         .map(|entry| entry.name.to_string())
         .collect();
-    match rollout {
-        Rollout::Stuck { .. } => findings.add_optional(stuck_finding(context)),
-        Rollout::WaitsForDeletion { .. } => findings.add(
-            RawFinding::new(
-                Severity::Note,
-                Code::OnDeletePending,
-                Kind::Set,
-                set,
-                format!(
-                    "waits for {} to be deleted: {} an old revision",
-                    names::list(&outdated),
-                    pronoun_has(&outdated)
-                ),
-            )
-            .why("with OnDelete, a pod gets the new revision only after it is deleted; delete one only while it is safe to stop"),
-        ),
-        Rollout::Complete | Rollout::InProgress { .. } | Rollout::Partitioned { .. } => {}
+    if matches!(rollout, Rollout::Stuck { .. }) {
+        findings.add_optional(stuck_finding(context, command.as_deref()));
     }
-    findings.add_optional(check_partition(context, rollout, &outdated));
+    findings.add_optional(check_on_delete(context, rollout, &outdated, command.as_deref()));
+    findings.add_optional(check_partition(context, rollout, &outdated, command.as_deref()));
+    if *rollout == Rollout::Complete && engine.is_some_and(|engine| engine.promoter.is_some()) {
+        findings.add_optional(check_order(context, topology));
+    }
+}
+
+/// The controller replaces the highest ordinal first, whatever its role is.
+fn check_order(context: &SetContext<'_>, topology: &Topology) -> Option<RawFinding> {
+    let set = context.workload;
+    let last = set.ordinals().next_back().filter(|last| set.replicas > 1 && !set.is_held_by_partition(*last))?;
+    let pod = set.pod_name(last);
+    let is_first = set.update != UpdateStrategy::OnDelete && topology.primaries().map(|one| &one.pod).eq([&pod]);
+    let predicate = "is the primary, and the next rollout restarts it first, without a switchover";
+    is_first.then(|| {
+        RawFinding::new(Severity::Note, Code::RolloutOrder, Kind::Pod, pod.as_str(), predicate)
+            .option("before you change the template", context.command("stateful rollout {} --hold", &[&set.meta.name]))
+    })
+}
+
+/// `command` is that of this program, if it can do the rollout.
+fn check_on_delete(
+    context: &SetContext<'_>,
+    rollout: &Rollout,
+    outdated: &[String],
+    command: Option<&str>,
+) -> Option<RawFinding> {
+    let finding = |severity, predicate: String| {
+        RawFinding::new(severity, Code::OnDeletePending, Kind::Set, context.workload.meta.name.as_str(), predicate)
+    };
+    let Rollout::WaitsForDeletion { updated } = rollout else {
+        let predicate = "has OnDelete, set by `rollout`: template changes reach no pod".to_owned();
+        let held = finding(Severity::Note, predicate).option("apply a change, or end the hold", command?.to_owned());
+        return context.workload.is_rollout_held().then_some(held);
+    };
+    let severity = if *updated > 0 && command.is_some() { Severity::Warning } else { Severity::Note };
+    let predicate =
+        format!("waits for {} to be deleted: {} an old revision", names::list(outdated), pronoun_has(outdated));
+    let finding =
+        finding(severity, predicate).why("with OnDelete, a pod gets the new revision only after it is deleted");
+    Some(match command {
+        Some(command) => finding.option("replace the pods in the order of roles", command.to_owned()),
+        None => finding,
+    })
 }
 
 fn pronoun_has(names: &[String]) -> &'static str {
     if names.len() == 1 { "it has" } else { "they have" }
 }
 
-fn stuck_finding(context: &SetContext<'_>) -> Option<RawFinding> {
+fn stuck_finding(context: &SetContext<'_>, command: Option<&str>) -> Option<RawFinding> {
     let (ordinal, reason) = find_blocking_pod(context)?;
     let reason = if reason.is_empty() { "it is not ready".to_owned() } else { reason };
     let pod = ordinal.name.as_str();
     let delete = context.command("delete pod {}", &[&pod]);
-    let set = &context.workload.meta.name;
+    let (set, previous) = (&context.workload.meta.name, &context.workload.status.current_revision);
     let finding = |predicate: String| RawFinding::new(Severity::Warning, Code::RolloutStuck, Kind::Pod, pod, predicate);
-    Some(if is_updated(context, ordinal) {
-        // Without a number, `rollout undo` selects the last template before this one, which may be broken, too.
-        let (action, revision) = if has_upgraded_member(context) {
-            ("correct it; do not go back, because a member already runs the new image", None)
-        } else {
-            let number = context.command("get controllerrevision {}", &[&context.workload.status.current_revision]);
-            ("correct it, or run `rollout undo --to-revision` with the number of the last good one", Some(number))
+    if !is_updated(context, ordinal) {
+        let (action, command) = match command {
+            Some(command) => (format!("replace {pod} first, and the others by role"), command.to_owned()),
+            None => (format!("delete {pod}; its PVCs are kept"), delete),
         };
-        finding(format!("has the new revision and blocks the rollout of {set}: {reason}"))
-            .why("the controller does not replace it, even after the template is corrected")
-            .option(format!("if the new template is the cause, {action}"), revision)
-            .option(format!("after the template is corrected, delete {pod}; its PVCs are kept"), delete)
-    } else {
-        finding(format!("has an old revision and blocks the rollout of {set}: {reason}"))
-            .why("the controller waits until it is ready and does not replace it")
-            .option(format!("if the new template corrects this, delete {pod}; its PVCs are kept"), delete)
+        return Some(
+            finding(format!("has an old revision and blocks the rollout of {set}: {reason}"))
+                .why("the controller waits until it is ready and does not replace it")
+                .option(format!("if the new template corrects this, {action}"), command),
+        );
+    }
+    // Without a number, `rollout undo` selects the last template before this one, which may be broken, too.
+    let (action, back) = match command {
+        _ if has_upgraded_member(context) => {
+            ("correct it; do not go back, because a member already runs the new image", None)
+        }
+        Some(_) => ("go back", Some(context.command("stateful rollout {} --to-revision {}", &[set, previous]))),
+        None => (
+            "correct it, or run `rollout undo --to-revision` with the number of the last good one",
+            Some(context.command("get controllerrevision {}", &[previous])),
+        ),
+    };
+    let finding = finding(format!("has the new revision and blocks the rollout of {set}: {reason}"))
+        .why("the controller does not replace it, even after the template is corrected")
+        .option(format!("if the new template is the cause, {action}"), back);
+    Some(match command {
+        Some(_) => finding.option("after you have corrected the template, run `kubectl stateful rollout`", None),
+        None => finding.option(format!("after the template is corrected, delete {pod}; its PVCs are kept"), delete),
     })
 }
 
@@ -137,18 +185,25 @@ fn has_upgraded_member(context: &SetContext<'_>) -> bool {
         .any(|ordinal| ordinal.is_ready() && is_updated(context, ordinal) && Some(images(ordinal)) != old)
 }
 
-fn check_partition(context: &SetContext<'_>, rollout: &Rollout, outdated: &[String]) -> Option<RawFinding> {
+fn check_partition(
+    context: &SetContext<'_>,
+    rollout: &Rollout,
+    outdated: &[String],
+    command: Option<&str>,
+) -> Option<RawFinding> {
     let UpdateStrategy::RollingUpdate { partition, .. } = context.workload.update else { return None };
     if partition == 0 || context.workload.replicas == 0 {
         return None;
     }
     let first = context.workload.pod_name(first_updated(context, partition));
     let set = context.workload.meta.name.as_str();
+    let patch =
+        r#"patch statefulset {} --type merge -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'"#;
+    let command =
+        command.filter(|_| !outdated.is_empty()).map_or_else(|| context.command(patch, &[&set]), str::to_owned);
     let finding = |severity, predicate: String| {
-        RawFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate).option("if the updated pods work as intended, apply the template to every pod", context.command(
-            r#"patch statefulset {} --type merge -p '{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}'"#,
-            &[&set],
-        ))
+        RawFinding::new(severity, Code::PartitionLeft, Kind::Set, set, predicate)
+            .option("if the updated pods work as intended, apply the template to every pod", command)
     };
     let none = partition >= context.workload.replicas;
     Some(match (rollout, none) {

@@ -1,5 +1,6 @@
 use super::context::{ClaimContext, OrdinalContext, SetContext};
-use super::report::{Blocker, Row, RowClaim, Safe};
+use super::report::{Row, RowClaim};
+use super::safety::SafetyCheck;
 use super::services;
 use crate::model::{Known, Resource, Topology};
 
@@ -7,8 +8,9 @@ pub(super) fn row(
     context: &SetContext<'_>,
     topology: &Topology,
     ordinal: &OrdinalContext<'_>,
-    (safe, also_unknown): (Safe, Vec<Blocker>),
+    safety: &SafetyCheck<'_, '_>,
 ) -> Row {
+    let (safe, also_unknown) = safety.judge(ordinal);
     let member = topology.member(&ordinal.name).filter(|_| ordinal.pod.is_some());
     let absent = if ordinal.pod.is_some() { "not a member of the cluster" } else { "no pod" };
     let node = ordinal.pod.and_then(|pod| pod.node.clone());
@@ -34,6 +36,7 @@ pub(super) fn row(
         timeline: member.and_then(|member| member.timeline),
         safe,
         also_unknown,
+        unready_blockers: safety.judge_unready(ordinal),
     }
 }
 

@@ -65,19 +65,36 @@ impl SafetyCheck<'_, '_> {
         if is_down(ordinal, &mut blockers) {
             return blockers.verdict();
         }
-        self.check_deletion(ordinal, &mut blockers);
         match pdbs::eviction_blocker(self.context, ordinal) {
             Ok(None) => {}
             Ok(Some(why)) => blockers.add_unsafe("pdb", why),
             Err(why) => blockers.add_unknown("pdb", why),
         }
-        self.check_restartable(ordinal, &mut blockers);
+        self.check_new_pod(ordinal, &mut blockers);
+        self.check_remaining_members(ordinal, &mut blockers);
+        blockers.verdict()
+    }
+
+    /// The reasons against replacing a pod that is not ready; empty for other pods. Its member counts for the cluster if it responds.
+    pub(super) fn judge_unready(&self, ordinal: &OrdinalContext<'_>) -> Vec<Blocker> {
+        let mut blockers = Blockers::default();
+        if ordinal.pod.is_some() && !ordinal.is_ready() {
+            self.check_new_pod(ordinal, &mut blockers);
+            if self.topology.has_role(&ordinal.name) {
+                self.check_remaining_members(ordinal, &mut blockers);
+            }
+        }
+        [blockers.no, blockers.unknown].concat()
+    }
+
+    /// Whether a new pod would start, with the role and the data of this one.
+    fn check_new_pod(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
+        self.check_deletion(ordinal, blockers);
+        self.check_restartable(ordinal, blockers);
         if let Some(why) = role_reset::risk(self.database, self.context, self.engine, self.topology, ordinal) {
             blockers.add_unknown("roleReset", why);
         }
-        self.check_data(ordinal, &mut blockers);
-        self.check_remaining_members(ordinal, &mut blockers);
-        blockers.verdict()
+        self.check_data(ordinal, blockers);
     }
 
     fn member(&self, ordinal: &OrdinalContext<'_>) -> Option<&Member> {

@@ -35,13 +35,11 @@ pub(super) fn of(pod: &Pod, node: Option<&Node>) -> PodState {
 }
 
 /// Why a pod counts as broken rather than as starting, if it does.
-pub(super) fn broken_reason(pod: &Pod, now: jiff::Timestamp) -> Option<String> {
+pub(crate) fn broken_reason(pod: &Pod, now: jiff::Timestamp) -> Option<String> {
     if pod.is_ready() || pod.meta.deleting.is_some() {
         return None;
     }
-    if let Some(problem) =
-        pod.container_states.iter().filter(|container| cannot_start(container)).find_map(container_problem)
-    {
+    if let Some(problem) = start_failure(pod) {
         return Some(problem);
     }
     let age = pod.meta.created.map(|created| now.duration_since(created).as_secs());
@@ -51,6 +49,11 @@ pub(super) fn broken_reason(pod: &Pod, now: jiff::Timestamp) -> Option<String> {
         PodState::Pending(why) | PodState::NotReady(why) | PodState::Failed(why) | PodState::Unknown(why) => why,
         PodState::Ready | PodState::Terminating | PodState::Missing => String::new(),
     })
+}
+
+/// Why the kubelet cannot start a container of a pod.
+pub(crate) fn start_failure(pod: &Pod) -> Option<String> {
+    pod.container_states.iter().filter(|container| cannot_start(container)).find_map(container_problem)
 }
 
 /// Whether the kubelet cannot start a container for now. A container that failed only once may be waiting for another

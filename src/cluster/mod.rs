@@ -14,6 +14,7 @@ mod pending;
 mod pod_template;
 mod proxy;
 mod relocate;
+mod rollout;
 mod stopwatch;
 mod taints;
 mod usage;

@@ -2,6 +2,7 @@
 
 mod recovery;
 mod report;
+mod rolling;
 mod trust;
 
 use std::cell::RefCell;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use self::recovery::should_roll_back;
+pub(super) use self::rolling::Rolling;
 pub(super) use self::trust::scope_hint;
 use super::Context;
 use super::journal_args::{
@@ -120,17 +122,7 @@ impl Change<'_> {
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let build_with_timeout =
-            async || Ok::<_, Failure>(Plan { probe_timeout: self.probe_timeout, ..build_plan().await? });
-        let build_plan = async || {
-            let plan = planner::require_verified_engine(build_with_timeout().await?, self.unverified)
-                .map_err(|refusal| self.refusal_failure(&refusal))?;
-            planner::validate(&plan).map_err(|why| {
-                Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
-                    .hint("the value comes from a member, which may be misconfigured or compromised")
-            })?;
-            Ok::<_, Failure>(plan)
-        };
+        let build_plan = async || self.complete(build_plan().await?);
         if let Some(dry_run) = self.args.dry_run {
             let built = build_plan().await?;
             return Box::pin(self.show(&built, |screen| plan::plan(&built, self.args.detail(), screen), dry_run)).await;
@@ -160,7 +152,19 @@ impl Change<'_> {
         };
         let journal =
             Box::pin(journals.open(approved.plan().clone(), None)).await.map_err(|error| journal_failure(&error))?;
-        Box::pin(self.run_steps(&approved, journal, &journals)).await
+        Box::pin(self.run_steps(&approved, journal, &journals, &Interrupt::default())).await
+    }
+
+    /// Adds the flags that apply to every plan, and checks that it may run.
+    fn complete(&self, plan: Plan) -> Result<Plan, Failure> {
+        let plan =
+            planner::require_verified_engine(Plan { probe_timeout: self.probe_timeout, ..plan }, self.unverified)
+                .map_err(|refusal| self.refusal_failure(&refusal))?;
+        planner::validate(&plan).map_err(|why| {
+            Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
+                .hint("the value comes from a member, which may be misconfigured or compromised")
+        })?;
+        Ok(plan)
     }
 
     /// Prints the differences between the confirmed plan and the current one. Fails with `--yes`, or if the StatefulSet was recreated.
@@ -184,13 +188,13 @@ impl Change<'_> {
         approved: &Approved,
         mut journal: RunJournal<'_>,
         journals: &Journals<'_>,
+        interrupt: &Interrupt,
     ) -> Result<(), Failure> {
-        let interrupt = Interrupt::default();
         let progress = self.context.ui.progress("");
         let last_reported = RefCell::default();
         let on_event = |event: Event| self.report(&event, approved.plan(), &progress, &last_reported);
         let deadline = self.args.timeout.map(|timeout| Instant::now() + timeout);
-        let options = ExecutionOptions { deadline, interrupt: &interrupt, report: &on_event };
+        let options = ExecutionOptions { deadline, interrupt, report: &on_event };
         let target = LiveCluster::new(self.cluster, approved.plan(), self.context.now);
         let run = journal.run().clone();
         let outcome = {
@@ -215,6 +219,9 @@ impl Change<'_> {
         match outcome {
             Ok(()) => self.report_done(&run),
             Err(stop) if should_roll_back(&run, &stop) => self.roll_back(&stop, &run, journals).await,
+            Err(StopReason::Failed { why, .. }) if run.is_restart_without_leftovers() => {
+                self.close_failed_restart(&run, &why, journals).await
+            }
             Err(StopReason::Pending { step, why }) => self.report_pending(step, &why, &run, journals),
             Err(stop) => Err(self.stop_failure(&stop, &run, journals)),
         }
@@ -224,6 +231,15 @@ impl Change<'_> {
         if dry_run == DryRun::Server {
             self.validate_on_server(shown).await?;
         }
+        self.print_dry_run(shown, draw, dry_run)
+    }
+
+    fn print_dry_run(
+        &self,
+        shown: &impl serde::Serialize,
+        draw: impl Fn(&Screen) -> String,
+        dry_run: DryRun,
+    ) -> Result<(), Failure> {
         let text = match self.args.output {
             None | Some(Format::Wide) => self.context.ui.flags().add_to_text(&draw(&self.context.ui.screen())),
             Some(Format::Json) => json::document(shown).map_err(unexpected)?,

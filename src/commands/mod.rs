@@ -9,6 +9,7 @@ pub mod migrate;
 pub mod namespace_args;
 mod plan_input;
 pub mod promote;
+pub mod restart;
 pub mod runs;
 pub mod scale_down;
 pub mod scale_up;
@@ -61,6 +62,10 @@ pub enum Command {
     Promote(promote::Args),
     /// Move a member and its volumes to another node, with seconds of downtime
     Migrate(migrate::Args),
+    /// Restart the members one at a time: replicas first, the primary after a switchover
+    Restart(restart::RestartArgs),
+    /// Apply a changed pod template in the order of roles, or free a stuck rollout
+    Rollout(restart::RolloutArgs),
     /// Continue an interrupted run
     Resume(runs::ResumeArgs),
     /// Undo the changes of a run
@@ -84,6 +89,8 @@ impl Command {
             Self::ScaleUp(args) => Box::pin(scale_up::run(args, context)).await,
             Self::Promote(args) => Box::pin(promote::run(args, context)).await,
             Self::Migrate(args) => Box::pin(migrate::run(args, context)).await,
+            Self::Restart(args) => Box::pin(restart::restart(args, context)).await,
+            Self::Rollout(args) => Box::pin(restart::rollout(args, context)).await,
             Self::Resume(args) => Box::pin(runs::resume(args, context)).await,
             Self::Undo(args) => Box::pin(runs::undo(args, context)).await,
             Self::History(args) => runs::list(args, context).await,

@@ -8,7 +8,7 @@ use super::change::{Change, ChangeArgs};
 use super::engine_args::EngineArgs;
 use crate::analyze::Criteria;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Keep, Probing, ReadRequest, probe_members, read_cluster, read_statefulsets};
+use crate::collect::{Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_statefulsets};
 use crate::failure::{Failure, FailureKind};
 use crate::model::{DATABASE_ANNOTATION, Snapshot, Workload, WorkloadName};
 use crate::phrase::{kubectl, list};
@@ -60,6 +60,16 @@ impl PlanInput {
         cluster: &Cluster,
         criteria: &Criteria,
     ) -> Result<Snapshot, Failure> {
+        Ok(self.collect(context, cluster, criteria).await?.snapshot)
+    }
+
+    /// Like [`Self::read`], so that more can be added.
+    pub(super) async fn collect(
+        &self,
+        context: &Context,
+        cluster: &Cluster,
+        criteria: &Criteria,
+    ) -> Result<Collected, Failure> {
         let request = ReadRequest {
             scope: context.one_namespace(cluster)?,
             hooks: true,
@@ -77,7 +87,7 @@ impl PlanInput {
         let mut collected = read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await?;
         probe_members(cluster, &request, &mut collected, &report_progress).await;
         drop(progress);
-        Ok(collected.snapshot)
+        Ok(collected)
     }
 
     /// Analyses the StatefulSet.

@@ -143,6 +143,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
             Some(WaitForRestart::Never) => SwitchoverPath::Fast,
         },
         verify_write: args.verify_write,
+        replaces_pod: false,
         failover: args.failover.then_some(match args.accept_loss {
             Some(accepted) => accepted,
             None if args.plan.change.skips_confirmation() => AcceptedLoss::Bytes(0),
@@ -194,6 +195,20 @@ pub(super) async fn switch_over(
     let command = PromoteCommand { change, input, criteria, request: &request };
     let build_plan = async || command.plan(input.read(change.context, change.cluster, criteria).await?, to).await;
     change.plan_and_run(WorkloadRef::of(workload), build_plan).await
+}
+
+/// Plans a promotion from a snapshot of the database.
+///
+/// # Errors
+/// If it is refused.
+pub(super) async fn plan_promotion(
+    change: &Change<'_>,
+    (input, criteria): (&PlanInput, &Criteria),
+    request: &Promote,
+    snapshot: Snapshot,
+    to: &PodName,
+) -> Result<Plan, Failure> {
+    PromoteCommand { change, input, criteria, request }.plan(snapshot, to).await
 }
 
 /// A switchover with default options.

@@ -7,6 +7,7 @@ use super::namespace_args::parse_names;
 use super::plan_input::find_database;
 use crate::cluster::Cluster;
 use crate::collect::read_statefulsets;
+use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{self, JournalLocation, Journals, StoredRun, StoredRuns};
 use crate::phrase::{self, kubectl};
@@ -101,7 +102,12 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     let cluster = Cluster::connect(&context.connect).await?;
     let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
-    let mut run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", Run::is_unfinished).await?;
+    // A rolling restart can also stop between two of its runs.
+    let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+    let latest = found.readable().next_back().filter(|_| found.unfinished().is_none());
+    let paused = latest.filter(|run| run.plan.part_of.is_some() && !matches!(run.status(), RunStatus::Undone { .. }));
+    let can_continue = |run: &Run| run.is_unfinished() || Some(run) == paused;
+    let mut run = select_run(&context.ui, &mut journals, args.run.as_deref(), "continued", can_continue).await?;
     change.require_named(&run, args.run.is_some(), &journals)?;
     // A migrated member may have started on its new volumes since the undo was interrupted: then the migration itself continues.
     if run.plan.stage(Stage::SwapBack).is_some() && change.applies_changes() && allow.is_empty() && args.run.is_none() {
@@ -109,7 +115,17 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         run = select_run(&context.ui, &mut journals, None, "continued", Run::is_unfinished).await?;
         change.require_named(&run, false, &journals)?;
     }
-    Box::pin(change.resume(&run, &allow, &journals)).await
+    let interrupt = &Interrupt::default();
+    if run.is_unfinished() {
+        Box::pin(change.resume(&run, &allow, &journals, interrupt)).await?;
+    }
+    let continues = !run.is_unfinished() || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
+    match run.plan.part_of.as_ref().filter(|_| continues) {
+        Some(rolling) => {
+            Box::pin(super::restart::resume(&change, (&run.plan, rolling), &mut journals, interrupt)).await
+        }
+        None => Ok(()),
+    }
 }
 
 /// Undoes a run.
@@ -129,7 +145,7 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
     let is_in_effect =
         |run: &Run| !matches!(run.plan.goal, Goal::Undo { .. }) && !matches!(run.status(), RunStatus::Undone { .. });
     let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "undone", is_in_effect).await?;
-    if run.is_closed() {
+    if run.is_closed() && !run.is_restart_without_leftovers() {
         return Err(Failure::new(
             FailureKind::Usage,
             format!("run {} was abandoned, and cannot be undone", run.plan.id),

@@ -4,7 +4,7 @@
 //! A new engine needs one module here and one entry in the list below.
 
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Recognised, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Objection, Verdict};
+use crate::plan::{Check, EngineCheck, Objection, Step, Verdict};
 use fingerprint::Recognition;
 use removal::RemovalMethod;
 
@@ -103,6 +103,8 @@ pub struct Engine {
     /// Plans the steps around a short downtime, after which the member restarts on another node with its volumes. Excludes the member's
     /// own shutdown handling, and does not check that it is safe to stop.
     pub maintenance: fn(&ProbeAnswers<'_>, &RemovalRequest<'_>) -> Maintenance,
+    /// Plans the step that takes a member out of service before a restart, if its shutdown does not do that. A new pod serves again.
+    pub drain: fn(&ProbeAnswers<'_>, &MemberServer) -> Option<Step>,
     /// Why the other members may lose data if a member whose node is down starts again with its volumes.
     pub restart_risk: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
     recognition: &'static dyn Recognition,
@@ -134,6 +136,7 @@ impl Engine {
         leader_transfer_hint: None,
         promoter: None,
         maintenance: |_, _| Maintenance::default(),
+        drain: |_, _| None,
         restart_risk: |_, _| None,
         recognition: &generic::AnyWorkload,
         probes: |_, _, _| Vec::new(),

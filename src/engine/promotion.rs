@@ -4,8 +4,7 @@ use super::ProbeAnswers;
 use crate::model::{ContainerName, Known, Pod, PodName, Probe, Workload};
 use crate::phrase::{command, kubectl};
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout,
-    Undo, Verdict, When,
+    Check, Effect, EngineCheck, ObjectRef, Objection, ObjectionKind, Operation, Process, Step, Timeout, Undo, Verdict,
 };
 
 /// An engine's functions for switchover and failover.
@@ -72,15 +71,13 @@ impl MemberServer {
     /// Ends the sessions of a member that is not the primary: a Service that changes does not close connections, and pools keep them.
     #[must_use]
     pub fn disconnect_clients(&self, operation: Operation) -> Step {
-        Step {
-            when: When::Always,
-            requires: Vec::new(),
-            effect: self.command(format!("disconnect the remaining clients of {}", self.pod.name), operation),
-            applied_when: AppliedWhen::Idempotent,
-            ensures: Vec::new(),
-            undo: Undo::NotNeeded { why: "clients reconnect".to_owned() },
-            timeout: Timeout::seconds(60),
-        }
+        let effect = self.command(format!("disconnect the remaining clients of {}", self.pod.name), operation);
+        Step::idempotent(effect, Undo::NotNeeded { why: "clients reconnect".to_owned() }, Timeout::seconds(60))
+    }
+
+    /// A step that takes the member out of service before its restart, and can be repeated.
+    pub(super) fn drain(&self, description: String, operation: Operation, undo: Undo) -> Step {
+        Step::idempotent(self.command(description, operation), undo, Timeout::seconds(300))
     }
 
     /// The name of the pod.

@@ -396,6 +396,7 @@ impl<'a> VotingGroup<'a> {
         Member {
             name: member.map(|member| member.id.clone()),
             role: Known::Value(role),
+            is_leader: matches!(report.role, Ok(RaftRole::Leader)),
             shown_as: Some(word.to_owned()),
             sessions: Known::unknown("not counted"),
             ..Member::unknown(report.pod.name(), "")

@@ -88,6 +88,8 @@ impl<'a> LiveCluster<'a> {
             }
             Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), mode).await,
             Effect::Annotate { key, value } => Ok(cluster.annotate(workload, key, value, mode).await?),
+            Effect::HoldRollout { set, held } => Ok(cluster.hold_rollout(set, *held, mode).await?),
+            Effect::SetTemplate { set, from, to } => Ok(cluster.set_template(set, (from, to), mode).await?),
             Effect::Cordon { node, cordoned } => Ok(cluster.cordon(node, *cordoned, mode).await?),
             Effect::Fence { node, member, fenced } => Ok(cluster
                 .set_taint(node, (&fence_taint(&workload.namespace, member), member.as_str()), *fenced, mode)

@@ -16,7 +16,7 @@ use crate::planner;
 /// The maximum size of a plan. A `ConfigMap` holds 1 MiB, and needs room for the entries.
 const MAX_PLAN_BYTES: usize = 768 << 10;
 
-/// How many finished runs are kept.
+/// How many finished runs are kept, and as many of rolling restarts, which have one for each member.
 const HISTORY_LIMIT: usize = 10;
 
 /// Where journals are stored (`--journal`).
@@ -267,8 +267,18 @@ impl Journals<'_> {
         found.runs.retain(|stored| {
             stored.workload == self.workload && stored.run.as_ref().is_ok_and(|run| !run.is_unfinished())
         });
-        let oldest = found.runs.iter().take(found.runs.len().saturating_sub(HISTORY_LIMIT));
-        for old in oldest.take_while(|old| Some(&old.id) != needed.as_ref()) {
+        let is_restart = |stored: &&StoredRun| {
+            let original = stored.run.as_ref().ok().map(|run| run.plan.original_run());
+            let mut goals = found.readable().filter(|run| Some(&run.plan.id) == original).map(|run| &run.plan.goal);
+            goals.any(|goal| matches!(goal, Goal::Restart { .. } | Goal::Rollout { .. }))
+        };
+        let kinds: [Vec<&StoredRun>; 2] = found.runs.iter().partition::<Vec<_>, _>(is_restart).into();
+        let oldest = kinds.iter().flat_map(|runs| {
+            runs.iter()
+                .take(runs.len().saturating_sub(HISTORY_LIMIT))
+                .take_while(|old| Some(&old.id) != needed.as_ref())
+        });
+        for old in oldest {
             let address = self.configmaps_address(Some(&self.configmap_name(&old.id)));
             if let Some(uid) = &old.uid
                 && self.cluster.delete_object(&address, uid).await.is_err()

@@ -207,6 +207,8 @@ codes! {
     PodMissing = "pod-missing";
     /// A rollout is stuck.
     RolloutStuck = "rollout-stuck";
+    /// The next rollout begins with the primary.
+    RolloutOrder = "rollout-order";
     /// The partition of a rollout is still set.
     PartitionLeft = "partition-left";
     /// With `OnDelete`, pods must be deleted to get the new revision.
@@ -361,7 +363,9 @@ impl Code {
                 | Self::PolicyDeletesData
                 | Self::DataWithoutClaim
                 | Self::VolumesInOneZone
+                | Self::RolloutOrder
                 | Self::PartitionLeft
+                | Self::OnDeletePending
                 | Self::PdbMissing
                 | Self::PdbBlocks
                 | Self::PdbsOverlap

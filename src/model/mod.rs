@@ -9,6 +9,7 @@ mod node;
 mod part;
 mod pod;
 mod related_objects;
+mod revision;
 mod scheduling;
 mod script;
 mod snapshot;
@@ -31,6 +32,7 @@ pub use node::{
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pod::{ContainerLog, ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
 pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION};
+pub use revision::Revision;
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
@@ -42,5 +44,6 @@ pub use topology::{Lag, Member, MemberBlocker, Recognised, Role, Sessions, Slot,
 pub use unreachable::{Heartbeat, StrandedPod};
 pub use workload::{
     ClaimPolicy, ClaimTemplate, ContainerSpec, DATABASE_ANNOTATION, Database, EphemeralKind, EphemeralVolume,
-    PodManagement, PodTemplate, UpdateStrategy, Workload, WorkloadStatus, image_base, parse_ordinal,
+    PodManagement, PodTemplate, STRATEGY_ANNOTATION, UpdateStrategy, Workload, WorkloadStatus, image_base,
+    parse_ordinal,
 };

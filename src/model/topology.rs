@@ -126,6 +126,8 @@ pub struct Member {
     pub name: Option<String>,
     /// Its role.
     pub role: Known<Role>,
+    /// Whether it is the elected leader of peers. Stopping it causes an election.
+    pub is_leader: bool,
     /// Its state in the engine's own tools, in one word: `UN` in a ring, `dimr` for the roles of a node.
     pub shown_as: Option<String>,
     /// Its part of the data, if members have different parts: "4 shards".
@@ -170,6 +172,7 @@ impl Member {
             pod,
             name: None,
             role: Known::unknown(why),
+            is_leader: false,
             shown_as: None,
             share: None,
             lag: None,

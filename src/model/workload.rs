@@ -7,6 +7,9 @@ use super::{ContainerName, Meta, PodName, SchedulingRules, Selector, WorkloadNam
 /// The annotation of a StatefulSet with the name of its database. It overrides every other evidence.
 pub const DATABASE_ANNOTATION: &str = "kubectl-stateful.io/database";
 
+/// The annotation of a StatefulSet with its own update strategy, as JSON, while `rollout` has set `OnDelete`.
+pub const STRATEGY_ANNOTATION: &str = "kubectl-stateful.io/update-strategy";
+
 /// A database whose members run in several StatefulSets of one namespace.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -132,6 +135,18 @@ impl Workload {
     #[must_use]
     pub fn is_held_by_partition(&self, ordinal: u32) -> bool {
         matches!(self.update, UpdateStrategy::RollingUpdate { partition, .. } if ordinal < self.first_ordinal.saturating_add(partition))
+    }
+
+    /// Whether `rollout` has set `OnDelete`, and has not restored the update strategy yet.
+    #[must_use]
+    pub fn is_rollout_held(&self) -> bool {
+        self.update == UpdateStrategy::OnDelete && self.meta.annotations.contains_key(STRATEGY_ANNOTATION)
+    }
+
+    /// Whether its status refers to its current spec.
+    #[must_use]
+    pub fn is_observed(&self) -> bool {
+        self.status.observed_generation.is_none_or(|observed| observed >= self.generation)
     }
 
     /// The reference by which its pods name it as their controller.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, Relocation};
+use super::{ObjectRef, Relocation, RestartCheck};
 use crate::model::{AddressList, NodeName, PodName};
 
 /// A condition that a step requires or waits for.
@@ -274,6 +274,8 @@ pub enum Check {
         /// Its name.
         helper: String,
     },
+    /// A condition of a rolling restart.
+    Restart(RestartCheck),
     /// A condition that only the engine can evaluate.
     Engine(EngineCheck),
     /// A member has received no data since it was drained. Remaining data fails the check immediately, because the drain has ended.
@@ -374,6 +376,7 @@ impl std::fmt::Display for Check {
             Self::NotScheduled { member, .. } => write!(f, "no new pod of {member} is scheduled"),
             Self::HelperPodSucceeded { helper } => write!(f, "helper pod {helper} succeeded"),
             Self::HelperPodGone { helper } => write!(f, "helper pod {helper} is deleted"),
+            Self::Restart(check) => check.fmt(f),
             Self::Engine(check) => f.write_str(&check.description),
             Self::StillEmpty(check) | Self::WhileOnNode { check, .. } | Self::UnlessScaledDown { check, .. } => {
                 check.fmt(f)
@@ -443,6 +446,7 @@ impl Check {
             | Self::OtherRolesKnown { .. }
             | Self::NotReplaced { .. } => RequiredReads { pods: true, members: true, ..nothing },
             Self::StillEmpty(check) | Self::UnlessScaledDown { check, .. } => check.required_reads(),
+            Self::Restart(check) => check.required_reads(),
             Self::WhileOnNode { check, .. } => RequiredReads { pods: true, ..check.required_reads() },
             Self::Labelled { .. } | Self::ScheduledOn { .. } | Self::RunsOn { .. } => {
                 RequiredReads { pods: true, claims: true, ..nothing }

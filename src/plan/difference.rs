@@ -208,6 +208,7 @@ mod tests {
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
             can_wait_from: None,
+            part_of: None,
             claims: Vec::new(),
             notes: notes.iter().map(|note| (*note).to_owned()).collect(),
             steps,

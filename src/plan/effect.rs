@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, ObjectRef, Operation, Relocation, Stage};
+use super::{Check, ObjectRef, Operation, Relocation, Stage, WorkloadRef};
 use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
 /// One change to the cluster. Objects are identified by uid, so that a new object of the same name is never changed.
@@ -109,6 +109,22 @@ pub enum Effect {
         key: String,
         /// The new value.
         value: String,
+    },
+    /// Sets the update strategy of a StatefulSet to `OnDelete` and saves its own in an annotation, or restores that.
+    HoldRollout {
+        /// The StatefulSet.
+        set: WorkloadRef,
+        /// Whether to set `OnDelete`.
+        held: bool,
+    },
+    /// Replaces the pod template of a held StatefulSet with that of one of its revisions.
+    SetTemplate {
+        /// The StatefulSet.
+        set: WorkloadRef,
+        /// The revision that the template must have.
+        from: String,
+        /// The name of the `ControllerRevision`.
+        to: String,
     },
     /// Deletes a PVC, and with most reclaim policies its data.
     DeleteClaim {
@@ -260,6 +276,15 @@ impl std::fmt::Display for Effect {
             Self::Label { pod, key, to: Some(value), .. } => write!(f, "label {} {key}={value}", pod.name),
             Self::Label { pod, key, to: None, .. } => write!(f, "remove label {key} from {}", pod.name),
             Self::Annotate { key, .. } => write!(f, "annotate the StatefulSet with {key}"),
+            Self::HoldRollout { set, held: true } => {
+                write!(f, "set OnDelete on statefulset/{}, so that no pod restarts by itself", set.name)
+            }
+            Self::HoldRollout { set, held: false } => {
+                write!(f, "restore the update strategy of statefulset/{}", set.name)
+            }
+            Self::SetTemplate { set, to, .. } => {
+                write!(f, "set the template of statefulset/{} to revision {to}", set.name)
+            }
             Self::DeleteClaim { claim } => write!(f, "delete pvc/{}", claim.name),
             Self::DeleteVolume { volume, orphaned: false } => write!(f, "delete pv/{}", volume.name),
             Self::DeleteVolume { volume, orphaned: true } => {
@@ -390,6 +415,8 @@ impl Effect {
             | Self::RunHelperPod(_) => self.operations().into_iter().map(|(pod, _)| pod).collect(),
             Self::SetReplicas { .. }
             | Self::Annotate { .. }
+            | Self::HoldRollout { .. }
+            | Self::SetTemplate { .. }
             | Self::DeleteClaim { .. }
             | Self::DeleteVolume { .. }
             | Self::Cordon { .. }
@@ -424,6 +451,9 @@ impl Effect {
             }
             Self::Label { .. } => vec![Permission::new("get", "", "pods"), Permission::new("patch", "", "pods")],
             Self::Annotate { .. } => vec![Permission::new("patch", "apps", "statefulsets")],
+            Self::HoldRollout { .. } | Self::SetTemplate { .. } => {
+                ["get", "patch"].map(|verb| Permission::new(verb, "apps", "statefulsets")).to_vec()
+            }
             Self::DeleteClaim { .. } => vec![Permission::new("delete", "", "persistentvolumeclaims")],
             Self::DeleteVolume { orphaned, .. } => {
                 let verbs = ["get", "list", "patch"].into_iter().chain(orphaned.then_some("delete"));

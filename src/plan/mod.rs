@@ -16,6 +16,7 @@ mod event;
 mod objection;
 mod operation;
 mod relocation;
+mod restart;
 mod run;
 mod step;
 mod verdict;
@@ -30,6 +31,7 @@ pub use event::{Amount, Event};
 pub use objection::{Objection, ObjectionKind};
 pub use operation::Operation;
 pub use relocation::{CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, RelocatedClaim, Relocation, RelocationNode, Stage};
+pub use restart::{RestartCheck, RestartKind, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use step::{Reversal, Step, Timeout, Undo, When};
 pub use verdict::{Measure, Verdict};
@@ -139,6 +141,16 @@ pub enum Goal {
         /// The member.
         pod: PodName,
     },
+    /// Replace the pod of a member.
+    Restart {
+        /// The member.
+        pod: PodName,
+    },
+    /// Keep the controller from replacing pods, or let it do so again.
+    Rollout {
+        /// Whether the update strategy is `OnDelete` afterwards.
+        held: bool,
+    },
     /// Undo another run.
     Undo {
         /// That run.
@@ -161,6 +173,9 @@ impl std::fmt::Display for Goal {
             }
             Self::Migrate { pod, from, to: None, .. } => write!(f, "migrate {pod} off {from}"),
             Self::Finish { pod } => write!(f, "cleanup after the migration of {pod}"),
+            Self::Restart { pod } => write!(f, "restart {pod}"),
+            Self::Rollout { held: true } => write!(f, "hold rollout"),
+            Self::Rollout { held: false } => write!(f, "end rollout"),
             Self::Undo { of } => write!(f, "undo {of}"),
         }
     }
@@ -256,6 +271,9 @@ pub struct Plan {
     /// The PVCs of the members. They identify a member whose pod was replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claims: Vec<ObjectRef>,
+    /// The rolling restart that continues after this run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part_of: Option<RollingRestart>,
     /// The steps.
     pub steps: Vec<Step>,
 }
@@ -279,6 +297,12 @@ impl Plan {
     #[must_use]
     pub fn original_run(&self) -> &RunId {
         if let Goal::Undo { of } = &self.goal { of } else { &self.id }
+    }
+
+    /// Whether it deletes the pod of a member.
+    #[must_use]
+    pub fn deletes_pod(&self, member: &PodName) -> bool {
+        self.steps.iter().any(|step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == member.0))
     }
 
     /// Whether it has an override.

@@ -279,6 +279,20 @@ impl Run {
         started.map(|(_, step)| step).filter(|step| matches!(step.undo, Undo::Reverse(_)))
     }
 
+    /// Whether it is the restart of a member that leaves nothing to continue or to revert. A new pod ends the drain of its member.
+    #[must_use]
+    pub fn is_restart_without_leftovers(&self) -> bool {
+        let Goal::Restart { pod } = &self.plan.goal else { return false };
+        let steps = || self.plan.steps.iter().enumerate();
+        let is_deleted = steps().any(|(at, step)| {
+            matches!(step.effect, Effect::Evict { .. } | Effect::DeletePod { .. })
+                && self.progress(at) == Progress::Done
+        });
+        steps().filter(|(at, _)| self.progress(*at) != Progress::Waiting).all(|(_, step)| {
+            matches!(step.undo, Undo::NotNeeded { .. }) || is_deleted && step.effect.members() == [pod.as_str()]
+        })
+    }
+
     /// The step that promotes the candidate, if it is a switchover.
     #[must_use]
     pub fn switchover_step(&self) -> Option<usize> {

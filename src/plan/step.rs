@@ -28,6 +28,13 @@ pub struct Step {
 }
 
 impl Step {
+    /// Creates a step without checks, whose effect can be sent again.
+    #[must_use]
+    pub fn idempotent(effect: Effect, undo: Undo, timeout: Timeout) -> Self {
+        let (requires, ensures) = (Vec::new(), Vec::new());
+        Self { when: When::Always, requires, effect, applied_when: AppliedWhen::Idempotent, ensures, undo, timeout }
+    }
+
     /// Creates a step that is done when `done` holds. The same check tells a later run that the effect was applied.
     #[must_use]
     pub fn observed(effect: Effect, done: Check, undo: Undo, timeout: Timeout) -> Self {

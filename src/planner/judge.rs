@@ -1,7 +1,7 @@
 //! Evaluates the checks of a plan.
 
 use super::objections::{scale_down_objections, without_overridden};
-use super::{Situation, clients, failover, migrate, promote, scale_down, scale_up};
+use super::{Situation, clients, failover, migrate, promote, restart, scale_down, scale_up};
 use crate::analyze::Criteria;
 use crate::model::{
     AddressList, Claim, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource,
@@ -133,6 +133,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::HelperPodGone { helper } => judge_deleted(helper_pod(situation, helper), |_| {
             Verdict::not_yet(format!("helper pod {helper} still exists"))
         }),
+        Check::Restart(check) => restart::judge(check, plan, situation),
         Check::StillEmpty(check) => is_still_empty(judge_check(check, plan, situation)),
         Check::WhileOnNode { pod, node, .. } if is_evicted(situation, pod, node, false) == Verdict::Holds => {
             Verdict::Holds
@@ -185,7 +186,7 @@ fn is_annotated(situation: &Situation<'_>, key: &str, value: &str) -> Verdict {
 }
 
 /// Judges whether an object is deleted; `exists` is the verdict if it is not.
-fn judge_deleted<T>(found: Known<Option<T>>, exists: impl FnOnce(T) -> Verdict) -> Verdict {
+pub(super) fn judge_deleted<T>(found: Known<Option<T>>, exists: impl FnOnce(T) -> Verdict) -> Verdict {
     match found {
         Known::Unknown(why) => Verdict::unknown(why),
         Known::Value(found) => found.map_or(Verdict::Holds, exists),
@@ -481,7 +482,7 @@ fn expects_member(plan: &Plan, pod: &PodName) -> bool {
     steps.flat_map(|step| &step.requires).any(|check| matches!(check, Check::StillEmpty(_)))
 }
 
-fn judge_objections(objections: &[Objection]) -> Verdict {
+pub(super) fn judge_objections(objections: &[Objection]) -> Verdict {
     objections.iter().map(to_verdict).fold(Verdict::Holds, Verdict::and)
 }
 

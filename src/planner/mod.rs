@@ -7,6 +7,7 @@
 //!             scale_up     the plan of a scale-up
 //!             promote      the candidates and the plan of a promotion
 //!             migrate      the plan of a migration
+//!             restart      the order and the plans of a rolling restart
 //!             judge        whether a check holds
 //! Plan     -> verified     whether the operation was tested on a real cluster of the engine
 //!             scope        whether it changes only its own StatefulSet
@@ -22,6 +23,7 @@ mod judge;
 mod members;
 mod migrate;
 mod objections;
+mod old_primary;
 mod promote;
 mod restart;
 mod scale_down;
@@ -35,6 +37,7 @@ pub use invariants::{ROLES_CONFIRMED, UNKNOWN_ROLE, invariants, roles_known};
 pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use migrate::{Migrate, Strategy, finish, migrate, migration_state};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
+pub use restart::{Action, Restart, check_downgrade, outline, plan_action, select_pods};
 pub use scale_down::{ScaleDown, scale_down};
 pub use scale_up::{ScaleUp, scale_up};
 pub use scope::{OUT_OF_SCOPE, out_of_scope, scope_reads, validate};
@@ -54,6 +57,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
         "the member keeps the volume that it got when its PVC was replaced; its earlier one is retained",
     ),
     ("diverged", "data that exists only on the removed member, or on its PVC, is lost"),
+    ("downgrade", "the previous image may be unable to read data that the new one has written"),
     ("downtime", "clients wait while the primary or the only member is down"),
     ("ephemeral", "data that is only in memory, or on no PVC, is lost"),
     ("errant", "transactions that exist only on a replica spread to the other members, or stop their replication"),

@@ -2,7 +2,7 @@
 
 use super::{Situation, members};
 use crate::analyze::report::{PodState, Rollout};
-use crate::model::{ClaimPolicy, Code, Finding, Pdb, Resource, Severity};
+use crate::model::{ClaimPolicy, Code, Finding, Pdb, PodName, Resource, Severity};
 use crate::phrase::{count, kubectl};
 use crate::plan::{Confirmation, Objection, ObjectionKind};
 
@@ -65,6 +65,28 @@ pub(super) fn check_retention_policy(situation: &Situation<'_>) -> Option<Object
 kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}'"#, &[&set.meta.name, &set.meta.namespace])
         ))
     })
+}
+
+/// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory restarts empty.
+pub(super) fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    let subject = format!("pod/{member}");
+    let finding =
+        situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject)?;
+    Some(
+        Objection::new("emptyPrimary", ObjectionKind::Permanent, finding.message.clone(), finding.why.clone())
+            .hint("enable persistence, or run a switchover first: `kubectl stateful promote`")
+            .allow("empty-primary"),
+    )
+}
+
+/// A member that is down could not save its latest data.
+pub(super) fn check_restart(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    let risk = situation.with_answers(|answers| (situation.engine.restart_risk)(answers, member))?;
+    Some(
+        Objection::new("emptyPrimary", ObjectionKind::Permanent, risk, "replicas discard their data when they resync")
+            .hint("run a failover first: `kubectl stateful promote --failover`")
+            .allow("empty-primary"),
+    )
 }
 
 pub(super) fn check_not_deleting(situation: &Situation<'_>) -> Option<Objection> {

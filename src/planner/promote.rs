@@ -14,7 +14,7 @@ pub(super) use self::role_reset::check_init_containers;
 use super::clients::{ClientRouting, plan_failover_routing, plan_routing};
 use super::failover;
 use super::objections::without_overridden;
-use super::restart::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
+use super::old_primary::{is_safe_restart_recorded, next_restart_backoff, replace_pod};
 use super::{Refusal, Situation};
 use crate::analyze::report::{Rollout, Row};
 use crate::engine::{FailedPrimary, MemberServer, OldPrimary, Promotion, PromotionRequest, SwitchoverPath};
@@ -37,6 +37,8 @@ pub struct Promote {
     pub step_timeout: Option<Timeout>,
     /// Whether to test a write at the end (`--verify-write`).
     pub verify_write: bool,
+    /// Whether the old primary needs a new pod anyway. A switchover that stops its server may then replace the pod.
+    pub replaces_pod: bool,
     /// The accepted data loss of a failover (`--failover`); `None` for a switchover.
     pub failover: Option<AcceptedLoss>,
 }
@@ -249,8 +251,10 @@ fn promotion_request<'a>(
         max_lag_bytes: situation.max_lag_bytes,
         path: request.path,
         unreachable,
-        restart_is_safe: is_safe_restart_recorded(situation),
-        replace_pod: restart_backoff.value().and_then(|seconds| replace_pod(situation, &from, *seconds)),
+        restart_is_safe: is_safe_restart_recorded(situation, &from),
+        replace_pod: restart_backoff
+            .value()
+            .and_then(|seconds| replace_pod(situation, &from, *seconds, request.replaces_pod)),
         restart_backoff,
         verify_host: None,
     })

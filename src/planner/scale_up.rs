@@ -296,7 +296,11 @@ pub(super) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
 fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
     let pod = &replica.pod;
     let Some(lag) = &replica.lag else { return Verdict::not_yet(format!("{pod} does not replicate yet")) };
+    if replica.receiving == Some(Known::Value(false)) {
+        return Verdict::not_yet(format!("{pod} receives no changes"));
+    }
     match (&lag.bytes, lag.delay_ms.value()) {
+        (Known::Unknown(_), _) if lag.is_short_delay() => Verdict::Holds,
         (Known::Value(lag), _) if *lag > max_lag_bytes => Verdict::not_yet(format!("{pod} is {} behind", bytes(*lag))),
         (Known::Value(_), _) | (Known::Unknown(_), Some(0)) => Verdict::Holds,
         (Known::Unknown(why), _) => Verdict::unknown(format!("the lag of {pod} is unknown ({why})")),

@@ -1,6 +1,6 @@
 //! Checks that a plan changes only its own StatefulSet. Other users may be able to write journals (docs/security.md).
 
-use super::restart::SAFE_RESTART_ANNOTATION;
+use super::old_primary::SAFE_RESTART_ANNOTATION;
 use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label, selects_labels};
 use crate::engine;
 use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};
@@ -52,6 +52,7 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::ReplaceEndpoint { list, .. } => is_name(&list.name),
         Effect::Label { key, from, to, .. } => from.iter().chain(to).any(|value| is_primary_label(key, value)),
         Effect::Annotate { key, .. } => key == SAFE_RESTART_ANNOTATION,
+        Effect::HoldRollout { set, .. } | Effect::SetTemplate { set, .. } => plan.statefulsets().any(|own| own == set),
         Effect::DeletePod { grace_seconds, .. } => *grace_seconds > 0,
         Effect::Relocate { relocation, .. } => is_valid_relocation(relocation),
         Effect::RunHelperPod(helper) => {

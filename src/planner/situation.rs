@@ -2,14 +2,20 @@
 
 use jiff::Timestamp;
 
-use crate::analyze::report::{Head, Report, Row};
+use crate::analyze::report::{Head, PodState, Report, Row};
 use crate::analyze::{AnalysedDatabase, Analysis, Criteria};
-use crate::engine::{self, Engine, ProbeAnswers};
+use crate::engine::{self, Engine, ProbeAnswers, RemovalRequest};
 use crate::model::{
     Claim, ClaimName, ContainerName, Known, NodeName, Pod, PodName, ProbeOutput, RETAINED_LABEL, Resource, Role,
     Snapshot, Topology, Uid, Volume, Workload, retained_for,
 };
 use crate::plan::{FORMAT, Goal, ObjectRef, Plan, RunId, WorkloadRef};
+
+/// The default grace period of a pod, in seconds.
+const DEFAULT_GRACE_SECONDS: u32 = 30;
+
+/// Additional time for the kubelet to stop a pod after its grace period, in seconds.
+const STOP_MARGIN_SECONDS: u64 = 60;
 
 /// One StatefulSet, with everything that plans and checks are based on.
 pub struct Situation<'a> {
@@ -72,6 +78,7 @@ impl<'a> Situation<'a> {
             interim_notes: Vec::new(),
             unreachable: Vec::new(),
             can_wait_from: None,
+            part_of: None,
             claims: self.snapshot.claims.iter().filter(is_mounted).map(|claim| ObjectRef::of(&claim.meta)).collect(),
             steps: Vec::new(),
         }
@@ -164,6 +171,20 @@ impl<'a> Situation<'a> {
         self.workload.ordinal_of(row.pod.as_str()).is_some()
     }
 
+    /// Why the pod of a member is not ready: the first finding about it, or else its state.
+    #[must_use]
+    pub fn problem_of(&self, member: &PodName) -> Option<String> {
+        let subject = format!("pod/{member}");
+        let finding = self.report.findings.iter().find(|finding| finding.subject == subject);
+        let state = || match &self.report.rows.iter().find(|row| row.pod == *member)?.state {
+            PodState::NotReady(why) | PodState::Pending(why) | PodState::Failed(why) => {
+                Some(format!("{subject} is not ready: {why}"))
+            }
+            PodState::Ready | PodState::Terminating | PodState::Missing | PodState::Unknown(_) => None,
+        };
+        finding.map(|finding| finding.message.clone()).or_else(state)
+    }
+
     /// The node of a member.
     #[must_use]
     pub fn node_of(&self, member: &PodName) -> Option<&'a NodeName> {
@@ -228,6 +249,31 @@ impl<'a> Situation<'a> {
         let answers = |output: &&ProbeOutput| pods.iter().any(|pod| pod.meta.uid == output.pod_uid);
         let outputs: Vec<&ProbeOutput> = self.snapshot.probes.iter().filter(answers).collect();
         read(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &self.topology })
+    }
+
+    /// Describes the downtime of a member for the engine.
+    pub(super) fn maintenance_request(&self, member: &PodName) -> RemovalRequest<'a> {
+        let others = self.report.rows.iter().filter(|row| row.wanted && row.pod != *member);
+        let remaining = others.filter_map(|row| self.pod(&row.pod)).map(|pod| (pod, self.container(pod))).collect();
+        let container = self.pod(member).and_then(|pod| self.container(pod));
+        RemovalRequest { workload: self.workload, name: member.clone(), container, remaining, throttle: None }
+    }
+
+    /// The grace period of its pods, in seconds.
+    pub(super) fn grace_seconds(&self) -> u32 {
+        let seconds = self.workload.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok());
+        seconds.unwrap_or(DEFAULT_GRACE_SECONDS)
+    }
+
+    /// The timeout for one of its pods to stop, in seconds.
+    pub(super) fn pod_stop_seconds(&self) -> u64 {
+        u64::from(self.grace_seconds()) + STOP_MARGIN_SECONDS
+    }
+
+    /// The same database, analysed from one of its StatefulSets.
+    pub(super) fn of_set(&self, set: &Workload) -> Option<Self> {
+        let criteria = Criteria { max_lag_bytes: self.max_lag_bytes, engine: Some(self.engine.name.to_owned()) };
+        Self::new(self.snapshot, &set.meta.uid, self.container, &criteria)
     }
 
     /// The container in which to run commands.

@@ -7,8 +7,8 @@ use crate::engine::MemberServer;
 use crate::model::{NodeName, PodName};
 use crate::phrase::kubectl;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, FORMAT, Goal, ObjectRef, Plan, Progress, Run, RunId, Step, Timeout,
-    UNVERIFIED, Undo, When,
+    AppliedWhen, Check, Effect, EngineCheck, FORMAT, Goal, ObjectRef, Plan, Progress, RestartCheck, Run, RunId, Step,
+    Timeout, UNVERIFIED, Undo, When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -90,6 +90,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         interim_notes: Vec::new(),
         unreachable: Vec::new(),
         can_wait_from: None,
+        part_of: None,
         ..run.plan.clone()
     }
 }
@@ -180,7 +181,13 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     } else {
         None
     };
-    replicas_unchanged.cloned().into_iter().chain(unused).chain(kept).chain(still_replicating).collect()
+    // The controller would replace the outdated pods at once, whatever their roles are.
+    let updated = if let Effect::HoldRollout { set, held: true } = &step.effect {
+        Some(Check::Restart(RestartCheck::Updated(set.clone())))
+    } else {
+        None
+    };
+    replicas_unchanged.cloned().into_iter().chain(unused).chain(updated).chain(kept).chain(still_replicating).collect()
 }
 
 /// The check before a removed member starts again. Without its own PVC it is a new member. If another one has lost its PVC, the member

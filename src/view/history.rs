@@ -68,6 +68,8 @@ fn operation(goal: &Goal) -> String {
         | Goal::ScaleUp { .. }
         | Goal::Promote { .. }
         | Goal::Migrate { .. }
+        | Goal::Restart { .. }
+        | Goal::Rollout { .. }
         | Goal::Finish { .. } => goal.to_string(),
         Goal::Undo { .. } => "undo".to_owned(),
     }

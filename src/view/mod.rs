@@ -18,6 +18,7 @@ pub mod list;
 mod paragraph;
 pub mod plan;
 pub mod refusal;
+pub mod restart;
 pub mod status;
 pub(crate) mod style;
 mod table;

@@ -63,6 +63,8 @@ fn downtime_markers(plan: &Plan) -> (String, String) {
         | Goal::ScaleUp { .. }
         | Goal::Promote { .. }
         | Goal::Finish { .. }
+        | Goal::Restart { .. }
+        | Goal::Rollout { .. }
         | Goal::Undo { .. } => ("writes pause".to_owned(), "writes resume".to_owned()),
     }
 }
@@ -129,6 +131,7 @@ fn headline(plan: &Plan) -> String {
         }
         Goal::Migrate { pod, from, to: None, .. } => format!("migrate {pod} and its volumes off {from}"),
         Goal::Finish { pod } => format!("clean up after the migration of {pod}"),
+        Goal::Restart { .. } | Goal::Rollout { .. } => plan.goal.to_string(),
         Goal::Undo { of } => format!("undo run {of}"),
     };
     let headline =

@@ -13,6 +13,7 @@ const ANNOTATIONS: &[&str] = &[
     "kubectl-stateful.io/keeps-role",
     "kubectl-stateful.io/restarts-as-replica",
     "kubectl-stateful.io/selects-primary",
+    crate::model::STRATEGY_ANNOTATION,
     "meta.helm.sh/release-name",
     crate::model::PROVISIONED_BY,
     "storageclass.kubernetes.io/is-default-class",

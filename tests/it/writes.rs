@@ -37,6 +37,7 @@ fn plan() -> Plan {
         interim_notes: Vec::new(),
         unreachable: Vec::new(),
         can_wait_from: None,
+        part_of: None,
         claims: Vec::new(),
         steps: Vec::new(),
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::migrate::migrate_member;
+use crate::restart::restart;
 use crate::support::{BackgroundLoops, Namespace, eventually, plain_set, proves, row, rows, short, workload};
 
 /// The first query in a pod of Cassandra starts a JVM, and the machine is busy.
@@ -49,6 +50,7 @@ fn a_node_is_migrated_with_its_shards(namespace: &Namespace) {
     let before = (places(), settings());
     assert!(before.0.iter().any(|place| place.ends_with("os-data-2")), "{before:?}");
     let done = migrate_member(namespace, "os-data-2", &LONG_PROBE_TIMEOUT);
+    restart(namespace, "os-data", &[&["os-data-1"][..], &LONG_PROBE_TIMEOUT].concat());
     assert_eq!((places(), settings()), before, "the same shards on every node, and no changed setting: {done}");
     namespace.until_with("os", &LONG_PROBE_TIMEOUT, "green again", well);
     let count = opensearch(namespace, &["localhost:9200/shop/_count"]);
@@ -152,6 +154,7 @@ fn a_node_is_migrated_with_its_rows(namespace: &Namespace) {
     let uids = || ["ca-0", "ca-1"].map(|pod| namespace.field(&format!("pod/{pod}"), "{.metadata.uid}"));
     let (host_before, others_before) = (host(), uids());
     let done = migrate_member(namespace, "ca-2", &LONG_PROBE_TIMEOUT);
+    assert!(restart(namespace, "ca", &[&["ca-2"][..], &LONG_PROBE_TIMEOUT].concat()).contains("nodetool drain"));
     clients.until_written(3);
     clients.end();
     namespace.until_with("ca", &LONG_PROBE_TIMEOUT, "three nodes in one ring again", is_healthy);

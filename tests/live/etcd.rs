@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
+use crate::restart::restart;
 use crate::support::{Namespace, codes, eventually, finding, proves, row, rows, run_suggestion, short, workload};
 
 /// Whether there are three voting members, each of them safe to stop.
@@ -72,6 +73,9 @@ fn etcd_members_are_migrated_removed_and_added_again() {
     namespace
         .until("etcd", "three voting members, and no finding", |report| is_healthy(report) && codes(report).is_empty());
     loses_its_majority(&namespace, "etcd", "etcd");
+    make_the_last_one_the_leader(&namespace);
+    let output = restart(&namespace, "etcd", &["etcd"]);
+    assert!(output.contains("3  restart etcd-2"), "the leader is last: {output}");
     a_member_without_a_shell_is_migrated(&namespace);
     the_leader_is_removed(&namespace);
     the_removed_member_is_added_again(&namespace);

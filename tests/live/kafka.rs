@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
+use crate::restart::restart;
 use crate::support::{Namespace, codes, eventually, proves, row, rows, short, workload};
 
 /// The first query in each pod starts a JVM, and the machine is busy.
@@ -98,6 +99,7 @@ fn unsafe_changes_are_refused(namespace: &Namespace) {
 
 fn a_broker_is_migrated(namespace: &Namespace) {
     let done = migrate_member(namespace, "kafka-broker-1", &LONG_PROBE_TIMEOUT);
+    restart(namespace, "kafka-broker", &[&["kafka-broker-1"][..], &LONG_PROBE_TIMEOUT].concat());
     namespace.until_with("kafka", &LONG_PROBE_TIMEOUT, "five servers in sync", is_healthy);
     has(namespace, "kafka-broker-1", 100);
     proves(format!("a broker is migrated with its partitions: {done}"));

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::migrate::a_primary_is_migrated;
 use crate::mysql_semi_sync;
+use crate::restart::restart;
 use crate::support::{
     BackgroundLoops, CommandResult, Namespace, codes, finding, proves, row, rows, short, there_and_back, workload,
 };
@@ -123,6 +124,7 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
     status_is_correct(MYSQL, &namespace);
     let read = |pod: &str| MYSQL.sql(&namespace, pod, "CHECKSUM TABLE shop.kept");
     a_primary_is_migrated(&namespace, "my", &read);
+    restart(&namespace, "my", &["my"]);
     namespace.changes(&["promote", "my", "--to", "0", "--yes"]);
     switches_over(MYSQL, &namespace);
     scales_down_and_undoes(MYSQL, &namespace);

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::failover::{freeze, thaw};
 use crate::migrate::migrate_member;
+use crate::restart::restart;
 use crate::support::{BackgroundLoops, Namespace, Running, codes, eventually, proves, row, rows, short, workload};
 
 /// The first query in each pod starts an Erlang VM, and the machine is busy.
@@ -67,6 +68,7 @@ fn a_node_is_migrated_with_its_queues(namespace: &Namespace) {
     let clients = BackgroundLoops { namespace, pod: "mq-0", container: "rabbitmq" };
     clients.begin("n=$((${n-0} + 1)); queue put moved $n && echo $n >>/tmp/acknowledged; sleep 0.5");
     let done = migrate_member(namespace, "mq-2", &LONG_PROBE_TIMEOUT);
+    assert!(restart(namespace, "mq", &[&["mq-2"][..], &LONG_PROBE_TIMEOUT].concat()).contains("maintenance mode"));
     clients.until_written(3);
     clients.end();
     namespace.until_with("mq", &LONG_PROBE_TIMEOUT, "three nodes again", is_healthy);

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::redis::{Writers, follows};
+use crate::restart::restart;
 use crate::support::{Namespace, codes, proves, row, rows, short, workload};
 
 /// The slot of the key, 5061, belongs to shard-0.
@@ -35,6 +36,8 @@ fn switchovers_and_scale_down_of_a_redis_cluster_lose_no_data() {
     namespace.screen("shard");
     proves("a Redis Cluster is shown correctly, before and after its creation");
     switches_over(&namespace, &report);
+    restart(&namespace, "shard", &["shard-0", "--allow", "no-replica"]);
+    namespace.changes(&["promote", "shard", "--to", "shard-0", "--yes"]);
     a_replica_is_removed_and_added_again(&namespace);
     a_master_with_slots_is_not_removed(&namespace);
 }

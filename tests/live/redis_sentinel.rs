@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::redis::{WRITERS, has_master, redis_cli};
+use crate::restart::restart;
 use crate::support::{Namespace, Running, codes, eventually, proves, there_and_back, with_read_set, workload};
 
 /// Returns a field of the master, as the sentinel of a pod reports it.
@@ -29,6 +30,7 @@ fn switchovers_and_scale_down_with_sentinel_lose_no_data() {
     proves("three sentinels and their master are shown as one database, without findings");
     a_replica_is_removed_and_added_again(&namespace);
     switches_over(&namespace);
+    restart(&namespace, "node", &["node"]);
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {

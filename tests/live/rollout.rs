@@ -1,40 +1,89 @@
 //! A rollout that is stuck, and pods that do not start.
 
-use crate::support::{Namespace, codes, eventually, finding, plain_set, proves, row, run_suggestion, short};
+use crate::restart::uids;
+use crate::support::{Namespace, Running, eventually, finding, plain_set, proves, row, short, suggestion};
 
 /// This image does not exist, and is never pulled.
-const BROKEN: &str = "main=docker.io/library/busybox:no-such-tag";
+const BROKEN_IMAGE: &str = r#"{"image":"docker.io/library/busybox:no-such-tag"}"#;
+const BROKEN_PROBE: &str = r#"{"readinessProbe":{"exec":{"command":["false"]},"periodSeconds":1}}"#;
+const CORRECTED: &str =
+    r#"{"image":"docker.io/library/busybox:1","readinessProbe":null,"env":[{"name":"PASSWORD","value":"hidden"}]}"#;
+
+const ROLLOUT: [&str; 5] = ["rollout", "q", "--allow", "unknown-role", "--yes"];
+
+fn change_container(namespace: &Namespace, fields: &str) {
+    let container = fields.replacen('{', r#"{"name":"main","#, 1);
+    let patch = format!(r#"{{"spec":{{"template":{{"spec":{{"containers":[{container}]}}}}}}}}"#);
+    namespace.kubectl(&["patch", "statefulset/q", "-p", &patch]).ok();
+}
+
+fn strategy(namespace: &Namespace) -> String {
+    namespace.field("statefulset/q", "{.spec.updateStrategy}")
+}
+
+/// Waits until the controller has replaced the last pod with one that is not ready.
+fn break_rollout(namespace: &Namespace, fields: &str) -> Vec<String> {
+    let before = uids(namespace, "q");
+    change_container(namespace, fields);
+    namespace.until("q", "a new pod that is not ready", |report| {
+        let last = row(report, "q-2");
+        last["revision"] == report["head"]["updateRevision"] && last["state"]["why"].to_string().contains("container")
+    });
+    before
+}
 
 #[test]
-fn the_suggested_commands_free_a_rollout_that_is_stuck_at_a_broken_revision() {
-    let namespace = Namespace::new("stuck");
-    namespace.apply(&plain_set("q", 2, ""));
-    namespace.until_ready("q", 2);
-    namespace.kubectl(&["set", "image", "statefulset/q", BROKEN]).ok();
-    let report = namespace.until_found("q", "rollout-stuck");
-    let stuck = finding(&report, "rollout-stuck");
-    assert_eq!(stuck["subject"], "pod/q-1");
-    assert_eq!(report["head"]["rollout"]["pod"], "q-1");
-    assert_eq!(row(&report, "q-0")["safe"]["answer"], "no", "it would restart broken: {}", short(&report));
-    namespace.screen("q");
+fn rollouts_that_are_stuck_at_a_broken_image_or_probe_go_back_or_on() {
+    for policy in ["OrderedReady", "Parallel"] {
+        let namespace = Namespace::new(&policy.to_lowercase());
+        namespace.start(&plain_set("q", 3, &format!("  podManagementPolicy: {policy}")), "q", 3);
+        let own = strategy(&namespace);
 
-    // First the template is reverted. That is not enough: the controller waits for the broken pod.
-    let typed = run_suggestion(stuck);
-    let revision = typed.split(' ').skip_while(|word| *word != "controllerrevision").nth(1).expect("a revision");
-    let number = namespace.kubectl(&["get", "controllerrevision", revision, "-o", "jsonpath={.revision}"]).ok();
-    namespace.kubectl(&["rollout", "undo", "statefulset/q", "--to-revision", number.trim()]).ok();
-    let report = namespace.until("q", "the old revision is the broken one", |report| {
-        codes(report).contains(&"rollout-stuck")
-            && finding(report, "rollout-stuck")["message"].to_string().contains("has an old revision")
+        let before = break_rollout(&namespace, BROKEN_IMAGE);
+        let report = namespace.until_found("q", "rollout-stuck");
+        assert_eq!(row(&report, "q-0")["safe"]["answer"], "no", "it would restart broken: {}", short(&report));
+        namespace.screen("q");
+        namespace.refuses(&ROLLOUT[..4], &["q-2", "ErrImageNeverPull", "busybox:1 ->", "--to-revision"]);
+        let suggested = suggestion(finding(&report, "rollout-stuck"));
+        let words = suggested.split(' ').skip(2).filter(|word| *word != "--dry-run");
+        namespace.changes(&words.chain(["--yes"]).collect::<Vec<_>>());
+        assert_eq!((&uids(&namespace, "q")[..2], strategy(&namespace)), (&before[..2], own.clone()));
+        proves(format!("{policy}: `{suggested}` replaces only the pod with the broken image"));
+
+        let before = break_rollout(&namespace, BROKEN_PROBE);
+        namespace.changes(&["rollout", "q", "--hold", "--yes"]);
+        change_container(&namespace, CORRECTED);
+        let output = namespace.changes(&ROLLOUT).combined();
+        assert!(output.contains("probe") && !output.contains("hidden"), "{output}");
+        assert!(uids(&namespace, "q").iter().all(|uid| !before.contains(uid)));
+        assert_eq!(strategy(&namespace), own);
+        proves(format!("{policy}: after a broken probe, the corrected template reaches all pods"));
+    }
+}
+
+#[test]
+fn a_rollout_finishes_a_partition_and_stops_if_its_strategy_is_reverted() {
+    let namespace = Namespace::new("partition");
+    namespace.start(&plain_set("q", 3, "  updateStrategy: {rollingUpdate: {partition: 3}}"), "q", 3);
+    let own = strategy(&namespace);
+    change_container(&namespace, CORRECTED);
+    let before = uids(&namespace, "q");
+    let running = Running::begin_until(&namespace, &[&ROLLOUT[..], &["-o", "wide"]].concat(), "evict pod/q-2: done");
+    namespace.patch("statefulset/q", &format!(r#"{{"spec":{{"updateStrategy":{own}}}}}"#));
+    let stopped = running.end();
+    assert!(stopped.code != 0 && stopped.stderr.contains("reverted the update strategy"), "{}", stopped.stderr);
+    assert_eq!(uids(&namespace, "q")[..2], before[..2]);
+    proves("no further pod is replaced after the strategy was put back");
+
+    // The partition may have recreated the first pod with the old revision.
+    namespace.changes(&ROLLOUT);
+    let after = uids(&namespace, "q");
+    let status = |field| namespace.field("statefulset/q", &format!("{{.status.{field}}}"));
+    eventually("a complete rollout", || {
+        if status("currentRevision") == status("updateRevision") { Ok(()) } else { Err(status("currentRevision")) }
     });
-    std::thread::sleep(std::time::Duration::from_secs(3));
-    assert_ne!(namespace.report("q", &[])["head"]["ready"], 2, "it was not stuck");
-    namespace.screen("q");
-    let deleted = run_suggestion(finding(&report, "rollout-stuck"));
-    namespace.until("q", "all ready again", |report| {
-        report["head"]["ready"] == 2 && report["head"]["rollout"]["state"] == "complete"
-    });
-    proves(format!("`{typed}`, an undo to that revision, then `{deleted}` free a stuck rollout"));
+    assert_eq!((strategy(&namespace), uids(&namespace, "q")), (own, after));
+    proves("the partition is restored, and no pod restarts");
 }
 
 #[test]

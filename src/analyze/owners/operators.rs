@@ -19,6 +19,8 @@ struct Operator {
     only_grows: bool,
     /// How to switch the primary over, if the operator chooses it.
     switch: Option<&'static str>,
+    /// How to make it restart the members, from its documentation; `{}` is the custom resource.
+    restart: &'static str,
 }
 
 const OPERATORS: &[Operator] = &[
@@ -29,6 +31,7 @@ const OPERATORS: &[Operator] = &[
         instead: "numberOfInstances of {}",
         only_grows: false,
         switch: Some("run `patronictl switchover` in one of its pods"),
+        restart: "change an annotation in spec.podAnnotations of {}",
     },
     Operator {
         title: "Crunchy PGO",
@@ -38,6 +41,7 @@ const OPERATORS: &[Operator] = &[
         instead: "replicas of its instance set in {}",
         only_grows: false,
         switch: Some("run `patronictl switchover` in container database"),
+        restart: "change an annotation in spec.metadata.annotations of {}",
     },
     Operator {
         title: "cass-operator",
@@ -46,6 +50,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.size of {}, or of the K8ssandraCluster that manages it",
         only_grows: false,
         switch: None,
+        restart: "create a CassandraTask with the command restart for {}",
     },
     Operator {
         title: "ECK",
@@ -54,6 +59,7 @@ const OPERATORS: &[Operator] = &[
         instead: "the count of its nodeSet in {}",
         only_grows: false,
         switch: None,
+        restart: "change an annotation in the podTemplate of each nodeSet in {}",
     },
     Operator {
         title: "MySQL Operator",
@@ -62,6 +68,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.instances of {}",
         only_grows: false,
         switch: Some("run `cluster.setPrimaryInstance()` in MySQL Shell"),
+        restart: "change an annotation in spec.podAnnotations of {}",
     },
     Operator {
         title: "MOCO",
@@ -70,6 +77,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.replicas of {}",
         only_grows: true,
         switch: Some("annotate the primary's pod with moco.cybozu.com/demote=true"),
+        restart: "change an annotation in spec.podTemplate of {}",
     },
     Operator {
         title: "mariadb-operator",
@@ -78,6 +86,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.replicas of {}",
         only_grows: false,
         switch: Some("change spec.replication.primary.podIndex of the MariaDB resource"),
+        restart: "change an annotation in spec.podMetadata of {}",
     },
     Operator {
         title: "RabbitMQ cluster operator",
@@ -86,6 +95,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.replicas of {}",
         only_grows: true,
         switch: None,
+        restart: "run `kubectl rollout restart` on the StatefulSet of {}",
     },
     Operator {
         title: "CockroachDB operator",
@@ -94,6 +104,7 @@ const OPERATORS: &[Operator] = &[
         instead: "spec.nodes of {}",
         only_grows: false,
         switch: None,
+        restart: "annotate {} with crdb.io/restarttype=Rolling",
     },
 ];
 
@@ -164,6 +175,7 @@ impl Operator {
         Owner {
             title: self.title.to_owned(),
             by,
+            restart: resource.as_ref().map(|resource| self.restart.replace("{}", resource)),
             instead: resource.map(|resource| self.instead.replace("{}", &resource)),
             only_grows: self.only_grows,
             switch: self.switch.map(str::to_owned),

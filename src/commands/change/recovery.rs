@@ -2,7 +2,7 @@
 
 use super::{Change, ChangeArgs, deletion_confirmations, run_id, scope_hint};
 use crate::commands::journal_args::{abandon_hint, journal_failure, resume_hint, undo_hint};
-use crate::execute::{ExecutionTarget, LiveCluster, StopReason, first_step_blocker};
+use crate::execute::{ExecutionTarget, Interrupt, LiveCluster, StopReason, first_step_blocker};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{PodName, Snapshot};
@@ -36,6 +36,7 @@ impl Change<'_> {
         run: &Run,
         allowed: &[String],
         journals: &Journals<'_>,
+        interrupt: &Interrupt,
     ) -> Result<(), Failure> {
         let ui = &self.context.ui;
         let remaining = run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
@@ -89,7 +90,7 @@ impl Change<'_> {
         plan.overrides.extend(volumes.cloned());
         let approved = plan.approve(consent);
         let journal = journals.reopen(run, JournalEvent::Resumed).await.map_err(|error| journal_failure(&error))?;
-        let result = Box::pin(self.run_steps(&approved, journal, journals)).await;
+        let result = Box::pin(self.run_steps(&approved, journal, journals, interrupt)).await;
         if result.is_err() {
             self.close_if_too_late(&run.plan, journals).await;
         }
@@ -103,6 +104,9 @@ impl Change<'_> {
         allowed: Vec<String>,
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
+        if run.is_restart_without_leftovers() || super::rolling::is_irreversible(run) {
+            return self.undo_restart(run, journals).await;
+        }
         let mut undo = self.plan_undo(run);
         undo.overrides.extend(allowed);
         undo.confirmations.extend(old_volume_confirmation(&undo));
@@ -232,7 +236,8 @@ impl Change<'_> {
             return Ok(());
         }
         let journal = journals.open(undo.clone(), Some(run)).await.map_err(|error| journal_failure(&error))?;
-        let result = Box::pin(self.run_steps(&undo.clone().approve(consent), journal, journals)).await;
+        let result =
+            Box::pin(self.run_steps(&undo.clone().approve(consent), journal, journals, &Interrupt::default())).await;
         if result.is_err() {
             self.close_if_too_late(&undo, journals).await;
         }
@@ -308,7 +313,8 @@ impl Change<'_> {
 
     /// Undoes a run that has just stopped. The confirmation of the plan also covers this undo.
     pub(super) async fn roll_back(&self, stop: &StopReason, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
-        let undo = self.plan_undo(run);
+        // `resume` still continues a rolling restart after this.
+        let undo = Plan { part_of: run.plan.part_of.clone(), ..self.plan_undo(run) };
         // Runs often stop because a member has failed. The unknown role of that member must not prevent restoring the primary.
         let find_writer: FindWriter = if run.has_just_paused_writes((self.context.now)()) {
             planner::writable_replica
@@ -342,7 +348,7 @@ fn old_volume_confirmation(undo: &Plan) -> Option<Confirmation> {
 }
 
 /// Ends a run without executing anything. It takes the lock, which stops any other process that is still executing the run.
-async fn close(run: &Run, event: JournalEvent, journals: &Journals<'_>) -> Result<(), Failure> {
+pub(super) async fn close(run: &Run, event: JournalEvent, journals: &Journals<'_>) -> Result<(), Failure> {
     journals.reopen(run, event).await.map_err(|error| journal_failure(&error))?.close().await;
     Ok(())
 }

@@ -12,7 +12,10 @@ use crate::phrase;
 use crate::plan::{Event, Goal, JournalEvent, Plan, Progress as StepProgress, Run, Stage, WorkloadRef};
 use crate::planner::Refusal;
 use crate::ui::{Progress, Written};
-use crate::view::{Screen, event, json, plan, refusal};
+use crate::view::{Screen, event, json, plan, refusal, restart};
+
+/// Without a terminal, a rolling restart reports only longer waits.
+pub(super) const BRIEF_WAIT: Duration = Duration::from_secs(10);
 
 impl Change<'_> {
     /// Creates an Event for the StatefulSet with the result of the run.
@@ -44,7 +47,10 @@ impl Change<'_> {
             return;
         }
         let line = event::line(event, plan);
+        // A rolling restart has one line for each run.
+        let is_brief = plan.part_of.is_some() && self.args.detail() == plan::Detail::Effect;
         match event {
+            Event::Done { .. } if is_brief => {}
             Event::Done { step, .. } => progress.suspend(|| {
                 self.context.ui.status(&line);
                 event::service_restored(*step, plan, (self.context.now)()).inspect(|line| self.context.ui.status(line));
@@ -54,6 +60,8 @@ impl Change<'_> {
             Event::Waiting { progress: measured, .. } if self.context.ui.shows_progress() => {
                 progress.set_with(&line, *measured);
             }
+            Event::Started { .. } if is_brief => {}
+            Event::Waiting { since, .. } if is_brief && *since < BRIEF_WAIT => {}
             Event::Started { .. } => self.context.ui.status(&line),
             Event::Waiting { why, progress: measured, .. } => {
                 // Compare only the text before the colon: the progress after it changes constantly.
@@ -72,6 +80,9 @@ impl Change<'_> {
         let deleted = if deleted.is_empty() { String::new() } else { format!("; deleted {}", phrase::list(&deleted)) };
         let text = match self.args.data_format() {
             Some(_) => "{\"event\":\"finished\"}\n".to_owned(),
+            None if plan.part_of.is_some() && !matches!(plan.goal, Goal::Undo { .. }) => {
+                restart::result(run, write_pause_duration(run)) + "\n"
+            }
             None => format!(
                 "statefulset/{} in namespace {}: {} done{}{deleted}\n",
                 plan.workload.name,
@@ -85,6 +96,8 @@ impl Change<'_> {
                             | Goal::ScaleUp { .. }
                             | Goal::Promote { .. }
                             | Goal::Finish { .. }
+                            | Goal::Restart { .. }
+                            | Goal::Rollout { .. }
                             | Goal::Undo { .. } => "writes paused".to_owned(),
                         };
                         format!("; {outage} for at most {:.1} s", pause.as_secs_f64())

@@ -56,6 +56,7 @@ const FINGERPRINT: Fingerprint = Fingerprint {
 pub(super) const ENGINE: Engine = Engine {
     name: "cassandra",
     title: "Cassandra",
+    drain: |_, server| Some(nodetool::drain(server)),
     is_verified: true,
     recognition: &FINGERPRINT,
     probes: |_, _, container| nodetool::probes(container),

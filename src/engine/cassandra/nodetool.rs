@@ -1,9 +1,10 @@
 //! The nodetool probes and their output.
 
-use crate::engine::answer;
 use crate::engine::operation::operations;
 use crate::engine::script::{change_argv, probe_argv};
+use crate::engine::{MemberServer, answer};
 use crate::model::{ContainerName, Pod, Probe, ProbeOutput};
+use crate::plan::{Step, Undo};
 
 /// Finds nodetool, port and credentials inside the container, and runs one command.
 const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("probe.sh"));
@@ -11,6 +12,10 @@ const SCRIPT: &str = concat!(include_str!("../env_or_file.sh"), include_str!("no
 /// Starts the decommission.
 const DECOMMISSION_SCRIPT: &str =
     concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), include_str!("decommission.sh"));
+
+/// Flushes the memtables and stops serving. It can be repeated.
+const DRAIN_SCRIPT: &str =
+    concat!(include_str!("../env_or_file.sh"), include_str!("nodetool.sh"), "attempt run_nodetool drain\nok\n");
 
 /// Last line of complete output.
 const END: &str = "end";
@@ -58,6 +63,13 @@ impl Command {
 
 operations! {
     DECOMMISSION = "cassandra.decommission" () => |args| change_argv(DECOMMISSION_SCRIPT, args);
+    DRAIN = "cassandra.drain" () => |args| change_argv(DRAIN_SCRIPT, args);
+}
+
+/// Plans `nodetool drain`: the other nodes stop sending requests, and the next start has no commit log to replay.
+pub(super) fn drain(server: &MemberServer) -> Step {
+    let undo = Undo::Impossible { why: "a drained node serves again only after its restart".to_owned() };
+    server.drain(format!("drain {} (nodetool drain)", server.pod.name), DRAIN.with(&[]), undo)
 }
 
 /// Creates the probes.

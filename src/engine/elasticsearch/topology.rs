@@ -156,6 +156,7 @@ fn member(probed: &ProbedPod<'_>, view: &ClusterView) -> Member {
     let unclassified = node.connections();
     Member {
         name: Some(node.root.name.clone()).filter(|name| *name != probed.pod.meta.name),
+        is_leader: shown_as.as_ref().is_some_and(|letters| letters.ends_with('*')),
         shown_as: shown_as.filter(|_| role.value().is_some()),
         role,
         stores_data,

@@ -46,6 +46,7 @@ pub(super) const ENGINE: Engine = Engine {
     probes: |_, _, container| single_probe(ID, container, SCRIPT),
     read,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
+    drain: removal::step_down,
     leader_transfer_hint: Some(
         "run `rs.stepDown()` on the primary: an up-to-date secondary becomes the primary, or nothing changes",
     ),
@@ -64,6 +65,8 @@ struct Hello {
     #[serde(default)]
     arbiter_only: bool,
     set_name: Option<String>,
+    /// Its host in the replica set.
+    me: Option<String>,
     /// `isdbgrid` on a `mongos` router.
     msg: Option<String>,
 }

@@ -1,4 +1,4 @@
-# Queries the local member. With arguments, adds or removes a member through the primary: COMMAND SET HOST [MEMBER].
+# Queries the local member. With arguments, adds, removes or steps down a member through the primary: COMMAND SET HOST [MEMBER].
 command -v mongosh >/dev/null 2>&1 || no_client "mongosh not found in the container"
 user=$(env_or_file MONGO_INITDB_ROOT_USERNAME MONGODB_ROOT_USER)
 password=$(env_or_file MONGO_INITDB_ROOT_PASSWORD MONGODB_ROOT_PASSWORD) database=admin
@@ -24,6 +24,7 @@ if (process.env.CLIENT_PASSWORD) try { db.getSiblingDB(process.env.CLIENT_DATABA
 if (process.env.CLIENT_COMMAND) {
   const listed = rs.conf().members.some(member => member.host === process.env.CLIENT_HOST);
   if (process.env.CLIENT_COMMAND === "remove" && listed) rs.remove(process.env.CLIENT_HOST);
+  if (process.env.CLIENT_COMMAND === "step-down" && db.hello().primary === process.env.CLIENT_HOST) rs.stepDown();
   if (process.env.CLIENT_COMMAND === "add" && !listed) rs.add(EJSON.parse(process.env.CLIENT_MEMBER));
 } else {
   const printSection = (name, read) => { try { const output = EJSON.stringify(read()); print("# " + name + "\n" + output) } catch (error) {} };

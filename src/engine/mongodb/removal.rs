@@ -9,7 +9,7 @@ use crate::engine::operation::operations;
 use crate::engine::removal::other_cluster;
 use crate::engine::script::change_argv;
 use crate::engine::shortage::check_remaining_voters;
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{Part, PartCopy, Pod};
 use crate::plan::{AppliedWhen, Check, Effect, EngineCheck, Step, Timeout, Undo, Verdict};
 
@@ -18,12 +18,24 @@ const TIMEOUT: Timeout = Timeout::seconds(180);
 
 operations! {
     REMOVE = "mongodb.remove" (Word, Host) => |args| change_argv(SCRIPT, &["remove", args[0], args[1]]);
+    /// The replica set, and the host of its primary.
+    STEP_DOWN = "mongodb.step-down" (Word, Host) => |args| change_argv(SCRIPT, &["step-down", args[0], args[1]]);
     /// The replica set, the host of the member, and its other settings.
     ADD = "mongodb.add" (Word, Host, Json) => |args| {
         let mut member: serde_json::Map<String, Value> = serde_json::from_str(args[2]).unwrap_or_default();
         member.insert("host".to_owned(), args[1].into());
         change_argv(SCRIPT, &["add", args[0], args[1], &Value::Object(member).to_string()])
     };
+}
+
+/// Plans the step-down of a primary before its restart. It is never forced: it fails unless a secondary has caught up.
+pub(super) fn step_down(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
+    let pod = answers.pods.iter().find(|pod| pod.meta.uid == server.pod.uid)?;
+    let hello = Answer::read(answers.outputs, pod).ok().map(|answer| answer.hello)?;
+    hello.is_writable_primary.then_some(())?;
+    let operation = STEP_DOWN.with(&[&hello.set_name?, &hello.me?]);
+    let undo = Undo::NotNeeded { why: "the replica set elects another primary".to_owned() };
+    Some(server.drain(format!("step down {} as primary (rs.stepDown)", server.pod.name), operation, undo))
 }
 
 /// Returns the steps and objections of a removal.

@@ -190,6 +190,11 @@ pub(super) struct Archiver {
 }
 
 impl Server {
+    /// Whether it sends a base backup now.
+    pub(super) fn is_backed_up(&self) -> bool {
+        self.standbys.iter().any(|row| row.state.as_deref() == Some("backup"))
+    }
+
     /// The host from which a standby is streaming.
     pub(super) fn streaming_from(&self) -> Option<&str> {
         let receiver = self.wal_receiver.as_ref().filter(|one| one.status.as_deref() == Some("streaming"))?;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::server::{Server, SlotRow, Standby};
 use super::{findings, sync};
 use crate::engine::answer::one_line;
-use crate::model::{Known, Lag, Member, Pod, PodName, Role, Slot, SyncRule, SyncState, Topology};
+use crate::model::{Known, Lag, Member, MemberBlocker, Pod, PodName, Role, Slot, SyncRule, SyncState, Topology};
 
 /// Programs that read WAL from a server without being standbys.
 const WAL_CLIENTS: &[&str] = &["pg_basebackup", "pg_receivewal", "barman_receive_wal"];
@@ -74,13 +74,19 @@ pub(in crate::engine) fn topology(probed_pods: &[ProbedPod<'_>]) -> Topology {
         upstream,
         title: None,
         parts: Vec::from_iter(optional_sync),
-        objections: Vec::new(),
+        objections: responding(probed_pods).filter_map(running_backup).collect(),
         findings: responding(probed_pods).flat_map(|(pod, server)| findings::server_findings(pod, server)).collect(),
         sync,
     };
     topology.findings.extend(findings::primary_behind(&topology));
     topology.findings.extend(primary.ok().and_then(|primary| findings::hidden_primary(primary, probed_pods)));
     topology
+}
+
+/// Stopping a server aborts its base backups.
+fn running_backup((pod, server): (&Pod, &Server)) -> Option<MemberBlocker> {
+    let why = || Known::Value("a base backup of it is running".to_owned());
+    server.is_backed_up().then(|| MemberBlocker { pod: pod.name(), code: "backup", why: why() })
 }
 
 /// Returns the server outside the database from which a standby streams, if no member is or might be a primary.

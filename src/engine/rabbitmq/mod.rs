@@ -39,6 +39,7 @@ pub(super) const ENGINE: Engine = Engine {
         "each queue has its own leader; `rabbitmq-queues rebalance all` distributes the leaders",
     ),
     resync: Resync::Never("the cluster does not accept a node with an empty volume: it still lists the old node"),
+    drain: removal::drain,
     is_verified: true,
     ..Engine::UNKNOWN
 };

@@ -10,7 +10,7 @@ use crate::engine::operation::{Definition, operations};
 use crate::engine::removal::{current_objections, holds_if, none_remaining, other_cluster};
 use crate::engine::script::change_argv;
 use crate::engine::shortage::{SAFE_SIZE, quorum_at_risk};
-use crate::engine::{ProbeAnswers, Removal, RemovalRequest};
+use crate::engine::{MemberServer, ProbeAnswers, Removal, RemovalRequest};
 use crate::model::{self, ContainerName, Part};
 use crate::phrase::few;
 use crate::plan::{
@@ -32,6 +32,15 @@ operations! {
     GROW = "rabbitmq.grow" (NodeName, Text, Text) [Text, Text] => |args| change_argv(SCRIPT, &[&["grow"], args].concat());
     NODE = "rabbitmq.node" (NodeName, OneOf(&["drain", "revive", "leave", "join", "forget"]))
         => |args| change_argv(SCRIPT, &[args[1], args[0]]);
+}
+
+/// Plans maintenance mode before a restart: clients reconnect to other nodes, and the leaders of queues move there.
+pub(super) fn drain(answers: &ProbeAnswers<'_>, server: &MemberServer) -> Option<Step> {
+    let name = server.name();
+    let node = answers.topology.member(&name)?.name.as_deref()?;
+    let revive = server.command(format!("end maintenance mode on {name}"), NODE.with(&[node, "revive"]));
+    let description = format!("put {name} into maintenance mode (rabbitmq-upgrade drain)");
+    Some(server.drain(description, NODE.with(&[node, "drain"]), Undo::by(revive, AppliedWhen::Idempotent, Vec::new())))
 }
 
 /// Returns the steps and objections of a removal.

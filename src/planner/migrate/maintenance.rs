@@ -2,7 +2,7 @@
 
 use super::MemberVolumes;
 use crate::analyze::report::PodState;
-use crate::engine::{Maintenance, RemovalRequest};
+use crate::engine::Maintenance;
 use crate::plan::{Check, Objection, Step, Undo};
 use crate::planner::Situation;
 
@@ -20,7 +20,7 @@ pub(super) struct MaintenanceSteps {
 impl MaintenanceSteps {
     /// Gets the maintenance steps from the engine.
     pub(super) fn of(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Self {
-        let request = maintenance_request(situation, member);
+        let request = situation.maintenance_request(&member.row.pod);
         let Maintenance { objections: _, mut before, rejoined_when, after } =
             situation.with_answers(|answers| (situation.engine.maintenance)(answers, &request));
         let healthy_when = all_healthy(situation, member);
@@ -53,22 +53,13 @@ impl MaintenanceSteps {
 
 /// The engine's objections to taking the member down.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
-    let request = maintenance_request(situation, member);
+    let request = situation.maintenance_request(&member.row.pod);
     situation.with_answers(|answers| (situation.engine.maintenance)(answers, &request)).objections
 }
 
 /// Returns the checks that all members are ready and, if the engine reports it, have caught up.
 pub(super) fn all_healthy(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
-    let request = maintenance_request(situation, member);
+    let request = situation.maintenance_request(&member.row.pod);
     let rejoined = situation.with_answers(|answers| situation.engine.removal(answers, &request)).rejoined_when;
     std::iter::once(Check::Ready { ordinals: situation.workload.replicas }).chain(rejoined).collect()
-}
-
-fn maintenance_request<'s>(situation: &'s Situation<'_>, member: &MemberVolumes<'_>) -> RemovalRequest<'s> {
-    let name = &member.row.pod;
-    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != *name);
-    let remaining =
-        others.filter_map(|row| situation.pod(&row.pod)).map(|pod| (pod, situation.container(pod))).collect();
-    let container = situation.pod(name).and_then(|pod| situation.container(pod));
-    RemovalRequest { workload: situation.workload, name: name.clone(), container, remaining, throttle: None }
 }

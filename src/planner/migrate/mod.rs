@@ -46,12 +46,6 @@ const START_SECONDS: u64 = 600;
 /// [`START_SECONDS`] as a step timeout.
 const START_TIMEOUT: Timeout = Timeout::seconds(START_SECONDS);
 
-/// The default grace period of a pod, in seconds.
-const DEFAULT_GRACE_SECONDS: u64 = 30;
-
-/// Additional time for the kubelet to stop a pod after its grace period, in seconds.
-const STOP_MARGIN_SECONDS: u64 = 60;
-
 /// A request for a migration.
 #[derive(Clone, Debug)]
 pub struct Migrate {
@@ -181,12 +175,6 @@ fn cordon(member: &MemberVolumes<'_>, healthy_when: Vec<Check>) -> Step {
     }
 }
 
-/// Timeout for the member's pod to stop, in seconds.
-fn pod_stop_seconds(situation: &Situation<'_>) -> u64 {
-    let grace = situation.workload.template.grace_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-    grace.unwrap_or(DEFAULT_GRACE_SECONDS) + STOP_MARGIN_SECONDS
-}
-
 /// Evicts the member's pod; `undo_note` explains why the step needs no undo.
 fn evict(
     situation: &Situation<'_>,
@@ -209,7 +197,7 @@ fn evict(
         // The next step waits for the deletion, with a timeout of its own.
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: undo_note.to_owned() },
-        timeout: request.evict_timeout.unwrap_or_else(|| Timeout::seconds(pod_stop_seconds(situation))),
+        timeout: request.evict_timeout.unwrap_or_else(|| Timeout::seconds(situation.pod_stop_seconds())),
     }
 }
 

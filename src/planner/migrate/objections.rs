@@ -2,10 +2,12 @@
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
 use crate::analyze::report::{PodState, Safe};
-use crate::model::{Code, EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
+use crate::model::{EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
 use crate::plan::{Goal, Objection, ObjectionKind, Plan, Stage};
 use crate::planner::Situation;
-use crate::planner::objections::{check_autoscalers, check_not_deleting, check_rollout, without_overridden};
+use crate::planner::objections::{
+    check_autoscalers, check_not_deleting, check_persistence, check_restart, check_rollout, without_overridden,
+};
 
 /// Blockers of `status` that do not apply to a migration: the migration itself cordons the node, and has its own checks for a
 /// member that is already down.
@@ -54,13 +56,13 @@ pub(super) fn objections(
     }
     if move_kind.node_off {
         objections.extend(unreachable::objections(situation, member));
-        objections.extend(check_restart(situation, member).filter(|_| !move_kind.is_rebuild));
+        objections.extend(check_restart(situation, &member.row.pod).filter(|_| !move_kind.is_rebuild));
     } else {
         objections.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
         objections.extend(check_ready(member));
         objections.extend(check_pdb_overlap(situation));
         objections.extend(check_safe_to_stop(situation, member));
-        objections.extend(check_persistence(situation, member));
+        objections.extend(check_persistence(situation, &member.row.pod));
     }
     without_overridden(objections, allowed)
 }
@@ -175,28 +177,6 @@ fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
             .hint("fix it first, unless it cannot start on its current node")
             .allow("not-ready")
     })
-}
-
-/// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory restarts empty.
-fn check_persistence(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
-    let subject = format!("pod/{}", member.row.pod);
-    let finding =
-        situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject)?;
-    Some(
-        Objection::new("emptyPrimary", ObjectionKind::Permanent, finding.message.clone(), finding.why.clone())
-            .hint("enable persistence, or run a switchover first: `kubectl stateful promote`")
-            .allow("empty-primary"),
-    )
-}
-
-/// The node has failed before the member could save its latest data.
-fn check_restart(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
-    let risk = situation.with_answers(|answers| (situation.engine.restart_risk)(answers, &member.row.pod))?;
-    Some(
-        Objection::new("emptyPrimary", ObjectionKind::Permanent, risk, "replicas discard their data when they resync")
-            .hint("run a failover first: `kubectl stateful promote --failover`")
-            .allow("empty-primary"),
-    )
 }
 
 fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {

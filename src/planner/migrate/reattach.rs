@@ -2,8 +2,8 @@
 //! chooses another node.
 
 use super::{
-    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict, fit, pod_stop_seconds,
-    reattach_notes, restart_notes, stays_cordoned_note,
+    MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_SECONDS, cordon, evict, fit, reattach_notes,
+    restart_notes, stays_cordoned_note,
 };
 use crate::model::Node;
 use crate::phrase::list;
@@ -80,6 +80,6 @@ pub(super) fn wait_reattached_step(
         applied_when: AppliedWhen::Idempotent,
         ensures: [reattached, replicas].into_iter().chain(healthy_when).collect(),
         undo: Undo::NotNeeded { why: format!("{pod_name} stays on its new node") },
-        timeout: Timeout::seconds(pod_stop_seconds(situation) + ATTACH_SECONDS + START_SECONDS),
+        timeout: Timeout::seconds(situation.pod_stop_seconds() + ATTACH_SECONDS + START_SECONDS),
     }
 }

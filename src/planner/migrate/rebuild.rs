@@ -2,9 +2,7 @@
 
 use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, stage_step, undo_by};
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
-use super::{
-    MemberVolumes, Migrate, MoveSteps, all_healthy, evict, pod_stop_seconds, restart_notes, stays_cordoned_note,
-};
+use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, evict, restart_notes, stays_cordoned_note};
 use crate::model::{Code, Node, NodeName};
 use crate::phrase::{kubectl, list};
 use crate::plan::{Check, Objection, ObjectionKind, Relocation, Stage, Step, Timeout, Undo, WritePause};
@@ -83,7 +81,7 @@ fn summary(member: &MemberVolumes<'_>, target: &Node, node_off: bool) -> String 
 
 /// Reserves the target node for the member, once its pod is deleted.
 fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Step {
-    let timeout = Timeout::seconds(pod_stop_seconds(situation) + POD_GC_SECONDS);
+    let timeout = Timeout::seconds(situation.pod_stop_seconds() + POD_GC_SECONDS);
     let mut step =
         stage_step(Stage::Reserve, relocation, no_undo("the undo of an earlier step deletes the new volumes"), timeout);
     let (pod, name) = (member.pod.clone(), relocation.member.clone());

@@ -7,7 +7,7 @@ use crate::engine::{OldPrimary, Redirect};
 use crate::model::PodName;
 use crate::plan::{Check, Goal, Plan, RunId, Step, WritePause};
 use crate::planner::clients::sessions_note;
-use crate::planner::restart::record_safe_restart;
+use crate::planner::old_primary::record_safe_restart;
 use crate::planner::{Situation, failover};
 
 pub(super) fn assemble_plan(
@@ -66,7 +66,7 @@ pub(super) fn assemble_plan(
         steps.extend(failover::rejoin(situation, failed, promotion.rejoin, promotion.demote_on_return));
         steps.extend(if failed.node_ready || steps.len() > goal_reached_index { rerouting } else { Vec::new() });
     }
-    steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, now)));
+    steps.extend(promotion.records_safe_restart.then(|| record_safe_restart(situation, &from, now)));
     finish(&mut steps, to, request);
     let goal = Goal::Promote { from: Some(from), to: to.clone(), failover: failed_primary.is_some() };
     Plan {

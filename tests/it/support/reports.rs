@@ -281,6 +281,7 @@ pub(crate) fn row(set: &str, ordinal: u32) -> Row {
         timeline: Some(4),
         safe: Safe::Yes,
         also_unknown: Vec::new(),
+        unready_blockers: Vec::new(),
     }
 }
 

@@ -30,7 +30,7 @@ pub(crate) use database::{Database, Engine, MARIADB, POSTGRES, REDIS};
 pub(crate) use faulty_client::FaultyClient;
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
 pub(crate) use read_set::with_read_set;
-pub(crate) use report::{codes, finding, row, rows, short};
+pub(crate) use report::{codes, finding, row, rows, short, suggestion};
 pub(crate) use switchovers::there_and_back;
 pub(crate) use volume_watch::VolumeWatch;
 

@@ -272,7 +272,7 @@ fn check_connections(switchover: &Switchover<'_>) -> Vec<Objection> {
             "standbys need a stable name to connect to",
         ));
     }
-    if switchover.primary.standbys.iter().any(|row| row.state.as_deref() == Some("backup")) {
+    if switchover.primary.is_backed_up() {
         objections.push(Objection::new(
             "backup",
             ObjectionKind::Transient,

@@ -134,7 +134,8 @@ pub(super) fn stop(switchover: &Switchover<'_>) -> Vec<Step> {
         Undo::NotNeeded { why },
         REJOIN_TIMEOUT,
     );
-    match switchover.request.replace_pod.clone() {
+    // Writes are paused, and without a back-off the container restarts faster than a new pod.
+    match switchover.request.replace_pod.clone().filter(|_| switchover.request.restart_backoff.value() != Some(&0)) {
         Some(replace) => vec![
             Step { ensures: Vec::new(), ..stop.clone() },
             Step { ensures: stop.ensures, timeout: stop.timeout, ..replace },

@@ -106,6 +106,7 @@ impl World {
             Effect::DeleteHelperPod { .. } => (self.helper, self.mounted_claim) = (None, None),
             Effect::Relocate { stage, relocation } => self.relocate(*stage, relocation, process)?,
             Effect::Wait { .. } => {}
+            Effect::HoldRollout { .. } | Effect::SetTemplate { .. } => unreachable!("only the scenes have revisions"),
         }
         Ok(())
     }

@@ -41,9 +41,14 @@ pub(super) fn next_restart_backoff(pod: &Pod, container: &ContainerName, now: Ti
 /// The shortest back-off, in seconds, that is certainly longer than the start of a new pod.
 const REPLACE_FROM_SECONDS: u64 = 20;
 
-/// The step that deletes the pod of a stopped primary, so that its member starts without the back-off. `None` if that is short, or if
-/// a new pod might differ from this one, or not be scheduled.
-pub(super) fn replace_pod(situation: &Situation<'_>, member: &PodName, backoff_seconds: u64) -> Option<Step> {
+/// The step that deletes the pod of a stopped primary, so that its member starts without the back-off. `None` if that is short and no
+/// new pod `is_wanted`, or if a new pod might differ from this one, or not be scheduled.
+pub(super) fn replace_pod(
+    situation: &Situation<'_>,
+    member: &PodName,
+    backoff_seconds: u64,
+    is_wanted: bool,
+) -> Option<Step> {
     let (set, pod) = (situation.workload, situation.pod(member)?);
     let node = situation.snapshot.nodes.iter().find(|node| Some(node.name()) == pod.node)?;
     let rules = &set.template.scheduling;
@@ -58,19 +63,16 @@ pub(super) fn replace_pod(situation: &Situation<'_>, member: &PodName, backoff_s
     let are_ready = situation.report.head.ready == set.replicas;
     let grace_seconds =
         set.template.grace_seconds.and_then(|seconds| u32::try_from(seconds).ok()).filter(|seconds| *seconds > 0)?;
-    (backoff_seconds >= REPLACE_FROM_SECONDS && is_schedulable && is_same && are_ready).then(|| Step {
-        when: When::Always,
-        requires: Vec::new(),
-        effect: Effect::DeletePod { pod: ObjectRef::of(&pod.meta), grace_seconds },
-        applied_when: AppliedWhen::Idempotent,
-        ensures: Vec::new(),
-        undo: Undo::NotNeeded {
-            why: format!(
-                "the StatefulSet recreates the pod; the kubelet would wait {backoff_seconds} s to restart its container"
-            ),
-        },
-        timeout: REQUEST_TIMEOUT,
-    })
+    let is_slow = backoff_seconds >= REPLACE_FROM_SECONDS;
+    let reason = if is_slow {
+        format!("; the kubelet would wait {backoff_seconds} s to restart its container")
+    } else {
+        String::new()
+    };
+    let undo = Undo::NotNeeded { why: format!("the StatefulSet recreates the pod{reason}") };
+    let effect = Effect::DeletePod { pod: ObjectRef::of(&pod.meta), grace_seconds };
+    ((is_slow || is_wanted) && is_schedulable && is_same && are_ready)
+        .then(|| Step::idempotent(effect, undo, REQUEST_TIMEOUT))
 }
 
 /// The annotation with the revision whose pods have restarted as replicas.
@@ -79,21 +81,21 @@ pub(super) const SAFE_RESTART_ANNOTATION: &str = "kubectl-stateful.io/restarts-a
 /// Timeout of one request.
 const REQUEST_TIMEOUT: Timeout = Timeout::seconds(30);
 
-/// Whether pods of this revision have restarted as replicas before.
-pub(super) fn is_safe_restart_recorded(situation: &Situation<'_>) -> bool {
-    let revision = &situation.report.head.update_revision;
+/// Whether pods with the revision of a member have restarted as replicas before.
+pub(super) fn is_safe_restart_recorded(situation: &Situation<'_>, member: &PodName) -> bool {
     let recorded = situation
         .workload
         .meta
         .annotations
         .get(SAFE_RESTART_ANNOTATION)
         .and_then(|recorded| recorded.split(' ').next());
-    !revision.is_empty() && recorded == Some(revision.as_str())
+    recorded.is_some() && recorded == situation.pod(member).and_then(Pod::revision)
 }
 
-/// Annotates the revision as safe to restart, so that the next switchover does not wait for the restart.
-pub(super) fn record_safe_restart(situation: &Situation<'_>, now: Timestamp) -> Step {
-    let value = format!("{} seen {}", situation.report.head.update_revision, now.strftime("%Y-%m-%d"));
+/// Annotates the revision of a member as safe to restart, so that the next switchover does not wait for the restart.
+pub(super) fn record_safe_restart(situation: &Situation<'_>, member: &PodName, now: Timestamp) -> Step {
+    let revision = situation.pod(member).and_then(Pod::revision).unwrap_or_default();
+    let value = format!("{revision} seen {}", now.strftime("%Y-%m-%d"));
     let annotated = Check::Annotated { key: SAFE_RESTART_ANNOTATION.to_owned(), value: value.clone() };
     Step {
         when: When::Always,

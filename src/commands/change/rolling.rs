@@ -1,0 +1,341 @@
+//! Runs a rolling restart: shows all its actions, asks once, and then plans and runs one after another.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::recovery::close;
+use super::report::BRIEF_WAIT;
+use super::{Change, ChangeArgs, DryRun, run_id};
+use crate::analyze::Criteria;
+use crate::commands::journal_args::{journal_failure, resume_hint};
+use crate::commands::plan_input::PlanInput;
+use crate::commands::promote::plan_promotion;
+use crate::execute::Interrupt;
+use crate::failure::{Failure, FailureKind};
+use crate::journal::Journals;
+use crate::model::{Snapshot, Workload};
+use crate::phrase::{self, kubectl};
+use crate::plan::{Consent, Effect, Goal, JournalEvent, ObjectionKind, Plan, RestartKind, Run, Timeout, WorkloadRef};
+use crate::planner::{self, Action, Refusal, Restart};
+use crate::ui::Written;
+use crate::view::{self, restart::Outline};
+
+/// How long the next action may wait for the other members.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The interval at which that is checked. It grows, because a probe may start a JVM.
+const WAIT_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(10);
+
+/// A rolling restart that is being planned or run.
+pub(in crate::commands) struct Rolling<'a> {
+    pub(in crate::commands) change: &'a Change<'a>,
+    pub(in crate::commands) input: &'a PlanInput,
+    pub(in crate::commands) criteria: &'a Criteria,
+    pub(in crate::commands) restart: Restart,
+    /// Shared by all runs, so that a signal between two of them is not lost.
+    pub(in crate::commands) interrupt: &'a Interrupt,
+}
+
+impl Rolling<'_> {
+    /// Shows the remaining actions with `findings`, asks for confirmation and runs them.
+    pub(in crate::commands) async fn run(
+        &self,
+        snapshot: Snapshot,
+        findings: Vec<String>,
+        journals: &mut Journals<'_>,
+    ) -> Result<(), Failure> {
+        let (change, ui) = (self.change, &self.change.context.ui);
+        let actions = self.actions(&snapshot)?.map_err(|refusal| {
+            ui.print_stderr(&view::plan::notes(&findings, &ui.stderr_screen()));
+            change.refusal_failure(&refusal)
+        })?;
+        let set = self.workload(&snapshot)?;
+        if actions.is_empty() {
+            ui.status(&format!("{}: nothing to do; {}", set.database_display(), self.state(&snapshot)?));
+            return Ok(());
+        }
+        let outline = self.outline(&snapshot, &actions, findings).await?;
+        let draw = |screen: &view::Screen| view::restart::outline(&outline, change.args.detail(), screen);
+        if let Some(dry_run) = change.args.dry_run {
+            // The later actions depend on the first.
+            for plan in outline.plans().take(usize::from(dry_run == DryRun::Server)) {
+                change.validate_on_server(plan).await?;
+            }
+            return change.print_dry_run(&outline, draw, dry_run);
+        }
+        let first = outline.plans().next().ok_or_else(|| Failure::new(FailureKind::Refused, "nothing was changed"))?;
+        let steps = outline.plans().flat_map(|plan| plan.steps.clone()).collect();
+        change.check_permissions(&Plan { steps, ..first.clone() }, journals).await?;
+        ui.print_stderr(&draw(&ui.stderr_screen()));
+        let consent = change.consent(first, &format!("run this {}", self.restart.rolling.kind.command()))?;
+        // Without a prompt, the snapshot is still current.
+        let snapshot = Some(snapshot).filter(|_| matches!(consent, Consent::Flag));
+        let hint = resume_hint(&journals.workload, journals.location);
+        tokio::select! {
+            biased;
+            result = Box::pin(self.run_actions(snapshot, actions, consent, journals)) => result,
+            listened = self.interrupt.listen(|| ()) => {
+                listened?;
+                Err(Failure::new(FailureKind::Interrupted, "stopped immediately").hint(hint))
+            }
+        }
+    }
+
+    fn workload<'s>(&'s self, snapshot: &'s Snapshot) -> Result<&'s Workload, Failure> {
+        Ok(self.input.situation(snapshot, self.criteria)?.set_of(self.input.name.as_str()))
+    }
+
+    fn actions(&self, snapshot: &Snapshot) -> Result<Result<Vec<Action>, Refusal>, Failure> {
+        Ok(planner::outline(&self.input.situation(snapshot, self.criteria)?, &self.restart))
+    }
+
+    /// Plans an action from a snapshot; `None` if its candidate is not known yet.
+    async fn plan(&self, snapshot: &Snapshot, action: &Action) -> Result<Option<Plan>, Failure> {
+        let plan = if let Action::Switchover { from, to: Some(to) } = action {
+            let (source, request) = ((self.input, self.criteria), self.restart.switchover(from));
+            Some(plan_promotion(self.change, source, &request, snapshot.clone(), to).await?)
+        } else {
+            let now = (self.change.context.now)();
+            let situation = self.input.situation(snapshot, self.criteria)?;
+            planner::plan_action(&situation, &self.restart, action, (run_id(now), now))
+        };
+        let part_of = Some(self.restart.rolling.clone());
+        plan.map(|plan| self.change.complete(Plan { part_of, ..plan })).transpose()
+    }
+
+    async fn outline(
+        &self,
+        snapshot: &Snapshot,
+        actions: &[Action],
+        findings: Vec<String>,
+    ) -> Result<Outline, Failure> {
+        let mut shown: Vec<view::restart::Action> = Vec::new();
+        for action in actions {
+            if let Action::Restart { pod, .. } = action
+                && shown.last().and_then(|last| last.plan.as_ref()).is_some_and(|plan| plan.deletes_pod(pod))
+            {
+                shown.push(view::restart::Action {
+                    description: format!("{action}, during the switchover"),
+                    plan: None,
+                });
+                continue;
+            }
+            let plan = self.plan(snapshot, action).await?;
+            let first_step = plan.iter().flat_map(|plan| &plan.steps).next();
+            let description = match first_step.map(|step| &step.effect) {
+                Some(effect @ Effect::SetTemplate { .. }) => effect.to_string(),
+                _ => action.to_string(),
+            };
+            shown.push(view::restart::Action { description, plan });
+        }
+        let (set, kind) = (self.workload(snapshot)?, self.restart.rolling.kind);
+        let members = actions.iter().filter(|action| matches!(action, Action::Restart { .. })).count();
+        let is_unverified = shown.iter().flat_map(|action| &action.plan).any(Plan::is_unverified);
+        let headline = format!(
+            "{}plan for {} in namespace {}: {} of {}",
+            if is_unverified { "UNVERIFIED " } else { "" },
+            set.database_display(),
+            set.meta.namespace,
+            kind.command(),
+            phrase::count(members, "member"),
+        );
+        let notes = [
+            (members > 1).then(|| "one member is down at a time, and is in sync before the next".to_owned()),
+            (!kind.is_rollout()).then(|| "the template is not changed".to_owned()),
+            (kind == RestartKind::Canary).then(|| "the other members keep running until the next `rollout`".to_owned()),
+            (!self.restart.allowed.is_empty()).then(|| format!("overrides: {}", self.restart.allowed.join(", "))),
+        ];
+        Ok(Outline { headline, findings, actions: shown, notes: notes.into_iter().flatten().collect() })
+    }
+
+    /// Runs actions until none remains. Each is chosen from the current state, and must be one of those that were `shown`.
+    async fn run_actions(
+        &self,
+        mut current: Option<Snapshot>,
+        mut shown: Vec<Action>,
+        consent: Consent,
+        journals: &mut Journals<'_>,
+    ) -> Result<(), Failure> {
+        let (started, total) = (Instant::now(), shown.len());
+        let deadline = self.change.args.timeout.map(|timeout| started + timeout);
+        loop {
+            let has_changed = shown.len() < total;
+            let next = self.next_plan(current.take(), &mut shown, deadline, journals).await;
+            let plan = match next {
+                Ok(Ok(plan)) => plan,
+                Ok(Err(end)) => return self.report_end(&end, started.elapsed()),
+                Err(failure) if has_changed => return Err(self.stopped(failure, journals)),
+                Err(failure) => return Err(failure),
+            };
+            let timeout = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+            let change = Change { args: &ChangeArgs { timeout, ..self.change.args.clone() }, ..*self.change };
+            let journal = Box::pin(journals.open(plan.clone(), None)).await.map_err(|error| journal_failure(&error));
+            let journal =
+                journal.map_err(|failure| if has_changed { self.stopped(failure, journals) } else { failure })?;
+            let result = Box::pin(change.run_steps(&plan.approve(consent), journal, journals, self.interrupt)).await;
+            result.map_err(|failure| self.with_hints(failure, journals))?;
+        }
+    }
+
+    /// Waits until the next action is safe, and plans it. Returns the final state if none remains.
+    async fn next_plan(
+        &self,
+        mut current: Option<Snapshot>,
+        shown: &mut Vec<Action>,
+        deadline: Option<Instant>,
+        journals: &mut Journals<'_>,
+    ) -> Result<Result<Plan, Snapshot>, Failure> {
+        let Change { context, cluster, .. } = *self.change;
+        let started = Instant::now();
+        let limit = started + self.restart.rolling.step_timeout.map_or(WAIT_TIMEOUT, Timeout::duration);
+        let limit = deadline.map_or(limit, |deadline| deadline.min(limit));
+        let mut reported = String::new();
+        let (snapshot, action) = loop {
+            let snapshot = match current.take() {
+                Some(snapshot) => snapshot,
+                None => self.unless_interrupted(self.input.read(context, cluster, self.criteria)).await??,
+            };
+            let refusal = match self.actions(&snapshot)?.map(|actions| actions.into_iter().next()) {
+                Ok(Some(action)) => break (snapshot, action),
+                Ok(None) => return Ok(Err(snapshot)),
+                Err(refusal) => refusal,
+            };
+            if Instant::now() >= limit || refusal.objections.iter().any(|one| one.kind == ObjectionKind::Permanent) {
+                return Err(self.change.refusal_failure(&refusal));
+            }
+            // The values in a reason change constantly.
+            let reason = refusal.objections.first().map(|first| format!("waiting: {}", first.measured));
+            let reason = reason.unwrap_or_default();
+            let words = reason.replace(|letter: char| letter.is_ascii_digit(), "");
+            if started.elapsed() >= BRIEF_WAIT && std::mem::replace(&mut reported, words) != reported {
+                context.ui.status(&reason);
+            }
+            let _progress = context.ui.progress(&reason);
+            let pause = (started.elapsed() / 5).clamp(*WAIT_INTERVAL.start(), *WAIT_INTERVAL.end());
+            self.unless_interrupted(tokio::time::sleep(pause)).await?;
+        };
+        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Err(Failure::new(FailureKind::Stopped, "the run exceeded --timeout"));
+        }
+        let position = shown.iter().position(|shown| action.is_covered_by(shown)).ok_or_else(|| unplanned(&action))?;
+        let plan = self.unless_interrupted(self.plan(&snapshot, &action)).await??.ok_or_else(|| unplanned(&action))?;
+        journals.include(plan.statefulsets().cloned());
+        journals.focus(plan.workload.clone());
+        if matches!(shown.remove(position), Action::Switchover { to: None, .. }) {
+            self.change.check_permissions(&plan, journals).await?;
+        }
+        Ok(Ok(plan))
+    }
+
+    async fn unless_interrupted<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
+        tokio::select! {
+            biased;
+            () = self.interrupt.requested() => Err(Failure::new(FailureKind::Interrupted, "interrupted")),
+            done = Box::pin(work) => Ok(done),
+        }
+    }
+
+    /// Converts the reason against the next action: the earlier ones have changed the cluster.
+    fn stopped(&self, failure: Failure, journals: &Journals<'_>) -> Failure {
+        let why = failure.message.trim_start_matches("refused, ").trim_start_matches("nothing was changed: ");
+        let message = format!("the {} stopped between two actions: {why}", self.restart.rolling.kind.command());
+        let kind = if failure.kind == FailureKind::Interrupted { failure.kind } else { FailureKind::Stopped };
+        self.with_hints(Failure { kind, message, ..failure }, journals)
+    }
+
+    fn with_hints(&self, mut failure: Failure, journals: &Journals<'_>) -> Failure {
+        let resume = resume_hint(&journals.workload, journals.location);
+        if !failure.hints.contains(&resume) {
+            failure = failure.hint(resume);
+        }
+        let WorkloadRef { name, namespace, .. } = &journals.workload;
+        let rollout = kubectl("stateful rollout {} -n {}", &[name, namespace]);
+        let hint = format!("`{rollout}` shows the state of the rollout, and the way back");
+        if self.restart.rolling.kind.is_rollout() { failure.hint(hint) } else { failure }
+    }
+
+    /// Describes the database at the end: "the primary is db-1".
+    fn state(&self, snapshot: &Snapshot) -> Result<String, Failure> {
+        let (situation, set) = (self.input.situation(snapshot, self.criteria)?, self.workload(snapshot)?);
+        if self.restart.rolling.kind == RestartKind::Canary {
+            let rollout = kubectl("stateful rollout {} -n {}", &[&set.database_name(), &set.meta.namespace]);
+            return Ok(format!("no pod restarts by itself until you continue with `{rollout}`"));
+        }
+        let mut members = situation.statefulsets().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
+        let primary = members.find(|member| situation.is_sole_primary(member));
+        let done =
+            if self.restart.rolling.kind.is_rollout() { "all pods are updated" } else { "its pods are restarted" };
+        let done = if self.restart.rolling.kind == RestartKind::Member { "the member is restarted" } else { done };
+        Ok(primary.map_or_else(|| done.to_owned(), |primary| format!("{done}; the primary is {primary}")))
+    }
+
+    fn report_end(&self, snapshot: &Snapshot, took: Duration) -> Result<(), Failure> {
+        let (name, command) = (self.workload(snapshot)?.database_display(), self.restart.rolling.kind.command());
+        let text = match self.change.args.data_format() {
+            Some(_) => "{\"event\":\"completed\"}\n".to_owned(),
+            None => format!("{name}: {command} took {}; {}\n", phrase::duration(took.as_secs()), self.state(snapshot)?),
+        };
+        let (Written::All | Written::ReaderGone) = self.change.context.ui.print_wrapped(&text)?;
+        Ok(())
+    }
+}
+
+/// The failure if the cluster needs an action that the user has not confirmed.
+fn unplanned(action: &Action) -> Failure {
+    let message = match action {
+        Action::Hold => {
+            "another user or controller reverted the update strategy or the template, so the StatefulSet controller may now \
+             restart the primary without a switchover"
+                .to_owned()
+        }
+        Action::Restart { .. } | Action::Switchover { .. } | Action::Release => {
+            format!("the cluster has changed, and the next action is not in the confirmed plan: {action}")
+        }
+    };
+    Failure::new(FailureKind::Refused, format!("nothing was changed: {message}"))
+}
+
+/// Whether a run of a rolling restart has replaced a pod, or has ended its rollout.
+pub(super) fn is_irreversible(run: &Run) -> bool {
+    matches!(run.plan.goal, Goal::Restart { .. } | Goal::Rollout { held: false }) && !run.is_unfinished()
+}
+
+impl Change<'_> {
+    /// Ends the run of a member that did not come back. It has nothing to revert, and must not block the repair.
+    pub(super) async fn close_failed_restart(
+        &self,
+        run: &Run,
+        why: &str,
+        journals: &Journals<'_>,
+    ) -> Result<(), Failure> {
+        close(run, JournalEvent::Abandoned, journals).await?;
+        let message = format!("{} failed, and no further member was restarted: {why}", run.plan.goal);
+        Err(Failure::new(FailureKind::Stopped, message))
+    }
+
+    /// Ends an interrupted restart, or explains why a finished one cannot be undone.
+    pub(super) async fn undo_restart(&self, run: &Run, journals: &Journals<'_>) -> Result<(), Failure> {
+        let WorkloadRef { name, namespace, .. } = &journals.workload;
+        let back = run.plan.part_of.as_ref().filter(|rolling| rolling.kind.is_rollout()).map(|_| {
+            let history = kubectl("rollout history statefulset/{} -n {}", &[name, namespace]);
+            format!("`rollout --to-revision` returns to an earlier template; `{history}` lists them")
+        });
+        if !run.is_unfinished() {
+            let message = format!("nothing was changed: \"{}\" cannot be undone", run.plan.goal);
+            return Err(back.into_iter().fold(Failure::new(FailureKind::Refused, message), Failure::hint));
+        }
+        if self.applies_changes() {
+            self.ensure_no_unfinished_run(journals, Some(&run.plan.id)).await?;
+            close(run, JournalEvent::Undone { by: run_id((self.context.now)()) }, journals).await?;
+        }
+        let ui = &self.context.ui;
+        ui.status(&format!(
+            "run {} has nothing to revert: deleted pods are recreated, and no others restart",
+            run.plan.id
+        ));
+        back.inspect(|hint| ui.hint(hint));
+        Ok(())
+    }
+}

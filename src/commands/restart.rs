@@ -1,0 +1,310 @@
+//! `restart` and `rollout`: replace the pods of a database in the order of roles.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::Context;
+use super::change::{Change, Rolling};
+use super::namespace_args::parse_single_name;
+use super::plan_input::{PlanArgs, PlanInput, find_database, to_timeout};
+use super::status::Size;
+use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
+use crate::cluster::{Cluster, ClusterError, parse_duration};
+use crate::collect::{Diagnostics, Keep, read_diagnostics, read_statefulsets};
+use crate::execute::{Interrupt, PROBE_TIMEOUT};
+use crate::failure::{Failure, FailureKind};
+use crate::journal::Journals;
+use crate::model::{Pod, PodName, Revision, Snapshot, Workload, WorkloadName};
+use crate::phrase;
+use crate::plan::{Plan, RestartKind, RollingRestart, Timeout, UNVERIFIED, WorkloadRef};
+use crate::planner::{Refusal, Restart, Situation, check_downgrade, select_pods};
+
+/// How many lines of the log of a broken pod are shown, and how many changes of a template.
+const SHOWN_LINES: usize = 5;
+
+/// Arguments of `restart`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Restart the replicas one at a time, switch over, restart the old primary
+  kubectl stateful restart db -n shop
+
+  # Restart one member
+  kubectl stateful restart db-1
+
+  # Restart a primary that has no replica
+  kubectl stateful restart db --allow downtime")]
+pub struct RestartArgs {
+    /// The StatefulSet, or the pod of one member: NAME, sts/NAME or pod/NAME
+    #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
+    names: Vec<String>,
+    #[command(flatten)]
+    args: Args,
+}
+
+/// Arguments of `rollout`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Keep Kubernetes from restarting pods, before you change the template
+  kubectl stateful rollout db --hold -n shop
+
+  # Apply the changed template in the order of roles, or free a stuck rollout
+  kubectl stateful rollout db -n shop
+
+  # Go back to revision 3
+  kubectl stateful rollout db --to-revision 3")]
+pub struct RolloutArgs {
+    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
+    #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
+    names: Vec<String>,
+    /// Only set the update strategy to OnDelete; the next `rollout` restores it
+    #[arg(long, conflicts_with_all = ["canary", "to_revision"])]
+    hold: bool,
+    /// Stop after the first member; the next `rollout` continues
+    #[arg(long)]
+    canary: bool,
+    /// Return to an earlier template: its number in `kubectl rollout history`, or the name
+    #[arg(long, value_name = "REVISION")]
+    to_revision: Option<String>,
+    #[command(flatten)]
+    args: Args,
+}
+
+/// The flags of both commands.
+#[derive(Clone, Debug, clap::Args)]
+struct Args {
+    /// Override a safety check
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
+    allow: Vec<String>,
+    /// Maximum lag at which a replica counts as in sync, in bytes
+    #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
+    max_lag: Size,
+    /// Timeout of each step [default: depends on the step]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    step_timeout: Option<Duration>,
+    #[command(flatten)]
+    plan: PlanArgs,
+}
+
+/// The values of `--allow` that apply to a restart, or to its switchover.
+const OVERRIDES: &[&str] = &[
+    "archive",
+    "clients",
+    "downgrade",
+    "downtime",
+    "empty-primary",
+    "ephemeral",
+    "errant",
+    "events",
+    "filters",
+    "gitops",
+    "logical-slots",
+    "no-replica",
+    "operator",
+    "resync",
+    "role-reset",
+    "unknown-role",
+    "unlogged",
+];
+
+/// Restarts all members of a database, or one.
+///
+/// # Errors
+/// If the restart is refused, stops or fails.
+pub async fn restart(args: RestartArgs, context: &Context) -> Result<(), Failure> {
+    let cluster = Cluster::connect(&context.connect).await?;
+    let (name, member) = match &args.names[..] {
+        [word] if word.starts_with("pod/") || !word.contains('/') => find_member(word, context, &cluster).await?,
+        names => (parse_single_name(names)?, None),
+    };
+    let kind = if member.is_some() { RestartKind::Member } else { RestartKind::Database };
+    let select = |situation: &Situation<'_>, _: &Revisions| {
+        let rolling = select_pods(situation, kind, member.as_ref(), None);
+        match member.as_ref().filter(|_| rolling.pods.is_empty()) {
+            Some(member) => Err(Failure::new(FailureKind::Usage, format!("pod/{member} not found"))),
+            None => Ok(rolling),
+        }
+    };
+    Box::pin(args.args.start(context, &cluster, &name, false, select)).await
+}
+
+/// Applies the template of a database to its outdated pods.
+///
+/// # Errors
+/// If the rollout is refused, stops or fails.
+pub async fn rollout(args: RolloutArgs, context: &Context) -> Result<(), Failure> {
+    let name = &parse_single_name(&args.names)?;
+    let cluster = Cluster::connect(&context.connect).await?;
+    let kind = if args.hold || args.canary { RestartKind::Canary } else { RestartKind::Rollout };
+    let select = |situation: &Situation<'_>, revisions: &Revisions| {
+        let revert = args.to_revision.as_deref().map(|word| find_revision(revisions, name, word)).transpose()?;
+        let mut rolling = select_pods(situation, kind, None, revert);
+        rolling.pods.retain(|_| !args.hold);
+        Ok(rolling)
+    };
+    Box::pin(args.args.start(context, &cluster, name, true, select)).await
+}
+
+/// The revisions of the StatefulSets of a database, or why they cannot be read.
+type Revisions = Result<Vec<(WorkloadName, Revision)>, ClusterError>;
+
+impl Args {
+    /// Reads the database, lets `select` choose the pods, and replaces them.
+    async fn start(
+        &self,
+        context: &Context,
+        cluster: &Cluster,
+        name: &WorkloadName,
+        is_rollout: bool,
+        select: impl FnOnce(&Situation<'_>, &Revisions) -> Result<RollingRestart, Failure>,
+    ) -> Result<(), Failure> {
+        let change = &self.plan.change(context, cluster);
+        let (input, criteria) = (&self.plan.engine.plan_input(name), &self.plan.engine.criteria(self.max_lag.0));
+        let sets: Vec<_> = find_database(name, context, cluster).await?.iter().map(WorkloadRef::of).collect();
+        let mut journals = context.journals(cluster, sets[0].clone(), &self.plan.change.journal_args).await;
+        journals.include(sets.clone());
+        if change.applies_changes() {
+            change.ensure_no_unfinished_run(&journals, None).await?;
+        }
+        let revisions = if is_rollout { read_revisions(cluster, &sets).await } else { Ok(Vec::new()) };
+        let mut collected = input.collect(context, cluster, criteria).await?;
+        let scope = context.one_namespace(cluster)?;
+        read_diagnostics(cluster, &scope, Diagnostics::WithOutput, Keep::Nothing, &mut collected).await?;
+        let snapshot = collected.snapshot;
+        let situation = input.situation(&snapshot, criteria)?;
+        let step_timeout = self.step_timeout.map(to_timeout);
+        let rolling = RollingRestart { step_timeout, ..select(&situation, &revisions)? };
+        let restart = Restart { rolling, allowed: self.allow.clone() };
+        if changes_images(&restart.rolling, &revisions)
+            && let Some(objection) = check_downgrade(&situation, &restart)
+        {
+            let operation = format!("{}, rollout", situation.display());
+            return Err(change.refusal_failure(&Refusal { operation, objections: vec![objection] }));
+        }
+        let mut findings = broken_pods(cluster, &situation, &snapshot).await;
+        findings.extend(template_changes(&snapshot, &restart.rolling, &revisions));
+        let rolling = Rolling { change, input, criteria, restart, interrupt: &Interrupt::default() };
+        Box::pin(rolling.run(snapshot.clone(), findings, &mut journals)).await
+    }
+}
+
+/// Continues the rolling restart that a finished run is a part of, with the flags of that run.
+///
+/// # Errors
+/// If it is refused, stops or fails.
+pub(super) async fn resume(
+    change: &Change<'_>,
+    (plan, rolling): (&Plan, &RollingRestart),
+    journals: &mut Journals<'_>,
+    interrupt: &Interrupt,
+) -> Result<(), Failure> {
+    let change = &Change { unverified: plan.is_unverified(), probe_timeout: plan.probe_timeout, ..*change };
+    let probe_timeout = plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
+    let (name, container) = (plan.workload.name.clone(), plan.container.clone());
+    let input = &PlanInput { name, probe_timeout, container, attachments: false };
+    let criteria = &Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
+    let allowed = plan.overrides.iter().filter(|word| *word != UNVERIFIED).cloned().collect();
+    let restart = Restart { rolling: rolling.clone(), allowed };
+    let snapshot = input.read(change.context, change.cluster, criteria).await?;
+    Box::pin(Rolling { change, input, criteria, restart, interrupt }.run(snapshot, Vec::new(), journals)).await
+}
+
+/// Finds the StatefulSet that a word names, or the member. A name that could be both is refused.
+async fn find_member(
+    word: &str,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<(WorkloadName, Option<PodName>), Failure> {
+    let sets = read_statefulsets(cluster, &context.one_namespace(cluster)?).await?.workloads;
+    let pod = word.strip_prefix("pod/").unwrap_or(word);
+    let owner = sets.iter().find(|set| set.ordinal_of(pod).is_some_and(|ordinal| set.ordinals().contains(&ordinal)));
+    match (owner, sets.iter().any(|set| set.is_called(&word.into()))) {
+        (Some(_), true) => Err(Failure::new(FailureKind::Usage, format!("{word} is both a pod and a StatefulSet"))
+            .hint(format!("pass pod/{word} or sts/{word}"))),
+        (Some(set), false) => Ok((set.name(), Some(pod.into()))),
+        (None, _) if pod != word => {
+            Err(Failure::new(FailureKind::Usage, format!("{word} is not a pod of a StatefulSet")))
+        }
+        (None, _) => Ok((parse_single_name(&[word.to_owned()])?, None)),
+    }
+}
+
+async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {
+    let mut found = Vec::new();
+    for set in sets {
+        found.extend(cluster.revisions(set).await?.into_iter().map(|revision| (set.name.clone(), revision)));
+    }
+    Ok(found)
+}
+
+/// Finds the revision of `--to-revision`, with its StatefulSet. Numbers count for each StatefulSet.
+fn find_revision(revisions: &Revisions, name: &WorkloadName, word: &str) -> Result<(WorkloadName, String), Failure> {
+    let all = revisions.as_ref().map_err(Clone::clone)?;
+    let is_named = all.iter().any(|(set, _)| set == name);
+    let own = || all.iter().filter(|(set, _)| !is_named || set == name);
+    if let [(set, revision)] = own().filter(|(_, revision)| revision.is_called(word)).collect::<Vec<_>>()[..] {
+        return Ok((set.clone(), revision.name.clone()));
+    }
+    let known: Vec<String> = own().map(|(_, revision)| format!("{} ({})", revision.name, revision.number)).collect();
+    Err(Failure::new(FailureKind::Usage, format!("{word} does not name one revision of {name}"))
+        .hint(format!("its revisions are {}", phrase::list(&known))))
+}
+
+fn revision<'r>(revisions: &'r Revisions, name: &str) -> Option<&'r Revision> {
+    revisions.iter().flatten().map(|(_, revision)| revision).find(|revision| revision.name == name)
+}
+
+/// Whether `--to-revision` returns to other images.
+fn changes_images(rolling: &RollingRestart, revisions: &Revisions) -> bool {
+    let from = revisions.iter().flatten().find(|(_, one)| Some(&one.name) == rolling.reverts_from.as_ref());
+    from.is_some_and(|(set, from)| {
+        rolling.revisions.get(set).and_then(|to| revision(revisions, to)).is_none_or(|to| !to.has_images_of(from))
+    })
+}
+
+/// Describes how the revisions of the pods differ from the one that they get.
+fn template_changes(snapshot: &Snapshot, rolling: &RollingRestart, revisions: &Revisions) -> Vec<String> {
+    let pairs = |set: &Workload| {
+        let to = rolling.revisions.get(&set.name()).filter(|_| rolling.kind.is_rollout())?;
+        let pods = snapshot.pods_of(&[set]);
+        let old = pods.iter().filter_map(|pod| pod.revision()).filter(|from| from != to);
+        Some(old.map(|from| (from.to_owned(), to)).collect::<BTreeSet<_>>())
+    };
+    let describe = |(from, to): (String, &String)| {
+        let changes = match (revision(revisions, &from).zip(revision(revisions, to)), revisions) {
+            (Some((from, to)), _) => from.changes(to),
+            (None, Err(why)) => vec![format!("the changes are unknown ({why})")],
+            (None, Ok(_)) => vec!["the changes are unknown (revision not found)".to_owned()],
+        };
+        let more = changes.len().checked_sub(SHOWN_LINES + 1).map(|more| format!("and {} more", more + 1));
+        let lines = changes.into_iter().take(SHOWN_LINES).chain(more).map(|line| format!("  {line}"));
+        std::iter::once(format!("revision {from} -> {to}:")).chain(lines).collect::<Vec<_>>()
+    };
+    snapshot.workloads.iter().filter_map(pairs).flatten().flat_map(describe).collect()
+}
+
+/// Describes why pods are not ready, with the last lines of the log of the first one.
+async fn broken_pods(cluster: &Cluster, situation: &Situation<'_>, snapshot: &Snapshot) -> Vec<String> {
+    let pods = snapshot.pods_of(&situation.statefulsets().collect::<Vec<_>>());
+    let mut unready = pods.into_iter().filter(|pod| !pod.is_ready() && pod.meta.deleting.is_none());
+    let Some(pod) = unready.next() else { return Vec::new() };
+    let mut lines = Vec::from_iter(situation.problem_of(&pod.name()));
+    lines.extend(last_log_lines(cluster, pod).await);
+    lines.extend(unready.filter_map(|pod| situation.problem_of(&pod.name())));
+    lines
+}
+
+/// The end of the log of a pod's first container that has started and is not ready.
+async fn last_log_lines(cluster: &Cluster, pod: &Pod) -> Vec<String> {
+    use crate::model::Phase::Waiting;
+    let has_log = |state: &&crate::model::ContainerState| {
+        !state.ready && (state.last_end.is_some() || !matches!(state.now, Waiting { .. }))
+    };
+    let Some(container) = pod.container_states.iter().find(has_log) else { return Vec::new() };
+    match cluster.log_tail(pod, &container.name, matches!(container.now, Waiting { .. })).await {
+        Ok(log) => {
+            let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
+            lines[lines.len().saturating_sub(SHOWN_LINES)..].iter().map(|line| format!("  | {line}")).collect()
+        }
+        Err(why) => vec![format!("  its log is unknown ({why})")],
+    }
+}

@@ -1,0 +1,118 @@
+//! A rolling restart: several runs, each planned when the one before has finished.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{ObjectRef, RequiredReads, Timeout, WorkloadRef};
+use crate::model::{PodName, WorkloadName};
+
+/// The pods that a `restart` or a `rollout` replaces. Each of its runs stores this, so `resume` can plan the remaining ones.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RollingRestart {
+    /// The command.
+    pub kind: RestartKind,
+    /// The pods. One is done when its uid no longer exists.
+    pub pods: Vec<ObjectRef>,
+    /// The revision of the template of each StatefulSet. Another one means that somebody has changed it.
+    pub revisions: BTreeMap<WorkloadName, String>,
+    /// With `--to-revision`: the revision of the template that is replaced first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reverts_from: Option<String>,
+    /// The timeout of each step, if it is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_timeout: Option<Timeout>,
+}
+
+/// The kinds of rolling restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RestartKind {
+    /// One member restarts with its revision. Other members may be down.
+    Member,
+    /// All members restart with their revisions.
+    Database,
+    /// The outdated members get the revision of their template.
+    Rollout,
+    /// Like `Rollout` for at most one member. The update strategy stays `OnDelete`.
+    Canary,
+}
+
+impl RestartKind {
+    /// Whether pods get another revision.
+    #[must_use]
+    pub fn is_rollout(self) -> bool {
+        matches!(self, Self::Rollout | Self::Canary)
+    }
+
+    /// The name of the command.
+    #[must_use]
+    pub fn command(self) -> &'static str {
+        if self.is_rollout() { "rollout" } else { "restart" }
+    }
+}
+
+/// A condition of a rolling restart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum RestartCheck {
+    /// It is safe to replace this pod. Evaluates all safety checks again.
+    Safe {
+        /// The pod.
+        pod: ObjectRef,
+        /// Whether the engine's steps that take the member out of service are done.
+        is_drained: bool,
+    },
+    /// This pod is terminating, or no longer exists.
+    Terminating(ObjectRef),
+    /// Another pod has replaced this one, and is ready with the same PVCs.
+    Replaced(ObjectRef),
+    /// A member has a role in its cluster, and has caught up.
+    Rejoined(PodName),
+    /// A StatefulSet has `OnDelete` with its own update strategy saved, or has that back.
+    Held {
+        /// The StatefulSet.
+        set: WorkloadRef,
+        /// Whether it must be held.
+        held: bool,
+    },
+    /// The template of a StatefulSet has this revision.
+    Revision {
+        /// The StatefulSet.
+        set: WorkloadRef,
+        /// The name of the `ControllerRevision`.
+        revision: String,
+    },
+    /// No pod of a StatefulSet has an old revision, so its controller replaces none.
+    Updated(WorkloadRef),
+}
+
+impl RestartCheck {
+    pub(super) fn required_reads(&self) -> RequiredReads {
+        let nothing = RequiredReads::default();
+        match self {
+            Self::Safe { .. } => RequiredReads { everything: true, ..nothing },
+            Self::Terminating(_) | Self::Updated(_) => RequiredReads { pods: true, ..nothing },
+            Self::Replaced(_) => RequiredReads { pods: true, claims: true, nodes: true, ..nothing },
+            Self::Rejoined(_) => RequiredReads { pods: true, members: true, ..nothing },
+            Self::Held { .. } | Self::Revision { .. } => nothing,
+        }
+    }
+}
+
+impl fmt::Display for RestartCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Safe { pod, .. } => write!(f, "{} is safe to restart", pod.name),
+            Self::Terminating(pod) => write!(f, "pod/{} is terminating", pod.name),
+            Self::Replaced(pod) => write!(f, "a new pod of {} is ready", pod.name),
+            Self::Rejoined(pod) => write!(f, "{pod} is in its cluster and in sync"),
+            Self::Held { set, held: true } => write!(f, "statefulset/{} has OnDelete", set.name),
+            Self::Held { set, held: false } => write!(f, "statefulset/{} has its own update strategy", set.name),
+            Self::Revision { set, revision } => write!(f, "statefulset/{} has revision {revision}", set.name),
+            Self::Updated(set) => write!(f, "all pods of statefulset/{} are updated", set.name),
+        }
+    }
+}

@@ -1,0 +1,313 @@
+//! Plans a rolling restart: replicas first, one at a time, then a switchover, then the old primary.
+//!
+//! Each action is a run of its own. The next one is chosen from the state after it, because roles may change meanwhile.
+
+mod member;
+mod rollout;
+mod safety;
+
+use jiff::Timestamp;
+
+pub use self::rollout::check_downgrade;
+use super::judge::judge_objections;
+use super::objections::{check_not_deleting, without_overridden};
+use super::{Promote, Refusal, Situation, candidates};
+use crate::analyze::report::{PodState, Row};
+use crate::model::{Known, PodName, Resource, Role, SyncState, WorkloadName};
+use crate::phrase::kubectl;
+use crate::plan::{
+    ObjectRef, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, RollingRestart, RunId, Verdict,
+};
+
+/// A rolling restart, with the overrides that apply to each of its runs.
+#[derive(Clone, Debug)]
+pub struct Restart {
+    /// The pods and their revisions.
+    pub rolling: RollingRestart,
+    /// The overrides (`--allow`).
+    pub allowed: Vec<String>,
+}
+
+/// One run of a rolling restart.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Set `OnDelete`, and with `--to-revision` the template.
+    Hold,
+    /// Replace the pod of a member.
+    Restart {
+        /// The member.
+        pod: PodName,
+        /// Whether it is still the primary then.
+        as_primary: bool,
+    },
+    /// Switch over from a primary.
+    Switchover {
+        /// The primary.
+        from: PodName,
+        /// The best candidate now; `None` while other members must be repaired first.
+        to: Option<PodName>,
+    },
+    /// Restore the update strategy.
+    Release,
+}
+
+impl Action {
+    /// Whether the confirmation of `shown` covers this action. The best candidate of a switchover may have changed.
+    #[must_use]
+    pub fn is_covered_by(&self, shown: &Self) -> bool {
+        match (self, shown) {
+            (Self::Switchover { from, .. }, Self::Switchover { from: shown, .. }) => from == shown,
+            (Self::Restart { pod, as_primary: false }, Self::Restart { pod: shown, .. }) => pod == shown,
+            _ => self == shown,
+        }
+    }
+}
+
+impl std::fmt::Display for Action {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Hold => write!(f, "set the update strategy to OnDelete"),
+            Self::Restart { pod, as_primary: false } => write!(f, "restart {pod}"),
+            Self::Restart { pod, as_primary: true } => write!(f, "restart {pod}, the primary: NO WRITES meanwhile"),
+            Self::Switchover { from, to: Some(to) } => {
+                write!(f, "switch over from {from} to {to}, or the best candidate by then")
+            }
+            Self::Switchover { from, to: None } => write!(f, "switch over from {from} to the best candidate"),
+            Self::Release => write!(f, "restore the update strategy"),
+        }
+    }
+}
+
+impl Restart {
+    /// The request for the switchover from a primary.
+    #[must_use]
+    pub fn switchover(&self, from: &PodName) -> Promote {
+        let (allowed, step_timeout) = (self.allowed.clone(), self.rolling.step_timeout);
+        Promote { expected: Some(from.clone()), allowed, step_timeout, replaces_pod: true, ..Promote::default() }
+    }
+
+    /// Whether a member still has the pod that is to be replaced.
+    fn is_pending(&self, situation: &Situation<'_>, member: &PodName) -> bool {
+        let pod = situation.pod(member).filter(|pod| pod.meta.deleting.is_none());
+        pod.is_some_and(|pod| self.rolling.pods.iter().any(|planned| planned.uid == pod.meta.uid))
+    }
+
+    /// The members that are still to be restarted: those that are not ready, then the others from the highest ordinal, leaders last.
+    fn pending<'s>(&self, situation: &'s Situation<'_>) -> Vec<&'s Row> {
+        let rows = situation.report.rows.iter().filter(|row| row.wanted && self.is_pending(situation, &row.pod));
+        // With OrderedReady, a pod is recreated only while all lower ones are ready.
+        let (mut ready, unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| row.state == PodState::Ready);
+        ready.reverse();
+        ready.sort_by_key(|row| {
+            let is_leader = situation.topology.member(&row.pod).is_some_and(|member| member.is_leader);
+            (is_primary(situation, row), is_leader)
+        });
+        [unready, ready].concat()
+    }
+}
+
+/// Selects the pods of a rolling restart. `member` limits a restart to one; `revert` is a StatefulSet with the revision that it returns to.
+#[must_use]
+pub fn select_pods(
+    situation: &Situation<'_>,
+    kind: RestartKind,
+    member: Option<&PodName>,
+    revert: Option<(WorkloadName, String)>,
+) -> RollingRestart {
+    let current = situation.statefulsets().map(|set| (set.name(), set.status.update_revision.clone()));
+    let mut revisions: std::collections::BTreeMap<_, _> = current.collect();
+    let reverts_from = revert.and_then(|(set, to)| revisions.insert(set, to.clone()).filter(|from| *from != to));
+    let is_selected = |row: &&Row| {
+        let is_outdated = row.revision.as_ref() != revisions.get(&situation.set_of(row.pod.as_str()).name());
+        row.wanted && member.is_none_or(|member| *member == row.pod) && (is_outdated || !kind.is_rollout())
+    };
+    let pods = situation.report.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
+    let pods = pods.map(|pod| ObjectRef::of(&pod.meta)).collect();
+    let rolling = RollingRestart { kind, pods, revisions, reverts_from, step_timeout: None };
+    let mut restart = Restart { rolling, allowed: Vec::new() };
+    if kind == RestartKind::Canary {
+        let first = restart.pending(situation).first().map(|row| row.pod.clone());
+        restart.rolling.pods.retain(|pod| first.as_ref().is_some_and(|first| first.0 == pod.name));
+    }
+    restart.rolling
+}
+
+/// Lists the remaining actions of a rolling restart, in order.
+///
+/// # Errors
+/// If the first one is not safe now, or a later one is known to be refused.
+pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Action>, Refusal> {
+    let pending = restart.pending(situation);
+    let is_held_first = !rollout::hold_steps(situation, restart).is_empty();
+    let mut actions = Vec::from_iter(is_held_first.then_some(Action::Hold));
+    let mut objections = database_objections(situation, restart);
+    let unhealthy = safety::check_members(situation, restart, None);
+    let is_healthy = unhealthy.is_empty();
+    // The hold is urgent, and a pod that does not run is the reason for the rollout.
+    let is_repair = pending.first().is_some_and(|row| safety::is_repair(restart, row));
+    let needs_health = !is_repair
+        && (!pending.is_empty() || matches!(restart.rolling.kind, RestartKind::Database | RestartKind::Rollout));
+    let applies = |objection: &Objection| !is_held_first || objection.kind == ObjectionKind::Permanent;
+    objections.extend(unhealthy.into_iter().filter(|objection| needs_health && applies(objection)));
+    for row in pending {
+        let has_switchover = match switchover(situation, restart, row, is_healthy) {
+            Some(Err(_)) if restart.allowed.iter().any(|word| word == safety::DOWNTIME) => false,
+            Some(Err(refused)) => {
+                objections.extend(refused);
+                continue;
+            }
+            Some(Ok(to)) => {
+                actions.push(Action::Switchover { from: row.pod.clone(), to });
+                true
+            }
+            None => false,
+        };
+        let steps_down = member::steps_down(situation, row);
+        let is_next = actions.is_empty();
+        let found = safety::check_member(situation, row, has_switchover || steps_down);
+        // Until the earlier members are back, other reasons say nothing about the time of this restart.
+        let is_certain = |one: &Objection| {
+            one.kind == ObjectionKind::Permanent || !has_switchover && (is_next || is_healthy && !is_repair)
+        };
+        objections.extend(found.into_iter().filter(is_certain));
+        let as_primary = is_primary(situation, row) && !has_switchover && !steps_down;
+        actions.push(Action::Restart { pod: row.pod.clone(), as_primary });
+    }
+    actions.extend((!rollout::release_steps(situation, restart).is_empty()).then_some(Action::Release));
+    let mut objections = without_overridden(objections, &restart.allowed);
+    objections.dedup();
+    if objections.is_empty() || actions.is_empty() && objections.iter().all(|one| one.code == "owner") {
+        return Ok(actions);
+    }
+    let set = situation.workload;
+    let operation = format!("{} in {}, {}", set.database_display(), set.meta.namespace, restart.rolling.kind.command());
+    Err(Refusal { operation, objections })
+}
+
+/// Plans an action of [`outline`]; `None` for a switchover, which [`super::promote`] plans.
+#[must_use]
+pub fn plan_action(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    action: &Action,
+    (id, now): (RunId, Timestamp),
+) -> Option<Plan> {
+    let mut plan = match action {
+        Action::Restart { pod, .. } => {
+            member::plan(&situation.of_set(situation.set_of(pod.as_str()))?, restart, pod, (id, now))?
+        }
+        Action::Hold => rollout::plan(situation, restart, true, (id, now)),
+        Action::Release => rollout::plan(situation, restart, false, (id, now)),
+        Action::Switchover { .. } => return None,
+    };
+    for step in &mut plan.steps {
+        step.timeout = restart.rolling.step_timeout.unwrap_or(step.timeout);
+    }
+    Some(plan)
+}
+
+/// Evaluates a condition of a rolling restart.
+pub(super) fn judge(check: &RestartCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
+    match check {
+        RestartCheck::Safe { pod, is_drained } => match plan.part_of.clone() {
+            Some(rolling) => {
+                let restart = Restart { rolling, allowed: plan.overrides.clone() };
+                judge_objections(&safety::recheck(situation, &restart, pod, *is_drained))
+            }
+            None => Verdict::broken("the plan is not part of a restart"),
+        },
+        RestartCheck::Terminating(pod) => member::is_terminating(situation, pod),
+        RestartCheck::Replaced(pod) => member::is_replaced(situation, plan, pod),
+        RestartCheck::Rejoined(pod) => member::has_rejoined(situation, pod),
+        RestartCheck::Held { set, held } => rollout::judge_set(situation, set, |set| rollout::is_held(set, *held)),
+        RestartCheck::Revision { set, revision } => {
+            rollout::judge_set(situation, set, |set| rollout::has_revision(set, revision))
+        }
+        RestartCheck::Updated(set) => rollout::judge_set(situation, set, |set| rollout::is_updated(situation, set)),
+    }
+}
+
+/// The checks that do not depend on a member.
+fn database_objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
+    let unread = situation
+        .snapshot
+        .gap(Resource::Pods)
+        .map(|gap| Objection::new("notRead", ObjectionKind::Unknown, gap.to_string(), "unknown counts as unsafe"));
+    let found = unread.into_iter().chain(check_not_deleting(situation)).chain(check_operator(situation, restart));
+    found.chain(rollout::objections(situation, restart)).collect()
+}
+
+fn check_operator(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
+    let mut owners = situation.sets.iter().filter_map(|(_, head)| head.owner.as_ref());
+    let owner = owners.find(|owner| owner.reverts && !owner.is_gitops)?;
+    let measured = format!("managed by {} ({})", owner.title, owner.by);
+    let objection = Objection::new("owner", ObjectionKind::Permanent, measured, "the operator restarts its members");
+    Some(if restart.rolling.kind.is_rollout() {
+        objection.hint("change the template through the operator's resource; the operator then replaces the pods")
+    } else {
+        objection.hint(owner.restart.as_deref().unwrap_or("use the restart of the operator")).allow("operator")
+    })
+}
+
+/// Whether a member accepts the writes of its database or its shard, or passes them on to the other members.
+fn is_primary(situation: &Situation<'_>, row: &Row) -> bool {
+    match row.role {
+        Known::Value(Role::Primary | Role::StandbyLeader) => true,
+        Known::Value(Role::Peer) => replicas_of(situation, row).next().is_some(),
+        Known::Value(Role::Replica | Role::Detached) | Known::Unknown(_) => false,
+    }
+}
+
+/// The members that could replace a primary.
+fn replicas_of<'s>(situation: &'s Situation<'_>, primary: &'s Row) -> impl Iterator<Item = &'s Row> {
+    let others = situation.report.rows.iter().filter(|row| row.wanted && row.pod != primary.pod);
+    others.filter(|row| {
+        primary.role == Known::Value(Role::Primary)
+            || row.role == Known::Value(Role::Replica)
+                && situation.shard_primary_of(&row.pod).is_some_and(|found| found == primary.pod)
+    })
+}
+
+/// Chooses the candidate for the switchover from a member; `None` if it needs none, or none is possible.
+fn switchover(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    row: &Row,
+    is_healthy: bool,
+) -> Option<Result<Option<PodName>, Vec<Objection>>> {
+    situation.engine.promoter.as_ref().filter(|_| row.state == PodState::Ready && is_primary(situation, row))?;
+    replicas_of(situation, row).next()?;
+    if !is_healthy {
+        return Some(Ok(None));
+    }
+    let own = situation.of_set(situation.set_of(row.pod.as_str()))?;
+    let mut found = match candidates(&own, &restart.switchover(&row.pod)) {
+        Ok(found) => found,
+        // The hold ends the rollout of the controller.
+        Err(refusal) if refusal.objections.iter().all(|one| one.code == "rollout") => return Some(Ok(None)),
+        Err(refusal) => return Some(Err(with_downtime_hint(refusal.objections, row))),
+    };
+    found.retain(|candidate| replicas_of(situation, row).any(|replica| replica.pod == candidate.row.pod));
+    // Not by lag, which changes constantly. A later rollout by the controller begins with the highest ordinal.
+    found.sort_by_key(|candidate| {
+        let is_synchronous = matches!(candidate.row.sync, Some(SyncState::Sync | SyncState::Quorum));
+        (!candidate.is_eligible(), !is_synchronous, candidate.row.ordinal)
+    });
+    let best = found.into_iter().next()?;
+    Some(if best.is_eligible() { Ok(Some(best.row.pod)) } else { Err(with_downtime_hint(best.objections, row)) })
+}
+
+/// Adds the alternative to a switchover, unless waiting suffices.
+fn with_downtime_hint(mut objections: Vec<Objection>, primary: &Row) -> Vec<Objection> {
+    if objections.iter().any(|one| one.kind == ObjectionKind::Permanent || one.allow.is_some()) {
+        let measured = format!("a switchover from {} is refused, for the reasons above", primary.pod);
+        let rule = "without one, there are no writes while the primary restarts";
+        objections.push(Objection::new("primary", ObjectionKind::Permanent, measured, rule).allow(safety::DOWNTIME));
+    }
+    objections
+}
+
+/// A command of this program for the database, with its namespace.
+fn own_command(situation: &Situation<'_>, subcommand: &str, name: &dyn std::fmt::Display, flags: &str) -> String {
+    kubectl(&format!("stateful {subcommand} {{}}{flags} -n {{}}"), &[name, &situation.workload.meta.namespace])
+}

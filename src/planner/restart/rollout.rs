@@ -1,0 +1,215 @@
+//! The revisions of a rolling restart, and the `OnDelete` that keeps the controller from replacing pods in its own order.
+
+use jiff::Timestamp;
+
+use super::{Restart, own_command};
+use crate::analyze::report::{PodState, Row};
+use crate::model::{Pod, PodName, Resource, STRATEGY_ANNOTATION, UpdateStrategy, Workload};
+use crate::phrase::{kubectl, list};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, RunId, Step, Timeout,
+    Undo, Verdict, When, WorkloadRef,
+};
+use crate::planner::Situation;
+
+/// The timeout for the controller to observe a change.
+const TIMEOUT: Timeout = Timeout::seconds(60);
+
+/// The revision that the pods of a StatefulSet are to get; `None` if it has joined the database since.
+fn target<'r>(restart: &'r Restart, set: &Workload) -> Option<&'r String> {
+    restart.rolling.revisions.get(&set.name())
+}
+
+/// Whether the template of a StatefulSet is still to be replaced.
+fn is_reverted(restart: &Restart, set: &Workload) -> bool {
+    restart.rolling.reverts_from.as_ref() == Some(&set.status.update_revision)
+}
+
+fn rows_of<'s>(situation: &'s Situation<'_>, set: &'s Workload) -> impl Iterator<Item = &'s Row> {
+    situation.report.rows.iter().filter(|row| row.wanted && set.ordinal_of(row.pod.as_str()).is_some())
+}
+
+/// The StatefulSets whose controller would replace pods by itself: now, or with `--hold` after the next change.
+fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'a Workload> {
+    let has_work = |set: &Workload| {
+        let is_outdated = |row: &Row| row.revision.is_some() && row.revision.as_ref() != target(restart, set);
+        restart.rolling.kind == RestartKind::Canary && restart.rolling.pods.is_empty()
+            || is_reverted(restart, set)
+            || rows_of(situation, set).any(is_outdated)
+    };
+    let needs_hold = |set: &&Workload| set.update != UpdateStrategy::OnDelete && has_work(set);
+    situation.statefulsets().filter(|_| restart.rolling.kind.is_rollout()).filter(needs_hold).collect()
+}
+
+fn hold_step(set: &Workload, held: bool) -> Step {
+    let set = WorkloadRef::of(set);
+    let effect = |held| Effect::HoldRollout { set: set.clone(), held };
+    let check = |held| Check::Restart(RestartCheck::Held { set: set.clone(), held });
+    let (undo, requires) = if held {
+        (Undo::by(effect(false), AppliedWhen::Observed(check(false)), Vec::new()), Vec::new())
+    } else {
+        (
+            Undo::NotNeeded { why: "no pod restarts".to_owned() },
+            vec![Check::Restart(RestartCheck::Updated(set.clone()))],
+        )
+    };
+    Step { requires, ..Step::observed(effect(held), check(held), undo, TIMEOUT) }
+}
+
+/// The steps before the first pod is replaced.
+pub(super) fn hold_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<Step> {
+    let revert = |workload: &Workload| {
+        let (set, from) = (WorkloadRef::of(workload), workload.status.update_revision.clone());
+        let to = target(restart, workload)?.clone();
+        let done = Check::Restart(RestartCheck::Revision { set: set.clone(), revision: to.clone() });
+        let undo = Undo::NotNeeded { why: format!("no pod restarts; `rollout --to-revision {from}` returns") };
+        let step = Step::observed(Effect::SetTemplate { set, from, to }, done, undo, TIMEOUT);
+        Some(Step { when: When::UnlessApplied, ..step })
+    };
+    let reverts = situation.statefulsets().filter(|set| is_reverted(restart, set)).filter_map(revert);
+    unheld(situation, restart).into_iter().map(|set| hold_step(set, true)).chain(reverts).collect()
+}
+
+/// The steps after the last pod is replaced.
+pub(super) fn release_steps(situation: &Situation<'_>, restart: &Restart) -> Vec<Step> {
+    let unheld = unheld(situation, restart);
+    let is_held = |set: &&Workload| set.meta.annotations.contains_key(STRATEGY_ANNOTATION) || unheld.contains(set);
+    let sets = situation.statefulsets().filter(|_| restart.rolling.kind == RestartKind::Rollout);
+    sets.filter(is_held).map(|set| hold_step(set, false)).collect()
+}
+
+/// Plans the hold or its end.
+pub(super) fn plan(situation: &Situation<'_>, restart: &Restart, held: bool, (id, now): (RunId, Timestamp)) -> Plan {
+    let steps = if held { hold_steps(situation, restart) } else { release_steps(situation, restart) };
+    let owner = situation.report.head.owner.as_ref().filter(|_| held && restart.rolling.reverts_from.is_some());
+    let notes = owner.map(|owner| format!("{} still has the other template: correct it there, too", owner.title));
+    Plan { steps, notes: Vec::from_iter(notes), ..situation.plan(id, now, Goal::Rollout { held }, &restart.allowed) }
+}
+
+/// The reasons why pods would get another revision than planned, or be replaced by others.
+pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
+    let unheld = unheld(situation, restart);
+    let of_set = |(set, head): &(&Workload, crate::analyze::report::Head)| {
+        let refuse = |code, kind, measured: &str, rule: &str| {
+            Some(Objection::new(code, kind, format!("{} {measured}", set.display()), rule))
+        };
+        let revision = &set.status.update_revision;
+        if !set.is_observed() || revision.is_empty() {
+            let measured = "has a change that its controller has not observed";
+            return refuse("notObserved", ObjectionKind::Transient, measured, "the revision of new pods must be known");
+        }
+        if Some(revision) != target(restart, set) && !is_reverted(restart, set) {
+            let measured = format!("was changed to revision {revision} by another user or controller");
+            let hint = format!("continue with `{}`", own_command(situation, "rollout", &set.database_name(), ""));
+            return Some(
+                refuse("changed", ObjectionKind::Permanent, &measured, "pods get only the planned revision")?
+                    .hint(hint),
+            );
+        }
+        if let UpdateStrategy::Other(name) = &set.update {
+            let rule = "it is unknown when its controller replaces pods";
+            return refuse("strategy", ObjectionKind::Permanent, &format!("has update strategy {name}"), rule);
+        }
+        let owner = head.owner.as_ref().filter(|owner| owner.is_gitops && owner.reverts);
+        if let Some(owner) = owner.filter(|_| unheld.contains(set) || is_reverted(restart, set)) {
+            let rule = "if it reverts the StatefulSet, the controller replaces pods from the highest ordinal";
+            let source = owner.instead.as_deref().unwrap_or("its source");
+            let objection =
+                refuse("gitops", ObjectionKind::Permanent, &format!("is managed by {}", owner.title), rule)?;
+            let hint =
+                format!("set updateStrategy OnDelete and the template in {source}, or suspend its synchronization");
+            return Some(objection.hint(hint).allow("gitops"));
+        }
+        check_same_revision(situation, restart, set)
+    };
+    situation.sets.iter().filter_map(of_set).collect()
+}
+
+/// A restart must not roll out a template, nor run beside a rollout of the controller.
+fn check_same_revision(situation: &Situation<'_>, restart: &Restart, set: &Workload) -> Option<Objection> {
+    let differs = |row: &&Row| {
+        let is_kept = set.is_held_by_partition(row.ordinal);
+        let next = if is_kept { &set.status.current_revision } else { &set.status.update_revision };
+        let is_replaced = restart.is_pending(situation, &row.pod) || set.update != UpdateStrategy::OnDelete && !is_kept;
+        is_replaced && row.revision.as_ref().is_some_and(|revision| revision != next)
+    };
+    let outdated: Vec<&PodName> = rows_of(situation, set).filter(differs).map(|row| &row.pod).collect();
+    (!restart.rolling.kind.is_rollout() && !outdated.is_empty()).then(|| {
+        let measured = format!("the template of {} has changed since {} started", set.display(), list(&outdated));
+        Objection::new(
+            "revision",
+            ObjectionKind::Permanent,
+            measured,
+            "a restart does not change the revision of a pod",
+        )
+        .hint(format!("apply it with `{}`", own_command(situation, "rollout", &set.database_name(), "")))
+    })
+}
+
+/// Refuses to replace a pod beside the controller.
+pub(super) fn check_still_held(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
+    let set = *unheld(situation, restart).first()?;
+    let measured = format!("another user or controller reverted the update strategy of {}", set.display());
+    let rule = "its controller now replaces pods from the highest ordinal, without a switchover";
+    Some(Objection::new("strategy", ObjectionKind::Permanent, measured, rule))
+}
+
+/// Refuses to return to other images if a member runs the new ones. Many databases cannot read their data after an upgrade.
+#[must_use]
+pub fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
+    let has_run = |row: &&Row| {
+        let has_started = row.state == PodState::Ready || row.role.value().is_some();
+        has_started && row.revision.is_some() && row.revision == restart.rolling.reverts_from
+    };
+    let upgraded: Vec<&PodName> = situation.report.rows.iter().filter(has_run).map(|row| &row.pod).collect();
+    let measured = format!("the new image already runs on {}", list(&upgraded));
+    let rule = "the previous image must be able to read the data that the new one has written";
+    let is_allowed = restart.allowed.iter().any(|word| word == "downgrade");
+    (!upgraded.is_empty() && !is_allowed)
+        .then(|| Objection::new("downgrade", ObjectionKind::Permanent, measured, rule).allow("downgrade"))
+}
+
+/// The ways out if a member does not work with the new revision, and other members still have another one.
+pub(super) fn stuck_hint(situation: &Situation<'_>, restart: &Restart, row: &Row) -> Option<String> {
+    let set = situation.set_of(row.pod.as_str());
+    let new = row.revision.as_ref().filter(|revision| Some(*revision) == target(restart, set))?;
+    let previous = Some(&set.status.current_revision).filter(|old| *old != new && !old.is_empty())?;
+    let back = kubectl("stateful rollout {} --to-revision {} -n {}", &[&set.meta.name, previous, &set.meta.namespace]);
+    Some(format!("correct the template and run `rollout` again, or go back with `{back}`"))
+}
+
+/// Evaluates a condition of a StatefulSet, once its controller has observed its latest change.
+pub(super) fn judge_set(situation: &Situation<'_>, set: &WorkloadRef, judge: impl Fn(&Workload) -> Verdict) -> Verdict {
+    match situation.snapshot.workloads.iter().find(|found| found.meta.uid == set.uid) {
+        Some(found) if found.is_observed() => judge(found),
+        Some(found) => Verdict::unknown(format!("the controller has not observed the change of {}", found.display())),
+        None => Verdict::broken(format!("statefulset/{} was deleted or recreated", set.name)),
+    }
+}
+
+pub(super) fn is_held(set: &Workload, held: bool) -> Verdict {
+    match (held, set.meta.annotations.contains_key(STRATEGY_ANNOTATION)) {
+        (true, _) if set.update == UpdateStrategy::OnDelete => Verdict::Holds,
+        (true, _) => Verdict::broken(format!("another user or controller reverted the strategy of {}", set.display())),
+        (false, false) => Verdict::Holds,
+        (false, true) => Verdict::not_yet(format!("{} still has OnDelete", set.display())),
+    }
+}
+
+pub(super) fn has_revision(set: &Workload, revision: &str) -> Verdict {
+    match &set.status.update_revision {
+        found if found == revision => Verdict::Holds,
+        found => Verdict::broken(format!("{} has revision {found}, not {revision}", set.display())),
+    }
+}
+
+pub(super) fn is_updated(situation: &Situation<'_>, set: &Workload) -> Verdict {
+    if let Some(gap) = situation.snapshot.gap(Resource::Pods) {
+        return Verdict::unknown(gap.to_string());
+    }
+    let is_outdated = |pod: &&Pod| pod.meta.deleting.is_none() && pod.revision() != Some(&set.status.update_revision);
+    situation.snapshot.pods_of(&[set]).into_iter().find(is_outdated).map_or(Verdict::Holds, |pod| {
+        let (name, rollout) = (&pod.meta.name, own_command(situation, "rollout", &set.database_name(), ""));
+        Verdict::broken(format!("{name} has an old revision, and would restart whatever its role is: run `{rollout}`"))
+    })
+}

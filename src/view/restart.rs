@@ -1,0 +1,116 @@
+//! A rolling restart: its actions before the confirmation, and one line for each afterwards.
+
+use serde::Serialize;
+
+use super::Screen;
+use super::paragraph::Paragraph;
+use super::plan::{self, Detail};
+use super::style::{DIM, HEADLINE, PLAIN};
+use crate::phrase;
+use crate::plan::{Check, Goal, Plan, RestartCheck, Run};
+
+/// The remaining actions of a rolling restart.
+#[derive(Serialize)]
+pub struct Outline {
+    /// The database and the operation.
+    pub headline: String,
+    /// The changes of the template, and the pods that do not work.
+    pub findings: Vec<String>,
+    /// The actions, in order.
+    pub actions: Vec<Action>,
+    /// Notes for people.
+    pub notes: Vec<String>,
+}
+
+/// One run of a rolling restart.
+#[derive(Serialize)]
+pub struct Action {
+    /// What it does.
+    pub description: String,
+    /// Its plan in the present state; `None` if that depends on an earlier action.
+    pub plan: Option<Plan>,
+}
+
+impl Outline {
+    /// The plans that are known now.
+    pub fn plans(&self) -> impl Iterator<Item = &Plan> {
+        self.actions.iter().flat_map(|action| &action.plan)
+    }
+}
+
+/// Writes the actions of a rolling restart; with details, each with its plan.
+#[must_use]
+pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
+    let mut out = String::new();
+    let write = |out: &mut String, prefix: &str, body: &str, body_style| {
+        Paragraph { prefix, prefix_style: DIM, body, body_style, indent: prefix.len().max(2) }.write(out, screen);
+    };
+    write(&mut out, "", &outline.headline, HEADLINE);
+    out += &plan::notes(&outline.findings, screen);
+    for (number, Action { description, plan }) in (1..).zip(&outline.actions) {
+        write(&mut out, &format!("  {number:>2}  "), description, HEADLINE);
+        for line in plan.iter().flat_map(particulars) {
+            write(&mut out, "      ", &line, PLAIN);
+        }
+    }
+    out += &plan::notes(&outline.notes, screen);
+    if detail == Detail::Effect {
+        write(&mut out, "  ", "-o wide shows the steps of each action, with their checks", DIM);
+    } else {
+        out.extend(outline.plans().map(|one| format!("\n{}", plan::plan(one, detail, screen))));
+    }
+    out
+}
+
+/// The parts of a plan that the description of its action does not imply.
+fn particulars(plan: &Plan) -> Vec<String> {
+    let steps = plan.steps.iter().filter(|step| match plan.goal {
+        Goal::Restart { .. } => !step.effect.operations().is_empty(),
+        Goal::Rollout { held: true } => plan.steps.len() > 1 || !plan.others.is_empty(),
+        Goal::Rollout { .. }
+        | Goal::ScaleDown { .. }
+        | Goal::ScaleUp { .. }
+        | Goal::Promote { .. }
+        | Goal::Migrate { .. }
+        | Goal::Finish { .. }
+        | Goal::Undo { .. } => false,
+    });
+    let texts = [&plan.summary].into_iter().chain(&plan.notes).chain(&plan.interim_notes);
+    steps.map(|step| step.effect.to_string()).chain(texts.filter(|text| !text.is_empty()).cloned()).collect()
+}
+
+/// The result of a finished run: `db-2 restarted in 14s, ready and in sync`.
+#[must_use]
+pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
+    let plan = &run.plan;
+    match &plan.goal {
+        Goal::Restart { pod } => {
+            let times = run.entries.first().zip(run.entries.last());
+            let seconds = times.map_or(0, |(first, last)| last.at.duration_since(first.at).as_secs());
+            let mut checks = plan.steps.iter().flat_map(|step| &step.ensures);
+            let state =
+                match (checks.any(|check| matches!(check, Check::Restart(RestartCheck::Rejoined(_)))), &*plan.engine) {
+                    (false, _) => "not ready yet",
+                    (true, "generic") => "ready",
+                    (true, _) => "ready and in sync",
+                };
+            format!("{pod} restarted in {}, {state}", phrase::duration(seconds))
+        }
+        Goal::Promote { from: Some(from), to, .. } => {
+            let pause = write_pause.map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
+            let restarted =
+                if plan.deletes_pod(from) { format!("; {from} restarted as a replica") } else { String::new() };
+            format!("switchover from {from} to {to}{}{restarted}", pause.unwrap_or_default())
+        }
+        Goal::Promote { .. }
+        | Goal::Rollout { .. }
+        | Goal::ScaleDown { .. }
+        | Goal::ScaleUp { .. }
+        | Goal::Migrate { .. }
+        | Goal::Finish { .. }
+        | Goal::Undo { .. } => {
+            let steps: Vec<String> = plan.steps.iter().map(|step| step.effect.to_string()).collect();
+            format!("done: {}", steps.join("; "))
+        }
+    }
+}
