@@ -178,6 +178,8 @@ impl<'s, 'a> Causes<'s, 'a> {
             | Code::SentinelQuorum
             | Code::MemberDown => one(self.any(NETWORK)).or_else(|| self.of_down_members()),
             Code::PdbBlocks if raw.suspect.is_some() => self.of_down_members(),
+            // No member is safe to restart meanwhile.
+            Code::OnDeletePending => one(self.any(&[Code::UnderReplicated, Code::ShardsUnassigned])),
             Code::AutoscalerPresent | Code::OwnedByOperator | Code::ClaimsOrphaned => {
                 one(self.any(&[Code::AutoscalerConflict, Code::ScaledAway]))
             }

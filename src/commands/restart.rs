@@ -14,7 +14,7 @@ use crate::collect::{Diagnostics, Keep, read_diagnostics, read_statefulsets};
 use crate::execute::{Interrupt, PROBE_TIMEOUT};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{Pod, PodName, Revision, Snapshot, Workload, WorkloadName};
+use crate::model::{ContainerState, Phase, Pod, PodName, Revision, Snapshot, Workload, WorkloadName};
 use crate::phrase;
 use crate::plan::{Plan, RestartKind, RollingRestart, Timeout, UNVERIFIED, WorkloadRef};
 use crate::planner::{Refusal, Restart, Situation, check_downgrade, select_pods};
@@ -50,8 +50,8 @@ pub struct RestartArgs {
   # Apply the changed template in the order of roles, or free a stuck rollout
   kubectl stateful rollout db -n shop
 
-  # Go back to revision 3
-  kubectl stateful rollout db --to-revision 3")]
+  # Go back to revision 1
+  kubectl stateful rollout db --to-revision 1")]
 pub struct RolloutArgs {
     /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
     #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
@@ -276,10 +276,10 @@ fn template_changes(snapshot: &Snapshot, rolling: &RollingRestart, revisions: &R
             (None, Ok(_)) => vec!["the changes are unknown (revision not found)".to_owned()],
         };
         let more = changes.len().checked_sub(SHOWN_LINES + 1).map(|more| format!("and {} more", more + 1));
-        let lines = changes.into_iter().take(SHOWN_LINES).chain(more).map(|line| format!("  {line}"));
-        std::iter::once(format!("revision {from} -> {to}:")).chain(lines).collect::<Vec<_>>()
+        let shown: Vec<String> = changes.into_iter().take(SHOWN_LINES).chain(more).collect();
+        format!("from revision {from} to {to}: {}", shown.join("; "))
     };
-    snapshot.workloads.iter().filter_map(pairs).flatten().flat_map(describe).collect()
+    snapshot.workloads.iter().filter_map(pairs).flatten().map(describe).collect()
 }
 
 /// Describes why pods are not ready, with the last lines of the log of the first one.
@@ -295,16 +295,15 @@ async fn broken_pods(cluster: &Cluster, situation: &Situation<'_>, snapshot: &Sn
 
 /// The end of the log of a pod's first container that has started and is not ready.
 async fn last_log_lines(cluster: &Cluster, pod: &Pod) -> Vec<String> {
-    use crate::model::Phase::Waiting;
-    let has_log = |state: &&crate::model::ContainerState| {
-        !state.ready && (state.last_end.is_some() || !matches!(state.now, Waiting { .. }))
+    let has_log = |state: &&ContainerState| {
+        !state.ready && (state.last_end.is_some() || !matches!(state.now, Phase::Waiting { .. }))
     };
     let Some(container) = pod.container_states.iter().find(has_log) else { return Vec::new() };
-    match cluster.log_tail(pod, &container.name, matches!(container.now, Waiting { .. })).await {
+    match cluster.log_tail(pod, &container.name, matches!(container.now, Phase::Waiting { .. })).await {
         Ok(log) => {
             let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
-            lines[lines.len().saturating_sub(SHOWN_LINES)..].iter().map(|line| format!("  | {line}")).collect()
+            lines[lines.len().saturating_sub(SHOWN_LINES)..].iter().map(|line| format!("| {line}")).collect()
         }
-        Err(why) => vec![format!("  its log is unknown ({why})")],
+        Err(why) => vec![format!("its log is unknown ({why})")],
     }
 }

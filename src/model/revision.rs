@@ -34,7 +34,7 @@ impl Revision {
         word == self.name || word == self.number.to_string() || self.name.rsplit('-').next() == Some(word)
     }
 
-    /// Describes each field that differs in another revision: "containers.db.image: postgres:17.1 -> postgres:17.2".
+    /// Describes each field that differs in another revision: "containers.db.image postgres:17.1 -> postgres:17.2".
     #[must_use]
     pub fn changes(&self, other: &Self) -> Vec<String> {
         let (old, new) = (self.fields(), other.fields());
@@ -50,7 +50,7 @@ impl Revision {
                 (_, None) => "removed".to_owned(),
                 (Some(_), Some(_)) => "changed".to_owned(),
             };
-            format!("{}: {change}", path.strip_prefix(&["spec"]).unwrap_or(path).join("."))
+            format!("{} {change}", path.strip_prefix(&["spec"]).unwrap_or(path).join("."))
         };
         paths.into_iter().map(describe).collect()
     }
@@ -103,10 +103,10 @@ mod tests {
         let limits = json!({"limits": {"memory": "1Gi"}});
         let new = revision(&json!({"name": "db", "image": "postgres:17.2", "env": env("two"), "resources": limits}));
         let expected = [
-            "containers.db.args: removed",
-            "containers.db.env.image.value: changed",
-            "containers.db.image: postgres:17.1 -> postgres:17.2",
-            "containers.db.resources.limits.memory: added 1Gi",
+            "containers.db.args removed",
+            "containers.db.env.image.value changed",
+            "containers.db.image postgres:17.1 -> postgres:17.2",
+            "containers.db.resources.limits.memory added 1Gi",
         ];
         assert_eq!(old.changes(&new), expected);
         assert!(!old.has_images_of(&new) && old.has_images_of(&old));

@@ -64,17 +64,8 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
 
 /// The parts of a plan that the description of its action does not imply.
 fn particulars(plan: &Plan) -> Vec<String> {
-    let steps = plan.steps.iter().filter(|step| match plan.goal {
-        Goal::Restart { .. } => !step.effect.operations().is_empty(),
-        Goal::Rollout { held: true } => plan.steps.len() > 1 || !plan.others.is_empty(),
-        Goal::Rollout { .. }
-        | Goal::ScaleDown { .. }
-        | Goal::ScaleUp { .. }
-        | Goal::Promote { .. }
-        | Goal::Migrate { .. }
-        | Goal::Finish { .. }
-        | Goal::Undo { .. } => false,
-    });
+    let is_restart = matches!(plan.goal, Goal::Restart { .. });
+    let steps = plan.steps.iter().filter(|step| is_restart && !step.effect.operations().is_empty());
     let texts = [&plan.summary].into_iter().chain(&plan.notes).chain(&plan.interim_notes);
     steps.map(|step| step.effect.to_string()).chain(texts.filter(|text| !text.is_empty()).cloned()).collect()
 }
@@ -108,9 +99,12 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         | Goal::ScaleUp { .. }
         | Goal::Migrate { .. }
         | Goal::Finish { .. }
-        | Goal::Undo { .. } => {
-            let steps: Vec<String> = plan.steps.iter().map(|step| step.effect.to_string()).collect();
-            format!("done: {}", steps.join("; "))
-        }
+        | Goal::Undo { .. } => format!("done: {}", effects(plan)),
     }
+}
+
+/// The steps of a short plan in one sentence.
+#[must_use]
+pub fn effects(plan: &Plan) -> String {
+    plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>().join("; ")
 }

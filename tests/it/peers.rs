@@ -142,8 +142,8 @@ fn screen(snapshot: &Snapshot) -> String {
 #[test]
 fn a_healthy_ring() {
     insta::assert_snapshot!(screen(&cassandra("healthy", &["ca-1", "ca-2", "ca-3"])), @"
-    statefulset/ca in shop: healthy, 3/3 ready; safe to stop: ca-1..ca-3, one at a
-      time
+    statefulset/ca in shop: healthy, 3/3 ready
+      safe to stop: ca-1..ca-3, one at a time
       engine    Cassandra 5.0.6 (image cassandra:5.0.6), cluster t, 3 of 3 nodes UN
                 in datacenter1
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -238,8 +238,8 @@ fn a_ring_after_a_decommission() {
 fn a_healthy_cluster_of_nodes_with_roles() {
     let snapshot = opensearch("healthy", &["os-1", "os-2", "os-3"]);
     insta::assert_snapshot!(screen(&snapshot), @"
-    statefulset/os in shop: healthy, 3/3 ready; safe to stop: os-1..os-3, one at a
-      time
+    statefulset/os in shop: healthy, 3/3 ready
+      safe to stop: os-1..os-3, one at a time
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), cluster t green,
                 elected cluster manager os-1, 3 nodes, 12 shards
       storage   unknown whether volumes are pinned to nodes: no ordinal has a
@@ -254,8 +254,8 @@ fn a_healthy_cluster_of_nodes_with_roles() {
     os-3   yes     dimr    4 shards   0 (0)      data-os-3   yes
     ");
     insta::assert_snapshot!(render(&snapshot, WIDE), @"
-    statefulset/os in shop: healthy, 3/3 ready; safe to stop: os-1..os-3, one at a
-      time
+    statefulset/os in shop: healthy, 3/3 ready
+      safe to stop: os-1..os-3, one at a time
       engine    OpenSearch 2.19.1 (image opensearch:2.19.1), cluster t green,
                 elected cluster manager os-1, 3 nodes, 12 shards
       storage   unknown whether volumes are pinned to nodes: no ordinal has a

@@ -23,8 +23,8 @@ fn visible(text: &str) -> String {
 #[test]
 fn a_healthy_database_at_80_columns() {
     insta::assert_snapshot!(screen(&reports::healthy(), AT_80), @"
-    statefulset/db in shop: healthy, 3/3 ready; safe to stop: db-1 or db-2, one at a
-      time
+    statefulset/db in shop: healthy, 3/3 ready
+      safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
@@ -65,8 +65,8 @@ fn a_healthy_database_at_160_columns() {
 fn a_healthy_database_in_colour() {
     let coloured = Screen { colour: true, ..AT_80 };
     insta::assert_snapshot!(visible(&screen(&reports::healthy(), coloured)), @"
-    ^[1mstatefulset/db in shop: healthy, 3/3 ready; safe to stop: db-1 or db-2, one at a^[0m
-      ^[1mtime^[0m
+    ^[1mstatefulset/db in shop: healthy, 3/3 ready^[0m
+      ^[1msafe to stop: db-1 or db-2, one at a time^[0m
     ^[2m  engine    ^[0mPostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
     ^[2m  storage   ^[0mfast-local, pinned to nodes; PVCs kept on scale-down and deletion
     ^[2m  network   ^[0mordinals 0-2, service/db: 3/3 names resolve
@@ -106,8 +106,8 @@ fn a_healthy_database_through_a_pipe() {
 #[test]
 fn a_healthy_database_with_everything() {
     insta::assert_snapshot!(status::render(&[reports::healthy()], WIDE, &AT_80), @"
-    statefulset/db in shop: healthy, 3/3 ready; safe to stop: db-1 or db-2, one at a
-      time
+    statefulset/db in shop: healthy, 3/3 ready
+      safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
@@ -335,8 +335,8 @@ fn a_database_that_does_not_respond() {
 #[test]
 fn a_statefulset_during_a_scale_down_and_a_rollout() {
     insta::assert_snapshot!(screen(&reports::busy(), AT_80), @"
-    statefulset/db in shop: healthy, 3/3 ready; safe to stop: db-1 or db-2, one at a
-      time
+    statefulset/db in shop: healthy, 3/3 ready
+      safe to stop: db-1 or db-2, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       commits   wait for 1 replica, 2 confirm (ANY 1 (db_1, db_2))
       storage   fast-local, pinned to nodes; PVCs are DELETED on scale-down, kept
@@ -362,8 +362,8 @@ fn a_statefulset_during_a_scale_down_and_a_rollout() {
 #[test]
 fn twelve_ordinals_stay_in_order() {
     insta::assert_snapshot!(screen(&reports::twelve(), AT_80), @"
-    statefulset/db in shop: healthy, 12/12 ready; safe to stop: db-1..db-11, one at
-      a time
+    statefulset/db in shop: healthy, 12/12 ready
+      safe to stop: db-1..db-11, one at a time
       engine    PostgreSQL 15.18 (image postgres:15), primary db-0, timeline 4
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-11, service/db: 12/12 names resolve
@@ -393,9 +393,10 @@ fn twelve_ordinals_stay_in_order() {
 fn long_names_are_abbreviated_before_the_role_is_left_out() {
     insta::assert_snapshot!(screen(&reports::long_names(), AT_80), @"
     statefulset/a-very-long-name-that-somebody-once-thought-to-be-a-good-name in
-      shop: healthy, 3/3 ready; safe to stop:
-      a-very-long-name-that-somebody-once-thought-to-be-a-good-name-1 or
-      a-very-long-name-that-somebody-once-thought-to-be-a-good-name-2, one at a time
+      shop: healthy, 3/3 ready
+      safe to stop: a-very-long-name-that-somebody-once-thought-to-be-a-good-name-1
+      or a-very-long-name-that-somebody-once-thought-to-be-a-good-name-2, one at a
+      time
       engine    PostgreSQL 15.18 (image postgres:15), primary
                 a-very-long-name-that-somebody-once-thought-to-be-a-good-name-0,
                 timeline 4

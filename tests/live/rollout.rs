@@ -45,7 +45,7 @@ fn rollouts_that_are_stuck_at_a_broken_image_or_probe_go_back_or_on() {
         namespace.screen("q");
         namespace.refuses(&ROLLOUT[..4], &["q-2", "ErrImageNeverPull", "busybox:1 ->", "--to-revision"]);
         let suggested = suggestion(finding(&report, "rollout-stuck"));
-        let words = suggested.split(' ').skip(2).filter(|word| *word != "--dry-run");
+        let words = suggested.split(' ').skip(2).take_while(|word| *word != "-n");
         namespace.changes(&words.chain(["--yes"]).collect::<Vec<_>>());
         assert_eq!((&uids(&namespace, "q")[..2], strategy(&namespace)), (&before[..2], own.clone()));
         proves(format!("{policy}: `{suggested}` replaces only the pod with the broken image"));

@@ -32,7 +32,8 @@ const fn cluster_wide(api: &'static str, resource: &'static str, short: &'static
 }
 
 /// All kinds that the program requests, and those that `kubectl cluster-info dump` requests in addition.
-static KINDS: [Kind; 20] = [
+static KINDS: [Kind; 21] = [
+    namespaced("apps/v1", "controllerrevisions", "", "ControllerRevision"),
     namespaced("apps/v1", "daemonsets", "ds", "DaemonSet"),
     namespaced("apps/v1", "deployments", "deploy", "Deployment"),
     namespaced("apps/v1", "replicasets", "rs", "ReplicaSet"),

@@ -2,6 +2,7 @@
 //!
 //! - Each ordinal of a StatefulSet has a ready pod and the PVCs of its templates (`volumes.rs`). Pods above `spec.replicas` are deleted;
 //!   PVCs are kept. A deleted pod is recreated with a new uid and the update revision. A pod without a controller is adopted.
+//! - If a `ControllerRevision` has the template of its StatefulSet, it is the update revision.
 //! - Pods run on the nodes in turn (`nodes.rs`).
 //! - A Service with a selector has an EndpointSlice with its pods.
 //! - A PDB counts its ready pods and the allowed disruptions.
@@ -156,13 +157,15 @@ impl Cluster {
 
     fn reconcile_status(&mut self, set: &Value) {
         let pods = self.pods_of(set);
-        let revision = &set["status"]["updateRevision"];
+        let has_template = |one: &Value| one["data"]["spec"]["template"] == set["spec"]["template"];
+        let known = self.names("controllerrevisions", has_template).pop();
+        let revision = &known.map_or_else(|| set["status"]["updateRevision"].clone(), Value::from);
         let count = |is: &dyn Fn(&Value) -> bool| {
             pods.iter().filter_map(|pod| self.find(&format!("pods/{pod}"))).filter(|pod| is(pod)).count()
         };
         let status = json!({
             "observedGeneration": set["metadata"]["generation"], "replicas": pods.len(), "readyReplicas": count(&is_ready),
-            "availableReplicas": count(&is_ready),
+            "availableReplicas": count(&is_ready), "updateRevision": revision,
             "currentReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == set["status"]["currentRevision"]),
             "updatedReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == *revision),
         });
@@ -256,7 +259,7 @@ fn has_labels(metadata: &Value, desired: &Value) -> bool {
 }
 
 /// The reference to a StatefulSet in its pods.
-fn controller(set: &Value) -> Value {
+pub(crate) fn controller(set: &Value) -> Value {
     let metadata = &set["metadata"];
     json!({
         "apiVersion": "apps/v1", "kind": "StatefulSet", "name": metadata["name"], "uid": metadata["uid"], "controller": true,

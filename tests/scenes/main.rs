@@ -76,6 +76,7 @@ mod promotions;
 mod rabbitmq;
 mod refusals;
 mod related_objects;
+mod restart;
 mod rollout;
 mod runs;
 mod scale_up;

@@ -151,6 +151,16 @@ fn switchovers_need_exactly_the_documented_role() {
     generate("promote", &(&required - &documented(&CHANGE)));
 }
 
+#[test]
+fn rollouts_need_exactly_the_documented_role() {
+    let scene = network_volumes();
+    crate::restart::change_image(&scene, "q", "busybox:broken", "two");
+    crate::restart::fail_to_pull(&scene, "q-2");
+    crate::restart::change_image(&scene, "q", "busybox:1.38", "three");
+    let required = checked_permissions(&scene, "kubectl stateful rollout q --allow unknown-role");
+    generate("restart", &(&required - &documented(&CHANGE)));
+}
+
 /// The roles that all changes need.
 const CHANGE: [&str; 4] = ["status", "status-cluster", "change", "journal"];
 

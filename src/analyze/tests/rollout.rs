@@ -24,7 +24,7 @@ fn partition(partition: u32) -> UpdateStrategy {
 }
 
 #[test]
-fn a_rollout_blocked_by_a_pod_of_an_old_revision_suggests_to_delete_that_pod() {
+fn a_rollout_blocked_by_a_pod_of_an_old_revision_suggests_the_rollout() {
     let cluster = TestCluster::with(|cluster| {
         changed(cluster, &[]);
         cluster.pod(2).meta.labels.insert(REVISION_LABEL.to_owned(), "rev-bad".to_owned());
@@ -35,7 +35,7 @@ fn a_rollout_blocked_by_a_pod_of_an_old_revision_suggests_to_delete_that_pod() {
         finding.message,
         "pod/db-2 has an old revision and blocks the rollout of db: container postgres: ImagePullBackOff"
     );
-    assert_eq!(commands(&finding), ["kubectl delete pod db-2 -n shop"]);
+    assert_eq!(commands(&finding), ["kubectl stateful rollout db -n shop"]);
     assert_eq!(cluster.report().head.rollout, Rollout::Stuck { updated: 0, pod: "db-2".into() });
 }
 
@@ -46,7 +46,7 @@ fn a_rollout_whose_new_revision_fails_names_the_last_good_revision() {
         crash(cluster, 2);
     });
     let finding = cluster.finding(Code::RolloutStuck);
-    assert_eq!(commands(&finding), ["kubectl get controllerrevision rev-1 -n shop", "kubectl delete pod db-2 -n shop"]);
+    assert_eq!(commands(&finding), ["kubectl stateful rollout db --to-revision rev-1 -n shop"]);
     assert_eq!(cluster.report().first_problem().map(|cause| commands(cause)[1]), Some(commands(&finding)[0]));
 }
 
@@ -105,13 +105,7 @@ fn a_partition_that_keeps_pods_on_the_old_revision_is_a_warning() {
         (finding.severity, finding.message.as_str()),
         (Severity::Warning, "statefulset/db has partition 2, which keeps db-0 and db-1 on the old revision")
     );
-    assert_eq!(
-        commands(&finding).pop(),
-        Some(
-            "kubectl patch statefulset db --type merge -p \
-             '{\"spec\":{\"updateStrategy\":{\"rollingUpdate\":{\"partition\":0}}}}' -n shop"
-        )
-    );
+    assert_eq!(commands(&finding).pop(), Some("kubectl stateful rollout db -n shop"));
     assert_eq!(cluster.report().head.rollout, Rollout::Partitioned { updated: 1, partition: 2 });
 }
 

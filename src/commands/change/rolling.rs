@@ -17,7 +17,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Snapshot, Workload};
 use crate::phrase::{self, kubectl};
-use crate::plan::{Consent, Effect, Goal, JournalEvent, ObjectionKind, Plan, RestartKind, Run, Timeout, WorkloadRef};
+use crate::plan::{Consent, Goal, JournalEvent, ObjectionKind, Plan, RestartKind, Run, Timeout, WorkloadRef};
 use crate::planner::{self, Action, Refusal, Restart};
 use crate::ui::Written;
 use crate::view::{self, restart::Outline};
@@ -123,9 +123,8 @@ impl Rolling<'_> {
                 continue;
             }
             let plan = self.plan(snapshot, action).await?;
-            let first_step = plan.iter().flat_map(|plan| &plan.steps).next();
-            let description = match first_step.map(|step| &step.effect) {
-                Some(effect @ Effect::SetTemplate { .. }) => effect.to_string(),
+            let description = match (&plan, action) {
+                (Some(plan), Action::Hold | Action::Release) => view::restart::effects(plan),
                 _ => action.to_string(),
             };
             shown.push(view::restart::Action { description, plan });

@@ -6,7 +6,7 @@ use super::Restart;
 use crate::analyze::report::{PodState, Row};
 use crate::analyze::start_failure;
 use crate::engine::Maintenance;
-use crate::model::{CopyState, Known, Needs, PodName, Resource, Role};
+use crate::model::{CopyState, Known, Needs, PodManagement, PodName, Resource, Role};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RestartCheck, RunId, Step, Timeout, Undo, Verdict, When,
 };
@@ -100,7 +100,7 @@ fn delete_pod(situation: &Situation<'_>, row: &Row, pod: &ObjectRef) -> Step {
 
 /// Whether another pod that does not run is replaced next. A member may be unable to become ready without that one.
 fn needs_other_repairs(situation: &Situation<'_>, restart: &Restart, row: &Row) -> bool {
-    let is_parallel = situation.workload.pod_management == crate::model::PodManagement::Parallel;
+    let is_parallel = situation.workload.pod_management == PodManagement::Parallel;
     let is_down = |row: &Row| row.state != PodState::Ready && row.role.value().is_none();
     is_parallel && is_down(row) && restart.pending(situation).iter().any(|other| other.pod != row.pod && is_down(other))
 }
@@ -147,13 +147,18 @@ pub(super) fn is_ready(row: &Row) -> Verdict {
 
 /// Whether a member is in its cluster with all its data, according to the engine.
 pub(super) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict {
-    let role = situation.topology.member(pod).and_then(|member| member.role.value());
+    let member = situation.topology.member(pod);
+    let role = member.and_then(|member| member.role.value());
     let other_primary = situation.topology.primaries().find(|member| member.pod != *pod);
     match (role, other_primary) {
         (Some(Role::Primary), Some(other)) if situation.has_manual_roles() => {
             Verdict::broken(format!("{pod} and {} both accept writes", other.pod))
         }
         (Some(Role::Primary | Role::StandbyLeader), None) => Verdict::Holds,
+        // An arbiter only votes.
+        (Some(Role::Detached), Some(_)) if member.is_some_and(|member| member.stores_data == Known::Value(false)) => {
+            has_all_copies(situation, pod)
+        }
         (Some(Role::Peer), _) => scale_up::is_in_sync(situation, pod).and(has_all_copies(situation, pod)),
         _ => scale_up::is_in_sync(situation, pod),
     }

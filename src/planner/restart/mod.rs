@@ -6,6 +6,8 @@ mod member;
 mod rollout;
 mod safety;
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 
 pub use self::rollout::check_downgrade;
@@ -115,7 +117,7 @@ pub fn select_pods(
     revert: Option<(WorkloadName, String)>,
 ) -> RollingRestart {
     let current = situation.statefulsets().map(|set| (set.name(), set.status.update_revision.clone()));
-    let mut revisions: std::collections::BTreeMap<_, _> = current.collect();
+    let mut revisions: BTreeMap<_, _> = current.collect();
     let reverts_from = revert.and_then(|(set, to)| revisions.insert(set, to.clone()).filter(|from| *from != to));
     let is_selected = |row: &&Row| {
         let is_outdated = row.revision.as_ref() != revisions.get(&situation.set_of(row.pod.as_str()).name());

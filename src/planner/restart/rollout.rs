@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::{Restart, own_command};
-use crate::analyze::report::{PodState, Row};
+use crate::analyze::report::{Head, PodState, Row};
 use crate::model::{Pod, PodName, Resource, STRATEGY_ANNOTATION, UpdateStrategy, Workload};
 use crate::phrase::{kubectl, list};
 use crate::plan::{
@@ -89,7 +89,7 @@ pub(super) fn plan(situation: &Situation<'_>, restart: &Restart, held: bool, (id
 /// The reasons why pods would get another revision than planned, or be replaced by others.
 pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Objection> {
     let unheld = unheld(situation, restart);
-    let of_set = |(set, head): &(&Workload, crate::analyze::report::Head)| {
+    let of_set = |(set, head): &(&Workload, Head)| {
         let refuse = |code, kind, measured: &str, rule: &str| {
             Some(Objection::new(code, kind, format!("{} {measured}", set.display()), rule))
         };

@@ -79,7 +79,7 @@ pub(super) fn check_member(situation: &Situation<'_>, row: &Row, is_demoted_firs
         Safe::Unknown(blockers) => (&[][..], &blockers[..]),
     };
     let blockers = known.iter().chain(unknown).chain(&row.unready_blockers);
-    let blockers = blockers.filter(|blocker| !(is_demoted_first && blocker.code == "primary"));
+    let blockers = blockers.filter(|blocker| !(is_demoted_first && ["primary", "lastCopy"].contains(&blocker.code)));
     let mut found: Vec<Objection> = blockers.filter_map(|blocker| to_objection(situation, row, blocker)).collect();
     found.extend(member::maintenance(situation, row).objections);
     found.extend(check_persistence(situation, &row.pod).filter(|_| !is_demoted_first));
@@ -96,14 +96,17 @@ fn to_objection(situation: &Situation<'_>, row: &Row, blocker: &Blocker) -> Opti
         "the other members must work without it while it is down",
         "its new pod must start with its data and its role",
     );
+    // With so few members, waiting adds no copy.
+    let shortage =
+        if situation.report.rows.iter().filter(|row| row.wanted).count() < 3 { Permanent } else { Transient };
     let (kind, rule, allow) = match blocker.code {
         "alreadyDown" | "rollout" => return None,
         "primary" if situation.topology.primaries().count() > 1 => {
             (Permanent, "a person must choose the primary", None)
         }
         "primary" => (Permanent, needs_others, Some(DOWNTIME)),
-        "lastCopy" if row.role == Known::Value(Role::Replica) => (Transient, needs_others, Some("no-replica")),
-        "lastCopy" | "quorum" | "inSync" | "syncStandby" => (Transient, needs_others, Some(DOWNTIME)),
+        "lastCopy" if row.role == Known::Value(Role::Replica) => (shortage, needs_others, Some("no-replica")),
+        "lastCopy" | "quorum" | "inSync" | "syncStandby" => (shortage, needs_others, Some(DOWNTIME)),
         // The generic engine has no way to query a role.
         "roleUnknown" if situation.engine.name == "generic" => (Permanent, needs_others, Some("unknown-role")),
         "roleReset" => (Permanent, keeps_data, Some("role-reset")),

@@ -12,7 +12,18 @@ const INDENT: usize = 12;
 
 pub(super) fn write_headline(out: &mut String, report: &Report, screen: &Screen) {
     let body = headline(report);
-    Paragraph { prefix: "", prefix_style: PLAIN, body: &body, body_style: HEADLINE, indent: 2 }.write(out, screen);
+    let mut write = |prefix, body| {
+        Paragraph { prefix, prefix_style: PLAIN, body, body_style: HEADLINE, indent: 2 }.write(out, screen);
+    };
+    // A healthy database has two statements, which are read more easily on a line each.
+    match body.split_once("; ").filter(|_| report.is_healthy() && screen.width.is_some_and(|width| body.len() > width))
+    {
+        Some((state, safe)) => {
+            write("", state);
+            write("  ", safe);
+        }
+        None => write("", &body),
+    }
 }
 
 pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], screen: &Screen) {

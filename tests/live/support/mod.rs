@@ -314,7 +314,7 @@ impl Drop for Namespace {
 /// Runs the command that a finding suggests, in a shell.
 #[track_caller]
 pub(crate) fn run_suggestion(finding: &Value) -> String {
-    let line = report::suggestion(finding);
+    let line = suggestion(finding);
     let result = run("sh", &["-c", line]);
     assert_eq!(result.code, 0, "{line}: {}", truncate(&result.combined()));
     line.to_owned()

@@ -55,6 +55,8 @@ fn scene_name(line: &str) -> &'static str {
         "interrupted"
     } else if has(" --failover") {
         "dead-node"
+    } else if has(" --to-revision") {
+        "stuck-rollout"
     } else if has(" orders") {
         "two-statefulsets"
     } else {

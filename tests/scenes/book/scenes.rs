@@ -15,6 +15,7 @@ pub(super) fn named(name: &str) -> Scene {
         "dead-node" => dead_node(),
         "full-volume" => full_volume(),
         "interrupted" => interrupted(),
+        "stuck-rollout" => stuck_rollout(),
         "fenced" => fenced(),
         "two-statefulsets" => crate::databases::two_sets(),
         "etcd" => etcd(),
@@ -66,6 +67,15 @@ fn interrupted() -> Scene {
     run.wait_for_text("is terminating");
     run.interrupt().expect_exit(130);
     remove_finalizer(&scene, "db-2");
+    scene
+}
+
+/// The image of revision 2 does not exist.
+fn stuck_rollout() -> Scene {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[]));
+    crate::restart::change_image(&scene, "db", "docker.io/library/postgres:17.99", "two");
+    crate::restart::fail_to_pull(&scene, "db-2");
     scene
 }
 

@@ -81,7 +81,22 @@ fn wrong_screens(installation: &Installation) -> Vec<String> {
     }
     // A list does not query the members.
     check(&["status"], &|reports| reports.len() == installation.sets.len());
+    wrong.extend(installation.databases.iter().filter_map(|database| wrong_restart(&scene, database)));
     wrong
+}
+
+/// Plans a restart with the overrides of an outage. It must restart every member, and the primary last.
+fn wrong_restart(scene: &Scene, database: &Database) -> Option<String> {
+    let allowed = "downtime,empty-primary,ephemeral,no-replica,operator,role-reset,unknown-role,unlogged";
+    let output = scene.run(&["restart", database.sets[0], "--allow", allowed, "--unverified", "--dry-run"]);
+    let restarted: Vec<&str> =
+        output.stdout.lines().filter_map(|line| Some(line.split_once("  restart ")?.1)).collect();
+    let fact = |name: &str| database.expected.split(' ').find_map(|fact| fact.strip_prefix(name));
+    let is_right = output.code == Some(0)
+        && fact("members=").is_some_and(|members| members == "0" || members == restarted.len().to_string())
+        && fact("primary=").is_none_or(|primary| restarted.last().is_some_and(|last| last.starts_with(primary)));
+    let is_unknown = output.code == Some(4) && fact("safe=") == Some("0") && output.contains("no credentials");
+    (!is_right && !is_unknown).then(|| format!("== restart of {}: {output:?}", database.sets[0]))
 }
 
 #[track_caller]

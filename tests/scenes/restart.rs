@@ -1,0 +1,292 @@
+//! Rolling restarts and rollouts: their order, their refusals, and interruptions.
+
+use std::sync::{Arc, Mutex};
+
+use serde_json::{Value, json};
+
+use crate::controllers::controller;
+use crate::exec::{prints, sections};
+use crate::fault::{Fault, When};
+use crate::interruptions::{add_finalizer, remove_finalizer};
+use crate::mongodb::recorded_section;
+use crate::postgres::postgres;
+use crate::recorded;
+use crate::report::{codes, finding, suggestion};
+use crate::scene::Scene;
+
+const RESTART: [&str; 5] = ["restart", "q", "--allow", "unknown-role", "--yes"];
+const ROLLOUT: [&str; 5] = ["rollout", "q", "--allow", "unknown-role", "--yes"];
+
+fn three_members() -> Scene {
+    let scene = Scene::new("q", "busybox:1.37", 3);
+    scene.patch("statefulsets/q", json!({"spec": {"updateStrategy": {"type": "RollingUpdate"}}}));
+    scene
+}
+
+/// The pods that were evicted or deleted, in order.
+fn replaced(scene: &Scene) -> Vec<String> {
+    let pod = |change: &String| Some(change.split_once("/pods/")?.1.split(['/', '?']).next()?.to_owned());
+    scene.changes().iter().filter_map(pod).collect()
+}
+
+fn strategy(scene: &Scene) -> Value {
+    scene.object("statefulsets/q")["spec"]["updateStrategy"].clone()
+}
+
+/// Changes the image of a StatefulSet, whose old and new templates become revisions.
+pub(crate) fn change_image(scene: &Scene, name: &str, image: &str, revision: &str) {
+    let set = scene.object(&format!("statefulsets/{name}"));
+    let add = |revision: &Value, template: &Value| {
+        let metadata = json!({"name": revision, "ownerReferences": [controller(&set)]});
+        let (number, data) = (scene.names("controllerrevisions").len() + 1, json!({"spec": {"template": template}}));
+        scene.add("controllerrevisions", json!({"metadata": metadata, "revision": number, "data": data}));
+    };
+    let mut template = set["spec"]["template"].clone();
+    if scene.names("controllerrevisions").is_empty() {
+        add(&set["status"]["updateRevision"], &template);
+    }
+    template["spec"]["containers"][0]["image"] = json!(image);
+    add(&json!(revision), &template);
+    scene.patch(&format!("statefulsets/{name}"), json!({"spec": {"template": template}}));
+}
+
+/// Replaces a pod with one whose image cannot be pulled.
+pub(crate) fn fail_to_pull(scene: &Scene, pod: &str) {
+    scene.cluster(|cluster| cluster.remove(&format!("pods/{pod}")));
+    let container = &scene.object(&format!("pods/{pod}"))["spec"]["containers"][0];
+    let waiting =
+        json!({"reason": "ImagePullBackOff", "message": format!("Back-off pulling image {}", container["image"])});
+    let state = json!({"name": container["name"], "ready": false, "restartCount": 0, "state": {"waiting": waiting}});
+    let unready = json!({"type": "Ready", "status": "False", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    let status = json!({"phase": "Pending", "containerStatuses": [state], "conditions": [unready]});
+    scene.patch(&format!("pods/{pod}"), json!({"status": status}));
+}
+
+fn changed_template() -> Scene {
+    let scene = three_members();
+    let own = json!({"type": "RollingUpdate", "rollingUpdate": {"partition": 1}});
+    scene.patch("statefulsets/q", json!({"spec": {"updateStrategy": own}}));
+    change_image(&scene, "q", "busybox:1.38", "two");
+    scene
+}
+
+#[test]
+fn a_restart_evicts_each_pod_once_and_changes_nothing_else() {
+    let scene = three_members();
+    assert!(scene.run(&["restart", "q", "--yes"]).expect_exit(4).contains("--allow unknown-role"));
+    scene.run(&RESTART).expect_exit(0);
+    assert_eq!((replaced(&scene), scene.changes().len()), (["q-2", "q-1", "q-0"].map(String::from).to_vec(), 3));
+    assert!(scene.run(&["undo", "q", "--yes"]).expect_exit(4).contains("cannot be undone"));
+    assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(0).contains("nothing to do"));
+    scene.run(&["restart", "q-1", "--allow", "unknown-role", "--yes"]).expect_exit(0);
+    assert_eq!(replaced(&scene)[3..], ["q-1"]);
+}
+
+#[test]
+fn a_rollout_that_is_killed_at_any_change_is_resumed_without_a_second_restart() {
+    let baseline = changed_template();
+    let own = strategy(&baseline);
+    baseline.run(&ROLLOUT).expect_exit(0);
+    let changes = baseline.requests().iter().filter(|request| request.is_change()).count();
+    let run_with = |change| {
+        let scene = changed_template();
+        let first = scene.run_with_fault(&ROLLOUT, change, Fault::Killed(When::BeforeResponse));
+        // As on another machine.
+        let (mut all, other) = (replaced(&scene), scene.copy());
+        let second = match other.names("configmaps").last() {
+            Some(journal) => other.run(&["resume", "q", "--yes", "--run", &journal.replace("kubectl-stateful.q.", "")]),
+            None => other.run(&ROLLOUT),
+        };
+        all.extend(replaced(&other));
+        assert_eq!((second.code, strategy(&other)), (Some(0), own.clone()), "{change}: {first:?} {second:?}");
+        assert_eq!(all, ["q-2", "q-1", "q-0"], "{change}: {first:?} {second:?}");
+    };
+    std::thread::scope(|scope| {
+        for lane in 0..4 {
+            scope.spawn(move || (lane..changes).step_by(4).for_each(run_with));
+        }
+    });
+}
+
+#[test]
+fn after_ctrl_c_no_further_pod_is_evicted_until_resume() {
+    let scene = three_members();
+    add_finalizer(&scene, "q-2");
+    let running = scene.start(&RESTART);
+    running.wait_until("an eviction", |_| !replaced(&scene).is_empty());
+    running.interrupt().expect_exit(130);
+    remove_finalizer(&scene, "q-2");
+    assert!(codes(&scene.status("q")).contains(&"unfinished-run"));
+    let undone = scene.copy();
+    let id = undone.names("configmaps").concat().replace("kubectl-stateful.q.", "");
+    undone.run(&["undo", "q", "--yes", "--run", &id]).expect_exit(0);
+    undone.run(&["resume", "q", "--yes"]).expect_exit(2);
+    assert_eq!(undone.changes(), [] as [&str; 0]);
+    scene.run(&["resume", "q", "--yes"]).expect_exit(0);
+    assert_eq!(replaced(&scene), ["q-2", "q-1", "q-0"]);
+}
+
+/// Runs a command, and changes the cluster while its first pod is terminating.
+fn with_change_after_first_eviction(scene: &Scene, args: &[&str], change: impl FnOnce()) -> crate::running::Output {
+    add_finalizer(scene, "q-2");
+    let running = scene.start(args);
+    running.wait_until("an eviction", |_| !replaced(scene).is_empty());
+    change();
+    remove_finalizer(scene, "q-2");
+    let output = running.wait().expect_exit(5);
+    assert_eq!(replaced(scene), ["q-2"], "{output:?}");
+    output
+}
+
+#[test]
+fn a_template_that_changes_meanwhile_stops_the_restart() {
+    let scene = three_members();
+    let output = with_change_after_first_eviction(&scene, &RESTART, || change_image(&scene, "q", "busybox:2", "two"));
+    assert!(output.contains("was changed to revision two"), "{output:?}");
+    assert!(scene.run(&RESTART).expect_exit(4).contains("kubectl stateful rollout q"));
+}
+
+#[test]
+fn a_strategy_that_gitops_puts_back_stops_the_rollout() {
+    let scene = changed_template();
+    let own = strategy(&scene);
+    let revert = || scene.patch("statefulsets/q", json!({"spec": {"updateStrategy": own}}));
+    assert!(with_change_after_first_eviction(&scene, &ROLLOUT, revert).contains("reverted the update strategy"));
+    scene.run(&["resume", "q", "--yes"]).expect_exit(0);
+    assert_eq!((replaced(&scene).len(), strategy(&scene)), (3, own));
+}
+
+#[test]
+fn a_member_that_lost_its_pvc_stops_the_restart() {
+    let scene = three_members();
+    let delete = || scene.cluster(|cluster| cluster.remove("persistentvolumeclaims/data-q-2"));
+    assert!(with_change_after_first_eviction(&scene, &RESTART, delete).contains("pvc/data-q-2 was deleted"));
+}
+
+#[test]
+fn a_member_that_does_not_return_stops_the_restart_and_blocks_no_repair() {
+    let scene = three_members();
+    scene.cluster(|cluster| cluster.max_pods = 2);
+    let output = scene.run(&[&RESTART[..], &["--step-timeout", "1s"]].concat()).expect_exit(5);
+    assert!(output.contains("no further member was restarted: q-2 is not created yet"), "{output:?}");
+    assert!(!codes(&scene.status("q")).contains(&"unfinished-run"));
+    scene.run(&["resume", "q", "--yes"]).expect_exit(4);
+    scene.cluster(|cluster| cluster.max_pods = 3);
+    scene.run(&["resume", "q", "--yes"]).expect_exit(0);
+    assert_eq!(replaced(&scene), ["q-2", "q-1", "q-0"]);
+}
+
+#[test]
+fn a_hold_is_not_undone_while_that_would_restart_pods() {
+    let scene = three_members();
+    scene.run(&["rollout", "q", "--hold", "--yes"]).expect_exit(0);
+    assert_eq!(suggestion(finding(&scene.status("q"), "on-delete-pending")), "kubectl stateful rollout q -n shop");
+    change_image(&scene, "q", "busybox:1.38", "two");
+    assert!(scene.run(&["undo", "q", "--yes"]).expect_exit(4).contains("q-0 has an old revision"));
+    scene.run(&[&ROLLOUT[..], &["--canary"]].concat()).expect_exit(0);
+    assert_eq!((replaced(&scene), strategy(&scene)), (vec!["q-2".to_owned()], json!({"type": "OnDelete"})));
+    assert_eq!(finding(&scene.status("q"), "on-delete-pending")["severity"], "warning");
+
+    let back = [&ROLLOUT[..], &["--to-revision", "1"]].concat();
+    assert!(scene.run(&back).expect_exit(4).contains("the new image already runs on q-2"));
+    scene.run(&[&back[..], &["--allow", "downgrade"]].concat()).expect_exit(0);
+    assert_eq!(replaced(&scene), ["q-2", "q-2"]);
+    assert_eq!(scene.object("pods/q-2")["spec"]["containers"][0]["image"], "busybox:1.37");
+}
+
+#[test]
+fn a_stuck_rollout_names_its_cause_and_replaces_the_broken_pod_first() {
+    let scene = changed_template();
+    fail_to_pull(&scene, "q-1");
+    let refused = scene.run(&ROLLOUT).expect_exit(4);
+    for text in ["ImagePullBackOff", "containers.main.image busybox:1.37 -> busybox:1.38", "--to-revision one"] {
+        assert!(refused.contains(text), "{text}: {refused:?}");
+    }
+    change_image(&scene, "q", "busybox:1.39", "three");
+    scene.run(&ROLLOUT).expect_exit(0);
+    assert_eq!(replaced(&scene), ["q-1", "q-2", "q-0"]);
+}
+
+#[test]
+fn operators_and_gitops_are_refused_with_their_own_way() {
+    let scene = changed_template();
+    scene.patch("statefulsets/q", json!({"metadata": {"labels": {"argocd.argoproj.io/instance": "shop"}}}));
+    assert!(scene.run(&ROLLOUT).expect_exit(4).contains("in the source of application shop"));
+    let scene = three_members();
+    let owner = json!({"apiVersion": "crdb.cockroachlabs.com/v1", "kind": "CrdbCluster", "name": "q", "uid": "u", "controller": true});
+    scene.patch("statefulsets/q", json!({"metadata": {"ownerReferences": [owner]}}));
+    assert!(scene.run(&RESTART).expect_exit(4).contains("annotate crdbcluster/q with crdb.io/restarttype=Rolling"));
+}
+
+fn postgres_with(change: impl Fn(&str, &mut Value) + Send + 'static) -> Scene {
+    let scene = postgres();
+    scene.exec(move |_, call| {
+        if call.argv[2].contains("relpersistence") {
+            return prints("end");
+        }
+        let mut server = serde_json::from_str(&recorded(&format!("postgres/17/promote-{}.json", call.pod))).unwrap();
+        change(&call.pod, &mut server);
+        prints(server.to_string())
+    });
+    scene
+}
+
+#[test]
+fn a_replica_that_does_not_replicate_or_sends_a_backup_is_refused() {
+    let scene = postgres_with(|pod, server| {
+        server["standbys"].as_array_mut().unwrap().retain(|row| row["application_name"] != "db-1");
+        if pod == "db-1" {
+            server["wal_receiver"] = Value::Null;
+        }
+    });
+    assert!(scene.run(&["restart", "db", "--yes"]).expect_exit(4).contains("db-1 receives no changes"));
+    scene.run(&["restart", "db-2", "--dry-run"]).expect_exit(4);
+
+    let scene = postgres_with(|pod, server| {
+        if pod == "db-1" {
+            server["standbys"] = json!([{"pid": 7, "application_name": "pg_basebackup", "state": "backup"}]);
+        }
+    });
+    assert!(scene.run(&["restart", "db", "--yes"]).expect_exit(4).contains("db-1: a base backup of it is running"));
+}
+
+#[test]
+fn a_primary_restarts_without_a_switchover_only_with_an_override() {
+    let scene = postgres_with(|_, server| server["standbys"] = json!([]));
+    scene.patch("statefulsets/db", json!({"spec": {"replicas": 1}}));
+    assert!(scene.run(&["restart", "db", "--yes"]).expect_exit(4).contains("--allow downtime"));
+    assert!(scene.run(&["restart", "db", "--allow", "downtime", "--yes"]).expect_exit(0).contains("NO WRITES"));
+    assert_eq!(replaced(&scene), ["db-0"]);
+
+    let scene = postgres();
+    scene.patch("statefulsets/db", json!({"metadata": {"annotations": {"kubectl-stateful.io/keeps-role": null}}}));
+    let refused = scene.run(&["restart", "db", "--yes"]).expect_exit(4);
+    assert!(refused.contains("--allow role-reset") && refused.contains("--allow downtime"), "{refused:?}");
+}
+
+#[test]
+fn the_primary_of_mongodb_steps_down_before_its_restart() {
+    let scene = Scene::new("orders-mongo", "mongo:8.0", 3);
+    let primary = Arc::new(Mutex::new(0));
+    let elected = Arc::clone(&primary);
+    scene.exec(move |_, call| {
+        let mut primary = elected.lock().unwrap();
+        if call.args().first() == Some(&"step-down") {
+            *primary = 1;
+            return prints("done");
+        }
+        // The members swap their recordings, and their names in them.
+        let ordinal = if call.ordinal() < 2 { call.ordinal() ^ *primary } else { 2 };
+        let section = |name| {
+            let text = recorded_section("healthy", ordinal, name);
+            let swapped = text.replace("mongo-0", "\0").replace("mongo-1", "mongo-0").replace('\0', "mongo-1");
+            (name, if *primary == 0 { text } else { swapped })
+        };
+        let all = ["hello", "status", "configuration", "version", "connections"].map(section);
+        prints(sections(all.each_ref().map(|(name, text)| (*name, text.as_str()))))
+    });
+    assert!(scene.run(&["restart", "orders-mongo", "--yes"]).expect_exit(4).contains("--unverified"));
+    scene.run(&["restart", "orders-mongo", "--unverified", "--yes"]).expect_exit(0);
+    let evicted: Vec<String> = replaced(&scene);
+    assert_eq!((evicted.last().unwrap().as_str(), evicted.len(), *primary.lock().unwrap()), ("orders-mongo-0", 3, 1));
+}
