@@ -94,7 +94,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 checks.iter().find(|check| !check.required_reads().runs_probes() && self.is_not_yet(check, snapshot))
             });
             match unmet_without_probes {
-                Some(check) => self.wait_without_probes(&wait, check).await?,
+                Some(check) => self.wait_without_probes(&mut wait, check).await?,
                 None => self.wait(&wait, delay).await?,
             }
             pause = (pause * 3 / 2).min(MAX_PAUSE);
@@ -103,14 +103,14 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
 
     /// Pauses until a check that needs only the API server may hold, or the other checks are no longer current. A probe may start a JVM in
     /// every member, and the wait cannot end before this check holds.
-    async fn wait_without_probes(&mut self, wait: &Wait, check: &Check) -> Result<(), StopReason> {
+    async fn wait_without_probes(&mut self, wait: &mut Wait, check: &Check) -> Result<(), StopReason> {
         let started = Stopwatch::start();
         while started.elapsed() < MAX_CHECK_AGE {
-            self.wait(wait, self.downtime_interval(wait).unwrap_or(2 * FIRST_PAUSE)).await?;
+            let interval = (wait.elapsed() / 30).clamp(FIRST_PAUSE / 2, 2 * FIRST_PAUSE);
+            self.wait(wait, self.downtime_interval(wait).unwrap_or(interval)).await?;
             let observed = self.observe(wait, check.required_reads()).await?;
-            if !observed.is_ok_and(|snapshot| self.is_not_yet(check, &snapshot)) {
-                break;
-            }
+            let Ok(Verdict::NotYet { why, .. }) = observed.map(|snapshot| self.judge(check, &snapshot)) else { break };
+            wait.why = why;
         }
         Ok(())
     }
