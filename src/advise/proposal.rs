@@ -9,7 +9,7 @@ use crate::analyze::report::{Report, Safe};
 use crate::engine;
 use crate::model::{PodName, Snapshot, Uid, WorkloadName};
 use crate::phrase::kubectl;
-use crate::plan::{Objection, ObjectionKind, Plan, RestartKind, RunId};
+use crate::plan::{Objection, ObjectionKind, Plan, RestartKind, Revert, RunId};
 use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Restart, Situation, Strategy};
 
 /// A change by this program that a finding suggests.
@@ -114,7 +114,13 @@ impl Checker<'_> {
                 plans.map(objections_to).min_by_key(Vec::len)
             }
             Proposal::Rollout(revert) => {
-                let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert.clone());
+                // A snapshot has no revisions, but the pods have their images.
+                let revert = revert.clone().map(|(set, to)| {
+                    let pod = self.snapshot.pods.iter().find(|pod| pod.revision() == Some(&to));
+                    let images = pod.iter().flat_map(|pod| &pod.containers).map(|one| one.image.clone()).collect();
+                    (Revert { set, images, passed: Vec::new(), from: None }, to)
+                });
+                let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert);
                 Some(rollout_objections(&situation, &Restart { rolling, allowed }))
             }
             Proposal::Hold => {

@@ -83,6 +83,12 @@ impl SafetyCheck<'_, '_> {
             if self.topology.has_role(&ordinal.name) {
                 self.check_remaining_members(ordinal, &mut blockers);
             }
+            let has_slot = self.topology.slots.iter().any(|slot| slot.reader.as_ref() == Some(&ordinal.name));
+            if !has_slot
+                && role_reset::may_return_as_primary(self.database, self.context, self.engine, self.topology, ordinal)
+            {
+                blockers.add_unknown("roleReset", "it may be the former primary, and start as a second one");
+            }
         }
         [blockers.no, blockers.unknown].concat()
     }

@@ -42,7 +42,7 @@ fn engine_parser() -> PossibleValuesParser {
 }
 
 /// Accepts those values of `--allow` that apply to a command.
-fn allowed_parser(overrides: &'static [&'static str]) -> PossibleValuesParser {
+fn allowed_parser(overrides: &[&str]) -> PossibleValuesParser {
     let overrides = ALLOWED.iter().filter(|(word, _)| overrides.contains(word));
     PossibleValuesParser::new(overrides.map(|(word, help)| PossibleValue::new(*word).help(*help)))
 }

@@ -16,8 +16,8 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{ContainerState, Phase, Pod, PodName, Revision, Snapshot, Workload, WorkloadName};
 use crate::phrase;
-use crate::plan::{Plan, RestartKind, RollingRestart, Timeout, UNVERIFIED, WorkloadRef};
-use crate::planner::{Refusal, Restart, Situation, check_downgrade, select_pods};
+use crate::plan::{Plan, RestartKind, Revert, RollingRestart, Timeout, UNVERIFIED, WorkloadRef};
+use crate::planner::{Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
 const SHOWN_LINES: usize = 5;
@@ -86,7 +86,7 @@ struct Args {
 }
 
 /// The values of `--allow` that apply to a restart, or to its switchover.
-const OVERRIDES: &[&str] = &[
+pub(super) const OVERRIDES: &[&str] = &[
     "archive",
     "clients",
     "downgrade",
@@ -172,16 +172,12 @@ impl Args {
         let snapshot = collected.snapshot;
         let situation = input.situation(&snapshot, criteria)?;
         let step_timeout = self.step_timeout.map(to_timeout);
-        let rolling = RollingRestart { step_timeout, ..select(&situation, &revisions)? };
+        let mut rolling = RollingRestart { step_timeout, ..select(&situation, &revisions)? };
+        let changes = template_changes(&snapshot, &rolling, &revisions);
+        rolling.changes_startup = changes.iter().any(|(_, changes_startup)| *changes_startup);
         let restart = Restart { rolling, allowed: self.allow.clone() };
-        if changes_images(&restart.rolling, &revisions)
-            && let Some(objection) = check_downgrade(&situation, &restart)
-        {
-            let operation = format!("{}, rollout", situation.display());
-            return Err(change.refusal_failure(&Refusal { operation, objections: vec![objection] }));
-        }
         let mut findings = broken_pods(cluster, &situation, &snapshot).await;
-        findings.extend(template_changes(&snapshot, &restart.rolling, &revisions));
+        findings.extend(changes.into_iter().map(|(text, _)| text));
         let rolling = Rolling { change, input, criteria, restart, interrupt: &Interrupt::default() };
         Box::pin(rolling.run(snapshot.clone(), findings, &mut journals)).await
     }
@@ -194,6 +190,7 @@ impl Args {
 pub(super) async fn resume(
     change: &Change<'_>,
     (plan, rolling): (&Plan, &RollingRestart),
+    further_overrides: &[String],
     journals: &mut Journals<'_>,
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
@@ -202,7 +199,7 @@ pub(super) async fn resume(
     let (name, container) = (plan.workload.name.clone(), plan.container.clone());
     let input = &PlanInput { name, probe_timeout, container, attachments: false };
     let criteria = &Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
-    let allowed = plan.overrides.iter().filter(|word| *word != UNVERIFIED).cloned().collect();
+    let allowed = plan.overrides.iter().chain(further_overrides).filter(|word| *word != UNVERIFIED).cloned().collect();
     let restart = Restart { rolling: rolling.clone(), allowed };
     let snapshot = input.read(change.context, change.cluster, criteria).await?;
     Box::pin(Rolling { change, input, criteria, restart, interrupt }.run(snapshot, Vec::new(), journals)).await
@@ -237,12 +234,16 @@ async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {
 }
 
 /// Finds the revision of `--to-revision`, with its StatefulSet. Numbers count for each StatefulSet.
-fn find_revision(revisions: &Revisions, name: &WorkloadName, word: &str) -> Result<(WorkloadName, String), Failure> {
+fn find_revision(revisions: &Revisions, name: &WorkloadName, word: &str) -> Result<(Revert, String), Failure> {
     let all = revisions.as_ref().map_err(Clone::clone)?;
     let is_named = all.iter().any(|(set, _)| set == name);
     let own = || all.iter().filter(|(set, _)| !is_named || set == name);
     if let [(set, revision)] = own().filter(|(_, revision)| revision.is_called(word)).collect::<Vec<_>>()[..] {
-        return Ok((set.clone(), revision.name.clone()));
+        let images = revision.images();
+        let later =
+            all.iter().filter(|(own, one)| own == set && one.number > revision.number && one.images() != images);
+        let passed = later.map(|(_, one)| one.name.clone()).collect();
+        return Ok((Revert { set: set.clone(), images, passed, from: None }, revision.name.clone()));
     }
     let known: Vec<String> = own().map(|(_, revision)| format!("{} ({})", revision.name, revision.number)).collect();
     Err(Failure::new(FailureKind::Usage, format!("{word} does not name one revision of {name}"))
@@ -253,16 +254,8 @@ fn revision<'r>(revisions: &'r Revisions, name: &str) -> Option<&'r Revision> {
     revisions.iter().flatten().map(|(_, revision)| revision).find(|revision| revision.name == name)
 }
 
-/// Whether `--to-revision` returns to other images.
-fn changes_images(rolling: &RollingRestart, revisions: &Revisions) -> bool {
-    let from = revisions.iter().flatten().find(|(_, one)| Some(&one.name) == rolling.reverts_from.as_ref());
-    from.is_some_and(|(set, from)| {
-        rolling.revisions.get(set).and_then(|to| revision(revisions, to)).is_none_or(|to| !to.has_images_of(from))
-    })
-}
-
-/// Describes how the revisions of the pods differ from the one that they get.
-fn template_changes(snapshot: &Snapshot, rolling: &RollingRestart, revisions: &Revisions) -> Vec<String> {
+/// Describes how the revisions of the pods differ from the one that they get, each with whether that may change how they start.
+fn template_changes(snapshot: &Snapshot, rolling: &RollingRestart, revisions: &Revisions) -> Vec<(String, bool)> {
     let pairs = |set: &Workload| {
         let to = rolling.revisions.get(&set.name()).filter(|_| rolling.kind.is_rollout())?;
         let pods = snapshot.pods_of(&[set]);
@@ -270,14 +263,18 @@ fn template_changes(snapshot: &Snapshot, rolling: &RollingRestart, revisions: &R
         Some(old.map(|from| (from.to_owned(), to)).collect::<BTreeSet<_>>())
     };
     let describe = |(from, to): (String, &String)| {
-        let changes = match (revision(revisions, &from).zip(revision(revisions, to)), revisions) {
+        let both = revision(revisions, &from).zip(revision(revisions, to));
+        let changes = match (both, revisions) {
             (Some((from, to)), _) => from.changes(to),
             (None, Err(why)) => vec![format!("the changes are unknown ({why})")],
             (None, Ok(_)) => vec!["the changes are unknown (revision not found)".to_owned()],
         };
         let more = changes.len().checked_sub(SHOWN_LINES + 1).map(|more| format!("and {} more", more + 1));
         let shown: Vec<String> = changes.into_iter().take(SHOWN_LINES).chain(more).collect();
-        format!("from revision {from} to {to}: {}", shown.join("; "))
+        (
+            format!("from revision {from} to {to}: {}", shown.join("; ")),
+            both.is_none_or(|(from, to)| !from.starts_like(to)),
+        )
     };
     snapshot.workloads.iter().filter_map(pairs).flatten().map(describe).collect()
 }

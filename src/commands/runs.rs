@@ -42,8 +42,9 @@ pub struct Args {
   # Continue a run whose process has died, without waiting for its lock to expire
   kubectl stateful resume db --take-over")]
 pub struct ResumeArgs {
-    /// Override a safety check of an interrupted run or undo
-    #[arg(long, value_name = "CHECK", value_parser = super::allowed_parser(&[CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, OUT_OF_SCOPE, UNKNOWN_ROLE]))]
+    /// Override a safety check of an interrupted run or undo, or of the remaining actions of a restart
+    #[arg(long, value_name = "CHECK", value_delimiter = ',',
+          value_parser = super::allowed_parser(&[&[CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, OUT_OF_SCOPE], super::restart::OVERRIDES].concat()))]
     allow: Vec<String>,
     #[command(flatten)]
     args: Args,
@@ -122,7 +123,7 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
     let continues = !run.is_unfinished() || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
     match run.plan.part_of.as_ref().filter(|_| continues) {
         Some(rolling) => {
-            Box::pin(super::restart::resume(&change, (&run.plan, rolling), &mut journals, interrupt)).await
+            Box::pin(super::restart::resume(&change, (&run.plan, rolling), &allow, &mut journals, interrupt)).await
         }
         None => Ok(()),
     }

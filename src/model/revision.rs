@@ -4,17 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-/// The fields whose values are shown. Others, such as `env` and `args`, may contain passwords.
-const PUBLIC_FIELDS: [&str; 8] = [
-    "image",
-    "resources",
-    "port",
-    "path",
-    "nodeSelector",
-    "secretName",
-    "configMap",
-    "kubectl.kubernetes.io/restartedAt",
-];
+/// Whether the value of a field is shown. Others, such as `env` and `args`, may contain passwords.
+fn is_public(path: &[&str]) -> bool {
+    match path {
+        ["spec", "containers" | "initContainers", _, field @ ..] => {
+            matches!(field, ["image"] | ["resources", ..] | [_, "httpGet" | "tcpSocket", "port" | "path"])
+        }
+        _ => matches!(path, ["spec", "nodeSelector", _] | ["spec", "volumes", _, "secret" | "configMap", _]),
+    }
+}
 
 /// A `ControllerRevision` of a StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,9 +38,12 @@ impl Revision {
         let (old, new) = (self.fields(), other.fields());
         let paths: BTreeSet<_> = old.keys().chain(new.keys()).filter(|path| old.get(*path) != new.get(*path)).collect();
         let describe = |path: &Vec<&str>| {
-            let is_private = path.iter().any(|part| ["env", "command", "args"].contains(part));
-            let is_public = !is_private && path.iter().any(|part| PUBLIC_FIELDS.contains(part));
-            let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let is_public = is_public(path);
+            // The query of a probe may have a token.
+            let text = |value: &Value| match value.as_str() {
+                Some(text) => text.split_inclusive('?').next().unwrap_or_default().to_owned(),
+                None => value.to_string(),
+            };
             let change = match (old.get(path), new.get(path)) {
                 (Some(old), Some(new)) if is_public => format!("{} -> {}", text(old), text(new)),
                 (None, Some(new)) if is_public => format!("added {}", text(new)),
@@ -55,11 +56,23 @@ impl Revision {
         paths.into_iter().map(describe).collect()
     }
 
-    /// Whether both have the same images.
+    /// Whether the containers that both have run the same commands with the same volume mounts.
     #[must_use]
-    pub fn has_images_of(&self, other: &Self) -> bool {
-        let is_image = |(path, _): &(Vec<&str>, &Value)| matches!(path[..], ["spec", "containers", _, "image"]);
-        self.fields().into_iter().filter(is_image).eq(other.fields().into_iter().filter(is_image))
+    pub fn starts_like(&self, other: &Self) -> bool {
+        ["initContainers", "containers"].into_iter().all(|kind| {
+            let [old, new] =
+                [self, other].map(|one| one.template["spec"][kind].as_array().map_or(&[][..], Vec::as_slice));
+            let mut pairs =
+                old.iter().filter_map(|old| Some((old, new.iter().find(|new| new["name"] == old["name"])?)));
+            pairs.all(|(old, new)| ["command", "volumeMounts"].iter().all(|field| old[field] == new[field]))
+        })
+    }
+
+    /// The images of its containers.
+    #[must_use]
+    pub fn images(&self) -> Vec<String> {
+        let containers = self.template["spec"]["containers"].as_array().into_iter().flatten();
+        containers.filter_map(|container| Some(container["image"].as_str()?.to_owned())).collect()
     }
 
     /// All values by their paths. The items of a list are addressed by their names; a list without names is one value.
@@ -109,6 +122,7 @@ mod tests {
             "containers.db.resources.limits.memory added 1Gi",
         ];
         assert_eq!(old.changes(&new), expected);
-        assert!(!old.has_images_of(&new) && old.has_images_of(&old));
+        let probe = |path: &str| revision(&json!({"name": "db", "livenessProbe": {"httpGet": {"path": path}}}));
+        assert_eq!(probe("/a").changes(&probe("/b?token=one")), ["containers.db.livenessProbe.httpGet.path /a -> /b?"]);
     }
 }

@@ -18,12 +18,36 @@ pub struct RollingRestart {
     pub pods: Vec<ObjectRef>,
     /// The revision of the template of each StatefulSet. Another one means that somebody has changed it.
     pub revisions: BTreeMap<WorkloadName, String>,
-    /// With `--to-revision`: the revision of the template that is replaced first.
+    /// The return to an earlier template (`--to-revision`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reverts_from: Option<String>,
+    pub revert: Option<Revert>,
+    /// Whether the new template has other commands or volume mounts. A declaration that pods keep their roles is about the old one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub changes_startup: bool,
     /// The timeout of each step, if it is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_timeout: Option<Timeout>,
+}
+
+/// The return of a StatefulSet to an earlier template.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revert {
+    /// The StatefulSet.
+    pub set: WorkloadName,
+    /// The images of the containers in that template.
+    pub images: Vec<String>,
+    /// The later revisions with other images that no pod has any more. They may have changed the data.
+    pub passed: Vec<String>,
+    /// The revision of the template that is replaced first; `None` if that is done.
+    pub from: Option<String>,
+}
+
+impl RollingRestart {
+    /// What remains after the first run. A later `resume` must not replace the template again.
+    #[must_use]
+    pub fn remainder(&self) -> Self {
+        Self { revert: self.revert.clone().map(|revert| Revert { from: None, ..revert }), ..self.clone() }
+    }
 }
 
 /// The kinds of rolling restarts.
@@ -64,9 +88,13 @@ pub enum RestartCheck {
         pod: ObjectRef,
         /// Whether the engine's steps that take the member out of service are done.
         is_drained: bool,
+        /// Whether the plan was confirmed for a primary.
+        as_primary: bool,
     },
     /// This pod is terminating, or no longer exists.
     Terminating(ObjectRef),
+    /// This pod is deleted already, or its deletion would change its revision or lose a PVC.
+    NothingToReplace(ObjectRef),
     /// Another pod has replaced this one, and is ready with the same PVCs.
     Replaced(ObjectRef),
     /// A member has a role in its cluster, and has caught up.
@@ -95,6 +123,7 @@ impl RestartCheck {
         match self {
             Self::Safe { .. } => RequiredReads { everything: true, ..nothing },
             Self::Terminating(_) | Self::Updated(_) => RequiredReads { pods: true, ..nothing },
+            Self::NothingToReplace(_) => RequiredReads { pods: true, claims: true, ..nothing },
             Self::Replaced(_) => RequiredReads { pods: true, claims: true, nodes: true, ..nothing },
             Self::Rejoined(_) => RequiredReads { pods: true, members: true, ..nothing },
             Self::Held { .. } | Self::Revision { .. } => nothing,
@@ -107,6 +136,7 @@ impl fmt::Display for RestartCheck {
         match self {
             Self::Safe { pod, .. } => write!(f, "{} is safe to restart", pod.name),
             Self::Terminating(pod) => write!(f, "pod/{} is terminating", pod.name),
+            Self::NothingToReplace(pod) => write!(f, "pod/{} is deleted, or a new one would differ", pod.name),
             Self::Replaced(pod) => write!(f, "a new pod of {} is ready", pod.name),
             Self::Rejoined(pod) => write!(f, "{pod} is in its cluster and in sync"),
             Self::Held { set, held: true } => write!(f, "statefulset/{} has OnDelete", set.name),

@@ -279,10 +279,12 @@ impl Run {
         started.map(|(_, step)| step).filter(|step| matches!(step.undo, Undo::Reverse(_)))
     }
 
-    /// Whether it is the restart of a member that leaves nothing to continue or to revert. A new pod ends the drain of its member.
+    /// Whether it is a run of a rolling restart that has left nothing to revert. A new pod ends the drain of its member.
     #[must_use]
     pub fn is_restart_without_leftovers(&self) -> bool {
-        let Goal::Restart { pod } = &self.plan.goal else { return false };
+        let Goal::Restart { pod } = &self.plan.goal else {
+            return matches!(self.plan.goal, Goal::Rollout { .. }) && self.progress(0) == Progress::Waiting;
+        };
         let steps = || self.plan.steps.iter().enumerate();
         let is_deleted = steps().any(|(at, step)| {
             matches!(step.effect, Effect::Evict { .. } | Effect::DeletePod { .. })

@@ -37,7 +37,7 @@ pub use invariants::{ROLES_CONFIRMED, UNKNOWN_ROLE, invariants, roles_known};
 pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use migrate::{Migrate, Strategy, finish, migrate, migration_state};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
-pub use restart::{Action, Restart, check_downgrade, outline, plan_action, select_pods};
+pub use restart::{Action, Restart, outline, plan_action, select_pods};
 pub use scale_down::{ScaleDown, scale_down};
 pub use scale_up::{ScaleUp, scale_up};
 pub use scope::{OUT_OF_SCOPE, out_of_scope, scope_reads, validate};

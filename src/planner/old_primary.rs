@@ -6,7 +6,7 @@ use super::Situation;
 use super::promote::check_init_containers;
 use crate::analyze::is_primary_label;
 use crate::model::{ContainerName, Known, Phase, Pod, PodName, REVISION_LABEL};
-use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, Step, Timeout, Undo, When};
+use crate::plan::{AppliedWhen, Check, Effect, ObjectRef, RestartCheck, Step, Timeout, Undo, When};
 
 /// The back-off before each restart, in seconds. The first restart is immediate.
 const BACKOFF_SECONDS: [u64; 6] = [10, 20, 40, 80, 160, 300];
@@ -70,9 +70,14 @@ pub(super) fn replace_pod(
         String::new()
     };
     let undo = Undo::NotNeeded { why: format!("the StatefulSet recreates the pod{reason}") };
+    // The switchover must finish, so a deletion that has become harmful is skipped and not refused.
+    let applied_when = AppliedWhen::Observed(Check::Restart(RestartCheck::NothingToReplace(ObjectRef::of(&pod.meta))));
     let effect = Effect::DeletePod { pod: ObjectRef::of(&pod.meta), grace_seconds };
-    ((is_slow || is_wanted) && is_schedulable && is_same && are_ready)
-        .then(|| Step::idempotent(effect, undo, REQUEST_TIMEOUT))
+    ((is_slow || is_wanted) && is_schedulable && is_same && are_ready).then(|| Step {
+        when: When::UnlessApplied,
+        applied_when,
+        ..Step::idempotent(effect, undo, REQUEST_TIMEOUT)
+    })
 }
 
 /// The annotation with the revision whose pods have restarted as replicas.

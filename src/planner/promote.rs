@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use self::assemble::assemble_plan;
 use self::candidate::candidate_objections;
 pub use self::repair::repair;
-pub(super) use self::role_reset::check_init_containers;
+pub(super) use self::role_reset::{check_init_containers, declare_hint};
 use super::clients::{ClientRouting, plan_failover_routing, plan_routing};
 use super::failover;
 use super::objections::without_overridden;

@@ -7,7 +7,7 @@ use super::paragraph::Paragraph;
 use super::plan::{self, Detail};
 use super::style::{DIM, HEADLINE, PLAIN};
 use crate::phrase;
-use crate::plan::{Check, Goal, Plan, RestartCheck, Run};
+use crate::plan::{Check, Effect, Goal, JournalEvent, Plan, RestartCheck, Run};
 
 /// The remaining actions of a rolling restart.
 #[derive(Serialize)]
@@ -90,7 +90,7 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         Goal::Promote { from: Some(from), to, .. } => {
             let pause = write_pause.map(|pause| format!(": writes paused for at most {:.1} s", pause.as_secs_f64()));
             let restarted =
-                if plan.deletes_pod(from) { format!("; {from} restarted as a replica") } else { String::new() };
+                if has_deleted_pod(run) { format!("; {from} restarted as a replica") } else { String::new() };
             format!("switchover from {from} to {to}{}{restarted}", pause.unwrap_or_default())
         }
         Goal::Promote { .. }
@@ -101,6 +101,12 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
         | Goal::Finish { .. }
         | Goal::Undo { .. } => format!("done: {}", effects(plan)),
     }
+}
+
+/// A deletion that was skipped has no entry `Began`.
+fn has_deleted_pod(run: &Run) -> bool {
+    let deletion = run.plan.steps.iter().position(|step| matches!(step.effect, Effect::DeletePod { .. }));
+    deletion.is_some_and(|step| run.entries.iter().any(|entry| entry.event == JournalEvent::Began { step }))
 }
 
 /// The steps of a short plan in one sentence.

@@ -124,7 +124,7 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
     status_is_correct(MYSQL, &namespace);
     let read = |pod: &str| MYSQL.sql(&namespace, pod, "CHECKSUM TABLE shop.kept");
     a_primary_is_migrated(&namespace, "my", &read);
-    restart(&namespace, "my", &["my"]);
+    restart(&namespace, "my", &["my", "--allow", "role-reset"]);
     namespace.changes(&["promote", "my", "--to", "0", "--yes"]);
     switches_over(MYSQL, &namespace);
     scales_down_and_undoes(MYSQL, &namespace);

@@ -188,7 +188,7 @@ fn a_hold_is_not_undone_while_that_would_restart_pods() {
     assert_eq!(finding(&scene.status("q"), "on-delete-pending")["severity"], "warning");
 
     let back = [&ROLLOUT[..], &["--to-revision", "1"]].concat();
-    assert!(scene.run(&back).expect_exit(4).contains("the new image already runs on q-2"));
+    assert!(scene.run(&back).expect_exit(4).contains("the new image has already run on q-2"));
     scene.run(&[&back[..], &["--allow", "downgrade"]].concat()).expect_exit(0);
     assert_eq!(replaced(&scene), ["q-2", "q-2"]);
     assert_eq!(scene.object("pods/q-2")["spec"]["containers"][0]["image"], "busybox:1.37");
@@ -262,6 +262,70 @@ fn a_primary_restarts_without_a_switchover_only_with_an_override() {
     scene.patch("statefulsets/db", json!({"metadata": {"annotations": {"kubectl-stateful.io/keeps-role": null}}}));
     let refused = scene.run(&["restart", "db", "--yes"]).expect_exit(4);
     assert!(refused.contains("--allow role-reset") && refused.contains("--allow downtime"), "{refused:?}");
+}
+
+#[test]
+fn a_downtime_overrides_no_backup_of_the_primary() {
+    let scene = postgres_with(|pod, server| {
+        if pod == "db-0" {
+            let backup = json!({"pid": 7, "application_name": "pg_basebackup", "state": "backup"});
+            server["standbys"].as_array_mut().unwrap().push(backup);
+        }
+    });
+    assert!(scene.run(&["restart", "db-0", "--allow", "downtime", "--yes"]).expect_exit(4).contains("base backup"));
+}
+
+/// The recorded primary is db-1, which has no slot for db-0.
+#[test]
+fn a_first_member_that_is_down_beside_another_primary_may_be_the_former_one() {
+    let scene = postgres_with(|pod, server| {
+        if pod == "db-1" {
+            *server = serde_json::from_str(&recorded("postgres/17/promote-db-0.json")).unwrap();
+        }
+    });
+    let selector = json!({"statefulset.kubernetes.io/pod-name": "db-1"});
+    scene.patch("services/db-rw", json!({"spec": {"selector": selector}}));
+    fail_to_pull(&scene, "db-0");
+    assert!(scene.run(&["restart", "db-0", "--yes"]).expect_exit(4).contains("it may be the former primary"));
+}
+
+#[test]
+fn a_downgrade_is_recognised_across_revisions_and_is_not_repeated_by_resume() {
+    let scene = changed_template();
+    scene.run(&ROLLOUT).expect_exit(0);
+    change_image(&scene, "q", "busybox:broken", "three");
+    fail_to_pull(&scene, "q-2");
+    let back = |revision| scene.run(&[&ROLLOUT[..], &["--to-revision", revision]].concat());
+    assert!(back("one").expect_exit(4).contains("has already run on q-0 and q-1"));
+    back("two").expect_exit(0);
+    let broken = scene.object("controllerrevisions/three")["data"].clone();
+    scene.patch("statefulsets/q", broken);
+    let changes = scene.changes();
+    scene.run(&["resume", "q", "--yes"]).expect_exit(4);
+    assert_eq!(scene.changes(), changes);
+}
+
+#[test]
+fn a_downgrade_is_recognised_after_the_upgraded_pod_was_replaced() {
+    let scene = changed_template();
+    scene.run(&[&ROLLOUT[..], &["--canary"]].concat()).expect_exit(0);
+    change_image(&scene, "q", "busybox:broken", "three");
+    fail_to_pull(&scene, "q-2");
+    let refused = scene.run(&[&ROLLOUT[..], &["--to-revision", "one"]].concat()).expect_exit(4);
+    assert!(refused.contains("other images may have run with revision two"), "{refused:?}");
+}
+
+#[test]
+fn an_old_primary_is_not_restarted_with_a_template_that_may_reset_its_role() {
+    let scene = postgres();
+    scene.patch("statefulsets/db", json!({"spec": {"updateStrategy": {"type": "OnDelete"}}}));
+    change_image(&scene, "db", "postgres:17.12", "two");
+    scene.run(&["rollout", "db", "--dry-run"]).expect_exit(0);
+    let mut data = scene.object("controllerrevisions/two")["data"].clone();
+    data["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = json!("other");
+    scene.patch("controllerrevisions/two", json!({"data": data}));
+    scene.patch("statefulsets/db", data);
+    assert!(scene.run(&["rollout", "db", "--yes"]).expect_exit(4).contains("db-0 may restart with another role"));
 }
 
 #[test]

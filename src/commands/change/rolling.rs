@@ -101,7 +101,7 @@ impl Rolling<'_> {
             let situation = self.input.situation(snapshot, self.criteria)?;
             planner::plan_action(&situation, &self.restart, action, (run_id(now), now))
         };
-        let part_of = Some(self.restart.rolling.clone());
+        let part_of = Some(self.restart.rolling.remainder());
         plan.map(|plan| self.change.complete(Plan { part_of, ..plan })).transpose()
     }
 

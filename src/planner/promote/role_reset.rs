@@ -57,7 +57,7 @@ pub(in crate::planner) fn check_persistent(situation: &Situation<'_>, member: &P
     })
 }
 
-fn declare_hint(set: &Workload) -> String {
+pub(in crate::planner) fn declare_hint(set: &Workload) -> String {
     let annotate = kubectl(
         "annotate statefulset {} -n {} kubectl-stateful.io/keeps-role=true",
         &[&set.meta.name, &set.meta.namespace],

@@ -45,16 +45,21 @@ pub(super) fn maintenance(situation: &Situation<'_>, row: &Row) -> Maintenance {
 pub(super) fn plan(
     situation: &Situation<'_>,
     restart: &Restart,
-    member: &PodName,
+    (member, as_primary): (&PodName, bool),
     (id, now): (RunId, Timestamp),
 ) -> Option<Plan> {
     let row = situation.report.rows.iter().find(|row| row.pod == *member)?;
     let pod = ObjectRef::of(&situation.pod(member)?.meta);
     let Maintenance { objections: _, before: mut steps, rejoined_when, mut after } = maintenance(situation, row);
-    let is_lone_primary = row.role == Known::Value(Role::Primary) && !steps_down(situation, row);
-    steps.extend(drain(situation, row).filter(|_| !is_lone_primary));
+    for step in &mut steps {
+        // The member may never return, and the undo must not block its repair.
+        if let Undo::Reverse(reversal) = &mut step.undo {
+            reversal.ensures = Vec::from_iter(reversal.applied_when.check().cloned());
+        }
+    }
+    steps.extend(drain(situation, row).filter(|_| !as_primary));
     let requires = |is_drained| {
-        let safe = RestartCheck::Safe { pod: pod.clone(), is_drained };
+        let safe = RestartCheck::Safe { pod: pod.clone(), is_drained, as_primary };
         [Check::Replicas { are: situation.workload.replicas }, Check::Restart(safe)]
     };
     if let Some(first) = steps.first_mut() {
@@ -62,11 +67,6 @@ pub(super) fn plan(
     }
     let mut delete = delete_pod(situation, row, &pod);
     delete.requires.extend(requires(!steps.is_empty()));
-    // Without `--allow downtime` in the shown plan, a member that has become the primary meanwhile must not stop.
-    if row.role == Known::Value(Role::Replica) && !situation.is_sharded() && situation.topology.primaries().count() == 1
-    {
-        delete.requires.push(Check::OtherPrimary { pod: member.clone() });
-    }
     steps.push(delete);
     let is_back = [RestartCheck::Replaced(pod.clone()), RestartCheck::Rejoined(member.clone())].map(Check::Restart);
     let (description, mut ensures) = if needs_other_repairs(situation, restart, row) {
@@ -101,8 +101,13 @@ fn delete_pod(situation: &Situation<'_>, row: &Row, pod: &ObjectRef) -> Step {
 /// Whether another pod that does not run is replaced next. A member may be unable to become ready without that one.
 fn needs_other_repairs(situation: &Situation<'_>, restart: &Restart, row: &Row) -> bool {
     let is_parallel = situation.workload.pod_management == PodManagement::Parallel;
-    let is_down = |row: &Row| row.state != PodState::Ready && row.role.value().is_none();
+    let is_down = |row: &Row| row.state != PodState::Ready && !is_running(situation, row);
     is_parallel && is_down(row) && restart.pending(situation).iter().any(|other| other.pod != row.pod && is_down(other))
+}
+
+/// Whether the container of a member's server may be running.
+pub(super) fn is_running(situation: &Situation<'_>, row: &Row) -> bool {
+    situation.pod(&row.pod).is_some_and(|pod| situation.container(pod).is_none_or(|container| pod.runs(&container)))
 }
 
 pub(super) fn is_terminating(situation: &Situation<'_>, pod: &ObjectRef) -> Verdict {
@@ -110,6 +115,22 @@ pub(super) fn is_terminating(situation: &Situation<'_>, pod: &ObjectRef) -> Verd
         Some(_) => Verdict::Holds,
         None => Verdict::not_yet(format!("pod/{} is not terminating", pod.name)),
     })
+}
+
+/// Whatever is unknown counts against the deletion.
+pub(super) fn has_nothing_to_replace(situation: &Situation<'_>, planned: &ObjectRef) -> Verdict {
+    let set = situation.set_of(&planned.name);
+    let pod = situation.pod(&planned.name.as_str().into()).filter(|pod| pod.meta.uid == planned.uid);
+    let is_kept = |name: &str| {
+        situation.snapshot.claims.iter().any(|claim| claim.meta.name == name && claim.meta.deleting.is_none())
+    };
+    let is_same = pod.is_some_and(|pod| {
+        pod.meta.deleting.is_none()
+            && set.is_observed()
+            && pod.revision() == Some(&set.status.update_revision)
+            && pod.claims.iter().all(|(_, claim)| is_kept(claim.as_str()))
+    });
+    if is_same { Verdict::not_yet(format!("pod/{} is not deleted yet", planned.name)) } else { Verdict::Holds }
 }
 
 pub(super) fn is_replaced(situation: &Situation<'_>, plan: &Plan, old: &ObjectRef) -> Verdict {
@@ -151,9 +172,10 @@ pub(super) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict 
     let role = member.and_then(|member| member.role.value());
     let other_primary = situation.topology.primaries().find(|member| member.pod != *pod);
     match (role, other_primary) {
-        (Some(Role::Primary), Some(other)) if situation.has_manual_roles() => {
-            Verdict::broken(format!("{pod} and {} both accept writes", other.pod))
-        }
+        (Some(Role::Primary), Some(other)) if situation.has_manual_roles() => Verdict::broken(format!(
+            "{pod} and {} both accept writes: keep clients off {pod}, and run `status`",
+            other.pod
+        )),
         (Some(Role::Primary | Role::StandbyLeader), None) => Verdict::Holds,
         // An arbiter only votes.
         (Some(Role::Detached), Some(_)) if member.is_some_and(|member| member.stores_data == Known::Value(false)) => {

@@ -10,15 +10,14 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-pub use self::rollout::check_downgrade;
 use super::judge::judge_objections;
 use super::objections::{check_not_deleting, without_overridden};
 use super::{Promote, Refusal, Situation, candidates};
 use crate::analyze::report::{PodState, Row};
-use crate::model::{Known, PodName, Resource, Role, SyncState, WorkloadName};
+use crate::model::{Known, PodManagement, PodName, Resource, Role, SyncState};
 use crate::phrase::kubectl;
 use crate::plan::{
-    ObjectRef, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, RollingRestart, RunId, Verdict,
+    ObjectRef, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, Revert, RollingRestart, RunId, Verdict,
 };
 
 /// A rolling restart, with the overrides that apply to each of its runs.
@@ -97,8 +96,12 @@ impl Restart {
     /// The members that are still to be restarted: those that are not ready, then the others from the highest ordinal, leaders last.
     fn pending<'s>(&self, situation: &'s Situation<'_>) -> Vec<&'s Row> {
         let rows = situation.report.rows.iter().filter(|row| row.wanted && self.is_pending(situation, &row.pod));
-        // With OrderedReady, a pod is recreated only while all lower ones are ready.
-        let (mut ready, unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| row.state == PodState::Ready);
+        let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| row.state == PodState::Ready);
+        // A member that runs may still vote. With OrderedReady there is no choice: a pod is recreated only while all lower ones are ready.
+        unready.sort_by_key(|row| {
+            situation.set_of(row.pod.as_str()).pod_management == PodManagement::Parallel
+                && member::is_running(situation, row)
+        });
         ready.reverse();
         ready.sort_by_key(|row| {
             let is_leader = situation.topology.member(&row.pod).is_some_and(|member| member.is_leader);
@@ -108,24 +111,31 @@ impl Restart {
     }
 }
 
-/// Selects the pods of a rolling restart. `member` limits a restart to one; `revert` is a StatefulSet with the revision that it returns to.
+/// Selects the pods of a rolling restart. `member` limits a restart to one; `revert` has the revision that a StatefulSet returns to.
 #[must_use]
 pub fn select_pods(
     situation: &Situation<'_>,
     kind: RestartKind,
     member: Option<&PodName>,
-    revert: Option<(WorkloadName, String)>,
+    revert: Option<(Revert, String)>,
 ) -> RollingRestart {
     let current = situation.statefulsets().map(|set| (set.name(), set.status.update_revision.clone()));
     let mut revisions: BTreeMap<_, _> = current.collect();
-    let reverts_from = revert.and_then(|(set, to)| revisions.insert(set, to.clone()).filter(|from| *from != to));
+    let revert = revert.map(|(revert, to)| {
+        let from = revisions.insert(revert.set.clone(), to.clone()).filter(|from| *from != to);
+        let is_in_use = |name: &String| {
+            from.as_ref() == Some(name) || situation.report.rows.iter().any(|row| row.revision.as_ref() == Some(name))
+        };
+        let passed = revert.passed.iter().filter(|name| !is_in_use(name)).cloned().collect();
+        Revert { passed, from, ..revert }
+    });
     let is_selected = |row: &&Row| {
         let is_outdated = row.revision.as_ref() != revisions.get(&situation.set_of(row.pod.as_str()).name());
         row.wanted && member.is_none_or(|member| *member == row.pod) && (is_outdated || !kind.is_rollout())
     };
     let pods = situation.report.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
     let pods = pods.map(|pod| ObjectRef::of(&pod.meta)).collect();
-    let rolling = RollingRestart { kind, pods, revisions, reverts_from, step_timeout: None };
+    let rolling = RollingRestart { kind, pods, revisions, revert, changes_startup: false, step_timeout: None };
     let mut restart = Restart { rolling, allowed: Vec::new() };
     if kind == RestartKind::Canary {
         let first = restart.pending(situation).first().map(|row| row.pod.clone());
@@ -153,10 +163,17 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
     objections.extend(unhealthy.into_iter().filter(|objection| needs_health && applies(objection)));
     for row in pending {
         let has_switchover = match switchover(situation, restart, row, is_healthy) {
-            Some(Err(_)) if restart.allowed.iter().any(|word| word == safety::DOWNTIME) => false,
-            Some(Err(refused)) => {
+            Some(Err(mut refused)) => {
+                // The restart of a single member may be the repair, so waiting may not help.
+                let is_lasting = restart.rolling.kind == RestartKind::Member
+                    || refused.iter().any(|one| one.kind != ObjectionKind::Transient || one.allow.is_some());
+                if !is_lasting || !restart.allowed.iter().any(|word| word == safety::DOWNTIME) {
+                    objections.extend(refused.into_iter().chain(is_lasting.then(|| no_switchover(row))));
+                    continue;
+                }
+                refused.retain(|one| one.allow == Some("role-reset") && safety::has_moved(situation, row));
                 objections.extend(refused);
-                continue;
+                false
             }
             Some(Ok(to)) => {
                 actions.push(Action::Switchover { from: row.pod.clone(), to });
@@ -165,8 +182,9 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
             None => false,
         };
         let steps_down = member::steps_down(situation, row);
-        let is_next = actions.is_empty();
-        let found = safety::check_member(situation, row, has_switchover || steps_down);
+        let is_next = actions.is_empty() || actions == [Action::Hold] && row.state != PodState::Ready;
+        let mut found = safety::check_member(situation, row, has_switchover || steps_down);
+        found.extend(safety::check_start_script(situation, restart, row, has_switchover));
         // Until the earlier members are back, other reasons say nothing about the time of this restart.
         let is_certain = |one: &Objection| {
             one.kind == ObjectionKind::Permanent || !has_switchover && (is_next || is_healthy && !is_repair)
@@ -195,8 +213,8 @@ pub fn plan_action(
     (id, now): (RunId, Timestamp),
 ) -> Option<Plan> {
     let mut plan = match action {
-        Action::Restart { pod, .. } => {
-            member::plan(&situation.of_set(situation.set_of(pod.as_str()))?, restart, pod, (id, now))?
+        Action::Restart { pod, as_primary } => {
+            member::plan(&situation.of_set(situation.set_of(pod.as_str()))?, restart, (pod, *as_primary), (id, now))?
         }
         Action::Hold => rollout::plan(situation, restart, true, (id, now)),
         Action::Release => rollout::plan(situation, restart, false, (id, now)),
@@ -211,14 +229,15 @@ pub fn plan_action(
 /// Evaluates a condition of a rolling restart.
 pub(super) fn judge(check: &RestartCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
     match check {
-        RestartCheck::Safe { pod, is_drained } => match plan.part_of.clone() {
+        RestartCheck::Safe { pod, is_drained, as_primary } => match plan.part_of.clone() {
             Some(rolling) => {
                 let restart = Restart { rolling, allowed: plan.overrides.clone() };
-                judge_objections(&safety::recheck(situation, &restart, pod, *is_drained))
+                judge_objections(&safety::recheck(situation, &restart, pod, (*is_drained, *as_primary)))
             }
             None => Verdict::broken("the plan is not part of a restart"),
         },
         RestartCheck::Terminating(pod) => member::is_terminating(situation, pod),
+        RestartCheck::NothingToReplace(pod) => member::has_nothing_to_replace(situation, pod),
         RestartCheck::Replaced(pod) => member::is_replaced(situation, plan, pod),
         RestartCheck::Rejoined(pod) => member::has_rejoined(situation, pod),
         RestartCheck::Held { set, held } => rollout::judge_set(situation, set, |set| rollout::is_held(set, *held)),
@@ -279,7 +298,7 @@ fn switchover(
 ) -> Option<Result<Option<PodName>, Vec<Objection>>> {
     situation.engine.promoter.as_ref().filter(|_| row.state == PodState::Ready && is_primary(situation, row))?;
     replicas_of(situation, row).next()?;
-    if !is_healthy {
+    if !is_healthy && restart.rolling.kind != RestartKind::Member {
         return Some(Ok(None));
     }
     let own = situation.of_set(situation.set_of(row.pod.as_str()))?;
@@ -287,7 +306,7 @@ fn switchover(
         Ok(found) => found,
         // The hold ends the rollout of the controller.
         Err(refusal) if refusal.objections.iter().all(|one| one.code == "rollout") => return Some(Ok(None)),
-        Err(refusal) => return Some(Err(with_downtime_hint(refusal.objections, row))),
+        Err(refusal) => return Some(Err(refusal.objections)),
     };
     found.retain(|candidate| replicas_of(situation, row).any(|replica| replica.pod == candidate.row.pod));
     // Not by lag, which changes constantly. A later rollout by the controller begins with the highest ordinal.
@@ -296,17 +315,14 @@ fn switchover(
         (!candidate.is_eligible(), !is_synchronous, candidate.row.ordinal)
     });
     let best = found.into_iter().next()?;
-    Some(if best.is_eligible() { Ok(Some(best.row.pod)) } else { Err(with_downtime_hint(best.objections, row)) })
+    Some(if best.is_eligible() { Ok(Some(best.row.pod)) } else { Err(best.objections) })
 }
 
-/// Adds the alternative to a switchover, unless waiting suffices.
-fn with_downtime_hint(mut objections: Vec<Objection>, primary: &Row) -> Vec<Objection> {
-    if objections.iter().any(|one| one.kind == ObjectionKind::Permanent || one.allow.is_some()) {
-        let measured = format!("a switchover from {} is refused, for the reasons above", primary.pod);
-        let rule = "without one, there are no writes while the primary restarts";
-        objections.push(Objection::new("primary", ObjectionKind::Permanent, measured, rule).allow(safety::DOWNTIME));
-    }
-    objections
+/// The alternative to a switchover that is refused.
+fn no_switchover(primary: &Row) -> Objection {
+    let measured = format!("a switchover from {} is refused, for the reasons above", primary.pod);
+    let rule = "without one, there are no writes while the primary restarts";
+    Objection::new("primary", ObjectionKind::Permanent, measured, rule).allow(safety::DOWNTIME)
 }
 
 /// A command of this program for the database, with its namespace.

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 
 use super::{Restart, own_command};
-use crate::analyze::report::{Head, PodState, Row};
-use crate::model::{Pod, PodName, Resource, STRATEGY_ANNOTATION, UpdateStrategy, Workload};
+use crate::analyze::report::{Head, Row};
+use crate::model::{ContainerSpec, Phase, Pod, PodName, Resource, STRATEGY_ANNOTATION, UpdateStrategy, Workload};
 use crate::phrase::{kubectl, list};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, RunId, Step, Timeout,
@@ -22,7 +22,7 @@ fn target<'r>(restart: &'r Restart, set: &Workload) -> Option<&'r String> {
 
 /// Whether the template of a StatefulSet is still to be replaced.
 fn is_reverted(restart: &Restart, set: &Workload) -> bool {
-    restart.rolling.reverts_from.as_ref() == Some(&set.status.update_revision)
+    restart.rolling.revert.as_ref().is_some_and(|revert| revert.from.as_ref() == Some(&set.status.update_revision))
 }
 
 fn rows_of<'s>(situation: &'s Situation<'_>, set: &'s Workload) -> impl Iterator<Item = &'s Row> {
@@ -81,7 +81,7 @@ pub(super) fn release_steps(situation: &Situation<'_>, restart: &Restart) -> Vec
 /// Plans the hold or its end.
 pub(super) fn plan(situation: &Situation<'_>, restart: &Restart, held: bool, (id, now): (RunId, Timestamp)) -> Plan {
     let steps = if held { hold_steps(situation, restart) } else { release_steps(situation, restart) };
-    let owner = situation.report.head.owner.as_ref().filter(|_| held && restart.rolling.reverts_from.is_some());
+    let owner = situation.report.head.owner.as_ref().filter(|_| held && restart.rolling.revert.is_some());
     let notes = owner.map(|owner| format!("{} still has the other template: correct it there, too", owner.title));
     Plan { steps, notes: Vec::from_iter(notes), ..situation.plan(id, now, Goal::Rollout { held }, &restart.allowed) }
 }
@@ -122,7 +122,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
         }
         check_same_revision(situation, restart, set)
     };
-    situation.sets.iter().filter_map(of_set).collect()
+    situation.sets.iter().filter_map(of_set).chain(check_downgrade(situation, restart)).collect()
 }
 
 /// A restart must not roll out a template, nor run beside a rollout of the controller.
@@ -154,18 +154,35 @@ pub(super) fn check_still_held(situation: &Situation<'_>, restart: &Restart) -> 
     Some(Objection::new("strategy", ObjectionKind::Permanent, measured, rule))
 }
 
-/// Refuses to return to other images if a member runs the new ones. Many databases cannot read their data after an upgrade.
-#[must_use]
-pub fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
-    let has_run = |row: &&Row| {
-        let has_started = row.state == PodState::Ready || row.role.value().is_some();
-        has_started && row.revision.is_some() && row.revision == restart.rolling.reverts_from
+/// Refuses to return to other images if a member has started with the new ones. Many databases cannot read their data after an upgrade.
+fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
+    let revert = restart.rolling.revert.as_ref()?;
+    let set = situation.statefulsets().find(|set| set.name() == revert.set)?;
+    let has_started = |pod: &Pod, container: &ContainerSpec| {
+        let mut states = pod.container_states.iter().filter(|state| state.name == container.name);
+        states.any(|state| state.last_end.is_some() || matches!(state.now, Phase::Running { .. } | Phase::Ended(_)))
     };
-    let upgraded: Vec<&PodName> = situation.report.rows.iter().filter(has_run).map(|row| &row.pod).collect();
-    let measured = format!("the new image already runs on {}", list(&upgraded));
+    let is_upgraded = |pod: &&Pod| {
+        let is_server = |container: &&ContainerSpec| situation.container(pod).is_none_or(|name| name == container.name);
+        let mut servers = pod.containers.iter().filter(is_server);
+        // A webhook may have changed the registry.
+        let is_kept = |one: &ContainerSpec| {
+            revert.images.iter().any(|image| image.rsplit('/').next() == one.image.rsplit('/').next())
+        };
+        servers.any(|one| !is_kept(one) && has_started(pod, one))
+    };
+    let pods = situation
+        .snapshot
+        .pods_of(&[set])
+        .into_iter()
+        .filter(|pod| pod.revision() != target(restart, set).map(String::as_str));
+    let upgraded: Vec<&String> = pods.filter(is_upgraded).map(|pod| &pod.meta.name).collect();
+    let measured = match upgraded[..] {
+        [] => format!("other images may have run with revision {}", list(&revert.passed)),
+        _ => format!("the new image has already run on {}", list(&upgraded)),
+    };
     let rule = "the previous image must be able to read the data that the new one has written";
-    let is_allowed = restart.allowed.iter().any(|word| word == "downgrade");
-    (!upgraded.is_empty() && !is_allowed)
+    (!upgraded.is_empty() || !revert.passed.is_empty())
         .then(|| Objection::new("downgrade", ObjectionKind::Permanent, measured, rule).allow("downgrade"))
 }
 

@@ -1,15 +1,23 @@
 //! Reasons not to restart a member now.
 
-use super::{Restart, database_objections, member, own_command, rollout};
+use super::{Restart, database_objections, is_primary, member, own_command, rollout};
 use crate::analyze::broken_reason;
 use crate::analyze::report::{Blocker, PodState, Row, Safe};
 use crate::model::{Code, Known, PodName, Role};
 use crate::plan::{ObjectRef, Objection, ObjectionKind, RestartKind, Verdict};
 use crate::planner::Situation;
 use crate::planner::objections::{check_persistence, check_restart, without_overridden};
+use crate::planner::promote::{check_init_containers, declare_hint};
 
 /// The override for a restart during which clients cannot write.
 pub(super) const DOWNTIME: &str = "downtime";
+
+const KEEPS_DATA: &str = "its new pod must start with its data and its role";
+
+/// Whether a primary is not the member that templates with fixed roles make the primary.
+pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
+    primary.ordinal != situation.set_of(primary.pod.as_str()).first_ordinal
+}
 
 /// Whether a pod is replaced because it does not work. It need not wait for the other members, which may depend on it.
 pub(super) fn is_repair(restart: &Restart, row: &Row) -> bool {
@@ -21,17 +29,25 @@ pub(super) fn recheck(
     situation: &Situation<'_>,
     restart: &Restart,
     pod: &ObjectRef,
-    is_drained: bool,
+    (is_drained, as_primary): (bool, bool),
 ) -> Vec<Objection> {
     let is_planned = |row: &&Row| situation.pod(&row.pod).is_some_and(|found| found.meta.uid == pod.uid);
     let mut found = database_objections(situation, restart);
     found.extend(rollout::check_still_held(situation, restart));
     match situation.report.rows.iter().find(is_planned) {
+        // It serves nobody, and only its restart brings it back.
+        Some(row) if is_drained && row.role == Known::Value(Role::Detached) => {
+            found.extend(check_member(situation, row, false).into_iter().filter(|one| one.rule == KEEPS_DATA));
+        }
         Some(row) => {
-            if !is_repair(restart, row) || is_drained && restart.rolling.kind != RestartKind::Member {
+            if !is_repair(restart, row) {
                 found.extend(check_members(situation, restart, Some(&row.pod)));
             }
             let steps_down = !is_drained && member::steps_down(situation, row);
+            if is_primary(situation, row) && !as_primary && !steps_down {
+                let (measured, rule) = (format!("{} has become the primary", row.pod), "the plan is for a replica");
+                found.push(Objection::new("primary", ObjectionKind::Permanent, measured, rule));
+            }
             // The engine's first step has changed the settings that its objections are about.
             let own = check_member(situation, row, steps_down).into_iter();
             found.extend(own.filter(|objection| !is_drained || objection.code != "allocation"));
@@ -82,20 +98,57 @@ pub(super) fn check_member(situation: &Situation<'_>, row: &Row, is_demoted_firs
     let blockers = blockers.filter(|blocker| !(is_demoted_first && ["primary", "lastCopy"].contains(&blocker.code)));
     let mut found: Vec<Objection> = blockers.filter_map(|blocker| to_objection(situation, row, blocker)).collect();
     found.extend(member::maintenance(situation, row).objections);
-    found.extend(check_persistence(situation, &row.pod).filter(|_| !is_demoted_first));
+    if !is_demoted_first {
+        found.extend(check_persistence(situation, &row.pod));
+        found.extend(check_primary(situation, row));
+    }
     if row.state != PodState::Ready && row.role.value().is_none() {
         found.extend(check_unresponsive(situation, row));
     }
     found
 }
 
+/// Refuses if a start script may give a member its first role again. Many make the first ordinal the primary at every start, and
+/// their text cannot be judged.
+pub(super) fn check_start_script(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    row: &Row,
+    has_switchover: bool,
+) -> Option<Objection> {
+    let (set, pod) = (situation.set_of(row.pod.as_str()), situation.pod(&row.pod)?);
+    let is_primary = *row.role.value()? == Role::Primary && !has_switchover;
+    (situation.has_manual_roles() && situation.topology.upstream.is_none()).then_some(())?;
+    let is_in_other_set = situation.topology.primaries().all(|primary| set.ordinal_of(primary.pod.as_str()).is_none());
+    (is_primary == has_moved(situation, row) && !is_in_other_set).then_some(())?;
+    let server = situation.container(pod)?;
+    let has_script = set.template.containers.iter().any(|one| one.name == server && !one.uses_image_entrypoint);
+    let refuse = |why: &str| {
+        let measured = format!("{} may restart with another role: {why}", row.pod);
+        Objection::new("roleReset", ObjectionKind::Permanent, measured, KEEPS_DATA).allow("role-reset")
+    };
+    if restart.rolling.changes_startup {
+        return Some(refuse("the new template has other commands or volume mounts"));
+    }
+    (has_script && !set.keeps_role()).then(|| refuse("its container has its own command").hint(declare_hint(set)))
+}
+
+/// The checks of a primary that restarts without a switchover. `SAFE` has none, because it is never safe to stop.
+fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
+    if !situation.is_primary(&row.pod) {
+        return Vec::new();
+    }
+    let backups = situation.topology.objections.iter().filter(|one| one.pod == row.pod && one.code == "backup");
+    let backups = backups.filter_map(|one| {
+        to_objection(situation, row, &Blocker { code: one.code, why: one.why.value()?.clone(), next: None })
+    });
+    backups.chain(check_init_containers(situation, &row.pod).filter(|_| has_moved(situation, row))).collect()
+}
+
 /// Converts a blocker of the column `SAFE`; `None` if a restart has its own check.
 fn to_objection(situation: &Situation<'_>, row: &Row, blocker: &Blocker) -> Option<Objection> {
     use ObjectionKind::{Permanent, Transient};
-    let (needs_others, keeps_data) = (
-        "the other members must work without it while it is down",
-        "its new pod must start with its data and its role",
-    );
+    let needs_others = "the other members must work without it while it is down";
     // With so few members, waiting adds no copy.
     let shortage =
         if situation.report.rows.iter().filter(|row| row.wanted).count() < 3 { Permanent } else { Transient };
@@ -107,11 +160,15 @@ fn to_objection(situation: &Situation<'_>, row: &Row, blocker: &Blocker) -> Opti
         "primary" => (Permanent, needs_others, Some(DOWNTIME)),
         "lastCopy" if row.role == Known::Value(Role::Replica) => (shortage, needs_others, Some("no-replica")),
         "lastCopy" | "quorum" | "inSync" | "syncStandby" => (shortage, needs_others, Some(DOWNTIME)),
+        // The primary responds, and may be unready for the same reason as this member.
+        "noPrimary" if row.state != PodState::Ready && situation.topology.primaries().count() == 1 => {
+            (Transient, needs_others, Some(DOWNTIME))
+        }
         // The generic engine has no way to query a role.
         "roleUnknown" if situation.engine.name == "generic" => (Permanent, needs_others, Some("unknown-role")),
-        "roleReset" => (Permanent, keeps_data, Some("role-reset")),
-        "noClaim" => (Permanent, keeps_data, Some("ephemeral")),
-        "claim" | "node" | "deleting" | "clusters" | "diverged" => (Permanent, keeps_data, None),
+        "roleReset" => (Permanent, KEEPS_DATA, Some("role-reset")),
+        "noClaim" => (Permanent, KEEPS_DATA, Some("ephemeral")),
+        "claim" | "node" | "deleting" | "clusters" | "diverged" => (Permanent, KEEPS_DATA, None),
         "backup" => (Transient, "a restart would abort it", None),
         _ => (Transient, needs_others, None),
     };
@@ -127,15 +184,14 @@ fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
         let objection = Objection::new("formerPrimary", ObjectionKind::Permanent, &finding.message, &finding.why);
         found.push(objection.hint(format!("`{status}` shows what to do first")));
     }
-    if situation.topology.primaries().next().is_none() {
-        found.extend(check_restart(situation, &row.pod));
-        let is_running = |pod| situation.container(pod).is_none_or(|container| pod.runs(&container));
-        if situation.pod(&row.pod).is_some_and(is_running) {
-            let measured =
-                format!("{} runs, but its role is unknown ({})", row.pod, row.role.why().unwrap_or_default());
-            let rule = "it may still serve clients, or be recovering its data";
-            found.push(Objection::new("roleUnknown", ObjectionKind::Unknown, measured, rule).allow("unknown-role"));
-        }
+    let has_primary = situation.topology.primaries().next().is_some();
+    let hint = "make sure that its PVC has its latest data: in an append-only file, or saved at a clean shutdown";
+    found.extend(check_restart(situation, &row.pod).filter(|_| !has_primary).map(|objection| objection.hint(hint)));
+    // Without automatic failover, replicas have no votes.
+    if member::is_running(situation, row) && !(has_primary && situation.has_manual_roles()) {
+        let measured = format!("{} runs, but its role is unknown ({})", row.pod, row.role.why().unwrap_or_default());
+        let rule = "it may still serve clients, vote, or be recovering its data";
+        found.push(Objection::new("roleUnknown", ObjectionKind::Unknown, measured, rule).allow("unknown-role"));
     }
     found
 }

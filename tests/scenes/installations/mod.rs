@@ -95,7 +95,9 @@ fn wrong_restart(scene: &Scene, database: &Database) -> Option<String> {
     let is_right = output.code == Some(0)
         && fact("members=").is_some_and(|members| members == "0" || members == restarted.len().to_string())
         && fact("primary=").is_none_or(|primary| restarted.last().is_some_and(|last| last.starts_with(primary)));
-    let is_unknown = output.code == Some(4) && fact("safe=") == Some("0") && output.contains("no credentials");
+    // One chart gives no access to its master, and the recorded master of another one lists other addresses.
+    let is_unknown =
+        output.code == Some(4) && ["no credentials", "must list the candidate"].iter().any(|why| output.contains(why));
     (!is_right && !is_unknown).then(|| format!("== restart of {}: {output:?}", database.sets[0]))
 }
 
