@@ -91,7 +91,7 @@ fn with_answers<T>(database: &DatabaseContext<'_>, topology: &Topology, read: im
 }
 
 /// Whether `set`, and not `other`, looks like the StatefulSet that was made for the primary.
-fn is_for_primary(set: &Workload, other: &Workload) -> bool {
+pub(crate) fn is_for_primary(set: &Workload, other: &Workload) -> bool {
     let has_label = |set: &Workload, is_role: fn(&str, &str) -> bool| {
         set.template.labels.iter().any(|(key, value)| is_role(key, value))
     };

@@ -121,7 +121,8 @@ fn check_on_delete(
         let held = finding(Severity::Note, predicate).option("apply a change, or end the hold", command?.to_owned());
         return context.workload.is_rollout_held().then_some(held);
     };
-    let severity = if *updated > 0 && command.is_some() { Severity::Warning } else { Severity::Note };
+    let is_begun = *updated > 0 || context.workload.is_rollout_held();
+    let severity = if is_begun && command.is_some() { Severity::Warning } else { Severity::Note };
     let predicate =
         format!("waits for {} to be deleted: {} an old revision", names::list(outdated), pronoun_has(outdated));
     let finding =

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::write::Address;
+use super::write::{Address, MANAGER};
 use super::{Cluster, ClusterError, RequestMode};
 use crate::model::{Revision, STRATEGY_ANNOTATION};
 use crate::plan::WorkloadRef;
@@ -13,6 +13,14 @@ fn address(set: &WorkloadRef) -> Address {
 
 fn is_on_delete(set: &Value) -> bool {
     set["spec"]["updateStrategy"]["type"] == "OnDelete"
+}
+
+/// The hold makes this program the only manager of the field.
+fn is_strategy_set_by_others(set: &Value) -> bool {
+    let mut entries = set["metadata"]["managedFields"].as_array().into_iter().flatten();
+    entries.any(|entry| {
+        entry["manager"] != MANAGER && entry["fieldsV1"]["f:spec"]["f:updateStrategy"]["f:type"].is_object()
+    })
 }
 
 /// Fails with a retryable error while the status of a StatefulSet refers to an earlier spec.
@@ -42,8 +50,10 @@ impl Cluster {
             (true, true, _) | (false, _, None) => return Ok(()),
             (true, false, _) => (json!({"type": "OnDelete", "rollingUpdate": null}), json!(own.to_string())),
             // Another user or controller has set a strategy since.
-            (false, false, Some(_)) => (own.clone(), Value::Null),
-            (false, true, Some(saved)) => (restored_strategy(&found, saved)?, Value::Null),
+            (false, on_delete, Some(_)) if !on_delete || is_strategy_set_by_others(&found) => {
+                (own.clone(), Value::Null)
+            }
+            (false, _, Some(saved)) => (restored_strategy(&found, saved)?, Value::Null),
         };
         let version = &found["metadata"]["resourceVersion"];
         let metadata = json!({"resourceVersion": version, "annotations": {STRATEGY_ANNOTATION: annotation}});

@@ -12,7 +12,7 @@ use crate::model::{Namespace, WRITES_ANNOTATION};
 use crate::plan::{ObjectRef, Permission, Plan, WorkloadRef};
 
 /// The field manager, as recorded in `managedFields`.
-const MANAGER: &str = "kubectl-stateful";
+pub(super) const MANAGER: &str = "kubectl-stateful";
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 

@@ -14,6 +14,23 @@ fn is_public(path: &[&str]) -> bool {
     }
 }
 
+/// The fields of a container that may decide which data it starts with, and in which role.
+fn startup(container: &Value) -> Vec<&Value> {
+    let is_about_data = |variable: &&Value| {
+        let name = variable["name"].as_str().unwrap_or_default();
+        ["PGDATA", "DATA_DIR", "DATADIR", "REPLICATION_MODE"].iter().any(|word| name.contains(word))
+    };
+    // The arguments of a command are often a script.
+    let script = Some(&container["args"]).filter(|_| !container["command"].is_null());
+    let variables = container["env"].as_array().into_iter().flatten().filter(is_about_data);
+    ["command", "workingDir", "volumeMounts"]
+        .iter()
+        .map(|field| &container[field])
+        .chain(script)
+        .chain(variables)
+        .collect()
+}
+
 /// A `ControllerRevision` of a StatefulSet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Revision {
@@ -56,15 +73,16 @@ impl Revision {
         paths.into_iter().map(describe).collect()
     }
 
-    /// Whether the containers that both have run the same commands with the same volume mounts.
+    /// Whether the containers of another revision start in the same way and in the same directories, or are new and mount nothing.
     #[must_use]
     pub fn starts_like(&self, other: &Self) -> bool {
         ["initContainers", "containers"].into_iter().all(|kind| {
             let [old, new] =
                 [self, other].map(|one| one.template["spec"][kind].as_array().map_or(&[][..], Vec::as_slice));
-            let mut pairs =
-                old.iter().filter_map(|old| Some((old, new.iter().find(|new| new["name"] == old["name"])?)));
-            pairs.all(|(old, new)| ["command", "volumeMounts"].iter().all(|field| old[field] == new[field]))
+            new.iter().all(|new| match old.iter().find(|old| old["name"] == new["name"]) {
+                Some(old) => startup(old) == startup(new),
+                None => new["volumeMounts"].is_null(),
+            })
         })
     }
 
@@ -107,6 +125,16 @@ mod tests {
 
     fn revision(container: &Value) -> Revision {
         Revision { name: "db-5f54".to_owned(), number: 2, template: json!({"spec": {"containers": [container]}}) }
+    }
+
+    #[test]
+    fn scripts_and_data_directories_change_the_start_but_other_settings_do_not() {
+        let starts_alike = |old: Value, new: Value| revision(&old).starts_like(&revision(&new));
+        let env = |name: &str| json!({"name": "db", "env": [{"name": name, "value": "/data/new"}]});
+        assert!(starts_alike(json!({"name": "db"}), env("TZ")) && !starts_alike(json!({"name": "db"}), env("PGDATA")));
+        let args = |command: Value, arg: &str| json!({"name": "db", "command": command, "args": [arg]});
+        assert!(starts_alike(args(Value::Null, "a"), args(Value::Null, "b")));
+        assert!(!starts_alike(args(json!(["sh"]), "a"), args(json!(["sh"]), "b")));
     }
 
     #[test]

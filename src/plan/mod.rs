@@ -31,7 +31,7 @@ pub use event::{Amount, Event};
 pub use objection::{Objection, ObjectionKind};
 pub use operation::Operation;
 pub use relocation::{CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, RelocatedClaim, Relocation, RelocationNode, Stage};
-pub use restart::{RestartCheck, RestartKind, Revert, RollingRestart};
+pub use restart::{PlannedState, RestartCheck, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use step::{Reversal, Step, Timeout, Undo, When};
 pub use verdict::{Measure, Verdict};

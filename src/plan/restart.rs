@@ -78,6 +78,20 @@ impl RestartKind {
     }
 }
 
+/// The state of a member at a step of its restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PlannedState {
+    /// It is not the primary.
+    Replica,
+    /// It is the primary, and the user has confirmed the downtime.
+    Primary,
+    /// It is the primary, and this step ends that.
+    SteppingDown,
+    /// It is not the primary, and the engine's steps that take it out of service are done.
+    Drained,
+}
+
 /// A condition of a rolling restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
@@ -86,10 +100,8 @@ pub enum RestartCheck {
     Safe {
         /// The pod.
         pod: ObjectRef,
-        /// Whether the engine's steps that take the member out of service are done.
-        is_drained: bool,
-        /// Whether the plan was confirmed for a primary.
-        as_primary: bool,
+        /// The state of its member that the plan expects.
+        state: PlannedState,
     },
     /// This pod is terminating, or no longer exists.
     Terminating(ObjectRef),

@@ -22,12 +22,12 @@ fn strategy(namespace: &Namespace) -> String {
 }
 
 /// Waits until the controller has replaced the last pod with one that is not ready.
-fn break_rollout(namespace: &Namespace, fields: &str) -> Vec<String> {
+fn break_rollout(namespace: &Namespace, fields: &str, why: &str) -> Vec<String> {
     let before = uids(namespace, "q");
     change_container(namespace, fields);
     namespace.until("q", "a new pod that is not ready", |report| {
         let last = row(report, "q-2");
-        last["revision"] == report["head"]["updateRevision"] && last["state"]["why"].to_string().contains("container")
+        last["revision"] == report["head"]["updateRevision"] && last["state"]["why"].to_string().contains(why)
     });
     before
 }
@@ -39,7 +39,7 @@ fn rollouts_that_are_stuck_at_a_broken_image_or_probe_go_back_or_on() {
         namespace.start(&plain_set("q", 3, &format!("  podManagementPolicy: {policy}")), "q", 3);
         let own = strategy(&namespace);
 
-        let before = break_rollout(&namespace, BROKEN_IMAGE);
+        let before = break_rollout(&namespace, BROKEN_IMAGE, "ErrImageNeverPull");
         let report = namespace.until_found("q", "rollout-stuck");
         assert_eq!(row(&report, "q-0")["safe"]["answer"], "no", "it would restart broken: {}", short(&report));
         namespace.screen("q");
@@ -50,11 +50,11 @@ fn rollouts_that_are_stuck_at_a_broken_image_or_probe_go_back_or_on() {
         assert_eq!((&uids(&namespace, "q")[..2], strategy(&namespace)), (&before[..2], own.clone()));
         proves(format!("{policy}: `{suggested}` replaces only the pod with the broken image"));
 
-        let before = break_rollout(&namespace, BROKEN_PROBE);
+        let before = break_rollout(&namespace, BROKEN_PROBE, "probe");
         namespace.changes(&["rollout", "q", "--hold", "--yes"]);
         change_container(&namespace, CORRECTED);
         let output = namespace.changes(&ROLLOUT).combined();
-        assert!(output.contains("probe") && !output.contains("hidden"), "{output}");
+        assert!(output.contains("readinessProbe") && !output.contains("hidden"), "{output}");
         assert!(uids(&namespace, "q").iter().all(|uid| !before.contains(uid)));
         assert_eq!(strategy(&namespace), own);
         proves(format!("{policy}: after a broken probe, the corrected template reaches all pods"));

@@ -195,6 +195,17 @@ fn a_hold_is_not_undone_while_that_would_restart_pods() {
 }
 
 #[test]
+fn on_delete_that_another_user_has_set_since_the_hold_is_kept() {
+    let scene = changed_template();
+    scene.run(&["rollout", "q", "--hold", "--yes"]).expect_exit(0);
+    let fields = json!({"manager": "helm", "fieldsV1": {"f:spec": {"f:updateStrategy": {"f:type": {}}}}});
+    scene.patch("statefulsets/q", json!({"metadata": {"managedFields": [fields]}}));
+    scene.run(&ROLLOUT).expect_exit(0);
+    assert_eq!(strategy(&scene), json!({"type": "OnDelete"}));
+    assert!(!codes(&scene.status("q")).contains(&"on-delete-pending"));
+}
+
+#[test]
 fn a_stuck_rollout_names_its_cause_and_replaces_the_broken_pod_first() {
     let scene = changed_template();
     fail_to_pull(&scene, "q-1");
@@ -316,7 +327,7 @@ fn a_downgrade_is_recognised_after_the_upgraded_pod_was_replaced() {
 }
 
 #[test]
-fn an_old_primary_is_not_restarted_with_a_template_that_may_reset_its_role() {
+fn no_member_is_restarted_with_a_template_that_may_reset_its_role() {
     let scene = postgres();
     scene.patch("statefulsets/db", json!({"spec": {"updateStrategy": {"type": "OnDelete"}}}));
     change_image(&scene, "db", "postgres:17.12", "two");
@@ -325,7 +336,10 @@ fn an_old_primary_is_not_restarted_with_a_template_that_may_reset_its_role() {
     data["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = json!("other");
     scene.patch("controllerrevisions/two", json!({"data": data}));
     scene.patch("statefulsets/db", data);
-    assert!(scene.run(&["rollout", "db", "--yes"]).expect_exit(4).contains("db-0 may restart with another role"));
+    assert!(scene.run(&["rollout", "db", "--yes"]).expect_exit(4).contains("db-2 may restart with another role"));
+    scene.patch("statefulsets/db", json!({"spec": {"replicas": 1}}));
+    let alone = scene.run(&["rollout", "db", "--allow", "downtime", "--yes"]).expect_exit(4);
+    assert!(alone.contains("db-0 may restart with another role"), "{alone:?}");
 }
 
 #[test]

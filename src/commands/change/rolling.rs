@@ -132,18 +132,21 @@ impl Rolling<'_> {
         let (set, kind) = (self.workload(snapshot)?, self.restart.rolling.kind);
         let members = actions.iter().filter(|action| matches!(action, Action::Restart { .. })).count();
         let is_unverified = shown.iter().flat_map(|action| &action.plan).any(Plan::is_unverified);
+        let operation = match (members, kind) {
+            (0, RestartKind::Canary) => "hold its rollouts".to_owned(),
+            (0, _) => "end the hold of its rollouts".to_owned(),
+            _ => format!("{} of {}", kind.command(), phrase::count(members, "member")),
+        };
         let headline = format!(
-            "{}plan for {} in namespace {}: {} of {}",
+            "{}plan for {} in namespace {}: {operation}",
             if is_unverified { "UNVERIFIED " } else { "" },
             set.database_display(),
             set.meta.namespace,
-            kind.command(),
-            phrase::count(members, "member"),
         );
         let notes = [
             (members > 1).then(|| "one member is down at a time, and is in sync before the next".to_owned()),
             (!kind.is_rollout()).then(|| "the template is not changed".to_owned()),
-            (kind == RestartKind::Canary).then(|| "the other members keep running until the next `rollout`".to_owned()),
+            (kind == RestartKind::Canary).then(|| "other pods keep their revision until the next `rollout`".to_owned()),
             (!self.restart.allowed.is_empty()).then(|| format!("overrides: {}", self.restart.allowed.join(", "))),
         ];
         Ok(Outline { headline, findings, actions: shown, notes: notes.into_iter().flatten().collect() })
@@ -246,12 +249,13 @@ impl Rolling<'_> {
 
     fn with_hints(&self, mut failure: Failure, journals: &Journals<'_>) -> Failure {
         let resume = resume_hint(&journals.workload, journals.location);
-        if !failure.hints.contains(&resume) {
+        // A refusal may name another command to continue with.
+        if !failure.hints.contains(&resume) && !failure.details.contains("continue with") {
             failure = failure.hint(resume);
         }
         let WorkloadRef { name, namespace, .. } = &journals.workload;
         let rollout = kubectl("stateful rollout {} -n {}", &[name, namespace]);
-        let hint = format!("`{rollout}` shows the state of the rollout, and the way back");
+        let hint = format!("`{rollout}` shows the state of the rollout");
         if self.restart.rolling.kind.is_rollout() { failure.hint(hint) } else { failure }
     }
 

@@ -8,7 +8,8 @@ use crate::analyze::start_failure;
 use crate::engine::Maintenance;
 use crate::model::{CopyState, Known, Needs, PodManagement, PodName, Resource, Role};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, RestartCheck, RunId, Step, Timeout, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Plan, PlannedState, RestartCheck, RunId, Step, Timeout, Undo, Verdict,
+    When,
 };
 use crate::planner::judge::{deletion_progress, judge_deleted};
 use crate::planner::promote::member_server;
@@ -58,15 +59,20 @@ pub(super) fn plan(
         }
     }
     steps.extend(drain(situation, row).filter(|_| !as_primary));
-    let requires = |is_drained| {
-        let safe = RestartCheck::Safe { pod: pod.clone(), is_drained, as_primary };
+    let requires = |state| {
+        let state = if as_primary { PlannedState::Primary } else { state };
+        let safe = RestartCheck::Safe { pod: pod.clone(), state };
         [Check::Replicas { are: situation.workload.replicas }, Check::Restart(safe)]
     };
     if let Some(first) = steps.first_mut() {
-        first.requires.extend(requires(false));
+        first.requires.extend(requires(if steps_down(situation, row) {
+            PlannedState::SteppingDown
+        } else {
+            PlannedState::Replica
+        }));
     }
     let mut delete = delete_pod(situation, row, &pod);
-    delete.requires.extend(requires(!steps.is_empty()));
+    delete.requires.extend(requires(if steps.is_empty() { PlannedState::Replica } else { PlannedState::Drained }));
     steps.push(delete);
     let is_back = [RestartCheck::Replaced(pod.clone()), RestartCheck::Rejoined(member.clone())].map(Check::Restart);
     let (description, mut ensures) = if needs_other_repairs(situation, restart, row) {
@@ -172,10 +178,9 @@ pub(super) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict 
     let role = member.and_then(|member| member.role.value());
     let other_primary = situation.topology.primaries().find(|member| member.pod != *pod);
     match (role, other_primary) {
-        (Some(Role::Primary), Some(other)) if situation.has_manual_roles() => Verdict::broken(format!(
-            "{pod} and {} both accept writes: keep clients off {pod}, and run `status`",
-            other.pod
-        )),
+        (Some(Role::Primary), Some(other)) if situation.has_manual_roles() => {
+            Verdict::broken(format!("{pod} and {} both accept writes", other.pod))
+        }
         (Some(Role::Primary | Role::StandbyLeader), None) => Verdict::Holds,
         // An arbiter only votes.
         (Some(Role::Detached), Some(_)) if member.is_some_and(|member| member.stores_data == Known::Value(false)) => {

@@ -93,10 +93,10 @@ impl Restart {
         pod.is_some_and(|pod| self.rolling.pods.iter().any(|planned| planned.uid == pod.meta.uid))
     }
 
-    /// The members that are still to be restarted: those that are not ready, then the others from the highest ordinal, leaders last.
+    /// The members that are still to be restarted: those that do not work, then the others from the highest ordinal, leaders last.
     fn pending<'s>(&self, situation: &'s Situation<'_>) -> Vec<&'s Row> {
         let rows = situation.report.rows.iter().filter(|row| row.wanted && self.is_pending(situation, &row.pod));
-        let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| row.state == PodState::Ready);
+        let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| safety::works(situation, row));
         // A member that runs may still vote. With OrderedReady there is no choice: a pod is recreated only while all lower ones are ready.
         unready.sort_by_key(|row| {
             situation.set_of(row.pod.as_str()).pod_management == PodManagement::Parallel
@@ -156,10 +156,12 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
     let unhealthy = safety::check_members(situation, restart, None);
     let is_healthy = unhealthy.is_empty();
     // The hold is urgent, and a pod that does not run is the reason for the rollout.
-    let is_repair = pending.first().is_some_and(|row| safety::is_repair(restart, row));
+    let is_repair = pending.first().is_some_and(|row| safety::is_repair(situation, restart, row));
     let needs_health = !is_repair
         && (!pending.is_empty() || matches!(restart.rolling.kind, RestartKind::Database | RestartKind::Rollout));
-    let applies = |objection: &Objection| !is_held_first || objection.kind == ObjectionKind::Permanent;
+    let applies = |objection: &Objection| {
+        rollout::unheld(situation, restart).is_empty() || objection.kind == ObjectionKind::Permanent
+    };
     objections.extend(unhealthy.into_iter().filter(|objection| needs_health && applies(objection)));
     for row in pending {
         let has_switchover = match switchover(situation, restart, row, is_healthy) {
@@ -229,10 +231,10 @@ pub fn plan_action(
 /// Evaluates a condition of a rolling restart.
 pub(super) fn judge(check: &RestartCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
     match check {
-        RestartCheck::Safe { pod, is_drained, as_primary } => match plan.part_of.clone() {
+        RestartCheck::Safe { pod, state } => match plan.part_of.clone() {
             Some(rolling) => {
                 let restart = Restart { rolling, allowed: plan.overrides.clone() };
-                judge_objections(&safety::recheck(situation, &restart, pod, (*is_drained, *as_primary)))
+                judge_objections(&safety::recheck(situation, &restart, pod, *state))
             }
             None => Verdict::broken("the plan is not part of a restart"),
         },

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::{Restart, own_command};
-use crate::analyze::report::{Head, Row};
+use crate::analyze::report::{Head, PodState, Row};
 use crate::model::{ContainerSpec, Phase, Pod, PodName, Resource, STRATEGY_ANNOTATION, UpdateStrategy, Workload};
 use crate::phrase::{kubectl, list};
 use crate::plan::{
@@ -30,7 +30,7 @@ fn rows_of<'s>(situation: &'s Situation<'_>, set: &'s Workload) -> impl Iterator
 }
 
 /// The StatefulSets whose controller would replace pods by itself: now, or with `--hold` after the next change.
-fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'a Workload> {
+pub(super) fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'a Workload> {
     let has_work = |set: &Workload| {
         let is_outdated = |row: &Row| row.revision.is_some() && row.revision.as_ref() != target(restart, set);
         restart.rolling.kind == RestartKind::Canary && restart.rolling.pods.is_empty()
@@ -190,7 +190,10 @@ fn check_downgrade(situation: &Situation<'_>, restart: &Restart) -> Option<Objec
 pub(super) fn stuck_hint(situation: &Situation<'_>, restart: &Restart, row: &Row) -> Option<String> {
     let set = situation.set_of(row.pod.as_str());
     let new = row.revision.as_ref().filter(|revision| Some(*revision) == target(restart, set))?;
-    let previous = Some(&set.status.current_revision).filter(|old| *old != new && !old.is_empty())?;
+    // With OnDelete, the current revision in the status does not advance.
+    let ready = rows_of(situation, set).filter(|other| other.state == PodState::Ready);
+    let mut known = ready.filter_map(|other| other.revision.as_ref()).chain([&set.status.current_revision]);
+    let previous = known.find(|old| *old != new && !old.is_empty())?;
     let back = kubectl("stateful rollout {} --to-revision {} -n {}", &[&set.meta.name, previous, &set.meta.namespace]);
     Some(format!("correct the template and run `rollout` again, or go back with `{back}`"))
 }

@@ -1,13 +1,13 @@
 //! Reasons not to restart a member now.
 
 use super::{Restart, database_objections, is_primary, member, own_command, rollout};
-use crate::analyze::broken_reason;
 use crate::analyze::report::{Blocker, PodState, Row, Safe};
-use crate::model::{Code, Known, PodName, Role};
-use crate::plan::{ObjectRef, Objection, ObjectionKind, RestartKind, Verdict};
+use crate::analyze::{broken_reason, is_for_primary};
+use crate::model::{Code, Known, PodName, Role, SyncState};
+use crate::plan::{ObjectRef, Objection, ObjectionKind, PlannedState, RestartKind, Verdict};
 use crate::planner::Situation;
 use crate::planner::objections::{check_persistence, check_restart, without_overridden};
-use crate::planner::promote::{check_init_containers, declare_hint};
+use crate::planner::promote::declare_hint;
 
 /// The override for a restart during which clients cannot write.
 pub(super) const DOWNTIME: &str = "downtime";
@@ -16,12 +16,21 @@ const KEEPS_DATA: &str = "its new pod must start with its data and its role";
 
 /// Whether a primary is not the member that templates with fixed roles make the primary.
 pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
-    primary.ordinal != situation.set_of(primary.pod.as_str()).first_ordinal
+    let set = situation.set_of(primary.pod.as_str());
+    let mut others = situation.statefulsets().filter(|other| other.meta.uid != set.meta.uid);
+    primary.ordinal != set.first_ordinal || !others.all(|other| is_for_primary(set, other))
 }
 
 /// Whether a pod is replaced because it does not work. It need not wait for the other members, which may depend on it.
-pub(super) fn is_repair(restart: &Restart, row: &Row) -> bool {
-    restart.rolling.kind == RestartKind::Member || restart.rolling.kind.is_rollout() && row.state != PodState::Ready
+pub(super) fn is_repair(situation: &Situation<'_>, restart: &Restart, row: &Row) -> bool {
+    restart.rolling.kind == RestartKind::Member || restart.rolling.kind.is_rollout() && !works(situation, row)
+}
+
+/// Whether a member is ready, and is not outside of its cluster.
+pub(super) fn works(situation: &Situation<'_>, row: &Row) -> bool {
+    let is_outside =
+        row.role == Known::Value(Role::Detached) && member::has_rejoined(situation, &row.pod) != Verdict::Holds;
+    row.state == PodState::Ready && !is_outside
 }
 
 /// Runs all checks again, immediately before a member is taken down.
@@ -29,8 +38,9 @@ pub(super) fn recheck(
     situation: &Situation<'_>,
     restart: &Restart,
     pod: &ObjectRef,
-    (is_drained, as_primary): (bool, bool),
+    state: PlannedState,
 ) -> Vec<Objection> {
+    let is_drained = state == PlannedState::Drained;
     let is_planned = |row: &&Row| situation.pod(&row.pod).is_some_and(|found| found.meta.uid == pod.uid);
     let mut found = database_objections(situation, restart);
     found.extend(rollout::check_still_held(situation, restart));
@@ -40,11 +50,11 @@ pub(super) fn recheck(
             found.extend(check_member(situation, row, false).into_iter().filter(|one| one.rule == KEEPS_DATA));
         }
         Some(row) => {
-            if !is_repair(restart, row) {
+            if !is_repair(situation, restart, row) {
                 found.extend(check_members(situation, restart, Some(&row.pod)));
             }
-            let steps_down = !is_drained && member::steps_down(situation, row);
-            if is_primary(situation, row) && !as_primary && !steps_down {
+            let steps_down = state == PlannedState::SteppingDown;
+            if is_primary(situation, row) && state != PlannedState::Primary && !steps_down {
                 let (measured, rule) = (format!("{} has become the primary", row.pod), "the plan is for a replica");
                 found.push(Objection::new("primary", ObjectionKind::Permanent, measured, rule));
             }
@@ -64,6 +74,14 @@ pub(super) fn recheck(
 
 /// Objects to each member that is not ready and in sync.
 pub(super) fn check_members(situation: &Situation<'_>, restart: &Restart, except: Option<&PodName>) -> Vec<Objection> {
+    let rule = "all members must be ready and in sync first";
+    let status = own_command(situation, "status", &situation.workload.database_name(), "");
+    // A comparison of two members does not show which one is wrong.
+    let mut causes = situation.report.causes().filter(|_| situation.has_manual_roles());
+    if let Some(split) = causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster)) {
+        let hint = format!("`{status}` shows what to do");
+        return vec![Objection::new("twoPrimaries", ObjectionKind::Permanent, &split.message, rule).hint(hint)];
+    }
     let check = |row: &Row| {
         let verdict = match member::is_ready(row) {
             Verdict::Holds => member::has_rejoined(situation, &row.pod),
@@ -78,11 +96,10 @@ pub(super) fn check_members(situation: &Situation<'_>, restart: &Restart, except
             Verdict::Unknown { why } => (ObjectionKind::Unknown, why),
             Verdict::Broken { why } => (ObjectionKind::Permanent, why),
         };
-        let hint = rollout::stuck_hint(situation, restart, row).filter(|_| is_broken).unwrap_or_else(|| {
-            let status = own_command(situation, "status", &situation.workload.database_name(), "");
-            format!("wait, or find the cause with `{status}`")
-        });
-        Some(Objection::new("memberDown", kind, why, "all members must be ready and in sync first").hint(hint))
+        let hint = rollout::stuck_hint(situation, restart, row)
+            .filter(|_| is_broken)
+            .unwrap_or_else(|| format!("wait, or find the cause with `{status}`"));
+        Some(Objection::new("memberDown", kind, why, rule).hint(hint))
     };
     situation.report.rows.iter().filter(|row| row.wanted && Some(&row.pod) != except).filter_map(check).collect()
 }
@@ -100,7 +117,7 @@ pub(super) fn check_member(situation: &Situation<'_>, row: &Row, is_demoted_firs
     found.extend(member::maintenance(situation, row).objections);
     if !is_demoted_first {
         found.extend(check_persistence(situation, &row.pod));
-        found.extend(check_primary(situation, row));
+        found.extend(check_backup_of_primary(situation, row));
     }
     if row.state != PodState::Ready && row.role.value().is_none() {
         found.extend(check_unresponsive(situation, row));
@@ -116,33 +133,42 @@ pub(super) fn check_start_script(
     row: &Row,
     has_switchover: bool,
 ) -> Option<Objection> {
-    let (set, pod) = (situation.set_of(row.pod.as_str()), situation.pod(&row.pod)?);
-    let is_primary = *row.role.value()? == Role::Primary && !has_switchover;
     (situation.has_manual_roles() && situation.topology.upstream.is_none()).then_some(())?;
-    let is_in_other_set = situation.topology.primaries().all(|primary| set.ordinal_of(primary.pod.as_str()).is_none());
-    (is_primary == has_moved(situation, row) && !is_in_other_set).then_some(())?;
-    let server = situation.container(pod)?;
-    let has_script = set.template.containers.iter().any(|one| one.name == server && !one.uses_image_entrypoint);
+    let set = situation.set_of(row.pod.as_str());
+    let primaries = || situation.topology.primaries();
+    let may_be_primary = match row.role.value() {
+        Some(role) => *role == Role::Primary && !has_switchover,
+        None => primaries().next().is_none(),
+    };
+    let is_first = row.ordinal == set.first_ordinal;
     let refuse = |why: &str| {
-        let measured = format!("{} may restart with another role: {why}", row.pod);
+        let measured = format!("{} may restart with another role, or without its data: {why}", row.pod);
         Objection::new("roleReset", ObjectionKind::Permanent, measured, KEEPS_DATA).allow("role-reset")
     };
     if restart.rolling.changes_startup {
-        return Some(refuse("the new template has other commands or volume mounts"));
+        return Some(refuse("the new template changes a command, a mount or the data directory"));
     }
-    (has_script && !set.keeps_role()).then(|| refuse("its container has its own command").hint(declare_hint(set)))
+    // `SAFE` has the risks of replicas in another StatefulSet than the primary.
+    let is_beside_primary = primaries().any(|primary| set.ordinal_of(primary.pod.as_str()).is_some());
+    let has_other_role = if may_be_primary { has_moved(situation, row) } else { is_first && is_beside_primary };
+    (has_other_role && !set.keeps_role()).then_some(())?;
+    let server = situation.container(situation.pod(&row.pod)?)?;
+    let why = if set.template.containers.iter().any(|one| one.name == server && !one.uses_image_entrypoint) {
+        "its container has its own command"
+    } else if may_be_primary && !set.init_writers(&server).is_empty() {
+        "an init container writes to its volume"
+    } else {
+        (may_be_primary && situation.statefulsets().count() > 1)
+            .then_some("its template may be that of the replicas")?
+    };
+    Some(refuse(why).hint(declare_hint(set)))
 }
 
-/// The checks of a primary that restarts without a switchover. `SAFE` has none, because it is never safe to stop.
-fn check_primary(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
-    if !situation.is_primary(&row.pod) {
-        return Vec::new();
-    }
-    let backups = situation.topology.objections.iter().filter(|one| one.pod == row.pod && one.code == "backup");
-    let backups = backups.filter_map(|one| {
-        to_objection(situation, row, &Blocker { code: one.code, why: one.why.value()?.clone(), next: None })
-    });
-    backups.chain(check_init_containers(situation, &row.pod).filter(|_| has_moved(situation, row))).collect()
+/// `SAFE` has no other reason for a primary than its role.
+fn check_backup_of_primary(situation: &Situation<'_>, row: &Row) -> Option<Objection> {
+    let mut objections = situation.topology.objections.iter().filter(|_| situation.is_primary(&row.pod));
+    let backup = objections.find(|one| one.pod == row.pod && one.code == "backup")?;
+    to_objection(situation, row, &Blocker { code: backup.code, why: backup.why.value()?.clone(), next: None })
 }
 
 /// Converts a blocker of the column `SAFE`; `None` if a restart has its own check.
@@ -187,6 +213,11 @@ fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     let has_primary = situation.topology.primaries().next().is_some();
     let hint = "make sure that its PVC has its latest data: in an append-only file, or saved at a clean shutdown";
     found.extend(check_restart(situation, &row.pod).filter(|_| !has_primary).map(|objection| objection.hint(hint)));
+    if matches!(row.sync, Some(SyncState::Sync | SyncState::Quorum)) {
+        let measured = format!("{} still confirms commits as a synchronous replica", row.pod);
+        let rule = "commits may hang while it is down";
+        found.push(Objection::new("syncStandby", ObjectionKind::Transient, measured, rule).allow(DOWNTIME));
+    }
     // Without automatic failover, replicas have no votes.
     if member::is_running(situation, row) && !(has_primary && situation.has_manual_roles()) {
         let measured = format!("{} runs, but its role is unknown ({})", row.pod, row.role.why().unwrap_or_default());

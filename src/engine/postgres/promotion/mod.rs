@@ -141,6 +141,11 @@ impl<'a> Switchover<'a> {
             let reconnected = usize::from(self.request.replace_pod.is_some()) + self.siblings.len();
             if required <= siblings {
                 ("until the synchronous standbys have reconnected, about 2 s".to_owned(), reconnected)
+            } else if self.request.replace_pod.is_some() {
+                (
+                    format!("for a synchronous standby until {} has a new pod, about 10 s", self.from.pod.name),
+                    reconnected + 1,
+                )
             } else {
                 (format!("for a synchronous standby {}", self.describe_write_pause()), reconnected + 1)
             }
