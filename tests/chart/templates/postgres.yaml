@@ -1,0 +1,19 @@
+{{- /* The objects of the linked manifest, with the values and the usual labels. */}}
+{{- range .Files.Get "postgres.yaml" | splitList "\n---\n" }}
+  {{- $object := fromYaml . }}
+  {{- $_ := merge $object.metadata.labels (dict
+    "app.kubernetes.io/name" $.Chart.Name
+    "app.kubernetes.io/instance" $.Release.Name
+    "app.kubernetes.io/managed-by" $.Release.Service
+    "helm.sh/chart" (printf "%s-%s" $.Chart.Name $.Chart.Version)) }}
+  {{- if eq $object.kind "StatefulSet" }}
+    {{- $pod := $object.spec.template.spec }}
+    {{- range concat $pod.initContainers $pod.containers }}{{ $_ = set . "image" $.Values.image }}{{ end }}
+    {{- $_ = set (first $pod.containers) "resources" $.Values.resources }}
+    {{- $pvc := unset (first $object.spec.volumeClaimTemplates).spec "storageClassName" }}
+    {{- $_ = set $pvc.resources.requests "storage" $.Values.persistence.size }}
+    {{- with $.Values.persistence.storageClass }}{{ $_ = set $pvc "storageClassName" . }}{{ end }}
+  {{- end }}
+---
+{{ toYaml $object }}
+{{- end }}
