@@ -14,6 +14,17 @@ metadata: {name: network}
 provisioner: network.kubectl-stateful.test
 volumeBindingMode: WaitForFirstConsumer
 reclaimPolicy: Delete
+allowVolumeExpansion: true
+---
+# The same, with a file system that has the size of the volume.
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: network-sized}
+provisioner: network.kubectl-stateful.test
+parameters: {sized: "true"}
+volumeBindingMode: WaitForFirstConsumer
+reclaimPolicy: Delete
+allowVolumeExpansion: true
 ---
 # Accessible only from the zone of its first pod, like the disks of most clouds.
 apiVersion: storage.k8s.io/v1

@@ -2,7 +2,7 @@
 # The servers, built from their pinned Go modules into a cache that every clone shares. A module is built when it is first needed, and
 # again only when its own files change:
 #   core     Kubernetes, etcd and CoreDNS
-#   storage  the provisioner of local volumes; the CSI driver for tests, with the provisioner and the attacher of the Kubernetes project
+#   storage  the provisioner of local volumes; the CSI driver for tests, with the sidecars and the snapshot controller of the Kubernetes project
 #   kwok     fake nodes
 # All of them require the same versions of what they share, so Go compiles that once. `go get` of a newer version in one module belongs
 # into the others, too.

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Volumes that can be attached to any node, one at a time: our own CSI driver (modules/storage), with the usual external provisioner
-# and attacher. A volume is a directory of the host, below the one that is /srv on the nodes.
+# Volumes that can be attached to any node, one at a time: our own CSI driver (modules/storage), with the usual sidecars.
+# A volume is a directory or an image file of the host, below the directory that is /srv on the nodes.
 
 network_storage() { echo "$STATE/network"; }
 network_storage_wanted() { [ -d "$(network_storage)" ]; }
@@ -12,15 +12,30 @@ network_storage_create() {
   cp --remove-destination "$(bin_dir storage)/network-storage" "$(network_storage)/driver"
 }
 
-# The timeouts allow StorageClasses that delay attaching by minutes; the default back-off would grow to 5 minutes.
 network_storage_start() {
-  local socket=$STATE/network-storage.sock programs
-  programs=$(bin_dir storage)
+  local program
   kubectl apply -f "$HERE/network-storage.yaml" >/dev/null
-  local sidecar=(--csi-address="$socket" --kubeconfig="$(kubeconfig_path)" --timeout=5m --retry-interval-start=200ms --retry-interval-max=5s)
-  service control-plane/network-storage "$(network_storage)/driver" controller --state "$(network_storage)" --groups "$GROUPS_DIR" --socket "$socket"
-  service control-plane/csi-provisioner "${RESTARTED[@]}" "$programs/csi-provisioner" "${sidecar[@]}"
-  service control-plane/csi-attacher "${RESTARTED[@]}" "$programs/csi-attacher" "${sidecar[@]}"
+  service control-plane/network-storage "$(network_storage)/driver" controller --state "$(network_storage)" --groups "$GROUPS_DIR" \
+    --socket "$STATE/network-storage.sock"
+  for program in csi-provisioner csi-attacher csi-resizer; do sidecar_start "$program"; done
+}
+# The timeout allows StorageClasses that delay attaching by minutes.
+sidecar_start() { storage_controller_start "$1" --csi-address="$STATE/network-storage.sock" --timeout=5m; } # PROGRAM
+# The default back-off would grow to 5 minutes.
+storage_controller_start() { # PROGRAM FLAG...
+  service "control-plane/$1" "${RESTARTED[@]}" "$(bin_dir storage)/$1" --kubeconfig="$(kubeconfig_path)" \
+    --retry-interval-start=200ms --retry-interval-max=5s "${@:2}"
+}
+
+snapshots_start() {
+  local client
+  if ! running || ! network_storage_wanted; then die "$NAME does not run with network storage: see 'up --network-storage'"; fi
+  client=$("$(go_command)" -C "$HERE/modules/storage" mod download -json github.com/kubernetes-csi/external-snapshotter/client/v8 |
+    sed -n 's/.*"Dir": "\(.*\)".*/\1/p')
+  kubectl apply --server-side -k "$client/config/crd" >/dev/null
+  wait_for 60 "the CRDs of snapshots" control-plane/apiserver kubectl apply -f "$HERE/snapshots.yaml"
+  storage_controller_start snapshot-controller
+  sidecar_start csi-snapshotter
 }
 
 # The configuration of a node for the driver. 16 volumes are a typical limit of cloud instances.

@@ -135,11 +135,12 @@ nodeStatusUpdateFrequency: 5s # a volume is mounted only after the status lists 
 containerLogMonitorInterval: 1h
 evictionHard: {}
 # Shorter than any cluster in production has them, so that tests wait less: for a dead node to be noticed, for a container to be
-# restarted, for a volume to be measured.
+# restarted, for a volume to be measured, for a file system to be expanded.
 nodeLeaseDurationSeconds: 12
 featureGates: {KubeletCrashLoopBackOffMax: true} # on by default since Kubernetes 1.35
 crashLoopBackOff: {maxContainerRestartPeriod: 1s}
-volumeStatsAggPeriod: 20s
+volumeStatsAggPeriod: 3s
+syncFrequency: 5s
 imageGCHighThresholdPercent: 100
 Y
   cat >"$dir/proxy.yaml" <<Y

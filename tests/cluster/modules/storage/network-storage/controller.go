@@ -24,6 +24,8 @@ func (*controller) ControllerGetCapabilities(context.Context, *csi.ControllerGet
 	return &csi.ControllerGetCapabilitiesResponse{Capabilities: []*csi.ControllerServiceCapability{
 		rpc(csi.ControllerServiceCapability_RPC_CREATE_DELETE_VOLUME),
 		rpc(csi.ControllerServiceCapability_RPC_PUBLISH_UNPUBLISH_VOLUME),
+		rpc(csi.ControllerServiceCapability_RPC_EXPAND_VOLUME),
+		rpc(csi.ControllerServiceCapability_RPC_CREATE_DELETE_SNAPSHOT),
 	}}, nil
 }
 
@@ -47,7 +49,7 @@ func (c *controller) CreateVolume(_ context.Context, request *csi.CreateVolumeRe
 	if err != nil {
 		return nil, err
 	}
-	answer := &csi.Volume{VolumeId: made.ID, CapacityBytes: made.Bytes}
+	answer := &csi.Volume{VolumeId: made.ID, CapacityBytes: made.Bytes, ContentSource: request.VolumeContentSource}
 	if made.Zone != "" {
 		answer.AccessibleTopology = []*csi.Topology{inZone(made.Zone)}
 	}
@@ -59,6 +61,16 @@ func (c *controller) CreateVolume(_ context.Context, request *csi.CreateVolumeRe
 func (c *controller) create(v volume) error {
 	if err := os.MkdirAll(c.state.dataDirectory(v.ID), 0o755); err != nil {
 		return err
+	}
+	if v.Sized {
+		if err := c.state.format(v); err != nil {
+			return err
+		}
+	}
+	if v.Snapshot != "" {
+		if err := c.state.restore(v); err != nil {
+			return err
+		}
 	}
 	return c.state.write(v)
 }

@@ -72,12 +72,19 @@ func (m mounts) processes(node string) ([]string, error) {
 
 // Mount is a line of mountinfo.
 type mount struct {
-	root  string // the directory that is mounted, as a path in its file system
-	point string
+	root   string // the directory that is mounted, as a path in its file system
+	point  string
+	source string // the device
 }
 
 // Shows says whether this is the volume's data or, as with a subPath, a part of them.
 func (m mount) shows(id string) bool {
+	if strings.HasPrefix(m.source, "/dev/loop") {
+		file, _ := os.ReadFile(filepath.Join("/sys/block", filepath.Base(m.source), "loop/backing_file"))
+		if strings.HasSuffix(string(file), "/volumes/"+id+"/image\n") {
+			return true
+		}
+	}
 	return strings.Contains(m.root+"/", "/volumes/"+id+"/data/")
 }
 
@@ -90,9 +97,9 @@ func mountsIn(file string) ([]mount, error) {
 	var all []mount
 	lines := bufio.NewScanner(opened)
 	for lines.Scan() {
-		// ID, parent, device, root, mount point. Blanks in paths are escaped, and none are in those that matter here.
+		// ID, parent, device, root, mount point, ..., source, options. Blanks in paths are escaped, and none are in those that matter here.
 		if fields := strings.Fields(lines.Text()); len(fields) > 4 {
-			all = append(all, mount{root: fields[3], point: fields[4]})
+			all = append(all, mount{root: fields[3], point: fields[4], source: fields[len(fields)-2]})
 		}
 	}
 	return all, lines.Err()

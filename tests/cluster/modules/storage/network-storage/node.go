@@ -22,6 +22,8 @@ type node struct {
 func (*node) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequest) (*csi.NodeGetCapabilitiesResponse, error) {
 	return &csi.NodeGetCapabilitiesResponse{Capabilities: []*csi.NodeServiceCapability{{
 		Type: &csi.NodeServiceCapability_Rpc{Rpc: &csi.NodeServiceCapability_RPC{Type: csi.NodeServiceCapability_RPC_GET_VOLUME_STATS}},
+	}, {
+		Type: &csi.NodeServiceCapability_Rpc{Rpc: &csi.NodeServiceCapability_RPC{Type: csi.NodeServiceCapability_RPC_EXPAND_VOLUME}},
 	}}}, nil
 }
 
@@ -47,19 +49,19 @@ func (n *node) NodePublishVolume(_ context.Context, request *csi.NodePublishVolu
 		if v.AttachedTo != n.name {
 			return status.Errorf(codes.FailedPrecondition, "%s is not attached to %s, but to %q", v.ID, n.name, v.AttachedTo)
 		}
-		return n.mount(v.ID, request.TargetPath, request.Readonly)
+		return n.mount(v, request.TargetPath, request.Readonly)
 	})
 	return &csi.NodePublishVolumeResponse{}, err
 }
 
 // Mount is asked for again and again while a pod runs, and must then leave things as they are.
-func (n *node) mount(id, target string, readonly bool) error {
+func (n *node) mount(v volume, target string, readonly bool) error {
 	there, err := mountAt(target)
 	if err != nil {
 		return err
 	}
 	if there != nil {
-		if !there.shows(id) {
+		if !there.shows(v.ID) {
 			return status.Errorf(codes.Internal, "%s is taken by %s", target, there.root)
 		}
 		return nil
@@ -67,7 +69,12 @@ func (n *node) mount(id, target string, readonly bool) error {
 	if err := os.MkdirAll(target, 0o750); err != nil {
 		return err
 	}
-	if err := syscall.Mount(n.state.dataDirectory(id), target, "", syscall.MS_BIND, ""); err != nil {
+	if v.Sized { // the kernel releases the loop device with its last mount
+		err = command("mount", "-o", "loop", n.state.image(v.ID), target)
+	} else {
+		err = syscall.Mount(n.state.dataDirectory(v.ID), target, "", syscall.MS_BIND, "")
+	}
+	if err != nil {
 		return err
 	}
 	if readonly { // the kernel ignores it at the first call
@@ -96,14 +103,10 @@ func (*node) NodeUnpublishVolume(_ context.Context, request *csi.NodeUnpublishVo
 	return &csi.NodeUnpublishVolumeResponse{}, nil
 }
 
-// NodeGetVolumeStats gives the figures of the whole file system that volumes are in: they have no size of their own.
+// NodeGetVolumeStats reports the host's file system, unless the volume is sized.
 func (*node) NodeGetVolumeStats(_ context.Context, request *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
-	there, err := mountAt(request.VolumePath)
-	if err != nil {
+	if _, err := mountOf(request.VolumeId, request.VolumePath); err != nil {
 		return nil, err
-	}
-	if there == nil || !there.shows(request.VolumeId) {
-		return nil, status.Errorf(codes.NotFound, "%s is not mounted at %s", request.VolumeId, request.VolumePath)
 	}
 	var found syscall.Statfs_t
 	if err := syscall.Statfs(request.VolumePath, &found); err != nil {
@@ -119,6 +122,15 @@ func (*node) NodeGetVolumeStats(_ context.Context, request *csi.NodeGetVolumeSta
 			Unit: csi.VolumeUsage_INODES, Total: int64(found.Files), Available: int64(found.Ffree), Used: int64(found.Files - found.Ffree),
 		},
 	}}, nil
+}
+
+// MountOf fails with NotFound unless the volume is mounted at the path.
+func mountOf(id, path string) (*mount, error) {
+	there, err := mountAt(path)
+	if err == nil && (there == nil || !there.shows(id)) {
+		err = status.Errorf(codes.NotFound, "%s is not mounted at %s", id, path)
+	}
+	return there, err
 }
 
 // MountAt gives the uppermost mount at a path of this process, nil if there is none.

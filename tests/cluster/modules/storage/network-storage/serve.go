@@ -56,7 +56,7 @@ func logged(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle
 	switch {
 	case err != nil:
 		log.Printf("%s {%v}: %v", method, request, err)
-	case strings.HasSuffix(method, "Volume"):
+	case strings.HasSuffix(method, "Volume"), strings.HasSuffix(method, "Snapshot"):
 		log.Printf("%s {%v}", method, request)
 	}
 	return response, err

@@ -19,7 +19,9 @@ import (
 // State is a directory that the controller and all nodes see, so that what one wrote the others read, and a restart forgets nothing:
 //
 //	volumes/ID/data    what pods find in the volume
+//	volumes/ID/image   the file system of a sized volume, whose data directory is empty
 //	volumes/ID/volume  all that is known of it, as JSON
+//	snapshots/ID       a copy of the files of a volume
 //	nodes/NAME/zone    the zone of a node, written by the cluster script
 //	nodes/NAME/limit   how many volumes may be attached to it
 type state struct{ directory string }
@@ -32,6 +34,11 @@ type volume struct {
 	AttachDelay time.Duration `json:"attachDelay"`
 	DetachDelay time.Duration `json:"detachDelay"`
 	AttachedTo  string        `json:"attachedTo,omitempty"`
+
+	Sized        bool   `json:"sized,omitempty"`
+	NeedsRestart bool   `json:"needsRestart,omitempty"` // to grow the file system
+	MaxBytes     int64  `json:"maxBytes,omitempty"`
+	Snapshot     string `json:"snapshot,omitempty"` // the source of its first content
 }
 
 // Names are parts of paths.

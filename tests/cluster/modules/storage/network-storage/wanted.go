@@ -3,11 +3,13 @@ package main
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"k8s.io/apimachinery/pkg/api/resource"
 )
 
 // The label of nodes by which a volume is kept to a zone.
@@ -24,8 +26,9 @@ func wantedVolume(request *csi.CreateVolumeRequest) (volume, error) {
 	if wanted.Bytes == 0 {
 		wanted.Bytes = defaultBytes
 	}
-	if request.VolumeContentSource != nil {
-		return wanted, status.Error(codes.InvalidArgument, "volumes are made empty, of no snapshot and no other volume")
+	wanted.Snapshot = request.VolumeContentSource.GetSnapshot().GetSnapshotId()
+	if request.VolumeContentSource.GetVolume() != nil {
+		return wanted, status.Error(codes.InvalidArgument, "volumes cannot be cloned")
 	}
 	if err := supported(request.VolumeCapabilities...); err != nil {
 		return wanted, err
@@ -39,6 +42,16 @@ func wantedVolume(request *csi.CreateVolumeRequest) (volume, error) {
 			wanted.DetachDelay, err = time.ParseDuration(value)
 		case "topology":
 			wanted.Zone, err = wantedZone(value, request.AccessibilityRequirements)
+		case "sized":
+			wanted.Sized, err = strconv.ParseBool(value)
+		case "expansion":
+			if wanted.NeedsRestart = value == "restart"; !wanted.NeedsRestart {
+				err = errors.New(`the only value is "restart"`)
+			}
+		case "maxSize":
+			var size resource.Quantity
+			size, err = resource.ParseQuantity(value)
+			wanted.MaxBytes = size.Value()
 		default:
 			err = errors.New("there is no such parameter")
 		}
@@ -46,7 +59,8 @@ func wantedVolume(request *csi.CreateVolumeRequest) (volume, error) {
 			return wanted, status.Errorf(codes.InvalidArgument, "parameter %s: %q: %v", name, value, err)
 		}
 	}
-	return wanted, nil
+	wanted.Sized = wanted.Sized || wanted.NeedsRestart
+	return wanted, wanted.checkSize()
 }
 
 // WantedZone is the one of the node that the scheduler chose, which comes first, within the class's allowedTopologies if it has any.
