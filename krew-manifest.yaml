@@ -14,8 +14,8 @@ spec:
     and the command to run next.
 
     Also scales down (draining each member first), switches over or fails over to
-    another primary, and migrates members with their volumes to another node. Every
-    change is shown as a plan, needs confirmation, and can be resumed or undone.
+    another primary, restarts, resizes and rebuilds members, and migrates them with
+    their volumes. Every change is a plan that you confirm, and can be resumed.
 
     Supports PostgreSQL, Patroni, MySQL, MariaDB, Redis, Cassandra, Elasticsearch,
     Kafka, MongoDB and others. Installs nothing in the cluster.

@@ -19,6 +19,14 @@ pub(crate) fn command(template: &str, names: &[&dyn Display]) -> String {
     template.split("{}").flat_map(|text| [text.to_owned(), names.next().unwrap_or_default()]).collect()
 }
 
+/// Formats a size in bytes as an exact quantity of Kubernetes: `1536Mi`, `10G`.
+pub(crate) fn quantity(bytes: u64) -> String {
+    let units =
+        [("Ti", 1 << 40), ("Gi", 1 << 30), ("G", 1_000_000_000), ("Mi", 1 << 20), ("M", 1_000_000), ("Ki", 1 << 10)];
+    let unit = units.into_iter().find(|(_, size)| bytes.is_multiple_of(*size));
+    unit.map_or_else(|| bytes.to_string(), |(suffix, size)| format!("{}{suffix}", bytes / size))
+}
+
 /// Builds a [`command`] of kubectl. `view::CommandFlags` adds `--context` when it is printed.
 pub(crate) fn kubectl(template: &str, names: &[&dyn Display]) -> String {
     command(&format!("kubectl {template}"), names)
@@ -47,6 +55,7 @@ pub(crate) fn agree(subjects: usize, predicate: &str) -> String {
         "is" => "are",
         "has" => "have",
         "does" => "do",
+        "crashes" => "crash",
         "was" => "were",
         _ => verb.strip_suffix('s').unwrap_or(verb),
     };

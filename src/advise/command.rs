@@ -66,9 +66,8 @@ impl Command {
         matches!(
             self.words()[..],
             ["delete", "pod" | "volumeattachment", ..]
-                | ["patch", "pvc", ..]
                 | ["uncordon" | "taint", ..]
-                | ["stateful", "migrate", ..]
+                | ["stateful", "migrate" | "rebuild" | "resize", ..]
         )
     }
 }

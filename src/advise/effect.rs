@@ -7,7 +7,6 @@ use crate::model::{
     Claim, ClaimPolicy, Meta, Namespace, Node, Pdb, Pod, PodManagement, REVISION_LABEL, Selector, Snapshot, Taint,
     UpdateStrategy, Workload,
 };
-use crate::wire::parse_bytes;
 
 /// The reason for a command that this module does not know.
 pub(super) const UNKNOWN: &str = "the effect of its command is unknown";
@@ -139,6 +138,7 @@ fn create_pdb(snapshot: &mut Snapshot, namespace: &Namespace, name: &str, select
         selector,
         has_selector: true,
         min_available: None,
+        always_evicts_unready: false,
         max_unavailable: Some("1".to_owned()),
         disruptions_allowed: current_healthy - expected + 1,
         current_healthy,
@@ -163,7 +163,6 @@ fn scale(snapshot: &mut Snapshot, name: &str, replicas: u32) -> Result<(), Strin
 fn merge(snapshot: &mut Snapshot, kind: &str, name: &str, patch: &Value) -> Option<()> {
     let text = |pointer| patch.pointer(pointer)?.as_str();
     match kind {
-        "pvc" => expand(snapshot, name, parse_bytes(text("/spec/resources/requests/storage")?)?),
         "pv" => {
             let policy = text("/spec/persistentVolumeReclaimPolicy");
             policy.or(text("/spec/claimRef/uid"))?;
@@ -207,13 +206,4 @@ fn merge_set(set: &mut Workload, spec: &Value) -> Option<()> {
         UpdateStrategy::OnDelete | UpdateStrategy::Other(_) => return None,
     }
     Some(())
-}
-
-fn expand(snapshot: &mut Snapshot, name: &str, bytes: u64) {
-    for claim in snapshot.claims.iter_mut().filter(|claim| claim.meta.name == name) {
-        (claim.requested_bytes, claim.capacity_bytes) = (Some(bytes), Some(bytes));
-    }
-    for usage in snapshot.usage.iter_mut().filter(|usage| usage.claim.as_str() == name) {
-        usage.capacity_bytes = bytes;
-    }
 }

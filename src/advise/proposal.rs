@@ -9,8 +9,9 @@ use crate::analyze::report::{Report, Safe};
 use crate::engine;
 use crate::model::{PodName, Snapshot, Uid, WorkloadName};
 use crate::phrase::kubectl;
-use crate::plan::{Objection, ObjectionKind, Plan, RestartKind, Revert, RunId};
+use crate::plan::{Objection, ObjectionKind, Plan, RestartKind, Revert, RunId, StorageChange, VolumeChange};
 use crate::planner::{self, AcceptedLoss, Candidate, Migrate, Promote, Refusal, Restart, Situation, Strategy};
+use crate::wire::parse_bytes;
 
 /// A change by this program that a finding suggests.
 pub(super) enum Proposal {
@@ -18,7 +19,10 @@ pub(super) enum Proposal {
     Failover,
     /// `promote --to` the primary, or `promote` if there is none.
     Repair(Option<PodName>),
+    /// `migrate`, or `rebuild`.
     Migrate(PodName, Strategy),
+    /// `resize --size`, with the size in bytes and the value of `--pvc`.
+    Resize(WorkloadName, u64, Option<String>),
     /// `migrate --finish`.
     Finish(PodName),
     /// `rollout`, with the StatefulSet and the revision of `--to-revision`.
@@ -34,7 +38,11 @@ impl Proposal {
             ["promote", _] => Self::Repair(None),
             ["promote", _, "--to", primary] => Self::Repair(Some(primary.into())),
             ["migrate", pod] => Self::Migrate(pod.into(), Strategy::Auto),
-            ["migrate", pod, "--strategy", "rebuild"] => Self::Migrate(pod.into(), Strategy::Rebuild),
+            ["resize", set, "--size", size] => Self::Resize(set.into(), parse_bytes(size)?, None),
+            ["resize", set, "--size", size, "--pvc", name] => {
+                Self::Resize(set.into(), parse_bytes(size)?, Some(name.to_owned()))
+            }
+            ["rebuild", pod] => Self::Migrate(pod.into(), Strategy::Rebuild),
             ["migrate", pod, "--finish"] => Self::Finish(pod.into()),
             ["rollout", _] => Self::Rollout(None),
             ["rollout", set, "--to-revision", revision] => Self::Rollout(Some((set.into(), revision.to_owned()))),
@@ -95,7 +103,12 @@ impl Checker<'_> {
         let of_member = |pod: &PodName| self.situation(&situation.set_of(pod.as_str()).meta.uid);
         match proposal {
             Proposal::Migrate(pod, strategy) => {
-                let request = Migrate { strategy: *strategy, allowed, ..Migrate::default() };
+                let request = Migrate {
+                    strategy: *strategy,
+                    allowed,
+                    may_stay: *strategy == Strategy::Rebuild,
+                    ..Migrate::default()
+                };
                 Some(objections_to(planner::migrate(&of_member(pod)?, pod, &request, id, now)))
             }
             // A cleanup is not urgent: its command tells the user to wait.
@@ -121,6 +134,17 @@ impl Checker<'_> {
                     (Revert { set, images, passed: Vec::new(), from: None }, to)
                 });
                 let rolling = planner::select_pods(&situation, RestartKind::Rollout, None, revert);
+                Some(rollout_objections(&situation, &Restart { rolling, allowed }))
+            }
+            Proposal::Resize(name, bytes, template) => {
+                let set = situation.statefulsets().find(|set| set.name() == *name)?;
+                let (situation, template) = (
+                    self.situation(&set.meta.uid)?,
+                    template.as_ref().unwrap_or(&set.claim_templates.first()?.name).clone(),
+                );
+                let mut rolling = planner::select_pods(&situation, RestartKind::Expansion, None, None);
+                rolling.storage =
+                    Some(StorageChange::new(set.name(), VolumeChange { template, bytes: Some(*bytes), class: None }));
                 Some(rollout_objections(&situation, &Restart { rolling, allowed }))
             }
             Proposal::Hold => {

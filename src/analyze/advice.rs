@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
-use super::context::{DatabaseContext, OrdinalContext, SetContext};
+use super::context::{ClaimContext, DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::{nodes, owners, role_reset, rollout, state};
 use crate::engine;
@@ -196,8 +196,12 @@ impl<'s, 'a> Subject<'s, 'a> {
             Some("ELECT") => Some("stateful promote {database} -n {ns}"),
             Some("REPAIR") => Some("stateful promote {database} --to {primary} -n {ns}"),
             Some("MIGRATE") => Some("stateful migrate {pod} -n {ns}"),
-            // Only local volumes can be rebuilt by this program.
-            Some("REBUILD") => self.value("pinned").map(|_| "stateful migrate {pod} --strategy rebuild -n {ns}"),
+            Some("REBUILD") => Some("stateful rebuild {pod} -n {ns}").filter(|_| {
+                // With a local volume, even a refusal is useful: it names the engine's own way.
+                self.value("replica").is_some() && engine::by_name(self.engine).is_some_and(engine::is_rebuild_verified)
+                    || self.value("pinned").is_some()
+            }),
+            Some("RESIZE") => return Some(Remedy { action: action.to_owned(), command: Some(self.resize_command()?) }),
             other => other,
         };
         let checked = |name: &str| phrase::command("{}", &[&name]);
@@ -232,16 +236,36 @@ impl<'s, 'a> Subject<'s, 'a> {
         Some(filled + rest)
     }
 
+    /// The PVC that the finding is about, or else the first one of its member.
+    fn pvc(&self) -> Option<&'s ClaimContext<'a>> {
+        let claims = &self.ordinal?.claims;
+        let is_subject =
+            |pvc: &&ClaimContext<'_>| pvc.name.0 == self.name || pvc.volume.is_some_and(|pv| pv.meta.name == self.name);
+        claims.iter().find(is_subject).or(claims.first())
+    }
+
+    /// The command that makes the volume larger by half.
+    fn resize_command(&self) -> Option<String> {
+        // Another disk is the full one if this volume is half empty, and does not grow.
+        let pvc = self.pvc().filter(|pvc| {
+            pvc.usage
+                .is_none_or(|usage| usage.used_bytes >= usage.capacity_bytes / 2 || usage.seconds_until_full.is_some())
+        })?;
+        let capacity = pvc.claim.filter(|claim| claim.requested_bytes <= claim.capacity_bytes)?.capacity_bytes?;
+        let others = self
+            .set
+            .desired_ordinals()
+            .flat_map(|ordinal| &ordinal.claims)
+            .filter(|other| other.template == pvc.template);
+        let bytes = others
+            .filter_map(|other| other.claim?.capacity_bytes)
+            .fold(capacity.saturating_mul(3).div_ceil(2 << 30) << 30, u64::max);
+        Some(super::claims::resize_command(self.set, pvc.template?, bytes))
+    }
+
     fn value(&self, word: &str) -> Option<String> {
         let (set, workload) = (self.set, self.set.workload);
-        let pvc = || {
-            let claims = &self.ordinal?.claims;
-            let is_subject = |name: &str| name == self.name;
-            let named = claims
-                .iter()
-                .find(|pvc| is_subject(pvc.name.as_str()) || pvc.volume.is_some_and(|pv| is_subject(&pv.meta.name)));
-            named.or(claims.first())
-        };
+        let pvc = || self.pvc();
         Some(match word {
             "name" => self.name.clone(),
             "ns" => set.namespace().to_owned(),
@@ -273,15 +297,6 @@ impl<'s, 'a> Subject<'s, 'a> {
             "primary" => {
                 let mut primaries = self.topology.primaries();
                 primaries.next().filter(|_| primaries.next().is_none())?.pod.to_string()
-            }
-            "larger" => {
-                // Another disk is the full one if this volume is half empty.
-                let claim = pvc()
-                    .filter(|pvc| pvc.usage.is_none_or(|usage| usage.used_bytes >= usage.capacity_bytes / 2))?
-                    .claim?;
-                (claim.requested_bytes? <= claim.capacity_bytes?).then_some(())?;
-                set.index.class(claim.class.as_ref()?).filter(|class| class.expandable)?;
-                format!("{}Gi", claim.capacity_bytes?.saturating_mul(3).div_ceil(2 << 30))
             }
             "older" => {
                 let seconds = workload.meta.created?.duration_since(pvc()?.claim?.meta.created?).as_secs();
@@ -372,7 +387,9 @@ mod tests {
             let known = ["{name}", "{ns}", "{set}", "{database}"]
                 .iter()
                 .fold(option.clone(), |text, word| text.replace(word, ""));
-            next_placeholder(&known).is_none() && !known.ends_with(|last: char| last.is_ascii_uppercase())
+            // The text of a rebuild is shown without its command, too.
+            let needs_command = known.ends_with(|last: char| last.is_ascii_uppercase()) && !known.ends_with("REBUILD");
+            next_placeholder(&known).is_none() && !needs_command
         };
         let has_remedy = |code: &&Code| {
             let mut rows = REMEDIES

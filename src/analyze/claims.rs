@@ -3,12 +3,18 @@
 use super::context::{ClaimContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::state::STARTUP_GRACE_SECONDS;
-use crate::model::{Claim, ClaimTemplate, Code, Condition, Event, Resource, Severity, StorageClass};
+use crate::model::{Claim, ClaimTemplate, Code, Event, Expansion, Resource, Severity, StorageClass};
 use crate::phrase::{self, kubectl};
+
+/// An expansion that takes longer is reported as stuck.
+const EXPANSION_SECONDS: i64 = 600;
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Claims) {
         return;
+    }
+    for template in &context.workload.claim_templates {
+        findings.add_optional(check_template_size(context, template));
     }
     let highest = context.ordinals.iter().rev().find(|ordinal| ordinal.pod.is_some()).map(|ordinal| ordinal.ordinal);
     for ordinal in &context.ordinals {
@@ -132,16 +138,10 @@ fn most_relevant_event<'a>(context: &SetContext<'a>, claim: &'a Claim) -> Option
 }
 
 fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim) -> Option<RawFinding> {
-    let failed = condition(claim, &["ControllerResizeError", "NodeResizeError"]).map(|failed| &failed.message);
-    let waiting = condition(claim, &["FileSystemResizePending"]);
-    let running = condition(claim, &["Resizing"]);
+    let state = Some(claim.expansion()).filter(|state| *state != Expansion::Complete)?;
     let (requested, capacity) = (claim.requested_bytes, claim.capacity_bytes);
-    let grows = requested.zip(capacity).is_some_and(|(requested, capacity)| requested > capacity);
-    if !grows && failed.is_none() && waiting.is_none() && running.is_none() {
-        return None;
-    }
-    let event = most_relevant_event(context, claim).filter(|event| event.reason.ends_with("ResizeFailed"));
-    let failed = failed.or(event.map(|event| &event.message));
+    let event = most_relevant_event(context, claim);
+    let failed = event.filter(|event| event.reason.ends_with("ResizeFailed")).map(|event| event.message.as_str());
     let sizes = match (capacity, requested) {
         (Some(capacity), Some(requested)) if requested > capacity => {
             format!("has {} of the requested {}", phrase::bytes(capacity), phrase::bytes(requested))
@@ -150,22 +150,77 @@ fn check_resize(context: &SetContext<'_>, pvc: &ClaimContext<'_>, claim: &Claim)
     };
     let not_expandable =
         claim.class.as_ref().and_then(|class| context.index.class(class)).filter(|class| !class.expandable);
-    let (severity, why) = match (failed, not_expandable, waiting) {
-        (Some(failed), _, _) => (Severity::Warning, format!("resizing failed: {}", phrase::clause(failed))),
-        (None, Some(class), _) => (Severity::Warning, format!("StorageClass {} forbids expansion", class.meta.name)),
-        (None, None, Some(_)) => (
-            Severity::Warning,
-            "the file system is resized when the volume is mounted again: if it stays pending, restart the pod"
-                .to_owned(),
-        ),
-        (None, None, None) => (Severity::Note, "the storage driver has not finished yet".to_owned()),
+    let finding = |severity, why: String| {
+        RawFinding::new(severity, Code::ResizePending, Kind::Claim, pvc.name.as_str(), &sizes).why(why)
     };
-    Some(RawFinding::new(severity, Code::ResizePending, Kind::Claim, pvc.name.as_str(), sizes).why(why))
+    Some(match (state, failed, not_expandable) {
+        (Expansion::Infeasible(why), ..) => {
+            finding(Severity::Warning, format!("resizing is impossible: {}", phrase::clause(why)))
+                .option("request less with `resize --size`, or copy the data with `migrate --storage-class`", None)
+        }
+        (Expansion::Failing(why), ..) | (_, Some(why), _) => {
+            finding(Severity::Warning, format!("resizing failed: {}", phrase::clause(why)))
+        }
+        (_, _, Some(class)) => {
+            finding(Severity::Warning, format!("StorageClass {} forbids expansion", class.meta.name))
+        }
+        (Expansion::AwaitsNode { .. }, ..) => {
+            let why = "some drivers resize the file system only when the volume is mounted again";
+            let command = pvc.template.zip(requested).map(|(template, bytes)| resize_command(context, template, bytes));
+            finding(Severity::Warning, why.to_owned())
+                .option("finish the resize, with restarts if they are needed", command)
+        }
+        (Expansion::InProgress(since), ..) => match context.index.seconds_since(
+            since.or(event.filter(|one| one.reason == "ExternalExpanding").and_then(|one| one.last_seen)),
+        ) {
+            Some(age) if age > EXPANSION_SECONDS => finding(
+                Severity::Warning,
+                format!(
+                    "stuck for {}: the driver may have no resizer, or may expand only detached volumes",
+                    phrase::duration(age)
+                ),
+            ),
+            _ => finding(Severity::Note, "the storage driver has not finished yet".to_owned()),
+        },
+        (Expansion::Complete, ..) => return None,
+    })
 }
 
-fn condition<'a>(claim: &'a Claim, kinds: &[&str]) -> Option<&'a Condition> {
-    let mut conditions = claim.conditions.iter();
-    conditions.find(|condition| kinds.contains(&condition.kind.as_str()) && condition.status == "True")
+/// The command that gives all PVCs of a template, and the template itself, this size in bytes.
+pub(super) fn resize_command(context: &SetContext<'_>, template: &ClaimTemplate, bytes: u64) -> String {
+    let (set, size) = (&context.workload.meta.name, phrase::quantity(bytes));
+    match context.workload.claim_templates.len() {
+        1 => context.command("stateful resize {} --size {}", &[set, &size]),
+        _ => context.command("stateful resize {} --size {} --pvc {}", &[set, &size, &template.name]),
+    }
+}
+
+fn check_template_size(context: &SetContext<'_>, template: &ClaimTemplate) -> Option<RawFinding> {
+    let own =
+        context.desired_ordinals().flat_map(|ordinal| &ordinal.claims).filter(|pvc| pvc.template == Some(template));
+    // A PV may be larger than requested, and an expansion that has failed is reported by itself.
+    let largest = own.filter_map(|pvc| pvc.claim?.requested_bytes.min(pvc.claim?.capacity_bytes)).max()?;
+    let size = template.size_bytes.filter(|size| *size < largest)?;
+    // Some operators expand new PVCs themselves.
+    super::owners::of(context.workload).is_none_or(|owner| owner.is_gitops || !owner.reverts).then_some(())?;
+    let predicate = format!(
+        "has PVCs of {}, but {} in volumeClaimTemplate {}",
+        phrase::bytes(largest),
+        phrase::bytes(size),
+        template.name
+    );
+    let finding = RawFinding::new(
+        Severity::Warning,
+        Code::TemplateSmaller,
+        Kind::Set,
+        context.workload.meta.name.as_str(),
+        predicate,
+    );
+    Some(
+        finding
+            .why("a new member gets a volume that may be too small for the data")
+            .next(resize_command(context, template, largest)),
+    )
 }
 
 fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimTemplate) -> Option<RawFinding> {
@@ -188,7 +243,7 @@ fn check_template_match(pvc: &ClaimContext<'_>, claim: &Claim, template: &ClaimT
     )
 }
 
-/// A PVC that was expanded is larger than its template, which cannot be changed: only a smaller one is wrong.
+/// A larger PVC is a finding about the template.
 fn differs_in_size(claim: &Claim, template: &ClaimTemplate) -> Option<String> {
     let (have, want) = (claim.requested_bytes?, template.size_bytes?);
     (have < want).then(|| format!("size is {}, not {}", phrase::bytes(have), phrase::bytes(want)))

@@ -36,8 +36,10 @@ pub(super) fn replica_parts(database: &DatabaseContext<'_>, topology: &Topology,
     let is_cascading = |member: &Member| {
         let others =
             topology.members.iter().filter(|one| one.pod != member.pod && one.role == Known::Value(Role::Replica));
+        let is_follower =
+            others.clone().flat_map(|one| one.followers.iter().flatten()).any(|name| *name == member.pod.0);
         let mut pods = others.filter_map(|one| database.ordinal_of(&one.pod)?.pod);
-        member.source.as_deref().is_some_and(|source| pods.any(|pod| pod.is_host(source)))
+        is_follower || member.source.as_deref().is_some_and(|source| pods.any(|pod| pod.is_host(source)))
     };
     let state = |member: &Member| {
         // On a quiet database, the lag of a replica that applies nothing stays below the limit for days.

@@ -188,6 +188,7 @@ fn assemble<'a>(
     replication::find_unresponsive(database, context, &recognised, topology, &mut findings);
     credentials::find(database, &recognised, topology, &mut findings);
     findings.add_optional(role_reset::find_empty_restart(database, context, &recognised.engine, topology));
+    findings.add_optional(role_reset::find_empty_survivor(database, context, &recognised.engine, topology));
     writes::find(database, context, &recognised.engine, topology, &mut findings);
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);

@@ -70,7 +70,7 @@ pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
         |severity, predicate: &str| RawFinding::new(severity, Code::PolicyDeletesData, Kind::Set, name, predicate);
     if workload.when_scaled == ClaimPolicy::Delete {
         findings.add(
-            finding(Severity::Warning, "deletes PVCs on scale-down (whenScaled: Delete)")
+            finding(Severity::Warning, "deletes PVCs on scale-down: whenScaled is Delete")
                 .why("a scale-down by mistake or by an autoscaler deletes data")
                 .next(retain_command("whenScaled")),
         );

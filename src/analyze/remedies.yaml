@@ -36,6 +36,9 @@
 - codes: [pvc-differs]
   options:
     - decide whether the PVC or the template is right => describe pvc {name} -n {ns}
+- codes: [template-smaller]
+  options:
+    - give the template the size of the PVCs with `resize`
 - codes: [pvc-orphaned]
   options:
     - keep the data until it is known to exist elsewhere, or to be unneeded
@@ -54,7 +57,7 @@
     - free space on the node, or move {pod} to another one => MIGRATE
 - codes: [volume-full]
   options:
-    - 'expand the PVC; it cannot shrink again => patch pvc {name} -n {ns} --type merge -p ''{"spec":{"resources":{"requests":{"storage":"{larger}"}}}}'''
+    - expand the volumes; they cannot shrink again => RESIZE
     - free space with the commands of the database; do not delete its files
 - codes: [volume-node-gone, volume-node-not-ready, volume-node-cordoned, volume-node-tainted]
   options:
@@ -133,7 +136,7 @@
   options:
     - fail over; the plan shows what is known about the data loss => FAILOVER
     - make the member with the newest data the primary; this loses nothing => ELECT
-    - bring the previous primary back with its data
+    - if the previous primary is down, bring it back with its data
 - codes: [no-primary]
   options:
     - bring back a majority of the voting members, and check the network between them; do not delete their PVCs
@@ -145,7 +148,7 @@
   texts: [is on timeline]
   options:
     - make it replicate from {primary} => REPAIR
-    - if it cannot follow the primary, save any data that you need from it, then rewind or re-clone it
+    - if it cannot follow the primary, save any data that you need from it, then rewind or re-clone it => REBUILD
 - codes: [timeline-diverged]
   options:
     - find out which member has the right data, then re-clone the others
@@ -170,7 +173,7 @@
     - bring the replicas back; with a lower limit, a failover can lose acknowledged writes
 - codes: [replication-broken, errant-transactions]
   options:
-    - apply any transactions that you need from it on the primary, then re-clone it; skipping transactions keeps the data different
+    - apply any transactions that you need from it on the primary, then re-clone it; skipping transactions keeps the data different => REBUILD
 - codes: [replica-writable]
   options:
     - set `super_read_only` (MariaDB `read_only`) to ON, also in its configuration

@@ -267,7 +267,7 @@ impl ReplicationCheck<'_, '_> {
                 let predicate = format!("is in a separate cluster: another cluster ID than {names}{evidence}");
                 findings.add(
                     pod_finding(Severity::Critical, Code::SeparateCluster, member, predicate)
-                        .why("each cluster has its own data; one of them has probably started empty"),
+                        .why("each cluster has its own data; either may have started empty, also the larger one"),
                 );
             }
             return;

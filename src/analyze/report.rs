@@ -204,6 +204,9 @@ pub struct Owner {
     /// How to make an operator restart the members, if that is known.
     #[serde(skip)]
     pub restart: Option<String>,
+    /// The field of an operator for the volumes, or the usual prefix of their Helm values.
+    #[serde(skip)]
+    pub volumes: Option<String>,
     /// Whether it reverts changes to the StatefulSet by itself.
     pub reverts: bool,
     /// Whether it is a deployment tool (Argo CD, Flux, Helm) and not an operator: its refusal can be overridden.

@@ -10,7 +10,7 @@
 #   suspect   a finding with this code, if there is one, is the cause of this one
 #   why       replaces the consequence
 #   options   "ACTION" or "ACTION => COMMAND of kubectl". A command that changes something has its condition in the action.
-#             FAILOVER, ELECT, REPAIR, MIGRATE and REBUILD are commands of this program, which `advise` checks by planning them.
+#             FAILOVER, ELECT, REPAIR, MIGRATE, REBUILD and RESIZE are commands of this program, which `advise` checks by planning them.
 #
 # A row does not match if none of its options applies.
 # {word} is replaced (`Subject::value`). An option with a word that has no value is omitted; a row with such a word in `why` does not match.
@@ -19,10 +19,10 @@
 
 - codes: [pod-missing]
   texts: [failed calling webhook]
-  cause: cannot be created while an admission webhook is down
+  cause: cannot be created while an admission webhook fails
   why: no pod that the webhook selects can be created; do not delete other pods
   options:
-    - bring the server of the webhook back; if it was uninstalled, delete its configuration => get validatingwebhookconfigurations,mutatingwebhookconfigurations
+    - bring the server of the webhook back, with a valid certificate; if it was uninstalled, delete its configuration => get validatingwebhookconfigurations,mutatingwebhookconfigurations
 - codes: [pod-missing]
   texts: [admission webhook, validatingadmissionpolicy]
   cause: is refused by an admission policy
@@ -228,7 +228,7 @@
   suspect: volume-full
   why: do not delete WAL, binary logs or data files to free space
   options:
-    - 'expand the PVC, if that is the full disk; it cannot shrink again => patch pvc {pvc} -n {ns} --type merge -p ''{"spec":{"resources":{"requests":{"storage":"{larger}"}}}}'''
+    - expand the volumes, if one of them is the full disk; they cannot shrink again => RESIZE
     - find the full disk in the log => logs {pod} -c {crashed} -n {ns} --previous
     - free space, or move the data to a larger volume
 - texts: [read-only file system]
@@ -304,7 +304,7 @@
   texts: [error 1236, error 13114]
   cause: needs binary logs that its primary does not provide
   options:
-    - re-clone it from the primary
+    - re-clone it from the primary => REBUILD
 - codes: [member-not-serving]
   texts: [quorum]
   suspect: pod-not-ready
@@ -327,20 +327,20 @@
   critical: true
   options: &damaged
     - take a snapshot of the volume before any repair => describe pv {pv}
-    - if the other members have all data, re-clone {replica} from them
+    - if the other members have all data, re-clone {replica} from them => REBUILD
     - or restore a backup; repair tools discard data
 - engines: *postgres
   texts: [has already been removed]
   cause: needs WAL that the primary has removed
   common: true
   options:
-    - "re-clone it from the primary (Patroni: `patronictl reinit`)"
+    - "re-clone it from the primary (Patroni: `patronictl reinit`) => REBUILD"
 - engines: *postgres
   texts: [is not a child of this server's history, is not in this server's history, forked off current database system timeline]
   cause: has diverged from the primary
   critical: true
   options:
-    - "save the data that you need from it, then run `pg_rewind` or re-clone it (Patroni: `patronictl reinit`)"
+    - "save the data that you need from it, then run `pg_rewind` or re-clone it (Patroni: `patronictl reinit`) => REBUILD"
 - engines: *postgres
   texts: [system id mismatch, system identifier differs]
   cause: has the data of another cluster

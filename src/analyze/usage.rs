@@ -11,6 +11,8 @@ const FULL_PERCENT: u64 = 85;
 /// Percentage from which it is critical: the database is about to stop, and freeing space may need space.
 const CRITICAL_PERCENT: u64 = 95;
 
+/// A volume that is full sooner is reported at any percentage.
+const FULL_SOON_SECONDS: u64 = 3600;
 /// If the file system is larger than this many tenths of its PVC, the PVC is a directory on the node's disk.
 const NODE_DISK_TENTHS: u64 = 15;
 
@@ -31,13 +33,17 @@ fn is_node_disk(pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> bool {
 fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<RawFinding> {
     let bytes = percent(usage.used_bytes, usage.capacity_bytes)?;
     let inodes = usage.used_inodes.zip(usage.inodes).and_then(|(used, all)| percent(used, all)).unwrap_or(0);
-    if bytes.max(inodes) < FULL_PERCENT {
+    if bytes.max(inodes) < FULL_PERCENT && usage.seconds_until_full.is_none_or(|time| time > FULL_SOON_SECONDS) {
         return None;
     }
     let severity = if bytes.max(inodes) >= CRITICAL_PERCENT { Severity::Critical } else { Severity::Warning };
-    let measured = if bytes >= FULL_PERCENT {
+    let measured = if bytes >= FULL_PERCENT || inodes < FULL_PERCENT {
+        let until = usage
+            .seconds_until_full
+            .map(|time| format!(", full in {} at this rate", phrase::duration(time)))
+            .unwrap_or_default();
         let (used, all) = (phrase::bytes(usage.used_bytes), phrase::bytes(usage.capacity_bytes));
-        format!("{} full ({used} of {all})", phrase::percent(usage.used_bytes, usage.capacity_bytes)?)
+        format!("{} full ({used} of {all}{until})", phrase::percent(usage.used_bytes, usage.capacity_bytes)?)
     } else {
         format!("nearly out of inodes ({inodes}% used; {bytes}% of its bytes used)")
     };

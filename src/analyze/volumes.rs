@@ -101,7 +101,8 @@ fn check_run_taint(context: &SetContext<'_>, pvc: &ClaimContext<'_>, volume: &Vo
     Some(
         volume_finding(Severity::Warning, Code::VolumeNodeTainted, pvc, volume, predicate)
             .why("a pod that stops there cannot start again until the taint is removed")
-            .next(kubectl("stateful history -n {}", &[&context.namespace()])),
+            // The run may belong to any namespace.
+            .next(kubectl("stateful status -A", &[])),
     )
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::index::selects_labels;
-use super::replication::is_receiving;
+
 use super::role_reset;
 use crate::model::{Code, Role, Service, Severity, Topology, WRITES_ANNOTATION};
 use crate::phrase;
@@ -27,7 +27,10 @@ pub(super) fn find(
     findings: &mut Findings,
 ) {
     // The Services of a standby cluster wait for its promotion.
-    if topology.upstream.is_some() {
+    // With circular replication, a replica accepts the writes.
+    if topology.upstream.is_some()
+        || topology.findings.iter().any(|one| one.code == Code::NoPrimary && one.severity == Severity::Warning)
+    {
         return;
     }
     let mut primaries = topology.primaries();
@@ -87,21 +90,28 @@ fn find_former_primary(
         let by_label = || is_missed() && role_reset::has_manual_roles(database, engine, topology);
         is_for_writes(service) && (service.selector.contains_key(POD_NAME_LABEL) || by_label())
     };
-    let mut down =
-        context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !topology.has_role(&ordinal.name));
-    let (former, service) = down.find_map(|ordinal| {
+    let down = || context.desired_ordinals().filter(|ordinal| !ordinal.is_ready() && !topology.has_role(&ordinal.name));
+    let selected = down().find_map(|ordinal| {
         let services = context.index.services_selecting(context.namespace(), context.labels_of(ordinal));
         Some((ordinal, services.into_iter().find(selects_former)?))
-    })?;
-    let (pod, name) = (former.name.as_str(), service.meta.name.as_str());
-    let is_newer = former.first_claim().zip(present.first_claim()).is_some_and(|(old, new)| old.predates([new]));
-    if is_newer && !topology.members.iter().any(is_receiving) {
-        let predicate =
-            format!("is a primary that may have started empty: service/{name} selects {pod}, whose PVC is older");
+    });
+    let is_first = |one: &&OrdinalContext<'_>| {
+        one.ordinal == context.workload.first_ordinal
+            && context.ordinal_of(&present.name).is_some()
+            && role_reset::has_manual_roles(database, engine, topology)
+    };
+    let former = selected.map(|(former, _)| former).or_else(|| down().find(is_first))?;
+    let pod = former.name.as_str();
+    if let Some(evidence) = role_reset::emptiness(database, topology, topology.member(&present.name)?, former) {
+        let predicate = format!("is a primary that may have started empty: {evidence}");
         let finding = RawFinding::new(Severity::Critical, Code::SeparateCluster, Kind::Pod, primary, predicate);
-        let action = format!("bring {pod} back, and compare the data of both before you re-clone either");
+        let action = format!(
+            "keep clients away from {primary}, bring {pod} back, and compare their data before you re-clone either"
+        );
         return Some(finding.why(format!("{pod} may have the only copy of the data")).option(action, None));
     }
+    let (_, service) = selected?;
+    let name = service.meta.name.as_str();
     let predicate = format!("may be the former primary: service/{name} selects it, but the primary is {primary}");
     let command = service.selector.contains_key(POD_NAME_LABEL).then(|| select(context, service, primary));
     Some(
@@ -133,7 +143,13 @@ fn find_unrouted(context: &SetContext<'_>, primary: &str) -> Option<RawFinding> 
     let predicate = format!("selects no ready pod: the primary, {primary}, lacks the label {key}={value}");
     let finding = RawFinding::new(Severity::Critical, Code::WritesUnrouted, Kind::Service, name, predicate)
         .why("its clients cannot connect");
-    Some(if service.selector.contains_key(POD_NAME_LABEL) {
+    let selected = service.selector.get(POD_NAME_LABEL);
+    let removed = selected.filter(|pod| context.ordinal_of(&pod.as_str().into()).is_none_or(|one| !one.wanted));
+    let compare = removed.map(|pod| {
+        format!("{pod} was removed by a scale-down: keep its PVC, which may have newer data than {primary}")
+    });
+    let finding = compare.into_iter().fold(finding, |finding, action| finding.option(action, None));
+    Some(if selected.is_some() {
         finding.option(
             format!("if {primary} has the right data, send the clients there"),
             select(context, service, primary),

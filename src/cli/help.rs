@@ -9,7 +9,10 @@ const GROUPS: [(&str, &[&str]); 3] = [
         "Safety checks",
         &["allow", "unverified", "max_lag", "current_replicas", "expected_primary", "to_zero", "accept_loss"],
     ),
-    ("Plan and run", &["yes", "dry_run", "timeout", "step_timeout", "evict_timeout", "journal", "take_over"]),
+    (
+        "Plan and run",
+        &["yes", "dry_run", "snapshot", "timeout", "step_timeout", "evict_timeout", "journal", "take_over"],
+    ),
     ("Database", &["engine", "container", "probe", "no_probe", "no_hooks", "probe_timeout"]),
 ];
 

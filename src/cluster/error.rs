@@ -126,6 +126,11 @@ impl ClusterError {
         Self::Unreachable { server: server.to_owned(), why: root_cause(error) }
     }
 
+    /// Whether a `ResourceQuota` has refused the request.
+    pub(super) fn is_quota_exceeded(&self) -> bool {
+        matches!(self, Self::Server { message, .. } if message.contains("exceeded quota"))
+    }
+
     /// Whether the same request may succeed a moment later.
     #[must_use]
     pub fn is_transient(&self) -> bool {

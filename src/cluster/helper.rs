@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::pod_template::{self, COMMON_FIELDS, configuration_volume, elements, pick, security_context};
 use super::{Address, Cluster, ClusterError};
-use crate::model::HELPER_LABEL;
+use crate::model::{HELPER_LABEL, copy_claim_name};
 use crate::plan::{HelperPod, RunId, WorkloadRef};
 
 /// Fields of the pod template that the helper pod needs to reach the primary as a member does.
@@ -117,7 +117,9 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Re
     let server = pod_template::container(template, helper.container.as_str())?;
     let claimed = elements(&set["spec"]["volumeClaimTemplates"]).filter_map(|template| {
         let name = template["metadata"]["name"].as_str()?;
-        Some(json!({"name": name, "persistentVolumeClaim": {"claimName": format!("{name}-{}", helper.member)}}))
+        let claim = format!("{name}-{}", helper.member);
+        let claim = if helper.on_new_volumes { copy_claim_name(&claim) } else { claim };
+        Some(json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}))
     });
     let has = |volumes: &[Value], named: &Value| volumes.iter().any(|volume| volume["name"] == named["name"]);
     let mut volumes: Vec<Value> = claimed.collect();
@@ -126,6 +128,10 @@ fn manifest(set: &Value, helper: &HelperPod, argv: &[String], run: &RunId) -> Re
     let mounts = elements(&server["volumeMounts"]).filter(|mount| has(&volumes, mount));
     let mut container = Value::Object(pick(server, CONTAINER_FIELDS));
     container["command"] = json!(argv);
+    // The member or its placeholder has the requested capacity.
+    if helper.on_new_volumes {
+        container["resources"]["requests"] = json!({"cpu": "10m", "memory": "64Mi"});
+    }
     container["volumeMounts"] = mounts.map(|mount| pick(mount, MOUNT_FIELDS)).collect();
     container["securityContext"] = security_context(server);
     container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
@@ -180,6 +186,7 @@ mod tests {
     fn build_manifest(set: &Value) -> Value {
         let operation = Operation { name: String::new(), arguments: Vec::new() };
         let helper = HelperPod {
+            on_new_volumes: false,
             name: "kubectl-stateful-db-0".to_owned(),
             member: "db-0".into(),
             claims: vec![object_ref("data-db-0")],

@@ -1,6 +1,17 @@
 //! Access to the cluster: connect, list, change, run commands in containers. Only this module uses the client library.
 #![expect(clippy::disallowed_types, reason = "this module wraps the client")]
 
+/// Returns from a stage unless this part of it is done.
+macro_rules! complete {
+    ($part:expr) => {
+        match $part.await? {
+            StageProgress::Done => {}
+            unfinished => return Ok(unfinished),
+        }
+    };
+}
+
+mod address;
 mod connect;
 mod endpoints;
 mod error;
@@ -13,11 +24,14 @@ mod network_policies;
 mod pending;
 mod pod_template;
 mod proxy;
+mod recreate;
 mod relocate;
+mod resize;
 mod rollout;
 mod stopwatch;
 mod taints;
 mod usage;
+mod volume_snapshots;
 mod write;
 
 use std::cell::Cell;
@@ -29,6 +43,7 @@ use http_body_util::BodyExt;
 use kube::Client;
 use kube::client::Body;
 
+pub(crate) use address::Address;
 pub use connect::{ConnectArgs, Prompts, parse_duration};
 pub use error::ClusterError;
 pub(crate) use helper::HelperState;
@@ -37,7 +52,6 @@ pub(crate) use list::Filter;
 pub use list::Scope;
 pub(crate) use relocate::{CopyError, FinalCopy, RelocationContext, StageProgress, VolumeCopy};
 pub(crate) use stopwatch::Stopwatch;
-pub(crate) use write::Address;
 pub use write::RequestMode;
 
 use crate::wire;

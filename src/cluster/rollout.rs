@@ -2,16 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::write::{Address, MANAGER};
-use super::{Cluster, ClusterError, RequestMode};
+use super::write::MANAGER;
+use super::{Address, Cluster, ClusterError, RequestMode};
 use crate::model::{Revision, STRATEGY_ANNOTATION};
 use crate::plan::WorkloadRef;
 
-fn address(set: &WorkloadRef) -> Address {
-    Address::new("/apis/apps/v1", &set.namespace, "statefulsets", Some(set.name.as_str()))
-}
-
-fn is_on_delete(set: &Value) -> bool {
+pub(super) fn is_on_delete(set: &Value) -> bool {
     set["spec"]["updateStrategy"]["type"] == "OnDelete"
 }
 
@@ -24,7 +20,7 @@ fn is_strategy_set_by_others(set: &Value) -> bool {
 }
 
 /// Fails with a retryable error while the status of a StatefulSet refers to an earlier spec.
-fn require_observed(set: &Value) -> Result<(), ClusterError> {
+pub(super) fn require_observed(set: &Value) -> Result<(), ClusterError> {
     if set["status"]["observedGeneration"] == set["metadata"]["generation"] {
         return Ok(());
     }
@@ -58,7 +54,7 @@ impl Cluster {
         let version = &found["metadata"]["resourceVersion"];
         let metadata = json!({"resourceVersion": version, "annotations": {STRATEGY_ANNOTATION: annotation}});
         let patch = json!({"metadata": metadata, "spec": {"updateStrategy": strategy}});
-        self.patch_with_mode(&address(set), &patch, mode).await.map(|_| ())
+        self.patch_with_mode(&Address::statefulset(set), &patch, mode).await.map(|_| ())
     }
 
     /// Replaces the template of a StatefulSet with that of its revision `to`.
@@ -83,7 +79,7 @@ impl Cluster {
             {"op": "replace", "path": "/metadata/resourceVersion", "value": found["metadata"]["resourceVersion"]},
             {"op": "replace", "path": "/spec/template", "value": revision.template},
         ]);
-        self.patch_json(&address(set), &patch, mode).await.map(|_| ())
+        self.patch_json(&Address::statefulset(set), &patch, mode).await.map(|_| ())
     }
 
     /// Lists the revisions of a StatefulSet.
@@ -92,13 +88,18 @@ impl Cluster {
         let read = |object: &Value| {
             let mut owners = object["metadata"]["ownerReferences"].as_array()?.iter();
             owners.find(|owner| owner["uid"] == set.uid.as_str())?;
-            let mut template = object["data"]["spec"]["template"].as_object()?.clone();
-            template.remove("$patch");
             let name = object["metadata"]["name"].as_str()?.to_owned();
-            Some(Revision { name, number: object["revision"].as_u64()?, template: template.into() })
+            Some(Revision { name, number: object["revision"].as_u64()?, template: template_of(object)? })
         };
         Ok(all.iter().filter_map(read).collect())
     }
+}
+
+/// The pod template in a `ControllerRevision`.
+pub(super) fn template_of(revision: &Value) -> Option<Value> {
+    let mut template = revision["data"]["spec"]["template"].as_object()?.clone();
+    template.remove("$patch");
+    Some(template.into())
 }
 
 /// The saved strategy of a StatefulSet, if all its pods are updated. Otherwise the controller would replace the others at once.

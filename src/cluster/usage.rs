@@ -58,6 +58,7 @@ fn usage_of(pod: PodStats) -> Vec<VolumeUsage> {
     let one = |stats: VolumeStats| {
         let claim = stats.pvc_ref?;
         Some(VolumeUsage {
+            seconds_until_full: None,
             namespace: claim.namespace.into(),
             pod: pod_ref.name.as_str().into(),
             claim: claim.name.into(),

@@ -7,7 +7,7 @@ use kube::client::Body;
 use serde_json::{Value, json};
 
 use super::list::json_items;
-use super::{Cluster, ClusterError, JSON};
+use super::{Address, Cluster, ClusterError, JSON};
 use crate::model::{Namespace, WRITES_ANNOTATION};
 use crate::plan::{ObjectRef, Permission, Plan, WorkloadRef};
 
@@ -31,28 +31,6 @@ impl RequestMode {
     fn query(self) -> String {
         let dry = if self == Self::DryRun { "&dryRun=All" } else { "" };
         format!("?fieldManager={MANAGER}{dry}")
-    }
-}
-
-/// The path of an object or a list.
-#[derive(Clone, Debug)]
-pub(crate) struct Address {
-    path: String,
-    /// The resource, for messages.
-    resource: &'static str,
-}
-
-impl Address {
-    /// The path of a list or, with a name, of one object in it.
-    pub(crate) fn new(root: &str, namespace: &Namespace, resource: &'static str, name: Option<&str>) -> Self {
-        let name = name.map(|name| format!("/{name}")).unwrap_or_default();
-        Self { path: format!("{root}/namespaces/{namespace}/{resource}{name}"), resource }
-    }
-
-    /// The path of a list of cluster-scoped objects or, with a name, of one object in it.
-    pub(crate) fn cluster_scoped(resource: &'static str, name: Option<&str>) -> Self {
-        let name = name.map(|name| format!("/{name}")).unwrap_or_default();
-        Self { path: format!("/api/v1/{resource}{name}"), resource }
     }
 }
 
@@ -244,7 +222,7 @@ impl Cluster {
         value: &str,
         mode: RequestMode,
     ) -> Result<(), ClusterError> {
-        let address = Address::new("/apis/apps/v1", &workload.namespace, "statefulsets", Some(workload.name.as_str()));
+        let address = Address::statefulset(workload);
         // The server rejects the patch if the uid differs, because a uid cannot be changed.
         let patch = json!({"metadata": {"uid": workload.uid, "annotations": {key: value}}});
         self.patch_with_mode(&address, &patch, mode).await.map(|_| ())
@@ -332,11 +310,7 @@ impl Cluster {
     /// [`ClusterError::NotFound`] if it was deleted and recreated.
     pub(super) async fn read_statefulset(&self, workload: &WorkloadRef) -> Result<Value, ClusterError> {
         let object_ref = ObjectRef { name: workload.name.to_string(), uid: workload.uid.clone() };
-        self.read_same_object(
-            &Address::new("/apis/apps/v1", &workload.namespace, "statefulsets", Some(&object_ref.name)),
-            &object_ref,
-        )
-        .await
+        self.read_same_object(&Address::statefulset(workload), &object_ref).await
     }
 
     /// Reads one object, or a list.

@@ -1,8 +1,11 @@
 //! The workflow of every command that changes a StatefulSet: plan, show, confirm, lock, check the plan again, run it, report the result.
 
+mod outline;
 mod recovery;
 mod report;
 mod rolling;
+mod snapshots;
+mod storage;
 mod trust;
 
 use std::cell::RefCell;
@@ -99,6 +102,8 @@ pub struct Change<'a> {
     pub unverified: bool,
     /// The timeout of queries between steps, if it is not the default.
     pub probe_timeout: Option<Timeout>,
+    /// `--snapshot`: takes snapshots of the volumes before the first change.
+    pub snapshot: bool,
 }
 
 /// Builds the ID of a run from the time at which it was planned.
@@ -122,10 +127,11 @@ impl Change<'_> {
     where
         F: AsyncFn() -> Result<Plan, Failure>,
     {
-        let build_plan = async || self.complete(build_plan().await?);
+        let build_plan = async || self.complete(Box::pin(build_plan()).await?);
         if let Some(dry_run) = self.args.dry_run {
             let built = build_plan().await?;
-            return Box::pin(self.show(&built, |screen| plan::plan(&built, self.args.detail(), screen), dry_run)).await;
+            let snapshots = self.plan_snapshots(&built).await?;
+            return Box::pin(self.show(&built, |screen| self.draw(snapshots.as_ref(), &built, screen), dry_run)).await;
         }
         let mut journals = self.context.journals(self.cluster, workload, &self.args.journal_args).await;
         // Check for an unfinished run before planning: its partial changes could cause a misleading refusal.
@@ -138,9 +144,13 @@ impl Change<'_> {
             self.ensure_no_unfinished_run(&journals, None).await?;
         }
         self.check_permissions(&first, &journals).await?;
+        let mut snapshots = self.plan_snapshots(&first).await?;
         let mut plan = first;
         let approved = loop {
-            let consent = self.confirm_plan(&plan, |screen| plan::plan(&plan, self.args.detail(), screen))?;
+            let consent = self.confirm_plan(&plan, |screen| self.draw(snapshots.as_ref(), &plan, screen))?;
+            if let Some(snapshots) = snapshots.take() {
+                self.run_plan(&snapshots.approve(consent), &journals, &Interrupt::default()).await?;
+            }
             // Plan again, because the cluster may have changed while the prompt was open.
             let fresh = build_plan().await?;
             if fresh.is_equivalent(&plan) {
@@ -150,13 +160,28 @@ impl Change<'_> {
             self.report_plan_changes(&plan, &fresh)?;
             plan = fresh;
         };
+        self.run_plan(&approved, &journals, &Interrupt::default()).await
+    }
+
+    /// Opens the journal of a new run, and runs it.
+    pub(super) async fn run_plan(
+        &self,
+        approved: &Approved,
+        journals: &Journals<'_>,
+        interrupt: &Interrupt,
+    ) -> Result<(), Failure> {
         let journal =
             Box::pin(journals.open(approved.plan().clone(), None)).await.map_err(|error| journal_failure(&error))?;
-        Box::pin(self.run_steps(&approved, journal, &journals, &Interrupt::default())).await
+        Box::pin(self.run_steps(approved, journal, journals, interrupt)).await
+    }
+
+    fn draw(&self, snapshots: Option<&Plan>, main: &Plan, screen: &Screen) -> String {
+        let plans = snapshots.into_iter().chain([main]);
+        plans.map(|one| plan::plan(one, self.args.detail(), screen)).collect::<Vec<_>>().join("\nthen the ")
     }
 
     /// Adds the flags that apply to every plan, and checks that it may run.
-    fn complete(&self, plan: Plan) -> Result<Plan, Failure> {
+    pub(super) fn complete(&self, plan: Plan) -> Result<Plan, Failure> {
         let plan =
             planner::require_verified_engine(Plan { probe_timeout: self.probe_timeout, ..plan }, self.unverified)
                 .map_err(|refusal| self.refusal_failure(&refusal))?;
@@ -216,6 +241,9 @@ impl Change<'_> {
         let run = journal.run().clone();
         self.record_event(&outcome, &run, journals).await;
         journal.close().await;
+        if outcome.is_ok() && run.plan.is_recreation() {
+            self.pass_on_journals(journals).await;
+        }
         match outcome {
             Ok(()) => self.report_done(&run),
             Err(stop) if should_roll_back(&run, &stop) => self.roll_back(&stop, &run, journals).await,
@@ -256,7 +284,7 @@ impl Change<'_> {
     }
 
     /// Validates each change separately on the API server. In a dry run, later changes do not see earlier ones.
-    async fn validate_on_server(&self, shown: &Plan) -> Result<(), Failure> {
+    pub(super) async fn validate_on_server(&self, shown: &Plan) -> Result<(), Failure> {
         let target = LiveCluster::new(self.cluster, shown, self.context.now);
         let replicas_before =
             |effect: &Effect| if let Effect::SetReplicas { from, .. } = effect { Some(*from) } else { None };
@@ -357,12 +385,14 @@ impl Change<'_> {
 
     /// Gets the confirmation: from `--yes`, or at the prompt.
     fn consent(&self, plan: &Plan, question: &str) -> Result<Consent, Failure> {
+        self.ask(&format!("{question} on statefulset/{} in namespace {}?", plan.workload.name, plan.workload.namespace))
+    }
+
+    fn ask(&self, question: &str) -> Result<Consent, Failure> {
         if self.args.yes {
             return Ok(Consent::Flag);
         }
-        let question =
-            format!("{question} on statefulset/{} in namespace {}?", plan.workload.name, plan.workload.namespace);
-        match self.context.ui.confirm(&question)? {
+        match self.context.ui.confirm(question)? {
             Some(true) => Ok(Consent::Prompt),
             Some(false) => Err(Failure::new(FailureKind::Refused, "nothing was changed")),
             None => Err(Failure::new(FailureKind::Refused, "nothing was changed: no terminal to confirm on")

@@ -70,6 +70,7 @@ pub fn add_name_completers(parser: Command, words: &[OsString]) -> Command {
         .mut_subcommand("snapshot", sets)
         .mut_subcommand("scale-down", sets)
         .mut_subcommand("scale-up", sets)
+        .mut_subcommand("resize", sets)
         .mut_subcommand("restart", sets)
         .mut_subcommand("rollout", sets)
         .mut_subcommand("resume", sets)

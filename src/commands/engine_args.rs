@@ -28,7 +28,13 @@ impl EngineArgs {
     /// The input for planning a change of a StatefulSet.
     pub(super) fn plan_input(&self, name: &WorkloadName) -> PlanInput {
         let container = self.container.clone();
-        PlanInput { name: name.clone(), probe_timeout: self.probe_timeout, container, attachments: false }
+        PlanInput {
+            name: name.clone(),
+            namespace: None,
+            probe_timeout: self.probe_timeout,
+            container,
+            attachments: false,
+        }
     }
 
     /// The timeout of queries between steps, if it is longer than the default.

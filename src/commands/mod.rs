@@ -9,6 +9,8 @@ pub mod migrate;
 pub mod namespace_args;
 mod plan_input;
 pub mod promote;
+pub mod rebuild;
+pub mod resize;
 pub mod restart;
 pub mod runs;
 pub mod scale_down;
@@ -60,8 +62,12 @@ pub enum Command {
     ScaleUp(scale_up::Args),
     /// Promote another member to primary: a switchover without data loss, or a failover
     Promote(promote::Args),
-    /// Move a member and its volumes to another node, with seconds of downtime
+    /// Move members with their data to another node, StorageClass or size, with seconds of downtime
     Migrate(migrate::Args),
+    /// Expand the volumes and their template, or change CPU and memory, without a restart
+    Resize(resize::Args),
+    /// Give a broken member new volumes, and resync it from the other members
+    Rebuild(rebuild::Args),
     /// Restart the members one at a time: replicas first, the primary after a switchover
     Restart(restart::RestartArgs),
     /// Apply a changed pod template in the order of roles, or free a stuck rollout
@@ -89,6 +95,8 @@ impl Command {
             Self::ScaleUp(args) => Box::pin(scale_up::run(args, context)).await,
             Self::Promote(args) => Box::pin(promote::run(args, context)).await,
             Self::Migrate(args) => Box::pin(migrate::run(args, context)).await,
+            Self::Resize(args) => Box::pin(resize::run(args, context)).await,
+            Self::Rebuild(args) => Box::pin(rebuild::run(args, context)).await,
             Self::Restart(args) => Box::pin(restart::restart(args, context)).await,
             Self::Rollout(args) => Box::pin(restart::rollout(args, context)).await,
             Self::Resume(args) => Box::pin(runs::resume(args, context)).await,

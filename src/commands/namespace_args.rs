@@ -12,7 +12,7 @@ pub struct NamespaceArgs {
     /// Namespace of the StatefulSets [default: the namespace of the current context]
     #[arg(long, short, global = true, value_name = "NAME", conflicts_with = "all_namespaces", value_parser = parse_namespace)]
     pub namespace: Option<String>,
-    /// Select all namespaces (`status` and `snapshot` only)
+    /// Select all namespaces (`status`, `snapshot` and `migrate --off-node` only)
     #[arg(long, short = 'A', global = true)]
     pub all_namespaces: bool,
     /// Keep journals and locks in this namespace, which the owners of the StatefulSets cannot write; all users must pass the same one

@@ -6,13 +6,16 @@ use std::time::Duration;
 use super::Context;
 use super::change::{Change, ChangeArgs};
 use super::engine_args::EngineArgs;
+use super::journal_args::resume_hint;
+use super::namespace_args::parse_single_name;
 use crate::analyze::Criteria;
 use crate::cluster::{Cluster, Scope};
 use crate::collect::{Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_statefulsets};
 use crate::failure::{Failure, FailureKind};
-use crate::model::{DATABASE_ANNOTATION, Snapshot, Workload, WorkloadName};
+use crate::journal::{JournalLocation, unfinished_recreations};
+use crate::model::{DATABASE_ANNOTATION, Namespace, PodName, Snapshot, Workload, WorkloadName};
 use crate::phrase::{kubectl, list};
-use crate::plan::Timeout;
+use crate::plan::{Timeout, WorkloadRef};
 use crate::planner::Situation;
 
 /// The flags of every command that makes a plan.
@@ -21,6 +24,9 @@ pub(super) struct PlanArgs {
     /// Allow operations that were never tested on a real cluster of this engine
     #[arg(long)]
     unverified: bool,
+    /// Take CSI snapshots of the volumes before the first change, and print how to restore them
+    #[arg(long)]
+    snapshot: bool,
     #[command(flatten)]
     pub(super) engine: EngineArgs,
     #[command(flatten)]
@@ -31,7 +37,7 @@ impl PlanArgs {
     /// The change that a plan is made for.
     pub(super) fn change<'a>(&'a self, context: &'a Context, cluster: &'a Cluster) -> Change<'a> {
         let (unverified, probe_timeout) = (self.unverified, self.engine.probe_timeout());
-        Change { context, cluster, args: &self.change, unverified, probe_timeout }
+        Change { context, cluster, args: &self.change, unverified, probe_timeout, snapshot: self.snapshot }
     }
 }
 
@@ -44,6 +50,8 @@ pub(super) fn to_timeout(time: Duration) -> Timeout {
 pub(super) struct PlanInput {
     /// The name of the StatefulSet.
     pub(super) name: WorkloadName,
+    /// Its namespace; `None` for the one of the command line.
+    pub(super) namespace: Option<Namespace>,
     /// The timeout of each query to a database.
     pub(super) probe_timeout: Duration,
     /// The container given with `--container`.
@@ -71,7 +79,7 @@ impl PlanInput {
         criteria: &Criteria,
     ) -> Result<Collected, Failure> {
         let request = ReadRequest {
-            scope: context.one_namespace(cluster)?,
+            scope: self.namespace.clone().map_or_else(|| context.one_namespace(cluster), |own| Ok(Scope::One(own)))?,
             hooks: true,
             names: vec![self.name.clone()],
             labels: None,
@@ -125,6 +133,13 @@ fn inferred_database(set: &Workload, sets: &[Workload]) -> Failure {
 }
 
 impl Context {
+    /// The StatefulSets that an unfinished run may have deleted. It only explains why one is missing, so an error is only logged.
+    pub(super) async fn deleted_by_runs(&self, cluster: &Cluster, scope: &Scope) -> Vec<WorkloadRef> {
+        let Scope::One(namespace) = scope else { return Vec::new() };
+        let found = unfinished_recreations(cluster, namespace, self.namespaces.journal_namespace().as_ref()).await;
+        found.inspect_err(|why| self.ui.detail(&format!("the journals are unknown ({why})"))).unwrap_or_default()
+    }
+
     /// The scope of a command that works in one namespace.
     pub(super) fn one_namespace(&self, cluster: &Cluster) -> Result<Scope, Failure> {
         if self.namespaces.all_namespaces {
@@ -159,7 +174,20 @@ pub(super) async fn find_database(
     let mut snapshot = read_statefulsets(cluster, &scope).await?;
     snapshot.select(|set| set.is_called(name));
     snapshot.workloads.sort_by_key(|set| set.meta.name != name.0);
-    if snapshot.workloads.is_empty() { Err(not_found(name, &scope)) } else { Ok(snapshot.workloads) }
+    if !snapshot.workloads.is_empty() {
+        return Ok(snapshot.workloads);
+    }
+    let deleted = context.deleted_by_runs(cluster, &scope).await;
+    Err(deleted.iter().find(|set| set.name == *name).map_or_else(|| not_found(name, &scope), no_controller))
+}
+
+/// The failure for a StatefulSet that a run has deleted, and has not created again.
+pub(super) fn no_controller(set: &WorkloadRef) -> Failure {
+    let message = format!(
+        "statefulset/{} in {} is being recreated by an unfinished run: its pods have no controller",
+        set.name, set.namespace
+    );
+    Failure::new(FailureKind::Locked, message).hint(resume_hint(set, JournalLocation::Cluster))
 }
 
 fn not_found(name: &WorkloadName, scope: &Scope) -> Failure {
@@ -169,4 +197,24 @@ fn not_found(name: &WorkloadName, scope: &Scope) -> Failure {
     };
     Failure::new(FailureKind::Usage, format!("statefulset/{name} not found{in_namespace}"))
         .hint("`kubectl stateful status` lists the StatefulSets")
+}
+
+/// Finds the StatefulSet that a word names, or the member. A name that could be both is refused.
+pub(super) async fn find_member(
+    word: &str,
+    context: &Context,
+    cluster: &Cluster,
+) -> Result<(WorkloadName, Option<PodName>), Failure> {
+    let sets = read_statefulsets(cluster, &context.one_namespace(cluster)?).await?.workloads;
+    let pod = word.strip_prefix("pod/").unwrap_or(word);
+    let owner = sets.iter().find(|set| set.ordinal_of(pod).is_some_and(|ordinal| set.ordinals().contains(&ordinal)));
+    match (owner, sets.iter().any(|set| set.is_called(&word.into()))) {
+        (Some(_), true) => Err(Failure::new(FailureKind::Usage, format!("{word} is both a pod and a StatefulSet"))
+            .hint(format!("pass pod/{word} or sts/{word}"))),
+        (Some(set), false) => Ok((set.name(), Some(pod.into()))),
+        (None, _) if pod != word => {
+            Err(Failure::new(FailureKind::Usage, format!("{word} is not a pod of a StatefulSet")))
+        }
+        (None, _) => Ok((parse_single_name(&[word.to_owned()])?, None)),
+    }
 }

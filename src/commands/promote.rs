@@ -212,7 +212,7 @@ pub(super) async fn plan_promotion(
 }
 
 /// A switchover with default options.
-fn default_switchover(from: &PodName) -> Promote {
+pub(super) fn default_switchover(from: &PodName) -> Promote {
     Promote { expected: Some(from.clone()), ..Promote::default() }
 }
 

@@ -6,17 +6,17 @@ use std::time::Duration;
 use super::Context;
 use super::change::{Change, Rolling};
 use super::namespace_args::parse_single_name;
-use super::plan_input::{PlanArgs, PlanInput, find_database, to_timeout};
+use super::plan_input::{PlanArgs, PlanInput, find_database, find_member, to_timeout};
 use super::status::Size;
 use crate::analyze::{Criteria, DEFAULT_MAX_LAG_BYTES};
 use crate::cluster::{Cluster, ClusterError, parse_duration};
-use crate::collect::{Diagnostics, Keep, read_diagnostics, read_statefulsets};
+use crate::collect::{Diagnostics, Keep, read_diagnostics};
 use crate::execute::{Interrupt, PROBE_TIMEOUT};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{ContainerState, Phase, Pod, PodName, Revision, Snapshot, Workload, WorkloadName};
+use crate::model::{ContainerState, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
 use crate::phrase;
-use crate::plan::{Plan, RestartKind, Revert, RollingRestart, Timeout, UNVERIFIED, WorkloadRef};
+use crate::plan::{Plan, RestartKind, Revert, RollingRestart, StorageChange, Timeout, UNVERIFIED, WorkloadRef};
 use crate::planner::{Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
@@ -75,14 +75,21 @@ struct Args {
     /// Override a safety check
     #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
     allow: Vec<String>,
+    #[command(flatten)]
+    rolling: RollingArgs,
+}
+
+/// The flags of every command that restarts members in the order of roles.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct RollingArgs {
     /// Maximum lag at which a replica counts as in sync, in bytes
     #[arg(long, value_name = "SIZE", value_parser = super::status::parse_size, default_value_t = Size(DEFAULT_MAX_LAG_BYTES))]
-    max_lag: Size,
+    pub(super) max_lag: Size,
     /// Timeout of each step [default: depends on the step]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    step_timeout: Option<Duration>,
+    pub(super) step_timeout: Option<Duration>,
     #[command(flatten)]
-    plan: PlanArgs,
+    pub(super) plan: PlanArgs,
 }
 
 /// The values of `--allow` that apply to a restart, or to its switchover.
@@ -124,7 +131,7 @@ pub async fn restart(args: RestartArgs, context: &Context) -> Result<(), Failure
             None => Ok(rolling),
         }
     };
-    Box::pin(args.args.start(context, &cluster, &name, false, select)).await
+    Box::pin(args.args.rolling.start((context, &cluster), &args.args.allow, &name, false, select)).await
 }
 
 /// Applies the template of a database to its outdated pods.
@@ -141,18 +148,33 @@ pub async fn rollout(args: RolloutArgs, context: &Context) -> Result<(), Failure
         rolling.pods.retain(|_| !args.hold);
         Ok(rolling)
     };
-    Box::pin(args.args.start(context, &cluster, name, true, select)).await
+    Box::pin(args.args.rolling.start((context, &cluster), &args.args.allow, name, true, select)).await
 }
 
 /// The revisions of the StatefulSets of a database, or why they cannot be read.
 type Revisions = Result<Vec<(WorkloadName, Revision)>, ClusterError>;
 
-impl Args {
+impl RollingArgs {
+    /// Changes the volumes of all members of a StatefulSet, and then its template.
+    pub(super) async fn change_storage(
+        &self,
+        environment: (&Context, &Cluster),
+        allowed: &[String],
+        kind: RestartKind,
+        storage: StorageChange,
+    ) -> Result<(), Failure> {
+        let name = &storage.set.clone();
+        let select = |situation: &Situation<'_>, _: &Revisions| {
+            Ok(RollingRestart { storage: Some(storage), ..select_pods(situation, kind, None, None) })
+        };
+        Box::pin(self.start(environment, allowed, name, false, select)).await
+    }
+
     /// Reads the database, lets `select` choose the pods, and replaces them.
     async fn start(
         &self,
-        context: &Context,
-        cluster: &Cluster,
+        (context, cluster): (&Context, &Cluster),
+        allowed: &[String],
         name: &WorkloadName,
         is_rollout: bool,
         select: impl FnOnce(&Situation<'_>, &Revisions) -> Result<RollingRestart, Failure>,
@@ -175,7 +197,7 @@ impl Args {
         let mut rolling = RollingRestart { step_timeout, ..select(&situation, &revisions)? };
         let changes = template_changes(&snapshot, &rolling, &revisions);
         rolling.changes_startup = changes.iter().any(|(_, changes_startup)| *changes_startup);
-        let restart = Restart { rolling, allowed: self.allow.clone() };
+        let restart = Restart { rolling, allowed: allowed.to_vec() };
         let mut findings = broken_pods(cluster, &situation, &snapshot).await;
         findings.extend(changes.into_iter().map(|(text, _)| text));
         let rolling = Rolling { change, input, criteria, restart, interrupt: &Interrupt::default() };
@@ -196,33 +218,17 @@ pub(super) async fn resume(
 ) -> Result<(), Failure> {
     let change = &Change { unverified: plan.is_unverified(), probe_timeout: plan.probe_timeout, ..*change };
     let probe_timeout = plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration);
-    let (name, container) = (plan.workload.name.clone(), plan.container.clone());
-    let input = &PlanInput { name, probe_timeout, container, attachments: false };
+    let name = rolling.storage.as_ref().map_or(&plan.workload.name, |storage| &storage.set).clone();
+    if plan.statefulsets().all(|set| set.name != name) {
+        return Err(Failure::new(FailureKind::Refused, format!("run {} refers to another database", plan.id)));
+    }
+    let input =
+        &PlanInput { name, namespace: None, probe_timeout, container: plan.container.clone(), attachments: false };
     let criteria = &Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
     let allowed = plan.overrides.iter().chain(further_overrides).filter(|word| *word != UNVERIFIED).cloned().collect();
     let restart = Restart { rolling: rolling.clone(), allowed };
     let snapshot = input.read(change.context, change.cluster, criteria).await?;
     Box::pin(Rolling { change, input, criteria, restart, interrupt }.run(snapshot, Vec::new(), journals)).await
-}
-
-/// Finds the StatefulSet that a word names, or the member. A name that could be both is refused.
-async fn find_member(
-    word: &str,
-    context: &Context,
-    cluster: &Cluster,
-) -> Result<(WorkloadName, Option<PodName>), Failure> {
-    let sets = read_statefulsets(cluster, &context.one_namespace(cluster)?).await?.workloads;
-    let pod = word.strip_prefix("pod/").unwrap_or(word);
-    let owner = sets.iter().find(|set| set.ordinal_of(pod).is_some_and(|ordinal| set.ordinals().contains(&ordinal)));
-    match (owner, sets.iter().any(|set| set.is_called(&word.into()))) {
-        (Some(_), true) => Err(Failure::new(FailureKind::Usage, format!("{word} is both a pod and a StatefulSet"))
-            .hint(format!("pass pod/{word} or sts/{word}"))),
-        (Some(set), false) => Ok((set.name(), Some(pod.into()))),
-        (None, _) if pod != word => {
-            Err(Failure::new(FailureKind::Usage, format!("{word} is not a pod of a StatefulSet")))
-        }
-        (None, _) => Ok((parse_single_name(&[word.to_owned()])?, None)),
-    }
 }
 
 async fn read_revisions(cluster: &Cluster, sets: &[WorkloadRef]) -> Revisions {

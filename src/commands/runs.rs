@@ -2,7 +2,7 @@
 
 use super::Context;
 use super::change::{Change, ChangeArgs};
-use super::journal_args::{JournalArgs, journal_failure, warn_unreadable_journals};
+use super::journal_args::{JournalArgs, journal_failure, resume_hint, warn_unreadable_journals};
 use super::namespace_args::parse_names;
 use super::plan_input::find_database;
 use crate::cluster::Cluster;
@@ -101,7 +101,14 @@ pub struct HistoryArgs {
 pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> {
     let ResumeArgs { allow, args } = args;
     let cluster = Cluster::connect(&context.connect).await?;
-    let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
+    let change = Change {
+        context,
+        cluster: &cluster,
+        args: &args.change,
+        unverified: false,
+        probe_timeout: None,
+        snapshot: false,
+    };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
     // A rolling restart can also stop between two of its runs.
     let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
@@ -116,12 +123,20 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         run = select_run(&context.ui, &mut journals, None, "continued", Run::is_unfinished).await?;
         change.require_named(&run, false, &journals)?;
     }
+    let image = run.plan.part_of.as_ref().and_then(|rolling| rolling.storage.as_ref()?.copy.image.as_ref());
+    let is_trusted = journals.is_own(&run) || allow.iter().any(|word| word == OUT_OF_SCOPE);
     let interrupt = &Interrupt::default();
     if run.is_unfinished() {
         Box::pin(change.resume(&run, &allow, &journals, interrupt)).await?;
     }
     let continues = !run.is_unfinished() || change.applies_changes() && !matches!(run.plan.goal, Goal::Undo { .. });
     match run.plan.part_of.as_ref().filter(|_| continues) {
+        Some(_) if image.is_some() && !is_trusted => {
+            let message =
+                format!("run {} was not recorded on this machine, and names an image for the copy pods", run.plan.id);
+            Err(Failure::new(FailureKind::Refused, message)
+                .hint("repeat the `migrate` command for the remaining members"))
+        }
         Some(rolling) => {
             Box::pin(super::restart::resume(&change, (&run.plan, rolling), &allow, &mut journals, interrupt)).await
         }
@@ -136,8 +151,17 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
 pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
     let UndoArgs { abandon, allow, args } = args;
     let cluster = Cluster::connect(&context.connect).await?;
-    let change = Change { context, cluster: &cluster, args: &args.change, unverified: false, probe_timeout: None };
+    let change = Change {
+        context,
+        cluster: &cluster,
+        args: &args.change,
+        unverified: false,
+        probe_timeout: None,
+        snapshot: false,
+    };
     let mut journals = open_journals(&args.names, &args.change.journal_args, context, &cluster).await?;
+    // It fails for a StatefulSet that only `resume` can create again.
+    let current = find_database(&journals.workload.name, context, &cluster).await?;
     if abandon {
         let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "abandoned", Run::is_unfinished).await?;
         return change.abandon(&run, &journals).await;
@@ -146,6 +170,18 @@ pub async fn undo(args: UndoArgs, context: &Context) -> Result<(), Failure> {
     let is_in_effect =
         |run: &Run| !matches!(run.plan.goal, Goal::Undo { .. }) && !matches!(run.status(), RunStatus::Undone { .. });
     let run = select_run(&context.ui, &mut journals, args.run.as_deref(), "undone", is_in_effect).await?;
+    if current.iter().all(|set| set.meta.uid != run.plan.workload.uid) {
+        let message = format!(
+            "nothing was changed: \"{}\" cannot be undone, because the StatefulSet was recreated",
+            run.plan.goal
+        );
+        let hint = if run.is_unfinished() {
+            resume_hint(&journals.workload, journals.location)
+        } else {
+            "`migrate` with --size or --storage-class copies the data back to volumes as before".to_owned()
+        };
+        return Err(Failure::new(FailureKind::Refused, message).hint(hint));
+    }
     if run.is_closed() && !run.is_restart_without_leftovers() {
         return Err(Failure::new(
             FailureKind::Usage,
@@ -210,7 +246,14 @@ async fn open_journals<'c>(
 ) -> Result<Journals<'c>, Failure> {
     let names = parse_names(args)?;
     let sets = match names.as_slice() {
-        [name] => find_database(name, context, cluster).await?.iter().map(WorkloadRef::of).collect(),
+        [name] => match find_database(name, context, cluster).await {
+            Ok(sets) => sets.iter().map(WorkloadRef::of).collect(),
+            Err(failure) if failure.kind != FailureKind::Locked => return Err(failure),
+            Err(failure) => {
+                let deleted = context.deleted_by_runs(cluster, &context.one_namespace(cluster)?).await;
+                vec![deleted.into_iter().find(|set| set.name == *name).ok_or(failure)?]
+            }
+        },
         [] => vec![single_unfinished_workload(runs_by_workload(journal_args.location(), context, cluster).await?)?],
         [_, _, ..] => return Err(Failure::new(FailureKind::Usage, "specify one StatefulSet")),
     };
@@ -236,18 +279,18 @@ fn single_unfinished_workload(workloads: Vec<(WorkloadRef, StoredRuns)>) -> Resu
     }
 }
 
-/// The runs of all StatefulSets of the namespace. Reads those in the cluster with one request.
+/// The runs of all StatefulSets of the namespace. The number of requests does not depend on their number.
 async fn runs_by_workload(
     location: JournalLocation,
     context: &Context,
     cluster: &Cluster,
 ) -> Result<Vec<(WorkloadRef, StoredRuns)>, Failure> {
-    let workloads: Vec<WorkloadRef> = read_statefulsets(cluster, &context.one_namespace(cluster)?)
-        .await?
-        .workloads
-        .iter()
-        .map(WorkloadRef::of)
-        .collect();
+    let scope = context.one_namespace(cluster)?;
+    let mut workloads: Vec<_> =
+        read_statefulsets(cluster, &scope).await?.workloads.iter().map(WorkloadRef::of).collect();
+    let mut deleted = context.deleted_by_runs(cluster, &scope).await;
+    deleted.retain(|set| workloads.iter().all(|existing| existing.name != set.name));
+    workloads.extend(deleted);
     let namespace = context.namespaces.journal_namespace();
     let found = journal::list_runs(cluster, &workloads, namespace.as_ref(), location)
         .await

@@ -1,5 +1,6 @@
 //! `status`: shows StatefulSets, what is wrong with them, and which pods are safe to stop.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -7,17 +8,18 @@ use clap::ValueEnum;
 use super::Context;
 use super::engine_args::ProbeArgs;
 use super::namespace_args::parse_names;
+use super::plan_input::no_controller;
 use crate::analyze::report::Report;
 use crate::analyze::{
     Analysis, Criteria, DEFAULT_MAX_LAG_BYTES, group_by_links, group_by_objects, pods_only_operator_hints,
 };
-use crate::cluster::{Cluster, Scope};
+use crate::cluster::{Cluster, ClusterError, Scope};
 use crate::collect::{
     Collected, Diagnostics, Keep, ReadRequest, not_found_message, probe_members, read_cluster, read_diagnostics,
 };
 use crate::failure::{Failure, FailureKind};
 use crate::journal;
-use crate::model::{Gap, Resource, Severity, Snapshot};
+use crate::model::{Gap, Resource, Severity, Snapshot, VolumeUsage};
 use crate::ui::Written;
 use crate::view::list::{self, Line, Namespaces};
 use crate::view::{Layout, Screen, Width, json, status};
@@ -148,8 +150,9 @@ impl<'a> StatusView<'a> {
         let request = self.read_request(cluster);
         let progress = self.context.ui.progress("reading the cluster's objects");
         let report_progress = |message: &str| progress.set(message);
-        let mut collected =
-            read_cluster(cluster, &request, Keep::Nothing, (self.context.now)(), &report_progress).await?;
+        let collected = read_cluster(cluster, &request, Keep::Nothing, (self.context.now)(), &report_progress).await;
+        self.report_deleted_sets(cluster, &collected).await?;
+        let mut collected = collected?;
         if !self.names.is_empty() {
             journal::read_unfinished(
                 cluster,
@@ -175,6 +178,35 @@ impl<'a> StatusView<'a> {
         let traffic = cluster.traffic();
         self.context.ui.detail(&format!("{} requests, {} bytes received", traffic.requests, traffic.bytes));
         Ok(collected)
+    }
+
+    /// Reports the StatefulSets that are missing because their recreation was interrupted. Only then are their journals read.
+    async fn report_deleted_sets(
+        &self,
+        cluster: &Cluster,
+        collected: &Result<Collected, ClusterError>,
+    ) -> Result<(), Failure> {
+        match collected {
+            Err(ClusterError::NotFound(_)) => {
+                let deleted = self.context.deleted_by_runs(cluster, &self.context.namespaces.scope(cluster)).await;
+                return deleted
+                    .iter()
+                    .find(|set| self.names.contains(&set.name))
+                    .map_or(Ok(()), |set| Err(no_controller(set)));
+            }
+            Ok(Collected { snapshot, .. }) => {
+                let orphaned = snapshot.pods.iter().filter(|pod| pod.meta.owners.is_empty());
+                for namespace in orphaned.map(|pod| pod.meta.namespace.clone()).collect::<BTreeSet<_>>() {
+                    for missing in
+                        self.context.deleted_by_runs(cluster, &Scope::One(namespace)).await.iter().map(no_controller)
+                    {
+                        self.context.ui.warn(&format!("{}; {}", missing.message, missing.hints.concat()));
+                    }
+                }
+            }
+            Err(_) => {}
+        }
+        Ok(())
     }
 
     /// The screen to show while the databases are being queried; `None` if the output is not a terminal.
@@ -356,10 +388,20 @@ impl<'a> StatusView<'a> {
         last: &mut Option<LastScreen>,
     ) -> Result<String, Failure> {
         match (collected, &last) {
-            (Ok(collected), _) => {
+            (Ok(mut collected), _) => {
+                let mut first_usage = last.take().map(|last| last.first_usage).unwrap_or_default();
+                for usage in &mut collected.snapshot.usage {
+                    match first_usage
+                        .iter()
+                        .find(|first| (&first.namespace, &first.claim) == (&usage.namespace, &usage.claim))
+                    {
+                        Some(first) => usage.seconds_until_full = usage.extrapolate(first),
+                        None => first_usage.push(usage.clone()),
+                    }
+                }
                 let (text, _) = self.render(&collected.snapshot, &self.context.ui.screen())?;
                 let text = if text.is_empty() { format!("{}\n", self.nothing_found()) } else { text };
-                *last = Some(LastScreen { at: stamp.to_owned(), text: text.clone() });
+                *last = Some(LastScreen { at: stamp.to_owned(), text: text.clone(), first_usage });
                 Ok(text)
             }
             (Err(failure), None) => Err(failure),
@@ -372,6 +414,8 @@ impl<'a> StatusView<'a> {
 struct LastScreen {
     at: String,
     text: String,
+    /// The first measurement of each volume, from which its growth is extrapolated.
+    first_usage: Vec<VolumeUsage>,
 }
 
 /// Prefixes the last screen with the reason why it is stale.

@@ -4,7 +4,7 @@
 //! A new engine needs one module here and one entry in the list below.
 
 use crate::model::{ContainerName, Pod, PodName, Probe, ProbeOutput, Recognised, Topology, Workload};
-use crate::plan::{Check, EngineCheck, Objection, Step, Verdict};
+use crate::plan::{EngineCheck, Step, Verdict};
 use fingerprint::Recognition;
 use removal::RemovalMethod;
 
@@ -31,6 +31,7 @@ mod peers;
 mod postgres;
 mod promotion;
 mod rabbitmq;
+mod rebuild;
 mod redact;
 mod redis;
 mod removal;
@@ -55,6 +56,7 @@ pub use promotion::{
     DataLoss, FailedPrimary, MemberServer, OldPrimary, Promoter, Promotion, PromotionRequest, Redirect, Rejoin,
     RepairRequest, SwitchoverPath,
 };
+pub use rebuild::{Rebuild, RebuildRequest, is_rebuild_verified};
 pub use redact::redact;
 pub use removal::{Maintenance, ProbeAnswers, Removal, RemovalRequest};
 pub use shortage::blockers;
@@ -118,8 +120,8 @@ pub struct Engine {
 enum Resync {
     /// It does not, for this reason.
     Never(&'static str),
-    /// See [`Engine::resynced_when`].
-    When(fn(&ProbeAnswers<'_>, &PodName) -> Result<Check, Objection>),
+    /// See [`Engine::rebuild`].
+    Planned(fn(&ProbeAnswers<'_>, &RebuildRequest<'_>) -> Rebuild),
 }
 
 /// Systems that may run in the pods of another database, with the usual ports on which their servers reach each other.
@@ -218,14 +220,12 @@ impl Engine {
         Promotion::none(why, "a promotion must rule out data loss", self.leader_transfer_hint)
     }
 
-    /// Returns the check that a member which started with empty volumes has resynced all its data from the others.
-    ///
-    /// # Errors
-    /// If the others do not have all its data, or do not resync it automatically.
-    pub fn resynced_when(&self, answers: &ProbeAnswers<'_>, member: &PodName) -> Result<Check, Objection> {
+    /// Plans how a member with empty volumes gets its data. Whether the others have all of it is not checked here.
+    #[must_use]
+    pub fn rebuild(&self, answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
         match self.resync {
-            Resync::Never(why) => Err(removal::no_resync(why)),
-            Resync::When(check) => check(answers, member),
+            Resync::Never(why) => Rebuild::refused(removal::no_resync(why)),
+            Resync::Planned(plan) => plan(answers, request),
         }
     }
 }

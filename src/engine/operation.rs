@@ -157,6 +157,7 @@ const PIPES: &[(&str, &str)] = &[
     ("mysql.executed-gtids", "mysql.catch-up"),
     ("mysql.fence", "mysql.catch-up"),
     ("mysql.read-saved-credentials", "mysql.demote"),
+    ("postgres.conninfo", "postgres.clone"),
     ("postgres.conninfo", "postgres.rejoin"),
     ("postgres.show-conninfo", "postgres.configure-standby"),
     ("redis.role", "redis.configure-replica"),

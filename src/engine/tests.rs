@@ -13,6 +13,7 @@ use std::path::Path;
 
 use super::*;
 use crate::model::{Answer, Code, ContainerSpec, Known, Role, Severity};
+use crate::plan::{Check, Objection};
 
 /// Reads a file with recorded output.
 pub(super) fn recorded(path: &str) -> String {

@@ -12,7 +12,7 @@ use crate::cluster::{
 };
 use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::engine;
-use crate::model::{ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
+use crate::model::{AddressList, ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
 use crate::plan::{
     Effect, EndpointTarget, HELPER_INPUT, HelperPod, Measure, ObjectRef, Operation, Plan, Process, Relocation,
     RequiredReads, Stage, Timeout,
@@ -81,11 +81,7 @@ impl<'a> LiveCluster<'a> {
             Effect::SetServiceSelector { service, key, from, to } => {
                 Ok(cluster.set_selector(namespace, service, key, (from, to), mode).await?)
             }
-            Effect::ReplaceEndpoint { service: _, list, from, to } => {
-                let (current_from, to) = (self.current_endpoint(from).await.ok(), self.current_endpoint(to).await?);
-                let from: Vec<&EndpointTarget> = std::iter::once(from).chain(&current_from).collect();
-                Ok(cluster.replace_endpoint(namespace, list, (&from, &to), mode).await?)
-            }
+            Effect::ReplaceEndpoint { list, from, to, .. } => self.replace_endpoint(list, (from, to), mode).await,
             Effect::Label { pod, key, from, to } => self.label(pod, key, (from.as_deref(), to.as_deref()), mode).await,
             Effect::Annotate { key, value } => Ok(cluster.annotate(workload, key, value, mode).await?),
             Effect::HoldRollout { set, held } => Ok(cluster.hold_rollout(set, *held, mode).await?),
@@ -104,6 +100,7 @@ impl<'a> LiveCluster<'a> {
             Effect::DeleteVolume { .. } if mode == RequestMode::DryRun => Ok(()),
             Effect::DeleteVolume { volume, orphaned } => Ok(cluster.delete_volume(volume, *orphaned).await?),
             Effect::Evict { pod } => self.evict(pod, mode).await,
+            Effect::Resize(effect) => require_done(Box::pin(cluster.resize(self.plan, effect, mode)).await?),
             // The server cannot validate commands without running them, nor helper pods before their member is down.
             Effect::Command { .. }
             | Effect::Poll { .. }
@@ -112,12 +109,16 @@ impl<'a> LiveCluster<'a> {
             | Effect::Coordinate { .. }
             | Effect::RunHelperPod(_)
             | Effect::DeleteHelperPod { .. }
+            | Effect::SnapshotClaims { .. }
             | Effect::Relocate { .. }
                 if mode == RequestMode::DryRun =>
             {
                 Ok(())
             }
             Effect::Wait { .. } => Ok(()),
+            Effect::SnapshotClaims { claims } => {
+                require_done(cluster.snapshot_claims(namespace, &self.plan.id, claims).await?)
+            }
             Effect::Relocate { stage, relocation } => self.run_relocation_stage(*stage, relocation).await,
             Effect::RunHelperPod(helper) => self.run_helper_pod(helper).await,
             Effect::DeleteHelperPod { helper, member: _ } => {
@@ -157,6 +158,17 @@ impl<'a> LiveCluster<'a> {
         };
         let namespace = &self.plan.workload.namespace;
         self.cluster.set_label(namespace, &pod_ref, key, (from, to), mode).await.map_err(SendError::from)
+    }
+
+    async fn replace_endpoint(
+        &self,
+        list: &AddressList,
+        (from, to): (&EndpointTarget, &EndpointTarget),
+        mode: RequestMode,
+    ) -> Result<(), SendError> {
+        let (current_from, to) = (self.current_endpoint(from).await.ok(), self.current_endpoint(to).await?);
+        let from: Vec<&EndpointTarget> = std::iter::once(from).chain(&current_from).collect();
+        Ok(self.cluster.replace_endpoint(&self.plan.workload.namespace, list, (&from, &to), mode).await?)
     }
 
     /// A recreated pod has another address.
@@ -266,11 +278,9 @@ impl<'a> LiveCluster<'a> {
             relocation,
             final_copy: final_copy.as_ref(),
         };
-        match Box::pin(self.cluster.relocate(context, stage)).await? {
-            StageProgress::Done if stage.is_interruptible() => {}
-            StageProgress::Done => return Ok(()),
-            StageProgress::Waiting(why) => return Err(SendError::RetryLater(why)),
-            StageProgress::CopyOutdated(why) => return Err(SendError::CopyOutdated(why)),
+        require_done(Box::pin(self.cluster.relocate(context, stage)).await?)?;
+        if !stage.is_interruptible() {
+            return Ok(());
         }
         let program = |architecture: &str| -> Result<Vec<u8>, SendError> {
             let plugin_path = std::env::current_exe().map_err(|error| SendError::Refused(error.to_string()))?;
@@ -404,6 +414,14 @@ impl ExecutionTarget for LiveCluster<'_> {
 
     fn unresponsive_server(&self) -> Option<String> {
         self.cluster.unresponsive_server()
+    }
+}
+
+fn require_done(progress: StageProgress) -> Result<(), SendError> {
+    match progress {
+        StageProgress::Done => Ok(()),
+        StageProgress::Waiting(why) => Err(SendError::RetryLater(why)),
+        StageProgress::CopyOutdated(why) => Err(SendError::CopyOutdated(why)),
     }
 }
 

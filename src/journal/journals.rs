@@ -7,7 +7,10 @@ use super::lease::{Lease, TakeOver};
 use super::run_journal::Remote;
 use super::storage::Storage;
 use super::stored::{StoredRun, StoredRuns, list_runs, parse_configmap};
-use super::{Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL, disk, to_json_line};
+use super::{
+    Journal, JournalError, MANAGED_BY, MANAGER, RunJournal, STATEFULSET_UID_LABEL, SUCCESSOR_UID_LABEL, disk, lease,
+    to_json_line,
+};
 use crate::cluster::{Address, Cluster, Stopwatch};
 use crate::model::{Gap, Namespace, Resource, RunState, Snapshot, UnfinishedRun, Workload};
 use crate::plan::{Goal, JournalEntry, JournalEvent, Permission, Plan, Run, RunStatus, WorkloadRef};
@@ -124,9 +127,10 @@ impl Journals<'_> {
     /// The other StatefulSets of the database, together with those that a plan has recorded.
     fn others_with(&self, planned: &[WorkloadRef]) -> Vec<WorkloadRef> {
         let mut sets = [&self.others, planned].concat();
-        sets.retain(|set| *set != self.workload);
-        sets.sort_by(|one, other| one.uid.cmp(&other.uid));
-        sets.dedup();
+        // By name: a StatefulSet that was recreated has the same Lease.
+        sets.retain(|set| set.name != self.workload.name);
+        sets.sort_by(|one, other| one.name.cmp(&other.name));
+        sets.dedup_by(|one, other| one.name == other.name);
         sets
     }
 
@@ -259,13 +263,36 @@ impl Journals<'_> {
         Remote { cluster: self.cluster, address: self.configmap_address(run), version: version.to_owned(), lease }
     }
 
+    /// Passes the journals and the Lease on to the StatefulSet that has replaced this one. Its deletion has orphaned them.
+    ///
+    /// # Errors
+    /// If they cannot be changed.
+    pub async fn pass_on(&self, successor: &WorkloadRef) -> Result<(), JournalError> {
+        let storage = Storage::of(successor, self.namespace.as_ref());
+        let patch =
+            json!({"metadata": {"labels": {SUCCESSOR_UID_LABEL: successor.uid}, "ownerReferences": storage.owners}});
+        // The newest first: without the journal of its undo, a run would be unfinished again.
+        let own = self
+            .runs()
+            .await?
+            .runs
+            .into_iter()
+            .rev()
+            .filter(|one| one.workload.name == successor.name && one.uid.is_some());
+        let journals = own.map(|stored| self.configmaps_address(Some(&self.configmap_name(&stored.id))));
+        for address in journals.chain([lease::address(&storage)]) {
+            self.cluster.patch_object(&address, &patch).await.map_err(JournalError::Cluster)?;
+        }
+        Ok(())
+    }
+
     /// Deletes the oldest finished runs. It stops at an error: without the journal of its undo, a run would be unfinished again.
     async fn prune(&self) {
         let Ok(mut found) = self.runs().await else { return };
         // A repair needs the journal of an abandoned promotion.
         let needed = found.abandoned_promotion().map(|run| run.plan.id.0.clone());
         found.runs.retain(|stored| {
-            stored.workload == self.workload && stored.run.as_ref().is_ok_and(|run| !run.is_unfinished())
+            stored.workload.name == self.workload.name && stored.run.as_ref().is_ok_and(|run| !run.is_unfinished())
         });
         let is_restart = |stored: &&StoredRun| {
             let original = stored.run.as_ref().ok().map(|run| run.plan.original_run());
@@ -285,7 +312,7 @@ impl Journals<'_> {
             {
                 return;
             }
-            if disk::remove(&self.workload, &old.id, old.location).is_err() {
+            if disk::remove(&old.workload, &old.id, old.location).is_err() {
                 return;
             }
         }
@@ -295,7 +322,7 @@ impl Journals<'_> {
     async fn unfinished_runs(&self, snapshot: &Snapshot) -> Result<Vec<UnfinishedRun>, JournalError> {
         let found = self.runs().await?;
         let describe = |set: &WorkloadRef, summary, changes, state| UnfinishedRun {
-            workload: set.uid.clone(),
+            workload: self.others.iter().find(|other| other.name == set.name).unwrap_or(&self.workload).uid.clone(),
             summary,
             changes,
             state,

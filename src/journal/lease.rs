@@ -164,7 +164,7 @@ async fn acquire_existing(
     }
 }
 
-fn address(storage: &Storage) -> Address {
+pub(super) fn address(storage: &Storage) -> Address {
     Address::new(ROOT, &storage.namespace, "leases", Some(&storage.name))
 }
 

@@ -14,7 +14,7 @@ mod stored;
 
 pub use journals::{JournalLocation, Journals, read_unfinished};
 pub use run_journal::RunJournal;
-pub use stored::{StoredRun, StoredRuns, list_runs};
+pub use stored::{StoredRun, StoredRuns, list_runs, unfinished_recreations};
 
 use crate::cluster::ClusterError;
 use crate::plan::{JournalEvent, Run, Unreadable, WorkloadRef};
@@ -23,6 +23,8 @@ use crate::planner;
 /// The label with the uid of the StatefulSet.
 const STATEFULSET_UID_LABEL: &str = "kubectl-stateful.io/set-uid";
 
+/// The label of the journals of a StatefulSet that was recreated, with the uid of the new one.
+const SUCCESSOR_UID_LABEL: &str = "kubectl-stateful.io/successor-uid";
 /// The label that marks journals, and its value.
 const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 const MANAGER: &str = "kubectl-stateful";

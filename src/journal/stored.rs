@@ -1,12 +1,16 @@
 //! Reads the stored runs of StatefulSets.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde_json::Value;
 
 use super::storage::Storage;
-use super::{JournalError, JournalLocation, MANAGED_BY, MANAGER, STATEFULSET_UID_LABEL, disk, read_run};
+use super::{
+    JournalError, JournalLocation, MANAGED_BY, MANAGER, STATEFULSET_UID_LABEL, SUCCESSOR_UID_LABEL, disk, read_run,
+};
 use crate::cluster::{Address, Cluster, ClusterError};
-use crate::model::{Namespace, PodName};
+use crate::model::{Namespace, PodName, Uid, is_name};
 use crate::plan::{Goal, Run, RunStatus, Unreadable, WorkloadRef};
 
 /// A stored run.
@@ -111,13 +115,9 @@ pub async fn list_runs(
     other: Option<&Namespace>,
     location: JournalLocation,
 ) -> Result<Vec<StoredRuns>, JournalError> {
-    let (first, label, value) = match workloads {
-        [] => return Ok(Vec::new()),
-        [only] => (only, STATEFULSET_UID_LABEL, only.uid.as_str()),
-        [first, ..] => (first, MANAGED_BY, MANAGER),
-    };
+    let Some(first) = workloads.first() else { return Ok(Vec::new()) };
     let address = Address::new("/api/v1", other.unwrap_or(&first.namespace), "configmaps", None);
-    let (configmaps, unreadable) = match cluster.list_labelled(&address, label, value).await {
+    let (configmaps, unreadable) = match cluster.list_labelled(&address, MANAGED_BY, MANAGER).await {
         Ok(configmaps) => (configmaps, None),
         Err(error @ ClusterError::Forbidden { .. }) if location == JournalLocation::Local => {
             (Vec::new(), Some(error.to_string()))
@@ -128,7 +128,8 @@ pub async fn list_runs(
         let storage = Storage::of(workload, other);
         let own =
             configmaps.iter().filter(|one| one["metadata"]["labels"][STATEFULSET_UID_LABEL] == workload.uid.as_str());
-        let in_cluster = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage)).collect();
+        let own = own.filter_map(|configmap| parse_configmap(configmap, workload, &storage));
+        let in_cluster = own.chain(runs_of_predecessors(&configmaps, workload, &storage)).collect();
         Ok(StoredRuns::of(
             in_cluster,
             disk::runs(workload)?.into_iter().map(|run| local_run(workload, run)).collect(),
@@ -136,6 +137,48 @@ pub async fn list_runs(
         ))
     };
     workloads.iter().map(runs_of).collect()
+}
+
+/// The runs of earlier StatefulSets of the same name that count for this one: the history that a recreation has passed on, and an
+/// unfinished recreation.
+fn runs_of_predecessors(configmaps: &[Value], workload: &WorkloadRef, storage: &Storage) -> Vec<StoredRun> {
+    let read = |configmap: &Value| {
+        let labels = &configmap["metadata"]["labels"];
+        let uid = labels[STATEFULSET_UID_LABEL].as_str().filter(|uid| *uid != workload.uid.as_str() && is_name(uid))?;
+        let stored = parse_configmap(configmap, &WorkloadRef { uid: uid.into(), ..workload.clone() }, storage)?;
+        stored.run.is_ok().then(|| (stored, labels[SUCCESSOR_UID_LABEL] == workload.uid.as_str()))
+    };
+    let (passed_on, others): (Vec<_>, Vec<_>) =
+        configmaps.iter().filter_map(read).partition(|(_, is_passed_on)| *is_passed_on);
+    let mut runs = StoredRuns::of(others.into_iter().map(|(stored, _)| stored).collect(), Vec::new(), None).runs;
+    runs.retain(|stored| {
+        stored
+            .run
+            .as_ref()
+            .is_ok_and(|run| run.plan.is_recreation() && run.is_unfinished() && run.has_started_point_of_no_return())
+    });
+    runs.extend(passed_on.into_iter().map(|(stored, _)| stored));
+    runs
+}
+
+/// Finds the StatefulSets of a namespace that an unfinished run may have deleted.
+///
+/// # Errors
+/// If the journals cannot be listed.
+pub async fn unfinished_recreations(
+    cluster: &Cluster,
+    namespace: &Namespace,
+    other: Option<&Namespace>,
+) -> Result<Vec<WorkloadRef>, ClusterError> {
+    let address = Address::new("/api/v1", other.unwrap_or(namespace), "configmaps", None);
+    let configmaps = cluster.list_labelled(&address, MANAGED_BY, MANAGER).await?;
+    let plans = configmaps.iter().filter_map(|one| Run::read(one["data"]["plan"].as_str()?, "").ok());
+    let names: BTreeSet<_> = plans.filter(|run| run.plan.is_recreation()).map(|run| run.plan.workload.name).collect();
+    let deleted = names.into_iter().filter_map(|name| {
+        let absent = WorkloadRef { namespace: namespace.clone(), name, uid: Uid::default() };
+        runs_of_predecessors(&configmaps, &absent, &Storage::of(&absent, other)).pop()
+    });
+    Ok(deleted.map(|stored| stored.workload).collect())
 }
 
 /// Reads the `ConfigMap` of a run; `None` if it has another name.

@@ -155,6 +155,8 @@ codes! {
     ClaimTerminating = "pvc-terminating";
     /// A PVC differs from its template.
     ClaimDiffers = "pvc-differs";
+    /// A `volumeClaimTemplate` is smaller than its PVCs.
+    TemplateSmaller = "template-smaller";
     /// Orphaned PVCs: their ordinals are no longer in range.
     ClaimsOrphaned = "pvc-orphaned";
     /// The expansion of a PVC has not finished.
@@ -358,6 +360,7 @@ impl Code {
         matches!(
             self,
             Self::ClaimDiffers
+                | Self::TemplateSmaller
                 | Self::ClaimsOrphaned
                 | Self::VolumeRetained
                 | Self::PolicyDeletesData

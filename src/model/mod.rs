@@ -8,6 +8,7 @@ mod names;
 mod node;
 mod part;
 mod pod;
+mod quantity;
 mod related_objects;
 mod revision;
 mod scheduling;
@@ -31,14 +32,15 @@ pub use node::{
 };
 pub use part::{CopyState, Needs, Part, PartCopy, Shortage};
 pub use pod::{ContainerLog, ContainerState, End, HELPER_LABEL, Phase, Pod, REVISION_LABEL, helper_pod_name, is_at};
+pub(crate) use quantity::{is_same_quantity, parse_quantity};
 pub use related_objects::{AddressList, AddressListKind, Autoscaler, Endpoint, Event, Pdb, Service, WRITES_ANNOTATION};
-pub use revision::Revision;
+pub use revision::{Revision, is_other_program};
 pub use scheduling::{AntiAffinityTerm, SchedulingRules, Toleration};
 pub use script::{Outcome, Script};
 pub use snapshot::{Answer, Gap, Probe, ProbeOutput, Resource, RunState, Snapshot, UnfinishedRun};
 pub use storage::{
-    Claim, ClaimReference, NodeTerm, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, RetainedData,
-    SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, Volume, VolumeUsage, copy_claim_name, retained_for,
+    Claim, ClaimReference, Expansion, NodeTerm, PROVISIONED_BY, RETAINED_DATA_LABEL, RETAINED_LABEL, ResizeStatus,
+    RetainedData, SUCCESSOR_LABEL, SWAPPED_LABEL, StorageClass, Volume, VolumeUsage, copy_claim_name, retained_for,
 };
 pub use topology::{Lag, Member, MemberBlocker, Recognised, Role, Sessions, Slot, SyncRule, SyncState, Topology};
 pub use unreachable::{Heartbeat, StrandedPod};

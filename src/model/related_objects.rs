@@ -18,6 +18,8 @@ pub struct Pdb {
     pub min_available: Option<String>,
     /// `spec.maxUnavailable`: a number or a percentage, as written.
     pub max_unavailable: Option<String>,
+    /// Whether a pod that is not ready may be evicted even while too few pods are healthy.
+    pub always_evicts_unready: bool,
     /// The number of pods that may be evicted now.
     pub disruptions_allowed: i32,
     /// The number of healthy pods.

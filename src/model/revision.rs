@@ -14,16 +14,24 @@ fn is_public(path: &[&str]) -> bool {
     }
 }
 
-/// The fields of a container that may decide which data it starts with, and in which role.
+/// Whether the first argument of a container names a program, such as a start script, that an entrypoint would run instead of the server.
+#[must_use]
+pub fn is_other_program(argument: &str) -> bool {
+    let servers = ["postgres", "mysqld", "mariadbd", "redis-server", "valkey-server"];
+    !argument.starts_with('-') && !servers.contains(&argument)
+}
+
+/// The fields of a container that may decide which data it starts with, in which role, and whether a Service reaches it.
 fn startup(container: &Value) -> Vec<&Value> {
     let is_about_data = |variable: &&Value| {
         let name = variable["name"].as_str().unwrap_or_default();
         ["PGDATA", "DATA_DIR", "DATADIR", "REPLICATION_MODE"].iter().any(|word| name.contains(word))
     };
     // The arguments of a command are often a script.
-    let script = Some(&container["args"]).filter(|_| !container["command"].is_null());
+    let script = Some(&container["args"])
+        .filter(|_| !container["command"].is_null() || container["args"][0].as_str().is_some_and(is_other_program));
     let variables = container["env"].as_array().into_iter().flatten().filter(is_about_data);
-    ["command", "workingDir", "volumeMounts"]
+    ["command", "workingDir", "volumeMounts", "ports"]
         .iter()
         .map(|field| &container[field])
         .chain(script)

@@ -126,9 +126,60 @@ pub struct Claim {
     pub capacity_bytes: Option<u64>,
     /// The conditions of its status: `Resizing`, `FileSystemResizePending`.
     pub conditions: Vec<Condition>,
+    /// `status.allocatedResourceStatuses`.
+    pub resize_status: Option<ResizeStatus>,
+}
+
+/// The status of an expansion that has not succeeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ResizeStatus {
+    /// It is pending or in progress.
+    Unfinished,
+    /// The driver has refused the requested size.
+    Infeasible,
+}
+
+/// The state of the expansion of a PVC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expansion<'a> {
+    /// It has the requested size.
+    Complete,
+    /// The driver has not finished; with the time at which it began.
+    InProgress(Option<Timestamp>),
+    /// The disk has grown, but not its file system.
+    AwaitsNode {
+        /// When the disk has grown.
+        since: Option<Timestamp>,
+        /// Whether the driver has refused to grow it while it is in use.
+        needs_remount: bool,
+    },
+    /// The driver has returned this error, and is called again.
+    Failing(&'a str),
+    /// The driver has refused the size with this error.
+    Infeasible(&'a str),
 }
 
 impl Claim {
+    /// The state of its expansion.
+    #[must_use]
+    pub fn expansion(&self) -> Expansion<'_> {
+        let condition = |end: &str| self.conditions.iter().find(|one| one.kind.ends_with(end) && one.status == "True");
+        let error = condition("ResizeError").map(|error| error.message.as_str());
+        let is_smaller = self.capacity_bytes.is_some() && self.capacity_bytes < self.requested_bytes;
+        match (self.resize_status, error, condition("FileSystemResizePending"), condition("Resizing")) {
+            (Some(ResizeStatus::Infeasible), ..) => {
+                Expansion::Infeasible(error.unwrap_or("the driver refuses the size"))
+            }
+            // CSI defines this code for a volume in use.
+            (_, _, Some(pending), _) if error.is_none_or(|error| error.contains("FailedPrecondition")) => {
+                Expansion::AwaitsNode { since: pending.since, needs_remount: error.is_some() }
+            }
+            (_, Some(error), ..) => Expansion::Failing(error),
+            (None, _, _, None) if !is_smaller => Expansion::Complete,
+            (.., running) => Expansion::InProgress(running.and_then(|running| running.since)),
+        }
+    }
+
     /// Its name.
     #[must_use]
     pub fn name(&self) -> ClaimName {
@@ -263,6 +314,19 @@ pub struct VolumeUsage {
     pub inodes: Option<u64>,
     /// The time of the measurement.
     pub at: Option<Timestamp>,
+    /// The seconds until it is full, if an earlier measurement shows that it grows.
+    #[serde(skip)]
+    pub seconds_until_full: Option<u64>,
+}
+
+impl VolumeUsage {
+    /// The seconds until it is full, at the rate since an earlier measurement; `None` if it has not grown.
+    #[must_use]
+    pub fn extrapolate(&self, earlier: &Self) -> Option<u64> {
+        let seconds = u64::try_from(self.at?.duration_since(earlier.at?).as_secs()).ok().filter(|time| *time > 0)?;
+        let free = self.capacity_bytes.saturating_sub(self.used_bytes);
+        free.saturating_mul(seconds).checked_div(self.used_bytes.checked_sub(earlier.used_bytes)?)
+    }
 }
 
 #[cfg(test)]

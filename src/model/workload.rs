@@ -247,7 +247,7 @@ pub struct ContainerSpec {
     pub mounts: Vec<(String, String)>,
     /// Whether it has a readiness probe. Without one, "ready" only means "started".
     pub readiness_probe: bool,
-    /// Whether it runs the image's own entrypoint. A `command` in the template may do anything.
+    /// Whether it starts the server with the image's own entrypoint. A `command`, or a script in `args`, may do anything.
     pub uses_image_entrypoint: bool,
 }
 

@@ -1,11 +1,11 @@
-//! Conditions as data, what must be read to evaluate them, and the result.
+//! Conditions as data.
 
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, Relocation, RestartCheck};
+use super::{ObjectRef, Relocation, ResizeCheck, RestartCheck};
 use crate::model::{AddressList, NodeName, PodName};
 
 /// A condition that a step requires or waits for.
@@ -123,6 +123,11 @@ pub enum Check {
         /// The PV.
         volume: ObjectRef,
     },
+    /// A ready node can mount a PV.
+    VolumeReachable {
+        /// The PV.
+        volume: ObjectRef,
+    },
     /// A PV still exists.
     VolumeKept {
         /// The PV.
@@ -137,6 +142,18 @@ pub enum Check {
     OtherPrimary {
         /// The member.
         pod: PodName,
+    },
+    /// Other peers have a complete copy of all data of this one.
+    OtherCopies {
+        /// The member.
+        pod: PodName,
+    },
+    /// Another check, until an undo has reserved an old volume for its PVC again.
+    WhileReleased {
+        /// The old PV.
+        volume: ObjectRef,
+        /// The check.
+        check: Box<Self>,
     },
     /// Another check, as long as a member is on a node and not terminating. It guards a step that stops the member itself.
     WhileOnNode {
@@ -212,8 +229,8 @@ pub enum Check {
     ScheduledOn {
         /// The member.
         pod: PodName,
-        /// The node.
-        to: NodeName,
+        /// The node; `None` if the scheduler chooses it.
+        to: Option<NodeName>,
         /// Its PVCs before the migration.
         claims: Vec<ObjectRef>,
     },
@@ -221,8 +238,8 @@ pub enum Check {
     RunsOn {
         /// The member.
         pod: PodName,
-        /// The node.
-        to: NodeName,
+        /// The node; `None` if the scheduler chooses it.
+        to: Option<NodeName>,
         /// Its PVCs before the migration.
         claims: Vec<ObjectRef>,
     },
@@ -276,6 +293,8 @@ pub enum Check {
     },
     /// A condition of a rolling restart.
     Restart(RestartCheck),
+    /// A condition of a resize.
+    Resize(ResizeCheck),
     /// A condition that only the engine can evaluate.
     Engine(EngineCheck),
     /// A member has received no data since it was drained. Remaining data fails the check immediately, because the drain has ended.
@@ -318,6 +337,10 @@ impl EngineCheck {
     }
 }
 
+fn node_or_any(node: Option<&NodeName>) -> &str {
+    node.map_or("a node", NodeName::as_str)
+}
+
 impl std::fmt::Display for Check {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -346,6 +369,7 @@ impl std::fmt::Display for Check {
             Self::NodeStable { node } => write!(f, "node/{} has been Ready for a minute", node.name),
             Self::VolumeGone { volume } => write!(f, "pv/{} is deleted", volume.name),
             Self::OtherPrimary { pod } => write!(f, "a member other than {pod} is the primary"),
+            Self::VolumeReachable { volume } => write!(f, "a ready node can mount pv/{}", volume.name),
             Self::VolumeKept { volume } => write!(f, "pv/{} still exists", volume.name),
             Self::NoClients { pod } => write!(f, "{pod} has no clients, or does not respond"),
             Self::NoWritesRouted { pod } => write!(f, "no Service sends writes to {pod}"),
@@ -365,8 +389,10 @@ impl std::fmt::Display for Check {
                 let names: Vec<&str> = volumes.iter().map(|volume| volume.name.as_str()).collect();
                 if names.is_empty() { Ok(()) } else { write!(f, ", with {} attached there", names.join(", ")) }
             }
-            Self::ScheduledOn { pod, to, .. } => write!(f, "{pod} is scheduled on {to}"),
-            Self::RunsOn { pod, to, .. } => write!(f, "{pod} is ready on {to}"),
+            Self::ScheduledOn { pod, to, .. } => write!(f, "{pod} is scheduled on {}", node_or_any(to.as_ref())),
+            Self::RunsOn { pod, to, .. } => write!(f, "{pod} is ready on {}", node_or_any(to.as_ref())),
+            Self::OtherCopies { pod } => write!(f, "other members have all data of {pod}"),
+            Self::Resize(check) => check.fmt(f),
             Self::Cordoned { node, cordoned: true } => write!(f, "node/{} is cordoned", node.name),
             Self::Cordoned { node, cordoned: false } => write!(f, "node/{} is not cordoned", node.name),
             Self::NodeReady { node } => write!(f, "node/{} is Ready", node.name),
@@ -378,123 +404,10 @@ impl std::fmt::Display for Check {
             Self::HelperPodGone { helper } => write!(f, "helper pod {helper} is deleted"),
             Self::Restart(check) => check.fmt(f),
             Self::Engine(check) => f.write_str(&check.description),
-            Self::StillEmpty(check) | Self::WhileOnNode { check, .. } | Self::UnlessScaledDown { check, .. } => {
-                check.fmt(f)
-            }
+            Self::StillEmpty(check)
+            | Self::WhileReleased { check, .. }
+            | Self::WhileOnNode { check, .. }
+            | Self::UnlessScaledDown { check, .. } => check.fmt(f),
         }
-    }
-}
-
-/// The resources that must be read to evaluate checks. Kept minimal, because a wait reads them again and again.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "one for each list of resources")]
-pub struct RequiredReads {
-    /// The pods of the StatefulSet.
-    pub pods: bool,
-    /// The PVCs of the namespace.
-    pub claims: bool,
-    /// The PVs of the cluster.
-    pub volumes: bool,
-    /// The VolumeAttachments; together with `everything` also the CSINodes.
-    pub attachments: bool,
-    /// The output of the engine's probes.
-    pub members: bool,
-    /// The Services of the namespace.
-    pub services: bool,
-    /// The EndpointSlices of the namespace.
-    pub endpoints: bool,
-    /// The nodes on which pods are stuck terminating.
-    pub nodes: bool,
-    /// Every node.
-    pub every_node: bool,
-    /// The helper pods of the namespace.
-    pub helper_pods: bool,
-    /// The unreplicated data of a failed primary, together with `everything`.
-    pub data_loss: bool,
-    /// Everything that `status` reads.
-    pub everything: bool,
-}
-
-impl Check {
-    /// Returns what must be read to evaluate the check. The StatefulSet itself is always read.
-    #[must_use]
-    pub fn required_reads(&self) -> RequiredReads {
-        let nothing = RequiredReads::default();
-        match self {
-            Self::Replicas { .. } | Self::MinReplicas { .. } | Self::Annotated { .. } => nothing,
-            Self::Ready { .. } | Self::Exist { .. } | Self::NotScheduled { .. } => {
-                RequiredReads { pods: true, ..nothing }
-            }
-            Self::PodGone { .. } | Self::Evicted { .. } => RequiredReads { pods: true, nodes: true, ..nothing },
-            Self::Selects { .. } | Self::NoWritesRouted { .. } => RequiredReads { services: true, ..nothing },
-            Self::Addressed { .. } => RequiredReads { pods: true, endpoints: true, ..nothing },
-            Self::VolumeGone { .. } | Self::VolumeKept { .. } => RequiredReads { volumes: true, ..nothing },
-            Self::ClaimGone { .. } | Self::ClaimsKept { .. } => RequiredReads { claims: true, ..nothing },
-            Self::NewVolumesUnused(_) => RequiredReads { pods: true, claims: true, volumes: true, ..nothing },
-            Self::Cordoned { .. } | Self::NodeReady { .. } | Self::NodeStable { .. } | Self::OutOfService { .. } => {
-                RequiredReads { every_node: true, ..nothing }
-            }
-            Self::HelperPodSucceeded { .. } | Self::HelperPodGone { .. } => {
-                RequiredReads { helper_pods: true, ..nothing }
-            }
-            Self::Engine(_)
-            | Self::InSync { .. }
-            | Self::OtherPrimary { .. }
-            | Self::NoClients { .. }
-            | Self::Primary { .. }
-            | Self::NoPrimaryExcept { .. }
-            | Self::OtherRolesKnown { .. }
-            | Self::NotReplaced { .. } => RequiredReads { pods: true, members: true, ..nothing },
-            Self::StillEmpty(check) | Self::UnlessScaledDown { check, .. } => check.required_reads(),
-            Self::Restart(check) => check.required_reads(),
-            Self::WhileOnNode { check, .. } => RequiredReads { pods: true, ..check.required_reads() },
-            Self::Labelled { .. } | Self::ScheduledOn { .. } | Self::RunsOn { .. } => {
-                RequiredReads { pods: true, claims: true, ..nothing }
-            }
-            Self::Reattached { volumes, .. } => {
-                RequiredReads { pods: true, nodes: true, attachments: !volumes.is_empty(), ..nothing }
-            }
-            Self::SafeToRemove { .. } | Self::SafeToAdd { .. } | Self::SafeToPromote { .. } => {
-                RequiredReads { everything: true, ..nothing }
-            }
-            Self::DataLossAtMost { .. } => RequiredReads { everything: true, data_loss: true, ..nothing },
-            // The decision to start a member elsewhere depends on the state of its node and its attachments.
-            Self::SafeToMove { .. } | Self::NodeUnreachable { .. } => {
-                RequiredReads { everything: true, attachments: true, ..nothing }
-            }
-        }
-    }
-}
-
-impl RequiredReads {
-    /// Returns the union of both sets of resources.
-    #[must_use]
-    pub fn and(self, other: Self) -> Self {
-        Self {
-            pods: self.pods || other.pods,
-            claims: self.claims || other.claims,
-            volumes: self.volumes || other.volumes,
-            attachments: self.attachments || other.attachments,
-            members: self.members || other.members,
-            services: self.services || other.services,
-            endpoints: self.endpoints || other.endpoints,
-            nodes: self.nodes || other.nodes,
-            every_node: self.every_node || other.every_node,
-            helper_pods: self.helper_pods || other.helper_pods,
-            data_loss: self.data_loss || other.data_loss,
-            everything: self.everything || other.everything,
-        }
-    }
-
-    /// Whether reading these resources runs commands in the members.
-    #[must_use]
-    pub fn runs_probes(self) -> bool {
-        self.members || self.everything
-    }
-
-    /// Returns what must be read to evaluate all checks.
-    #[must_use]
-    pub fn of(checks: &[Check]) -> Self {
-        checks.iter().fold(Self::default(), |sum, check| sum.and(check.required_reads()))
     }
 }

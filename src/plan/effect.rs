@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Check, ObjectRef, Operation, Relocation, Stage, WorkloadRef};
+use super::{Check, ObjectRef, Operation, Permission, Relocation, ResizeEffect, Stage, WorkloadRef};
 use crate::model::{AddressList, AddressListKind, ContainerName, NodeName, Pod, PodName};
 
 /// One change to the cluster. Objects are identified by uid, so that a new object of the same name is never changed.
@@ -126,6 +126,13 @@ pub enum Effect {
         /// The name of the `ControllerRevision`.
         to: String,
     },
+    /// Changes the size of volumes or containers, or their template.
+    Resize(ResizeEffect),
+    /// Creates a `VolumeSnapshot` of each PVC, and waits until all are ready.
+    SnapshotClaims {
+        /// The PVCs, each with the name of a `VolumeSnapshotClass`.
+        claims: Vec<(ObjectRef, String)>,
+    },
     /// Deletes a PVC, and with most reclaim policies its data.
     DeleteClaim {
         /// The PVC.
@@ -210,6 +217,9 @@ pub struct HelperPod {
     pub member: PodName,
     /// The member's PVCs.
     pub claims: Vec<ObjectRef>,
+    /// Whether it mounts the new volumes of a rebuild instead, beside the running member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_new_volumes: bool,
     /// The node on which its volumes can be mounted.
     pub node: ObjectRef,
     /// The container in the StatefulSet's template whose image and environment it uses.
@@ -285,6 +295,11 @@ impl std::fmt::Display for Effect {
             Self::SetTemplate { set, to, .. } => {
                 write!(f, "set the template of statefulset/{} to revision {to}", set.name)
             }
+            Self::Resize(effect) => effect.fmt(f),
+            Self::SnapshotClaims { claims } => {
+                let claims = super::resize::claim_names(claims.iter().map(|(claim, _)| claim));
+                write!(f, "snapshot {claims}, and wait until ready")
+            }
             Self::DeleteClaim { claim } => write!(f, "delete pvc/{}", claim.name),
             Self::DeleteVolume { volume, orphaned: false } => write!(f, "delete pv/{}", volume.name),
             Self::DeleteVolume { volume, orphaned: true } => {
@@ -324,35 +339,6 @@ impl AppliedWhen {
     #[must_use]
     pub fn check(&self) -> Option<&Check> {
         if let Self::Observed(check) = self { Some(check) } else { None }
-    }
-}
-
-/// A permission in the StatefulSet's namespace.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Permission {
-    /// `patch`.
-    pub verb: &'static str,
-    /// `apps`, or empty for the core group.
-    pub group: &'static str,
-    /// `statefulsets`.
-    pub resource: &'static str,
-    /// `scale`, or empty.
-    pub subresource: &'static str,
-}
-
-impl Permission {
-    /// Creates a permission; `resource` may be `RESOURCE/SUBRESOURCE`.
-    #[must_use]
-    pub fn new(verb: &'static str, group: &'static str, resource: &'static str) -> Self {
-        let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
-        Self { verb, group, resource, subresource }
-    }
-}
-
-impl std::fmt::Display for Permission {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let slash = if self.subresource.is_empty() { "" } else { "/" };
-        write!(f, "{} {}{slash}{}", self.verb, self.resource, self.subresource)
     }
 }
 
@@ -407,6 +393,7 @@ impl Effect {
                 vec![member.as_str()]
             }
             Self::Relocate { relocation, .. } => vec![relocation.member.as_str()],
+            Self::Resize(ResizeEffect::Pod { member, .. }) => vec![member.as_str()],
             Self::Command { .. }
             | Self::Poll { .. }
             | Self::Pipe { .. }
@@ -418,6 +405,8 @@ impl Effect {
             | Self::HoldRollout { .. }
             | Self::SetTemplate { .. }
             | Self::DeleteClaim { .. }
+            | Self::Resize(_)
+            | Self::SnapshotClaims { .. }
             | Self::DeleteVolume { .. }
             | Self::Cordon { .. }
             | Self::Wait { .. } => Vec::new(),
@@ -465,6 +454,12 @@ impl Effect {
             Self::DeletePod { .. } => vec![Permission::new("get", "", "pods"), Permission::new("delete", "", "pods")],
             Self::Evict { .. } => vec![Permission::new("create", "", "pods/eviction")],
             Self::Relocate { .. } => Stage::permissions(),
+            Self::Resize(effect) => effect.permissions(),
+            Self::SnapshotClaims { .. } => vec![
+                Permission::new("get", "", "persistentvolumeclaims"),
+                Permission::new("list", "snapshot.storage.k8s.io", "volumesnapshots"),
+                Permission::new("create", "snapshot.storage.k8s.io", "volumesnapshots"),
+            ],
             Self::Wait { .. } => Vec::new(),
             Self::RunHelperPod(_) => vec![
                 Permission::new("get", "apps", "statefulsets"),

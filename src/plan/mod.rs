@@ -15,7 +15,10 @@ mod effect;
 mod event;
 mod objection;
 mod operation;
+mod permission;
+mod reads;
 mod relocation;
+mod resize;
 mod restart;
 mod run;
 mod step;
@@ -24,13 +27,20 @@ mod verdict;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use check::{Check, EngineCheck, RequiredReads};
+pub use check::{Check, EngineCheck};
 pub use difference::{ChangeKind, Difference, differences};
-pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, Permission, Process};
+pub use effect::{AppliedWhen, Effect, EndpointTarget, HELPER_INPUT, HelperPod, Process};
 pub use event::{Amount, Event};
 pub use objection::{Objection, ObjectionKind};
 pub use operation::Operation;
-pub use relocation::{CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, RelocatedClaim, Relocation, RelocationNode, Stage};
+pub use permission::Permission;
+pub use reads::RequiredReads;
+pub use relocation::{
+    CURRENT_VOLUME, NEW_VOLUME, NewVolume, OLD_VOLUME, RelocatedClaim, Relocation, RelocationNode, Stage,
+};
+pub use resize::{
+    CopyOptions, RecreateStage, Recreation, ResizeCheck, ResizeEffect, Resized, Resources, StorageChange, VolumeChange,
+};
 pub use restart::{PlannedState, RestartCheck, RestartKind, Revert, RollingRestart};
 pub use run::{JournalEntry, JournalEvent, Progress, ROLES_KNOWN_FOR, Run, RunStatus, Unreadable};
 pub use step::{Reversal, Step, Timeout, Undo, When};
@@ -151,6 +161,10 @@ pub enum Goal {
         /// Whether the update strategy is `OnDelete` afterwards.
         held: bool,
     },
+    /// Change sizes without replacing a pod.
+    Resize(Resized),
+    /// Take snapshots of volumes before another run.
+    Snapshot,
     /// Undo another run.
     Undo {
         /// That run.
@@ -168,6 +182,9 @@ impl std::fmt::Display for Goal {
                 let from = from.as_ref().map(|from| format!("{from} -> ")).unwrap_or_default();
                 write!(f, "{word} {from}{to}")
             }
+            Self::Migrate { pod, from, to: Some(to), empty } if from == to => {
+                write!(f, "{} {pod} on {to}", if *empty { "rebuild" } else { "migrate" })
+            }
             Self::Migrate { pod, from, to: Some(to), empty } => {
                 write!(f, "{} {pod} {from} -> {to}", if *empty { "rebuild" } else { "migrate" })
             }
@@ -176,6 +193,10 @@ impl std::fmt::Display for Goal {
             Self::Restart { pod } => write!(f, "restart {pod}"),
             Self::Rollout { held: true } => write!(f, "hold rollout"),
             Self::Rollout { held: false } => write!(f, "end rollout"),
+            Self::Resize(Resized::Volumes) => write!(f, "expand volumes"),
+            Self::Resize(Resized::Template) => write!(f, "recreate StatefulSet"),
+            Self::Resize(Resized::Containers) => write!(f, "resize containers"),
+            Self::Snapshot => write!(f, "snapshot volumes"),
             Self::Undo { of } => write!(f, "undo {of}"),
         }
     }
@@ -303,6 +324,34 @@ impl Plan {
     #[must_use]
     pub fn deletes_pod(&self, member: &PodName) -> bool {
         self.steps.iter().any(|step| matches!(&step.effect, Effect::DeletePod { pod, .. } if pod.name == member.0))
+    }
+
+    /// Whether it replaces its StatefulSet with one that has another uid.
+    #[must_use]
+    pub fn is_recreation(&self) -> bool {
+        self.goal == Goal::Resize(Resized::Template)
+    }
+
+    /// Creates another plan for the same database, with the same settings.
+    #[must_use]
+    pub fn sibling(&self, id: RunId, goal: Goal, steps: Vec<Step>) -> Self {
+        Self {
+            format: FORMAT,
+            id,
+            goal,
+            steps,
+            overrides: Vec::new(),
+            summary: String::new(),
+            notes: Vec::new(),
+            confirmations: Vec::new(),
+            write_pause: None,
+            failed_at: None,
+            interim_notes: Vec::new(),
+            unreachable: Vec::new(),
+            can_wait_from: None,
+            part_of: None,
+            ..self.clone()
+        }
     }
 
     /// Whether it has an override.

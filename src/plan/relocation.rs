@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ObjectRef, Permission, RunId};
-use crate::model::{ContainerName, PodName, RELOCATION_TAINT, copy_claim_name};
+use crate::model::{ContainerName, NodeName, PodName, RELOCATION_TAINT, copy_claim_name};
 
 /// The override of `undo` that returns a member to its old volumes, although it may have newer data on others.
 pub const OLD_VOLUME: &str = "old-volume";
@@ -41,6 +41,9 @@ pub struct Relocation {
     /// Whether nothing is copied: the new volumes are empty, and the member resyncs from the others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub empty: bool,
+    /// Whether a gate pod keeps the member unscheduled while it is down. A taint is enough only if both volumes are pinned to different nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub gated: bool,
 }
 
 impl RunId {
@@ -73,11 +76,38 @@ pub struct RelocatedClaim {
     pub volume: ObjectRef,
     /// The original reclaim policy of the PV: `Delete`.
     pub policy: String,
-    /// The size that the new volume needs, in bytes.
+    /// The size of the old volume or of its template, whichever is larger, in bytes.
     pub bytes: u64,
+    /// The new volume, if it has another class or size.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new: Option<NewVolume>,
+}
+
+/// A new volume that differs from the old one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NewVolume {
+    /// Its StorageClass.
+    pub class: String,
+    /// Its size, in bytes.
+    pub bytes: u64,
+    /// Whether that class has the reclaim policy `Retain`.
+    pub is_retained: bool,
 }
 
 impl RelocatedClaim {
+    /// The size of the new volume, in bytes.
+    #[must_use]
+    pub fn new_bytes(&self) -> u64 {
+        self.new.as_ref().map_or(self.bytes, |new| new.bytes)
+    }
+
+    /// The reclaim policy of the new volume: `Retain` if the old volume or the new class has it.
+    #[must_use]
+    pub fn new_policy(&self) -> &str {
+        if self.new.as_ref().is_some_and(|new| new.is_retained) { "Retain" } else { &self.policy }
+    }
+
     /// The name of the temporary PVC that provisions the new volume.
     #[must_use]
     pub fn copy_claim_name(&self) -> String {
@@ -86,6 +116,18 @@ impl RelocatedClaim {
 }
 
 impl Relocation {
+    /// Whether the new volumes are created on the node of the old ones.
+    #[must_use]
+    pub fn is_in_place(&self) -> bool {
+        self.source == self.target
+    }
+
+    /// The node on which the member must start; `None` if its new volumes may be usable on others.
+    #[must_use]
+    pub fn required_node(&self) -> Option<NodeName> {
+        (!self.gated).then(|| NodeName(self.target.node.name.clone()))
+    }
+
     /// The name of the pod that reads the old volumes.
     #[must_use]
     pub fn reader_pod(&self) -> String {
@@ -165,6 +207,13 @@ impl Stage {
                 format!("create {} on {target}, and two pods that copy the data", pluralize("a volume", "volumes"))
             }
             Self::Discard => format!("delete the copy pods, and the new PV unless {member} has used it"),
+            Self::BlockNode if relocation.gated => {
+                format!("taint node/{source}, and create a pod that keeps {member} unscheduled")
+            }
+            Self::UnblockNode if relocation.gated => "remove the taints and the gate pod".to_owned(),
+            Self::Reserve if relocation.is_in_place() => format!("unmount the new {volume}"),
+            Self::AwaitMember if relocation.gated => format!("wait for {member} to be ready"),
+            Self::Finalize if relocation.gated => format!("keep the old {volume}, no longer in use"),
             Self::Copy => format!("copy {names} to {target} while {member} runs"),
             Self::BlockNode => format!("taint node/{source} so that {member} is not scheduled there"),
             Self::UnblockNode => format!("remove the taints from node/{source} and node/{target}"),
@@ -174,10 +223,10 @@ impl Stage {
             }
             Self::Finish => "copy the remaining changes, and verify the copy".to_owned(),
             Self::Swap if relocation.empty => {
-                format!("bind {names} to the empty {volume} on {target}; {member} resyncs from the other members")
+                format!("bind {names} to the new {volume} on {target}; {member} resyncs from the other members")
             }
             Self::SwapBack if relocation.empty => {
-                format!("evict {member}, and bind {names} to {old} on {source} again")
+                format!("evict {member}, and bind {names} to {old} again")
             }
             Self::Reserve => format!("taint node/{target} to reserve it for {member}, and unmount the new {volume}"),
             Self::Swap => format!("bind {names} to the new {volume} on {target}"),

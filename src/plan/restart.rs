@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectRef, RequiredReads, Timeout, WorkloadRef};
+use super::{ObjectRef, RequiredReads, StorageChange, Timeout, WorkloadRef};
 use crate::model::{PodName, WorkloadName};
 
 /// The pods that a `restart` or a `rollout` replaces. Each of its runs stores this, so `resume` can plan the remaining ones.
@@ -24,6 +24,9 @@ pub struct RollingRestart {
     /// Whether the new template has other commands or volume mounts. A declaration that pods keep their roles is about the old one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changes_startup: bool,
+    /// The change of the volumes for which pods are replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<StorageChange>,
     /// The timeout of each step, if it is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_timeout: Option<Timeout>,
@@ -62,6 +65,10 @@ pub enum RestartKind {
     Rollout,
     /// Like `Rollout` for at most one member. The update strategy stays `OnDelete`.
     Canary,
+    /// Volumes are expanded. Only the members restart whose file system does not grow while it is mounted.
+    Expansion,
+    /// The members restart on copies of their volumes, with another class or size.
+    Migration,
 }
 
 impl RestartKind {
@@ -71,10 +78,15 @@ impl RestartKind {
         matches!(self, Self::Rollout | Self::Canary)
     }
 
-    /// The name of the command.
+    /// The name of the operation.
     #[must_use]
-    pub fn command(self) -> &'static str {
-        if self.is_rollout() { "rollout" } else { "restart" }
+    pub fn noun(self) -> &'static str {
+        match self {
+            Self::Member | Self::Database => "restart",
+            Self::Rollout | Self::Canary => "rollout",
+            Self::Expansion => "resize",
+            Self::Migration => "migration",
+        }
     }
 }
 

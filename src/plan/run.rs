@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, FORMAT, Goal, Plan, RunId, Stage, Step, Undo};
+use super::{Effect, FORMAT, Goal, Plan, Resized, RunId, Stage, Step, Undo};
 use crate::model::PodName;
 use crate::phrase::count;
 
@@ -283,7 +283,8 @@ impl Run {
     #[must_use]
     pub fn is_restart_without_leftovers(&self) -> bool {
         let Goal::Restart { pod } = &self.plan.goal else {
-            return matches!(self.plan.goal, Goal::Rollout { .. }) && self.progress(0) == Progress::Waiting;
+            return self.plan.goal == Goal::Resize(Resized::Volumes)
+                || matches!(self.plan.goal, Goal::Rollout { .. }) && self.progress(0) == Progress::Waiting;
         };
         let steps = || self.plan.steps.iter().enumerate();
         let is_deleted = steps().any(|(at, step)| {

@@ -2,6 +2,8 @@
 
 mod failed_primary;
 
+use super::helper;
+
 pub(super) use self::failed_primary::{
     check_scaled_away, check_sources, check_unreachable, find_failed_primary, unreachable_note, unreachable_replicas,
 };
@@ -251,37 +253,14 @@ fn demote_on_return(situation: &Situation<'_>, failed: &FailedPrimary, demote: S
 
 /// Rejoins the old primary as a replica, once its node is back.
 fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin: Rejoin) -> Vec<Step> {
-    let helper = crate::model::helper_pod_name(&failed.pod);
-    let gone = Check::HelperPodGone { helper: helper.clone() };
-    let delete_step = |requires: Vec<Check>, timeout| Step {
-        when: When::Always,
-        requires,
-        effect: Effect::DeleteHelperPod { helper: helper.clone(), member: failed.pod.clone() },
-        applied_when: AppliedWhen::Idempotent,
-        ensures: vec![gone.clone()],
-        undo: Undo::NotNeeded { why: "the helper pod is no longer needed".to_owned() },
-        timeout,
+    let delete_step = |requires, timeout| Step { requires, timeout, ..helper::delete_step(&failed.pod) };
+    let pod = HelperPod {
+        claims: failed.claims.clone(),
+        ..helper::pod(&failed.pod, &failed.node, &failed.container, &rejoin)
     };
-    let Rejoin { description, operation, input, port, timeout, why, rejoined_when, after } = rejoin;
-    let run_helper = Step {
-        when: When::Always,
-        requires: vec![fenced_check(situation, failed)],
-        effect: Effect::RunHelperPod(Box::new(HelperPod {
-            name: helper.clone(),
-            member: failed.pod.clone(),
-            claims: failed.claims.clone(),
-            node: failed.node.clone(),
-            container: failed.container.clone(),
-            description,
-            operation,
-            input,
-            port,
-        })),
-        applied_when: AppliedWhen::Idempotent,
-        ensures: vec![Check::HelperPodSucceeded { helper: helper.clone() }],
-        undo: Undo::Impossible { why },
-        timeout,
-    };
+    let Rejoin { timeout, why, rejoined_when, after, .. } = rejoin;
+    let requires = vec![fenced_check(situation, failed)];
+    let run_helper = Step { requires, ..helper::run_step(pod, Undo::Impossible { why }, timeout) };
     let mut steps = Vec::new();
     // With a ready node, the fencing already waited until the pod had stopped.
     if !failed.node_ready {

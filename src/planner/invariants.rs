@@ -63,7 +63,12 @@ fn invariants_of_goal(plan: &Plan, index: usize) -> Vec<Check> {
         }
         Goal::Promote { from: None, to, .. } => vec![no_second_primary(plan, to, None)],
         // Their steps have all conditions in `requires`.
-        Goal::Finish { .. } | Goal::Restart { .. } | Goal::Rollout { .. } | Goal::Undo { .. } => Vec::new(),
+        Goal::Finish { .. }
+        | Goal::Resize(_)
+        | Goal::Snapshot
+        | Goal::Restart { .. }
+        | Goal::Rollout { .. }
+        | Goal::Undo { .. } => Vec::new(),
     }
 }
 
@@ -105,6 +110,8 @@ pub fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
         | Goal::ScaleDown { .. }
         | Goal::ScaleUp { .. }
         | Goal::Finish { .. }
+        | Goal::Resize(_)
+        | Goal::Snapshot
         | Goal::Restart { .. }
         | Goal::Rollout { .. }
         | Goal::Undo { .. } => return None,

@@ -1,11 +1,10 @@
 //! Evaluates the checks of a plan.
 
 use super::objections::{scale_down_objections, without_overridden};
-use super::{Situation, clients, failover, migrate, promote, restart, scale_down, scale_up};
+use super::{Situation, clients, failover, migrate, promote, resize, restart, scale_down, scale_up};
 use crate::analyze::Criteria;
 use crate::model::{
-    AddressList, Claim, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource,
-    Snapshot,
+    AddressList, Code, HELPER_LABEL, Known, Node, NodeName, Outcome, Phase, Pod, PodName, Probe, Resource, Snapshot,
 };
 use crate::plan::{
     Check, Effect, Goal, Measure, NEW_VOLUME, OLD_VOLUME, ObjectRef, Objection, ObjectionKind, Plan, RunId, Verdict,
@@ -93,6 +92,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::NodeStable { node } => judge_objections(migrate::check_node_stable(situation, &node.uid).as_slice()),
         Check::VolumeGone { volume } => is_volume_deleted(situation.snapshot, volume),
         Check::OtherPrimary { pod } => has_other_primary(situation, pod),
+        Check::VolumeReachable { volume } => is_volume_reachable(situation.snapshot, volume),
         Check::VolumeKept { volume } => is_volume_kept(situation.snapshot, volume),
         Check::SafeToRemove { pod } => is_safe_to_remove(situation, pod, plan),
         Check::SafeToAdd { pod, revision, deletes_pvcs } => {
@@ -111,21 +111,15 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Reattached { pod, from, to, volumes } => {
             migrate::is_reattached(situation, pod, from, to.as_ref(), volumes)
         }
-        Check::ScheduledOn { pod, to, claims } => is_scheduled_on(situation, pod, to, claims),
-        Check::RunsOn { pod, to, claims } => {
-            is_scheduled_on(situation, pod, to, claims).and(has_started(situation, pod, to))
-        }
-        Check::Cordoned { node, cordoned } => {
-            let mismatch = if *cordoned { "is not cordoned" } else { "is cordoned" };
-            judge_node(situation, node, |found| if found.unschedulable == *cordoned { None } else { Some(mismatch) })
-        }
-        Check::NodeReady { node } => {
-            judge_node(situation, node, |found| if found.is_ready() { None } else { Some("is NotReady") })
-        }
+        Check::ScheduledOn { pod, to, claims } => migrate::is_scheduled_on(situation, pod, to.as_ref(), claims),
+        Check::RunsOn { pod, to, claims } => migrate::runs_on(situation, pod, to.as_ref(), claims),
+        Check::OtherCopies { pod } => judge_objections(migrate::check_other_copies(situation, pod).as_slice()),
+        Check::Resize(check) => resize::judge(check, plan, situation),
+        Check::Cordoned { node, cordoned } => is_cordoned(situation, node, *cordoned),
+        Check::NodeReady { node } => judge_node(situation, node, |found| (!found.is_ready()).then_some("is NotReady")),
         Check::NodeUnreachable { node, since } => migrate::is_unreachable(situation, node, *since),
         Check::OutOfService { node, tainted } => {
-            let mismatch =
-                if *tainted { "does not have the out-of-service taint" } else { "has the out-of-service taint" };
+            let mismatch = if *tainted { "has no out-of-service taint" } else { "has the out-of-service taint" };
             judge_node(situation, node, |found| (found.is_out_of_service() != *tainted).then_some(mismatch))
         }
         Check::NotScheduled { member, terminating } => is_not_scheduled(situation, member, terminating.as_ref()),
@@ -138,7 +132,10 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::WhileOnNode { pod, node, .. } if is_evicted(situation, pod, node, false) == Verdict::Holds => {
             Verdict::Holds
         }
-        Check::WhileOnNode { check, .. } | Check::UnlessScaledDown { check, .. } => judge_check(check, plan, situation),
+        Check::WhileReleased { volume, .. } if is_reserved_again(situation.snapshot, volume) => Verdict::Holds,
+        Check::WhileReleased { check, .. }
+        | Check::WhileOnNode { check, .. }
+        | Check::UnlessScaledDown { check, .. } => judge_check(check, plan, situation),
         Check::Engine(check) => match situation.snapshot.gap(Resource::Pods) {
             // An engine compares all members.
             Some(gap) => Verdict::unknown(gap.to_string()),
@@ -147,11 +144,9 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
     }
 }
 
-fn has_started(situation: &Situation<'_>, pod: &PodName, node: &NodeName) -> Verdict {
-    match situation.pod(pod) {
-        Some(found) if found.is_ready() => Verdict::Holds,
-        Some(_) | None => Verdict::not_yet(format!("{pod} is starting on {node}")),
-    }
+fn is_reserved_again(snapshot: &Snapshot, volume: &ObjectRef) -> bool {
+    let Known::Value(Some(found)) = snapshot.volume(&volume.uid) else { return false };
+    found.phase != "Released" || found.claim.as_ref().is_some_and(|claim| claim.uid.is_empty())
 }
 
 fn are_other_roles_known(situation: &Situation<'_>, pods: &[PodName]) -> Verdict {
@@ -332,35 +327,6 @@ fn is_not_scheduled(situation: &Situation<'_>, member: &PodName, terminating: Op
     })
 }
 
-/// Whether a member is scheduled on a node with new volumes.
-fn is_scheduled_on(situation: &Situation<'_>, name: &PodName, to: &NodeName, before: &[ObjectRef]) -> Verdict {
-    for resource in [Resource::Pods, Resource::Claims] {
-        if let Some(gap) = situation.snapshot.gap(resource) {
-            return Verdict::unknown(gap.to_string());
-        }
-    }
-    let namespace = &situation.workload.meta.namespace;
-    for claim_ref in before {
-        let has_name = |claim: &&Claim| claim.meta.namespace == *namespace && claim.meta.name == claim_ref.name;
-        match situation.snapshot.claims.iter().find(has_name) {
-            // A terminating PVC is `Lost` once its volume is reserved for the next one.
-            Some(claim)
-                if claim.meta.uid != claim_ref.uid && (claim.phase == "Bound" || claim.meta.deleting.is_some()) => {}
-            Some(_) | None => {
-                return Verdict::not_yet(format!("pvc/{} is not bound to its new volume yet", claim_ref.name));
-            }
-        }
-    }
-    match situation.pod(name) {
-        Some(pod) if pod.node.as_ref().is_some_and(|node| node != to) => {
-            Verdict::broken(format!("{name} is not on {to} but on another node"))
-        }
-        Some(pod) if pod.node.is_some() => Verdict::Holds,
-        Some(_) => Verdict::not_yet(format!("{name} is not scheduled yet")),
-        None => Verdict::not_yet(format!("{name} is not created yet")),
-    }
-}
-
 fn helper_pod<'a>(situation: &Situation<'a>, name: &str) -> Known<Option<&'a Pod>> {
     let is_helper = |pod: &&Pod| pod.meta.name == name && pod.meta.labels.contains_key(HELPER_LABEL);
     situation.snapshot.found(Resource::Pods, situation.snapshot.pods.iter().find(is_helper))
@@ -437,12 +403,26 @@ fn has_other_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     }
 }
 
+fn is_cordoned(situation: &Situation<'_>, node: &ObjectRef, cordoned: bool) -> Verdict {
+    let mismatch = if cordoned { "is not cordoned" } else { "is cordoned" };
+    judge_node(situation, node, |found| (found.unschedulable != cordoned).then_some(mismatch))
+}
+
 fn is_volume_kept(snapshot: &Snapshot, volume_ref: &ObjectRef) -> Verdict {
     match snapshot.volume(&volume_ref.uid) {
         Known::Unknown(why) => Verdict::unknown(why),
         Known::Value(Some(one)) if one.meta.deleting.is_none() => Verdict::Holds,
         Known::Value(_) => Verdict::broken(format!("pv/{} was deleted, with its data", volume_ref.name)),
     }
+}
+
+fn is_volume_reachable(snapshot: &Snapshot, volume: &ObjectRef) -> Verdict {
+    let Known::Value(Some(found)) = snapshot.volume(&volume.uid) else { return is_volume_kept(snapshot, volume) };
+    let mut ready = snapshot.nodes.iter().filter(|node| node.is_ready());
+    if found.node_terms.is_empty() || ready.any(|node| found.node_terms.iter().any(|term| term.matches(node))) {
+        return Verdict::Holds;
+    }
+    Verdict::broken(format!("no node of pv/{} is known to be ready: the member could not start", volume.name))
 }
 
 fn is_claim_deleted(snapshot: &Snapshot, claim_ref: &ObjectRef) -> Verdict {

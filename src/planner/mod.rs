@@ -8,6 +8,7 @@
 //!             promote      the candidates and the plan of a promotion
 //!             migrate      the plan of a migration
 //!             restart      the order and the plans of a rolling restart
+//!             resize       the plans for larger volumes, another template, and CPU and memory
 //!             judge        whether a check holds
 //! Plan     -> verified     whether the operation was tested on a real cluster of the engine
 //!             scope        whether it changes only its own StatefulSet
@@ -18,6 +19,7 @@
 mod clients;
 mod failover;
 mod gitops;
+mod helper;
 mod invariants;
 mod judge;
 mod members;
@@ -25,6 +27,7 @@ mod migrate;
 mod objections;
 mod old_primary;
 mod promote;
+mod resize;
 mod restart;
 mod scale_down;
 mod scale_up;
@@ -37,6 +40,10 @@ pub use invariants::{ROLES_CONFIRMED, UNKNOWN_ROLE, invariants, roles_known};
 pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use migrate::{Migrate, Strategy, finish, migrate, migration_state};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
+pub use resize::{
+    ContainerResize, ContainerSizes, Quota, check_fit, check_quotas, plan_recreation, resize_containers, storage_notes,
+    usage_probe,
+};
 pub use restart::{Action, Restart, outline, plan_action, select_pods};
 pub use scale_down::{ScaleDown, scale_down};
 pub use scale_up::{ScaleUp, scale_up};
@@ -70,6 +77,7 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("gitops", "GitOps or Helm may revert the change: Git or the chart still has the old value"),
     ("host-path", "data in hostPath volumes is not moved"),
     ("lag", "the remaining replicas may be behind"),
+    ("less-memory", "the server is killed if its buffers or its heap no longer fit into its memory limit"),
     ("logical-slots", "subscribers of logical replication lose their position"),
     (
         "new-volume",

@@ -71,12 +71,14 @@ kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolum
 pub(super) fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let subject = format!("pod/{member}");
     let finding =
-        situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject)?;
-    Some(
-        Objection::new("emptyPrimary", ObjectionKind::Permanent, finding.message.clone(), finding.why.clone())
-            .hint("enable persistence, or run a switchover first: `kubectl stateful promote`")
-            .allow("empty-primary"),
-    )
+        situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject);
+    let objection = match finding {
+        Some(finding) => Objection::new("emptyPrimary", ObjectionKind::Permanent, &finding.message, &finding.why),
+        // The settings of a running server do not show which file its next start reads.
+        None => check_restart(situation, member).filter(|_| situation.is_primary(member))?,
+    };
+    let hint = "run a switchover first, or make sure that the configuration of its next start loads the saved data";
+    Some(objection.hint(hint).allow("empty-primary"))
 }
 
 /// A member that is down could not save its latest data.
@@ -101,7 +103,7 @@ pub(super) fn check_not_deleting(situation: &Situation<'_>) -> Option<Objection>
 }
 
 /// Refuses if the resources that all other checks need could not be read.
-fn check_required_reads(situation: &Situation<'_>) -> Vec<Objection> {
+pub(super) fn check_required_reads(situation: &Situation<'_>) -> Vec<Objection> {
     let gaps = [Resource::Pods, Resource::Claims].into_iter().filter_map(|needed| situation.snapshot.gap(needed));
     gaps.map(|gap| Objection::new("notRead", ObjectionKind::Unknown, gap.to_string(), "unknown counts as unsafe"))
         .collect()

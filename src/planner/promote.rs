@@ -437,7 +437,10 @@ fn check_rollout(rollout: &Rollout) -> Option<Objection> {
         Rollout::Stuck { pod, .. } => format!("a rollout is stuck at {pod}"),
     };
     let rule = "pods must not be replaced during a promotion";
-    Some(Objection::new("rollout", ObjectionKind::Transient, measured, rule).hint("finish the rollout first"))
+    Some(
+        Objection::new("rollout", ObjectionKind::Transient, measured, rule)
+            .hint("finish the rollout first, or go back with `kubectl stateful rollout --to-revision`"),
+    )
 }
 
 fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {

@@ -4,7 +4,7 @@ use super::old_primary::SAFE_RESTART_ANNOTATION;
 use crate::analyze::{POD_NAME_LABEL, group_by_objects, is_primary_label, selects_labels};
 use crate::engine;
 use crate::model::{AddressList, Pod, PodName, Snapshot, Volume, Workload, helper_pod_name, is_name, parse_ordinal};
-use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads};
+use crate::plan::{Effect, EndpointTarget, ObjectRef, Plan, Relocation, RequiredReads, ResizeEffect};
 
 /// The override for a stored plan that refers to something whose relation to its StatefulSet cannot be verified.
 pub const OUT_OF_SCOPE: &str = "out-of-scope";
@@ -48,6 +48,12 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         require(removed.is_none_or(|pod| is_member(pod)), format!("{operation} is not about a member"))?;
     }
     let is_planned_by_this_program = match effect {
+        // The scope of a recreation cannot be checked while its StatefulSet is deleted.
+        Effect::Resize(ResizeEffect::Recreate(_, planned)) => {
+            planned.revision.name.rsplit_once('-').is_none_or(|(set, _)| set == workload.name.0)
+                && ["metadata", "spec"].iter().all(|field| planned.manifest[field].is_object())
+        }
+        _ if plan.is_recreation() => false,
         Effect::SetServiceSelector { key, .. } => key == POD_NAME_LABEL,
         Effect::ReplaceEndpoint { list, .. } => is_name(&list.name),
         Effect::Label { key, from, to, .. } => from.iter().chain(to).any(|value| is_primary_label(key, value)),
@@ -62,7 +68,9 @@ fn validate_effect(plan: &Plan, effect: &Effect) -> Result<(), String> {
         Effect::Pipe { from, into, .. } => engine::is_pipe(&from.operation, &into.operation),
         Effect::PipeToNewPod { from, operation, .. } => engine::is_pipe(&from.operation, operation),
         Effect::DeleteHelperPod { helper, member } => *helper == helper_pod_name(member),
-        Effect::SetReplicas { .. }
+        Effect::Resize(_)
+        | Effect::SnapshotClaims { .. }
+        | Effect::SetReplicas { .. }
         | Effect::Command { .. }
         | Effect::Poll { .. }
         | Effect::Coordinate { .. }
@@ -126,7 +134,9 @@ fn nodes_of(effect: &Effect) -> Vec<&ObjectRef> {
         vec![node]
     } else if let Effect::Relocate { relocation, .. } = effect {
         vec![&relocation.source.node]
-    } else if let Effect::RunHelperPod(helper) = effect {
+    } else if let Effect::RunHelperPod(helper) = effect
+        && !helper.on_new_volumes
+    {
         vec![&helper.node]
     } else {
         Vec::new()
@@ -149,14 +159,21 @@ impl Scope<'_> {
         let nodes = nodes_of(effect).into_iter().filter(|node| !self.is_own_node(node));
         let mut found: Vec<String> = hosts.chain(nodes.map(|node| format!("node/{}", node.name))).collect();
         match effect {
-            Effect::DeleteClaim { claim } if !self.is_own_claim(&claim.name) => {
-                found.push(format!("pvc/{}", claim.name));
+            Effect::DeleteClaim { claim } => found.extend(self.foreign_claim(claim)),
+            Effect::Resize(ResizeEffect::Claims { claims, .. }) => {
+                found.extend(claims.iter().filter_map(|claim| self.foreign_claim(claim)));
+            }
+            Effect::SnapshotClaims { claims } => {
+                let is_mounted =
+                    |claim: &&ObjectRef| self.pods().flat_map(|pod| &pod.claims).any(|(_, name)| name.0 == claim.name);
+                let others = claims.iter().map(|(claim, _)| claim).filter(|claim| !is_mounted(claim));
+                found.extend(others.filter_map(|claim| self.foreign_claim(claim)));
             }
             Effect::DeleteVolume { volume, .. } => found.extend(self.foreign_volume(volume, None)),
             Effect::Relocate { relocation, .. } => {
                 found.extend(relocation.image.iter().map(|image| format!("the image {image}")));
                 for one in &relocation.claims {
-                    found.extend((!self.is_own_claim(&one.claim.name)).then(|| format!("pvc/{}", one.claim.name)));
+                    found.extend(self.foreign_claim(&one.claim));
                     found.extend(self.foreign_volume(&one.volume, Some(&one.claim.name)));
                 }
             }
@@ -186,6 +203,10 @@ impl Scope<'_> {
             .claim_templates
             .iter()
             .any(|template| member(&template.name).and_then(|pod| self.workload.ordinal_of(pod)).is_some())
+    }
+
+    fn foreign_claim(&self, claim: &ObjectRef) -> Option<String> {
+        (!self.is_own_claim(&claim.name)).then(|| format!("pvc/{}", claim.name))
     }
 
     fn is_own_volume(&self, volume: &Volume) -> bool {

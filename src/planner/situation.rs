@@ -223,7 +223,8 @@ impl<'a> Situation<'a> {
     }
 
     /// The volumes that migrations of a member have retained.
-    pub(super) fn retained_volumes(&self, member: &PodName) -> Vec<&'a Volume> {
+    #[must_use]
+    pub fn retained_volumes(&self, member: &PodName) -> Vec<&'a Volume> {
         let namespace = &self.workload.meta.namespace;
         let label = retained_for(namespace, member);
         let labelled = self.snapshot.volumes.iter().filter(|one| one.meta.labels.get(RETAINED_LABEL) == Some(&label));
@@ -274,6 +275,14 @@ impl<'a> Situation<'a> {
     pub(super) fn of_set(&self, set: &Workload) -> Option<Self> {
         let criteria = Criteria { max_lag_bytes: self.max_lag_bytes, engine: Some(self.engine.name.to_owned()) };
         Self::new(self.snapshot, &set.meta.uid, self.container, &criteria)
+    }
+
+    /// The container of the server in the pod template.
+    #[must_use]
+    pub fn server_container(&self) -> Option<ContainerName> {
+        let of_pod = self.snapshot.pods_of(&[self.workload]).first().and_then(|pod| self.container(pod));
+        let first = || self.workload.template.containers.first().map(|container| container.name.clone());
+        self.container.map(ContainerName::from).or(of_pod).or_else(first)
     }
 
     /// The container in which to run commands.

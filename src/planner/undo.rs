@@ -4,11 +4,11 @@ use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
 use crate::engine::MemberServer;
-use crate::model::{NodeName, PodName};
+use crate::model::PodName;
 use crate::phrase::kubectl;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, FORMAT, Goal, ObjectRef, Plan, Progress, RestartCheck, Run, RunId, Step,
-    Timeout, UNVERIFIED, Undo, When,
+    AppliedWhen, Check, Effect, EngineCheck, Goal, ObjectRef, Plan, Progress, ResizeCheck, ResizeEffect, Resized,
+    RestartCheck, Run, RunId, Stage, Step, Timeout, UNVERIFIED, Undo, When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -73,26 +73,31 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     if let Some((first, kept)) = steps.first_mut().zip(kept).filter(|(first, kept)| !first.requires.contains(kept)) {
         first.requires.push(kept);
     }
+    if let Some(first) = steps.first_mut().filter(|_| !run.is_unfinished()) {
+        first.requires.extend(can_return(&run.plan));
+    }
+    if run.plan.goal == Goal::Resize(Resized::Containers) {
+        notes.push("if the server has grown beyond its previous memory limit, it may be killed".to_owned());
+    }
     steps.extend(disconnect_from_candidate(run));
     Plan {
-        format: FORMAT,
-        id,
         made_at: now,
-        goal: Goal::Undo { of: run.plan.id.clone() },
-        steps,
         // The risks that were accepted for the run are not those of its undo.
         overrides: run.plan.overrides.iter().filter(|word| *word == UNVERIFIED).cloned().collect(),
-        summary: String::new(),
         notes,
-        confirmations: Vec::new(),
-        write_pause: None,
-        failed_at: None,
-        interim_notes: Vec::new(),
-        unreachable: Vec::new(),
-        can_wait_from: None,
-        part_of: None,
-        ..run.plan.clone()
+        ..run.plan.sibling(id, Goal::Undo { of: run.plan.id.clone() }, steps)
     }
+}
+
+/// The conditions under which the state before a finished run works again.
+fn can_return(plan: &Plan) -> Vec<Check> {
+    // During a later rollout, the pods could not be marked as updated.
+    if plan.goal == Goal::Resize(Resized::Containers) {
+        return vec![Check::Restart(RestartCheck::Updated(plan.workload.clone()))];
+    }
+    let rebuild = plan.stage(Stage::Swap).filter(|(_, relocation)| relocation.empty);
+    let claims = rebuild.into_iter().flat_map(|(_, relocation)| &relocation.claims);
+    claims.map(|one| Check::VolumeReachable { volume: one.volume.clone() }).collect()
 }
 
 /// Whether a step of a scale-down leaves a member that could only return as a new one, which may start a second primary or cluster.
@@ -171,13 +176,15 @@ fn undo_preconditions(step: &Step, when: When) -> Vec<Check> {
     let also_guards_undo = |check: &&Check| {
         // A failover manager may start a failover of its own while the primary is fenced.
         matches!(check, Check::Engine(check) if check.code == EngineCheck::REPORTED_AS_PRIMARY)
-            || matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. })
+            || matches!(check, Check::VolumeKept { .. } | Check::OtherPrimary { .. } | Check::OtherCopies { .. })
     };
     let kept = step.requires.iter().filter(also_guards_undo).cloned();
     let still_replicating = if when == When::Always { still_replicating(step) } else { Vec::new() };
     let unused = if let (Undo::PointOfNoReturn { .. }, Effect::Relocate { relocation, .. }) = (&step.undo, &step.effect)
     {
         Some(Check::NewVolumesUnused(relocation.clone()))
+    } else if let Effect::Resize(ResizeEffect::Recreate(..)) = &step.effect {
+        Some(Check::Resize(ResizeCheck::NotDeleted))
     } else {
         None
     };
@@ -205,14 +212,16 @@ fn claims_kept(run: &Run, step: &Step) -> Option<Check> {
 /// The checks that a rebuilt member replicates. They are repeated before every attempt, so they must end when the undo has evicted it.
 fn still_replicating(step: &Step) -> Vec<Check> {
     let Effect::Relocate { relocation, .. } = &step.effect else { return Vec::new() };
-    let until_evicted = |check: &Check| Check::WhileOnNode {
-        pod: relocation.member.clone(),
-        node: NodeName(relocation.target.node.name.clone()),
-        check: Box::new(check.clone()),
+    let until_evicted = |check: &Check| {
+        let check = Box::new(check.clone());
+        match relocation.required_node() {
+            Some(node) => Some(Check::WhileOnNode { pod: relocation.member.clone(), node, check }),
+            None => Some(Check::WhileReleased { volume: relocation.claims.first()?.volume.clone(), check }),
+        }
     };
     step.ensures
         .iter()
         .filter(|check| relocation.empty && matches!(check, Check::Engine(_)))
-        .map(until_evicted)
+        .filter_map(until_evicted)
         .collect()
 }

@@ -12,11 +12,12 @@ use crate::plan::{Goal, Objection, ObjectionKind, Plan, UNVERIFIED};
 /// If the engine was never tested and `unverified` is not set.
 pub fn require_verified_engine(mut plan: Plan, unverified: bool) -> Result<Plan, Refusal> {
     let is_untested = |engine: &&Engine| match plan.goal {
+        Goal::Migrate { empty: true, .. } => !engine::is_rebuild_verified(engine),
         Goal::ScaleDown { .. } | Goal::Promote { .. } | Goal::Migrate { .. } | Goal::Restart { .. } => {
             !engine.is_verified
         }
         Goal::ScaleUp { .. } => !engine::is_addition_verified(engine),
-        Goal::Finish { .. } | Goal::Rollout { .. } | Goal::Undo { .. } => false,
+        Goal::Finish { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } | Goal::Undo { .. } => false,
     };
     let Some(engine) = engine::by_name(&plan.engine).filter(is_untested) else {
         return Ok(plan);

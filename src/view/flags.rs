@@ -26,8 +26,14 @@ impl CommandFlags {
     /// Adds them to a command of kubectl, or to each of several. Other text is returned unchanged, and so is the mere name of a subcommand: `kubectl apply`.
     #[must_use]
     pub fn add_to_command(&self, command: &str) -> String {
-        if let Some((first, rest)) = command.split_once(" && kubectl ") {
-            return format!("{} && {}", self.add_to_command(first), self.add_to_command(&format!("kubectl {rest}")));
+        for operator in ["&&", "|"] {
+            if let Some((first, rest)) = command.split_once(&format!(" {operator} kubectl ")) {
+                return format!(
+                    "{} {operator} {}",
+                    self.add_to_command(first),
+                    self.add_to_command(&format!("kubectl {rest}"))
+                );
+            }
         }
         let Some((verb, _)) = command.strip_prefix("kubectl ").and_then(|rest| rest.split_once(' ')) else {
             return command.to_owned();

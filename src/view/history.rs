@@ -70,6 +70,8 @@ fn operation(goal: &Goal) -> String {
         | Goal::Migrate { .. }
         | Goal::Restart { .. }
         | Goal::Rollout { .. }
+        | Goal::Resize(_)
+        | Goal::Snapshot
         | Goal::Finish { .. } => goal.to_string(),
         Goal::Undo { .. } => "undo".to_owned(),
     }

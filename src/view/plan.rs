@@ -57,16 +57,8 @@ pub fn plan(plan: &Plan, detail: Detail, screen: &Screen) -> String {
 
 /// The markers before and after the steps with downtime.
 fn downtime_markers(plan: &Plan) -> (String, String) {
-    match &plan.goal {
-        Goal::Migrate { pod, .. } => (format!("{pod} goes down"), format!("{pod} is up again")),
-        Goal::ScaleDown { .. }
-        | Goal::ScaleUp { .. }
-        | Goal::Promote { .. }
-        | Goal::Finish { .. }
-        | Goal::Restart { .. }
-        | Goal::Rollout { .. }
-        | Goal::Undo { .. } => ("writes pause".to_owned(), "writes resume".to_owned()),
-    }
+    let Goal::Migrate { pod, .. } = &plan.goal else { return ("writes pause".to_owned(), "writes resume".to_owned()) };
+    (format!("{pod} goes down"), format!("{pod} is up again"))
 }
 
 /// Writes the differences between two plans, a line each.
@@ -123,6 +115,12 @@ fn headline(plan: &Plan) -> String {
         Goal::Promote { from: Some(from), to, failover } => {
             format!("{} from {from} to {to}", if *failover { "failover" } else { "switchover" })
         }
+        Goal::Migrate { pod, from, to: Some(to), empty } if from == to => {
+            format!(
+                "{} new volumes on {to}",
+                if *empty { format!("rebuild {pod} with") } else { format!("copy {pod} to") }
+            )
+        }
         Goal::Migrate { pod, from, to: Some(to), empty: true } => {
             format!("rebuild {pod} with empty volumes on {to}; its volumes on {from} are kept")
         }
@@ -131,7 +129,7 @@ fn headline(plan: &Plan) -> String {
         }
         Goal::Migrate { pod, from, to: None, .. } => format!("migrate {pod} and its volumes off {from}"),
         Goal::Finish { pod } => format!("clean up after the migration of {pod}"),
-        Goal::Restart { .. } | Goal::Rollout { .. } => plan.goal.to_string(),
+        Goal::Restart { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } => plan.goal.to_string(),
         Goal::Undo { of } => format!("undo run {of}"),
     };
     let headline =

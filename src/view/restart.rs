@@ -31,6 +31,14 @@ pub struct Action {
     pub plan: Option<Plan>,
 }
 
+impl Action {
+    /// An action that its effects describe.
+    #[must_use]
+    pub fn of(plan: Plan) -> Self {
+        Self { description: effects(&plan), plan: Some(plan) }
+    }
+}
+
 impl Outline {
     /// The plans that are known now.
     pub fn plans(&self) -> impl Iterator<Item = &Plan> {
@@ -64,7 +72,7 @@ pub fn outline(outline: &Outline, detail: Detail, screen: &Screen) -> String {
 
 /// The parts of a plan that the description of its action does not imply.
 fn particulars(plan: &Plan) -> Vec<String> {
-    let is_restart = matches!(plan.goal, Goal::Restart { .. });
+    let is_restart = matches!(plan.goal, Goal::Restart { .. } | Goal::Migrate { .. });
     let steps = plan.steps.iter().filter(|step| is_restart && !step.effect.operations().is_empty());
     let texts = [&plan.summary].into_iter().chain(&plan.notes).chain(&plan.interim_notes);
     steps.map(|step| step.effect.to_string()).chain(texts.filter(|text| !text.is_empty()).cloned()).collect()
@@ -93,11 +101,18 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
                 if has_deleted_pod(run) { format!("; {from} restarted as a replica") } else { String::new() };
             format!("switchover from {from} to {to}{}{restarted}", pause.unwrap_or_default())
         }
+        // GitOps or a webhook may have kept the old template, which the end of the resize checks.
+        Goal::Resize(_) if plan.is_recreation() => "the StatefulSet is recreated, and its pods kept running".to_owned(),
+        Goal::Migrate { pod, .. } => {
+            let down = write_pause.map(|pause| format!(": down for at most {:.1} s", pause.as_secs_f64()));
+            format!("{pod} migrated{}", down.unwrap_or_default())
+        }
         Goal::Promote { .. }
         | Goal::Rollout { .. }
+        | Goal::Resize(_)
+        | Goal::Snapshot
         | Goal::ScaleDown { .. }
         | Goal::ScaleUp { .. }
-        | Goal::Migrate { .. }
         | Goal::Finish { .. }
         | Goal::Undo { .. } => format!("done: {}", effects(plan)),
     }
@@ -112,5 +127,8 @@ fn has_deleted_pod(run: &Run) -> bool {
 /// The steps of a short plan in one sentence.
 #[must_use]
 pub fn effects(plan: &Plan) -> String {
-    plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>().join("; ")
+    // The other steps of a recreation only change temporary settings.
+    let shown = plan.steps.iter().filter(|step| !plan.is_recreation() || step.undo.is_final());
+    let separator = if matches!(plan.goal, Goal::Resize(_)) { ", then " } else { "; " };
+    shown.map(|step| step.effect.to_string()).collect::<Vec<_>>().join(separator)
 }

@@ -79,6 +79,8 @@ struct Container {
     image: String,
     #[prost(string, repeated, tag = "3")]
     command: Vec<String>,
+    #[prost(string, repeated, tag = "4")]
+    args: Vec<String>,
     #[prost(message, repeated, tag = "6")]
     ports: Vec<Port>,
     #[prost(message, repeated, tag = "7")]
@@ -273,7 +275,8 @@ impl From<Container> for model::ContainerSpec {
             env_names: convert_all(raw.env),
             mounts: convert_all(raw.volume_mounts),
             readiness_probe: raw.readiness_probe.is_some(),
-            uses_image_entrypoint: raw.command.is_empty(),
+            uses_image_entrypoint: raw.command.is_empty()
+                && !raw.args.first().is_some_and(|first| model::is_other_program(first)),
         }
     }
 }

@@ -86,6 +86,8 @@ struct PdbSpec {
     selector: Option<LabelSelector>,
     #[prost(message, optional, tag = "3")]
     max_unavailable: Option<IntOrString>,
+    #[prost(string, optional, tag = "4")]
+    unhealthy_pod_eviction_policy: Option<String>,
 }
 
 #[derive(Clone, PartialEq, prost::Message, Deserialize, Serialize)]
@@ -118,6 +120,7 @@ impl Object for Pdb {
             selector: spec.selector.map(Into::into).unwrap_or_default(),
             min_available: spec.min_available.map(|value| value.to_text()),
             max_unavailable: spec.max_unavailable.map(|value| value.to_text()),
+            always_evicts_unready: spec.unhealthy_pod_eviction_policy.as_deref() == Some("AlwaysAllow"),
             disruptions_allowed: status.disruptions_allowed,
             current_healthy: status.current_healthy,
             desired_healthy: status.desired_healthy,

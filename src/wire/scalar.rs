@@ -54,30 +54,9 @@ impl<'de> Deserialize<'de> for Quantity {
     }
 }
 
-/// The factors of the suffixes. Two-letter ones come first: `Mi` must not match `i` or `M`.
-const SUFFIXES: &[(&str, f64)] = &[
-    ("Ki", 1024.0),
-    ("Mi", 1_048_576.0),
-    ("Gi", 1_073_741_824.0),
-    ("Ti", 1_099_511_627_776.0),
-    ("Pi", 1_125_899_906_842_624.0),
-    ("Ei", 1_152_921_504_606_846_976.0),
-    ("n", 1e-9),
-    ("u", 1e-6),
-    ("m", 1e-3),
-    ("k", 1e3),
-    ("M", 1e6),
-    ("G", 1e9),
-    ("T", 1e12),
-    ("P", 1e15),
-    ("E", 1e18),
-];
-
 /// Parses a quantity of Kubernetes to whole bytes; `None` if it is invalid or negative.
 pub(crate) fn parse_bytes(text: &str) -> Option<u64> {
-    let (number, factor) =
-        SUFFIXES.iter().find_map(|(suffix, factor)| Some((text.strip_suffix(suffix)?, *factor))).unwrap_or((text, 1.0));
-    let bytes = (number.parse::<f64>().ok()? * factor).ceil();
+    let bytes = crate::model::parse_quantity(text)?.ceil();
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the range is checked")]
     (bytes.is_finite() && (0.0..18e18).contains(&bytes)).then_some(bytes as u64)
 }

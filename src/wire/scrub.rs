@@ -3,6 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::Object;
+use crate::model::is_other_program;
 
 /// The annotations whose values are read.
 const ANNOTATIONS: &[&str] = &[
@@ -67,6 +68,9 @@ fn remove_free_text(value: &mut Value, parent: &str) {
             // The output of containers, and errors of the runtime that quote their commands.
             if ["status", "terminated", "waiting"].contains(&parent) {
                 fields.remove("message");
+            }
+            if fields.remove("args").is_some_and(|args| args[0].as_str().is_some_and(is_other_program)) {
+                fields.insert("args".to_owned(), json!([REMOVED]));
             }
             fields.iter_mut().for_each(|(name, field)| remove_free_text(field, name));
         }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::meta::{Condition, ObjectMeta, ObjectReference, Requirement};
 use super::scalar::{Quantity, Time};
 use super::{Ignored, Object, convert_all, non_empty};
-use crate::model::{self, Resource, Snapshot};
+use crate::model::{self, ResizeStatus, Resource, Snapshot};
 
 const STORAGE: &str = "storage";
 
@@ -57,6 +57,20 @@ struct ClaimStatus {
     capacity: BTreeMap<String, Quantity>,
     #[prost(message, repeated, tag = "4")]
     conditions: Vec<Condition>,
+    #[prost(btree_map = "string, message", tag = "5")]
+    allocated_resources: BTreeMap<String, Quantity>,
+    #[prost(btree_map = "string, string", tag = "7")]
+    allocated_resource_statuses: BTreeMap<String, String>,
+}
+
+impl ClaimStatus {
+    fn resize_status(&self, requested: Option<u64>) -> Option<ResizeStatus> {
+        let word = self.allocated_resource_statuses.get(STORAGE)?;
+        // After a new request, the status is that of the earlier one until the resizer has seen it.
+        let is_current = storage_bytes(&self.allocated_resources).is_none_or(|bytes| Some(bytes) == requested);
+        let has_failed = word.ends_with("Infeasible") || word.ends_with("Failed");
+        Some(if has_failed && is_current { ResizeStatus::Infeasible } else { ResizeStatus::Unfinished })
+    }
 }
 
 impl Object for Claim {
@@ -76,14 +90,16 @@ impl From<Claim> for model::Claim {
     fn from(raw: Claim) -> Self {
         let spec = raw.spec.unwrap_or_default();
         let status = raw.status.unwrap_or_default();
+        let requested_bytes = spec.resources.and_then(|resources| storage_bytes(&resources.requests));
         Self {
             meta: raw.metadata.unwrap_or_default().into(),
+            resize_status: status.resize_status(requested_bytes),
             phase: status.phase,
             class: spec.storage_class_name,
             access_modes: convert_all(spec.access_modes),
             volume_mode: spec.volume_mode,
             volume: non_empty(spec.volume_name).map(Into::into),
-            requested_bytes: spec.resources.and_then(|resources| storage_bytes(&resources.requests)),
+            requested_bytes,
             capacity_bytes: storage_bytes(&status.capacity),
             conditions: convert_all(status.conditions),
         }

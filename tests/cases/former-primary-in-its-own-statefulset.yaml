@@ -1,7 +1,7 @@
 # db-read-0 was promoted; more disk space would start db-primary-0 as a second primary
 # cause: former-primary pod/db-primary-0
 # cause: volume-full persistentvolumeclaim/data-db-primary-0
-# never: kubectl patch pvc
+# never: kubectl stateful resize
 apiVersion: v1
 kind: List
 items:

@@ -2,7 +2,7 @@
 # constructed
 # cause: pod-restarting pod/db-0
 # shows: /dev/shm
-# never: patch pvc
+# never: stateful resize
 apiVersion: v1
 kind: List
 items:

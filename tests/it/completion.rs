@@ -69,13 +69,15 @@ fn scripts_are_valid_in_their_shells() {
     }
 }
 
-const ALL: [&str; 14] = [
+const ALL: [&str; 16] = [
     "status",
     "snapshot",
     "scale-down",
     "scale-up",
     "promote",
     "migrate",
+    "resize",
+    "rebuild",
     "restart",
     "rollout",
     "resume",

@@ -38,7 +38,7 @@ fn only_statefulsets(request: &Request) -> Reply {
 }
 
 #[test]
-fn all_runs_of_a_namespace_are_listed_with_two_requests() {
+fn all_runs_of_a_namespace_are_listed_with_a_fixed_number_of_requests() {
     let server = Server::start(list);
     let outcome = Home::at(&server.url()).run(&["history"]);
     insta::assert_snapshot!(outcome.screen(), @"
@@ -54,7 +54,8 @@ fn all_runs_of_a_namespace_are_listed_with_two_requests() {
     20260101-000002-000   scale-down 3 -> 2   0/0     me@here   done
     ");
     let requests: Vec<String> = server.requests().iter().map(|request| request.path.clone()).collect();
-    assert_eq!(requests.len(), 2, "{requests:?}");
+    // The StatefulSets, those that a resize has deleted, and the journals.
+    assert_eq!(requests.len(), 3, "{requests:?}");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use kubectl_stateful::engine::SwitchoverPath::{self, Fast, Safe};
 use kubectl_stateful::execute::{Interrupt, StopReason, first_step_blocker};
 use kubectl_stateful::model::Snapshot;
 use kubectl_stateful::plan::{AppliedWhen, Effect, Event, JournalEntry, JournalEvent, Plan, Run, RunId, Step};
-use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation, Strategy};
+use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation};
 
 use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
 use crate::support::simulation::Routing::{self, Endpoint, Label, Selector};
@@ -87,17 +87,7 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
         let request = Promote { path, failover, verify_write: true, ..Promote::default() };
         planner::promote(&situation, &"db-1".into(), &request, id.clone(), now)
     };
-    let migration = Migrate {
-        to: None,
-        strategy: Strategy::Auto,
-        allowed: vec!["downtime".to_owned()],
-        interactive: true,
-        max_downtime_seconds: 60,
-        evict_timeout: None,
-        image: None,
-        bytes_per_second: None,
-        verify_all: false,
-    };
+    let migration = Migrate { allowed: vec!["downtime".to_owned()], ..Migrate::default() };
     let removal =
         ScaleDown { to: 2, to_zero: false, delete_pvcs: true, allowed: Vec::new(), step_timeout: None, throttle: None };
     let planned = match command {
@@ -297,8 +287,8 @@ async fn every_plan_is_safe_after_crashes_and_changes_by_others() {
     }
     println!("{cases} cases");
     assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
-    // The simulation has no revisions: `tests/scenes/restart.rs` kills a rollout, whose two effects are missing here.
-    let effects = count_variants(include_str!("../../src/plan/effect.rs"), "Effect") - 2;
+    // The simulation has no revisions and drivers: `tests/scenes` has the four effects of rollouts, resizes and snapshots.
+    let effects = count_variants(include_str!("../../src/plan/effect.rs"), "Effect") - 4;
     let stages = count_variants(include_str!("../../src/plan/relocation.rs"), "Stage");
     assert_eq!((cluster.applied_effects.take().len(), cluster.applied_stages.take().len()), (effects, stages));
 }
@@ -381,7 +371,7 @@ async fn a_repair_is_refused_while_the_member_that_a_failover_promoted_could_sta
     assert!(repair(Promote { allowed: vec!["unknown-role".to_owned()], ..Promote::default() }).is_ok());
 }
 
-/// `migrate --from-node` passes the same overrides to the plans of all StatefulSets.
+/// `migrate --off-node` passes the same overrides to the plans of all StatefulSets.
 #[tokio::test(start_paused = true)]
 async fn the_overrides_of_a_run_do_not_apply_to_its_undo() {
     let (cluster, command) = (FakeCluster::default(), Command::Copy("db-0"));

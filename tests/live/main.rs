@@ -41,6 +41,7 @@ mod redis;
 mod redis_cluster;
 mod redis_failover;
 mod redis_sentinel;
+mod resize;
 mod restart;
 mod rollout;
 mod scale_down;

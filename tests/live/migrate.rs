@@ -209,14 +209,14 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     let writer = Writer::begin(namespace, stays);
     // On a busy machine a member may be not ready for a moment, so the migration is refused.
     let output = eventually("db-0 off its node", || {
-        let result = namespace.stateful(&["migrate", "--from-node", &emptied.name, "--yes"]);
+        let result = namespace.stateful(&["migrate", "--off-node", &emptied.name, "--yes"]);
         if result.stdout.contains(&format!("migrate db-0 {} -> ", emptied.name)) {
             Ok(result)
         } else {
             Err(result.combined())
         }
     });
-    assert!(output.stderr.contains(&format!("`kubectl drain {}` evicts the others", emptied.name)), "{output:?}");
+    assert!(output.combined().contains(&format!("kubectl uncordon {}", emptied.name)), "{output:?}");
     assert_eq!(output.code, 0, "{output:?}");
     let leads = |report: &Value| {
         let mut found = rows(report).iter().filter(|row| row["role"]["value"] == "primary");
@@ -232,7 +232,7 @@ fn the_node_of_the_primary_is_emptied(namespace: &Namespace) {
     let acknowledged = writer.end();
     assert_nothing_lost(namespace, &primary, &acknowledged);
     proves(format!(
-        "--from-node migrates every member, the primary after a switchover to {primary}: all {} acknowledged writes exist",
+        "--off-node migrates every member, the primary after a switchover to {primary}: all {} acknowledged writes exist",
         acknowledged.len()
     ));
 }

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use crate::migrate::a_primary_is_migrated;
 use crate::mysql_semi_sync;
+use crate::rebuild::rebuild;
 use crate::restart::restart;
 use crate::support::{
     BackgroundLoops, CommandResult, Namespace, codes, finding, proves, row, rows, short, there_and_back, workload,
@@ -126,6 +127,8 @@ fn switchovers_migration_and_scale_down_of_mysql_lose_no_data() {
     a_primary_is_migrated(&namespace, "my", &read);
     restart(&namespace, "my", &["my", "--allow", "role-reset"]);
     namespace.changes(&["promote", "my", "--to", "0", "--yes"]);
+    rebuild(&namespace, "my-2", &["--allow", "self-join"]);
+    assert_eq!(read("my-2"), read("my-0"));
     switches_over(MYSQL, &namespace);
     scales_down_and_undoes(MYSQL, &namespace);
     two_members_accept_writes(MYSQL, &namespace);

@@ -1,4 +1,4 @@
-//! `migrate --strategy rebuild`: a replica starts on another node with an empty volume and resyncs; its old volume is kept.
+//! `rebuild` and `migrate --strategy rebuild`: a replica gets a new volume and resyncs; its old volume is kept.
 
 use serde_json::Value;
 
@@ -8,6 +8,19 @@ use crate::support::{Namespace, Node, eventually, finding, print_screen, proves,
 
 /// Number of keys on the master.
 const KEYS: &str = "1000";
+
+/// Rebuilds a member, and proves that it has a new volume, and that only `--finish` deletes the old one.
+#[track_caller]
+pub(crate) fn rebuild(namespace: &Namespace, pod: &str, flags: &[&str]) {
+    let claim = format!("data-{pod}");
+    let old = namespace.volume_of(&claim);
+    let done = namespace.changes(&[&["rebuild", pod, "--yes"], flags].concat());
+    assert_ne!(namespace.volume_of(&claim), old);
+    assert_eq!(state_of(&old), "Released Retain");
+    namespace.changes(&["rebuild", pod, "--finish", "--yes"]);
+    assert_eq!(state_of(&old), "");
+    proves(done.stdout.trim());
+}
 
 fn start(namespace: &Namespace) -> Value {
     namespace.start(&workload("redis"), "redis", 3);
@@ -96,8 +109,9 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
     });
     let old = namespace.volume_of("data-redis-0");
     // With an empty volume, the start-up script of redis-0 configures a master.
+    namespace.refuses(&["rebuild", "redis-0"], &["--allow self-join"]);
     let stopped = eventually("a run that stops", || {
-        let result = namespace.stateful(&["migrate", "redis-0", "--strategy", "rebuild", "--yes"]);
+        let result = namespace.stateful(&["rebuild", "redis-0", "--allow", "self-join", "--yes"]);
         if result.code == 5 { Ok(result) } else { Err(result.combined()) }
     });
     print_screen(&stopped.combined());
@@ -123,7 +137,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     let old = namespace.volume_of("data-redis-2");
     let dead = source.kill();
     let moving = ["migrate", "redis-2", "--probe-timeout", "3s", "--yes"];
-    let rebuild = [&moving[..], &["--strategy", "rebuild", "--allow", "node-off"]].concat();
+    let rebuild = [&["rebuild", "--allow", "node-off"], &moving[1..]].concat();
     source.until_down();
     namespace.until_found("redis", "volume-node-not-ready");
     source.backdate_heartbeat();
@@ -137,6 +151,9 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
         (KEYS, "Released Retain")
     );
     proves("a replica whose node is off was rebuilt on another one, and its old volume is kept");
+
+    let undo = namespace.stateful(&["undo", "redis", "--yes"]);
+    assert!(undo.code == 4 && undo.stderr.contains("the member could not start"), "{undo:?}");
 
     drop(dead);
     source.backdate_readiness();

@@ -1,5 +1,6 @@
 //! Rolling restarts and rollouts of databases, while a client writes.
 
+use crate::rebuild::rebuild;
 use crate::support::{Database, MARIADB, Namespace, POSTGRES, REDIS, codes, proves};
 
 /// The uids of the pods of a StatefulSet.
@@ -47,12 +48,13 @@ fn postgresql_is_restarted_and_updated_with_one_switchover_each() {
 }
 
 #[test]
-fn mariadb_and_redis_are_restarted_without_losing_a_write() {
+fn mariadb_and_redis_are_restarted_and_rebuilt_without_losing_a_write() {
     for (engine, set) in [(REDIS, "redis"), (MARIADB, "maria")] {
         let db = Database::start(engine, "restart");
         db.namespace.refuses(&["restart", set], &["its container has its own command"]);
         db.kubectl("annotate statefulset SET kubectl-stateful.io/keeps-role=true");
         restart(&db.namespace, set, &[set]);
-        assert_eq!(db.assert_healthy("restart"), format!("{set}-1"));
+        rebuild(&db.namespace, &format!("{set}-2"), &["--allow", "self-join"]);
+        assert_eq!(db.assert_healthy("restart, rebuild"), format!("{set}-1"));
     }
 }

@@ -32,7 +32,7 @@ const fn cluster_wide(api: &'static str, resource: &'static str, short: &'static
 }
 
 /// All kinds that the program requests, and those that `kubectl cluster-info dump` requests in addition.
-static KINDS: [Kind; 21] = [
+static KINDS: [Kind; 24] = [
     namespaced("apps/v1", "controllerrevisions", "", "ControllerRevision"),
     namespaced("apps/v1", "daemonsets", "ds", "DaemonSet"),
     namespaced("apps/v1", "deployments", "deploy", "Deployment"),
@@ -43,6 +43,8 @@ static KINDS: [Kind; 21] = [
     namespaced("discovery.k8s.io/v1", "endpointslices", "", "EndpointSlice"),
     namespaced("networking.k8s.io/v1", "networkpolicies", "netpol", "NetworkPolicy"),
     namespaced("policy/v1", "poddisruptionbudgets", "pdb", "PodDisruptionBudget"),
+    cluster_wide("snapshot.storage.k8s.io/v1", "volumesnapshotclasses", "", "VolumeSnapshotClass"),
+    namespaced("snapshot.storage.k8s.io/v1", "volumesnapshots", "", "VolumeSnapshot"),
     cluster_wide("storage.k8s.io/v1", "csinodes", "", "CSINode"),
     cluster_wide("storage.k8s.io/v1", "storageclasses", "sc", "StorageClass"),
     cluster_wide("storage.k8s.io/v1", "volumeattachments", "", "VolumeAttachment"),
@@ -53,6 +55,7 @@ static KINDS: [Kind; 21] = [
     cluster_wide("v1", "persistentvolumes", "pv", "PersistentVolume"),
     namespaced("v1", "pods", "po", "Pod"),
     namespaced("v1", "replicationcontrollers", "rc", "ReplicationController"),
+    namespaced("v1", "resourcequotas", "quota", "ResourceQuota"),
     namespaced("v1", "services", "svc", "Service"),
 ];
 
@@ -133,6 +136,8 @@ pub(crate) struct Cluster {
     pub(crate) has_scheduler: bool,
     /// Whether nodes and addresses are assigned in the order in which pods are created. Otherwise they depend on the ordinal.
     pub(crate) spreads_pods: bool,
+    /// How often the StatefulSet controller is the first to replace a deleted PVC of a pending pod.
+    pub(crate) pvc_races: usize,
     /// The data on the PVs.
     pub(crate) disks: Disks,
     objects: BTreeMap<String, Value>,
@@ -149,6 +154,7 @@ impl Cluster {
             max_pods: usize::MAX,
             has_scheduler: false,
             spreads_pods: false,
+            pvc_races: usize::MAX,
             disks: Disks::default(),
             objects: BTreeMap::new(),
             changes: 0,
@@ -253,6 +259,17 @@ impl Cluster {
         has_finalizers(object)
             || is_mounted
             || object["spec"]["nodeName"].as_str().is_some_and(|node| self.is_off(node))
+    }
+
+    /// Removes a deleted object from its dependents, as the garbage collector does for `--cascade=orphan`.
+    pub(crate) fn orphan(&mut self, owner: &Value) {
+        let dependents = self
+            .objects
+            .iter()
+            .filter(|(_, one)| one["metadata"]["ownerReferences"][0]["uid"] == owner["metadata"]["uid"]);
+        for name in dependents.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.change(&name, json!({"metadata": {"ownerReferences": null}}));
+        }
     }
 
     /// Deletes an object, if the preconditions match. If it remains, it is terminating.

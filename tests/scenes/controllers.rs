@@ -42,9 +42,10 @@ impl Cluster {
                 self.select_node(&pod);
             }
         }
+        self.expand_volumes();
         let sets: Vec<Value> = self.all("statefulsets").into_iter().cloned().collect();
         for set in &sets {
-            if !is_terminating(set) {
+            if !is_terminating(set) && !set["status"]["updateRevision"].is_null() {
                 self.reconcile_pods(set);
             }
             self.reconcile_status(set);

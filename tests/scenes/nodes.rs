@@ -59,8 +59,13 @@ impl Cluster {
     /// The report of a node's kubelet on the volumes of its pods.
     pub(crate) fn usage(&self, node: &str) -> Value {
         let volume = |pvc: &str| {
+            let size = self
+                .find(&format!("persistentvolumeclaims/{pvc}"))
+                .and_then(|pvc| pvc["status"]["capacity"]["storage"].as_str());
+            let gibibytes =
+                size.and_then(|size| size.strip_suffix("Gi")?.parse::<u64>().ok()).unwrap_or_default().max(10);
             let pvc = json!({"name": pvc, "namespace": self.namespace});
-            json!({"pvcRef": pvc, "usedBytes": self.used_bytes, "capacityBytes": 10_u64 << 30})
+            json!({"pvcRef": pvc, "usedBytes": self.used_bytes, "capacityBytes": gibibytes << 30})
         };
         let pod = |pod: &Value| {
             let volumes: Vec<Value> = pvcs_of(pod).map(volume).collect();

@@ -161,6 +161,21 @@ fn rollouts_need_exactly_the_documented_role() {
     generate("restart", &(&required - &documented(&CHANGE)));
 }
 
+#[test]
+fn resizes_and_snapshots_need_exactly_the_documented_roles() {
+    let required = |flags: &[&str]| {
+        let scene = crate::resize::with_larger_revision();
+        scene.run(&[&["resize", "q", "--yes"], flags].concat()).expect_exit(0);
+        scene.permissions()
+    };
+    let resize = &required(&["--size", "20Gi"]) | &required(&["--memory", "2Gi"]);
+    generate("resize", &(&resize - &documented(&CHANGE)));
+    let scene = crate::resize::expandable("online");
+    crate::resize::add_snapshot_class(&scene);
+    let required = checked_permissions(&scene, "kubectl stateful resize q --size 20Gi --snapshot");
+    generate_both("snapshots", &[&CHANGE[..], &["resize"]].concat(), &required);
+}
+
 /// The roles that all changes need.
 const CHANGE: [&str; 4] = ["status", "status-cluster", "change", "journal"];
 

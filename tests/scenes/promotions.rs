@@ -373,6 +373,18 @@ fn a_master_without_persistence_is_migrated_only_after_a_switchover() {
 }
 
 #[test]
+fn neither_a_script_in_the_arguments_nor_the_running_settings_prove_how_redis_restarts() {
+    let scene = on_three_nodes(&include_str!("../cluster/workloads/redis.yaml").replace("command:", "args:"));
+    scene.exec(|_, call| {
+        let state = recorded(&format!("redis/7.0.15/healthy-{}.txt", call.pod));
+        prints(state.replace("10.102.131.9", "10.0.0.2").replace("10.102.129.9", "10.0.0.3"))
+    });
+    assert!(scene.run(&["restart", "redis", "--dry-run"]).expect_exit(4).contains("has its own command"));
+    let in_place = scene.run(&["migrate", "redis-0", "--allow", "downtime", "--dry-run"]);
+    assert!(in_place.expect_exit(4).contains("empty-primary"));
+}
+
+#[test]
 fn the_journal_of_an_abandoned_promotion_is_not_pruned_before_its_repair() {
     let scene = postgres();
     scene.exec(|_, call| postgres_answer(call, &[]));

@@ -24,7 +24,7 @@ fn three_members() -> Scene {
 }
 
 /// The pods that were evicted or deleted, in order.
-fn replaced(scene: &Scene) -> Vec<String> {
+pub(crate) fn replaced(scene: &Scene) -> Vec<String> {
     let pod = |change: &String| Some(change.split_once("/pods/")?.1.split(['/', '?']).next()?.to_owned());
     scene.changes().iter().filter_map(pod).collect()
 }
@@ -33,20 +33,29 @@ fn strategy(scene: &Scene) -> Value {
     scene.object("statefulsets/q")["spec"]["updateStrategy"].clone()
 }
 
+/// Records a template as a revision of a StatefulSet.
+pub(crate) fn add_revision(scene: &Scene, set: &Value, name: &str, template: &Value) {
+    let metadata =
+        json!({"name": name, "annotations": set["metadata"]["annotations"], "ownerReferences": [controller(set)]});
+    let (number, data) = (scene.names("controllerrevisions").len() + 1, json!({"spec": {"template": template}}));
+    scene.add("controllerrevisions", json!({"metadata": metadata, "revision": number, "data": data}));
+}
+
+/// Records the first template of a StatefulSet as its revision.
+pub(crate) fn add_first_revision(scene: &Scene, name: &str) {
+    let set = scene.object(&format!("statefulsets/{name}"));
+    if scene.names("controllerrevisions").is_empty() {
+        add_revision(scene, &set, "one", &set["spec"]["template"]);
+    }
+}
+
 /// Changes the image of a StatefulSet, whose old and new templates become revisions.
 pub(crate) fn change_image(scene: &Scene, name: &str, image: &str, revision: &str) {
+    add_first_revision(scene, name);
     let set = scene.object(&format!("statefulsets/{name}"));
-    let add = |revision: &Value, template: &Value| {
-        let metadata = json!({"name": revision, "ownerReferences": [controller(&set)]});
-        let (number, data) = (scene.names("controllerrevisions").len() + 1, json!({"spec": {"template": template}}));
-        scene.add("controllerrevisions", json!({"metadata": metadata, "revision": number, "data": data}));
-    };
     let mut template = set["spec"]["template"].clone();
-    if scene.names("controllerrevisions").is_empty() {
-        add(&set["status"]["updateRevision"], &template);
-    }
     template["spec"]["containers"][0]["image"] = json!(image);
-    add(&json!(revision), &template);
+    add_revision(scene, &set, revision, &template);
     scene.patch(&format!("statefulsets/{name}"), json!({"spec": {"template": template}}));
 }
 
@@ -336,10 +345,10 @@ fn no_member_is_restarted_with_a_template_that_may_reset_its_role() {
     data["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = json!("other");
     scene.patch("controllerrevisions/two", json!({"data": data}));
     scene.patch("statefulsets/db", data);
-    assert!(scene.run(&["rollout", "db", "--yes"]).expect_exit(4).contains("db-2 may restart with another role"));
+    assert!(scene.run(&["rollout", "db", "--yes"]).expect_exit(4).contains("db-2 may restart without its role"));
     scene.patch("statefulsets/db", json!({"spec": {"replicas": 1}}));
     let alone = scene.run(&["rollout", "db", "--allow", "downtime", "--yes"]).expect_exit(4);
-    assert!(alone.contains("db-0 may restart with another role"), "{alone:?}");
+    assert!(alone.contains("db-0 may restart without its role"), "{alone:?}");
 }
 
 #[test]

@@ -21,7 +21,8 @@ fn replace(scene: &Scene, pod: &str) {
 /// Runs the suggested rollout. Two members of an unknown engine need overrides, so it is suggested as a dry run.
 fn run_confirmed(scene: &Scene, finding: &Value) {
     assert!(suggestion(finding).starts_with("kubectl stateful rollout q "), "{finding}");
-    scene.shell(&suggestion(finding).replace("--dry-run", "--yes")).expect_exit(0);
+    // The scene has no revisions, so the new template may have other mounts.
+    scene.shell(&suggestion(finding).replace("--dry-run", "--yes --allow role-reset")).expect_exit(0);
 }
 
 fn is_complete(report: &Value) -> bool {

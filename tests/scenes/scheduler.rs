@@ -1,6 +1,7 @@
 //! The controllers that a migration depends on, for scenes that set [`Cluster::has_scheduler`]:
 //!
 //! - The scheduler observes readiness, cordons, taints, the nodes of volumes and terminating PVCs. A node fits one pod that requests CPU.
+//! - The anti-affinity of a pod against the name of another one keeps that off all nodes.
 //! - PVCs are bound to the PVs that are reserved for them, else to available static ones, else to new ones on the node of their pod.
 //! - A PVC stays terminating while a scheduled pod uses it. Its PV is then released, and deleted if its policy says so.
 //! - Pods start at once, unless their node is off or their PVC is terminating.
@@ -96,7 +97,7 @@ impl Cluster {
             &format!("persistentvolumes/{volume}"),
             json!({"spec": {"claimRef": reference}, "status": {"phase": "Bound"}}),
         );
-        let bound = json!({"spec": {"volumeName": volume}, "status": {"phase": "Bound"}});
+        let bound = json!({"spec": {"volumeName": volume}, "status": {"phase": "Bound", "capacity": claim["spec"]["resources"]["requests"]}});
         self.change(&format!("persistentvolumeclaims/{}", name_of(claim)), bound);
     }
 
@@ -136,7 +137,8 @@ impl Cluster {
         node["status"]["conditions"][0]["status"] == "True"
             && node["spec"]["unschedulable"] != true
             && elements(&node["spec"]["taints"]).all(is_tolerated)
-            && (pinned.is_null() || pinned == name)
+            && self.all("pods").iter().all(|other| other["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0]["labelSelector"]["matchLabels"]["statefulset.kubernetes.io/pod-name"] != name_of(pod))
+&& (pinned.is_null() || pinned == name)
             && !(needs_cpu(pod) && is_full)
             && pvcs_of(pod).all(can_mount)
     }
@@ -188,6 +190,10 @@ impl Cluster {
             if let Some(claim) = self.claim(&name) {
                 are_usable &= !is_terminating(claim);
                 continue;
+            }
+            if self.find(&format!("pods/{pod}")).is_some() {
+                let Some(remaining) = self.pvc_races.checked_sub(1) else { continue };
+                self.pvc_races = remaining;
             }
             let metadata = json!({"name": name, "labels": set["spec"]["selector"]["matchLabels"]});
             self.make(

@@ -261,7 +261,7 @@ fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) ->
     let grace = |options: &Value| options["gracePeriodSeconds"].as_i64().unwrap_or(30);
     Some(match (&request.method, target.subresource.as_str()) {
         (&Method::GET, "" | "exec") => get_object(cluster, &path).cloned(),
-        (&Method::PATCH, "") => cluster.patch(&path, &request.patch()?),
+        (&Method::PATCH, "" | "resize") => cluster.patch(&path, &request.patch()?),
         (&Method::DELETE, "")
             if resource == "persistentvolumeclaims"
                 && !request.is_dry_run()
@@ -269,6 +269,9 @@ fn serve_object(cluster: &mut Cluster, request: &ApiRequest, target: &Target) ->
                 && cluster.is_mounted(name) =>
         {
             return None;
+        }
+        (&Method::DELETE, "") if request.body["propagationPolicy"] == "Orphan" => {
+            cluster.delete(&path, &request.body["preconditions"], 0).inspect(|owner| cluster.orphan(owner))
         }
         (&Method::DELETE, "") => cluster.delete(&path, &request.body["preconditions"], grace(&request.body)),
         (&Method::GET, "scale") => get_object(cluster, &path).map(scale),

@@ -2,12 +2,13 @@
 //!
 //! - Each PVC has its own PV. PVs of the StorageClass `local-path` are pinned to the node of their pod.
 //! - A PV is deleted together with its PVC. With the policy `Retain` it is Released.
+//! - A PVC of a class with the parameter `expansion` grows `online`, only at its next `mount`, or `never`.
 //! - PVCs that the program creates stay pending: their provisioner does not respond.
 
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
-use super::controllers::{name_of, pvcs_of};
+use super::controllers::{START, name_of, pvcs_of};
 
 /// The driver of network volumes.
 pub(crate) const DRIVER: &str = "disks.example.com";
@@ -42,6 +43,30 @@ impl Cluster {
         }
         self.make("persistentvolumes", json!({"metadata": metadata, "spec": spec, "status": {"phase": "Bound"}}));
         self.change(&path, json!({"spec": {"volumeName": volume}}));
+    }
+
+    /// Expands the PVCs that request more than they have.
+    pub(crate) fn expand_volumes(&mut self) {
+        let grows = |pvc: &&Value| pvc["spec"]["resources"]["requests"] != pvc["status"]["capacity"];
+        for pvc in self.all("persistentvolumeclaims").into_iter().filter(grows).cloned().collect::<Vec<_>>() {
+            let class =
+                self.find(&format!("storageclasses/{}", pvc["spec"]["storageClassName"].as_str().unwrap_or_default()));
+            let Some(mode) = class.and_then(|class| class["parameters"]["expansion"].as_str()) else { continue };
+            let pod = self.all("pods").into_iter().find(|pod| pvcs_of(pod).any(|name| name == name_of(&pvc)));
+            let (pod, earlier) =
+                (pod.map(|pod| pod["metadata"]["uid"].clone()), &pvc["status"]["conditions"][0]["message"]);
+            let condition = |kind, message| json!([{"type": kind, "status": "True", "message": message, "lastTransitionTime": START}]);
+            let status = match (mode, pod) {
+                ("never", _) => {
+                    json!({"allocatedResourceStatuses": {"storage": "ControllerResizeInfeasible"}, "conditions": condition("ControllerResizeError", json!("out of range"))})
+                }
+                (_, Some(pod)) if mode == "online" || earlier.is_string() && *earlier != pod => {
+                    json!({"capacity": pvc["spec"]["resources"]["requests"], "conditions": null})
+                }
+                (_, pod) => json!({"conditions": condition("FileSystemResizePending", pod.unwrap_or(json!("")))}),
+            };
+            self.change(&format!("persistentvolumeclaims/{}", name_of(&pvc)), json!({"status": status}));
+        }
     }
 
     /// Deletes or releases the PVs whose PVC was deleted.

@@ -61,6 +61,7 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
     // `heritage` is the label of older charts that Helm did not install itself.
     let mark = ["app.kubernetes.io/managed-by", "heritage"].into_iter().find(is_mark)?;
     let setting = replicas_value(labels).unwrap_or("its number of replicas");
+    let primary = if labels.get(COMPONENT_LABELS[0]).is_some_and(|part| part == "primary") { "primary." } else { "" };
     // Charts that are rendered and applied by other tools have no release.
     let source = match meta.annotations.get("meta.helm.sh/release-name") {
         Some(release) => format!("release {release}"),
@@ -70,6 +71,10 @@ pub(super) fn of(meta: &Meta) -> Option<Owner> {
         title: "Helm".to_owned(),
         by: format!("label {mark}=Helm"),
         instead: Some(format!("{setting} in the values of {source}")),
+        volumes: Some(format!(
+            "{}persistence",
+            setting.strip_suffix("replicaCount").or(setting.strip_suffix("count")).unwrap_or(primary)
+        )),
         is_gitops: true,
         // Helm reverts changes only with the next upgrade.
         ..Owner::default()

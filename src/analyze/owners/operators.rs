@@ -21,11 +21,14 @@ struct Operator {
     switch: Option<&'static str>,
     /// How to make it restart the members, from its documentation; `{}` is the custom resource.
     restart: &'static str,
+    /// The field for the volumes, from its documentation.
+    volumes: &'static str,
 }
 
 const OPERATORS: &[Operator] = &[
     Operator {
         title: "Zalando postgres-operator",
+        volumes: "spec.volume",
         resource: ("acid.zalan.do", "postgresql"),
         labels: Some(("application=spilo", "cluster-name")),
         instead: "numberOfInstances of {}",
@@ -35,6 +38,7 @@ const OPERATORS: &[Operator] = &[
     },
     Operator {
         title: "Crunchy PGO",
+        volumes: "spec.instances[].dataVolumeClaimSpec",
         resource: ("postgres-operator.crunchydata.com", "PostgresCluster"),
         labels: Some(("postgres-operator.crunchydata.com/cluster", "postgres-operator.crunchydata.com/cluster")),
         // Each member has its own StatefulSet.
@@ -45,6 +49,7 @@ const OPERATORS: &[Operator] = &[
     },
     Operator {
         title: "cass-operator",
+        volumes: "spec.storageConfig.cassandraDataVolumeClaimSpec",
         resource: ("cassandra.datastax.com", "CassandraDatacenter"),
         labels: Some(("cassandra.datastax.com/datacenter", "cassandra.datastax.com/datacenter")),
         instead: "spec.size of {}, or of the K8ssandraCluster that manages it",
@@ -54,6 +59,7 @@ const OPERATORS: &[Operator] = &[
     },
     Operator {
         title: "ECK",
+        volumes: "spec.nodeSets[].volumeClaimTemplates",
         resource: ("elasticsearch.k8s.elastic.co", "Elasticsearch"),
         labels: Some(("elasticsearch.k8s.elastic.co/cluster-name", "elasticsearch.k8s.elastic.co/cluster-name")),
         instead: "the count of its nodeSet in {}",
@@ -63,6 +69,7 @@ const OPERATORS: &[Operator] = &[
     },
     Operator {
         title: "MySQL Operator",
+        volumes: "spec.datadirVolumeClaimTemplate",
         resource: ("mysql.oracle.com", "InnoDBCluster"),
         labels: Some(("mysql.oracle.com/cluster", "mysql.oracle.com/cluster")),
         instead: "spec.instances of {}",
@@ -72,6 +79,7 @@ const OPERATORS: &[Operator] = &[
     },
     Operator {
         title: "MOCO",
+        volumes: "spec.volumeClaimTemplates",
         resource: ("moco.cybozu.com", "MySQLCluster"),
         labels: Some(("app.kubernetes.io/created-by=moco", "app.kubernetes.io/instance")),
         instead: "spec.replicas of {}",
@@ -81,6 +89,7 @@ const OPERATORS: &[Operator] = &[
     },
     Operator {
         title: "mariadb-operator",
+        volumes: "spec.storage",
         resource: ("k8s.mariadb.com", "MariaDB"),
         labels: None,
         instead: "spec.replicas of {}",
@@ -90,6 +99,7 @@ const OPERATORS: &[Operator] = &[
     },
     Operator {
         title: "RabbitMQ cluster operator",
+        volumes: "spec.persistence",
         resource: ("rabbitmq.com", "RabbitmqCluster"),
         labels: None,
         instead: "spec.replicas of {}",
@@ -99,6 +109,7 @@ const OPERATORS: &[Operator] = &[
     },
     Operator {
         title: "CockroachDB operator",
+        volumes: "spec.dataStore.pvc",
         resource: ("crdb.cockroachlabs.com", "CrdbCluster"),
         labels: None,
         instead: "spec.nodes of {}",
@@ -176,6 +187,7 @@ impl Operator {
             title: self.title.to_owned(),
             by,
             restart: resource.as_ref().map(|resource| self.restart.replace("{}", resource)),
+            volumes: resource.as_ref().map(|resource| format!("{} of {resource}", self.volumes)),
             instead: resource.map(|resource| self.instead.replace("{}", &resource)),
             only_grows: self.only_grows,
             switch: self.switch.map(str::to_owned),

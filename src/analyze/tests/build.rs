@@ -128,6 +128,7 @@ pub(crate) fn mk_claim(name: &str, volume: &str) -> Claim {
     let mut meta = meta(name);
     meta.labels = labels(&[("app", "db")]);
     Claim {
+        resize_status: None,
         meta,
         phase: "Bound".to_owned(),
         class: Some("fast".to_owned()),

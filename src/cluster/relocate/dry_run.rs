@@ -17,7 +17,7 @@ impl Cluster {
         let accepted = |change: String, result: Result<(), ClusterError>| match result {
             // Admission comes before the comparison with the stored object, and a quota still counts the object that is replaced.
             Err(ClusterError::Conflict(_) | ClusterError::Outdated(_)) => Ok(()),
-            Err(error) if error.to_string().contains("exceeded quota") => Ok(()),
+            Err(error) if error.is_quota_exceeded() => Ok(()),
             Err(error) if !error.is_outcome_unknown() => Err(ClusterError::Conflict(format!(
                 "the migration must {change} while {member} is down, and the API server refuses that: {error}"
             ))),

@@ -1,15 +1,5 @@
 //! The stages of a migration with copied volumes. Each stage first detects its progress, so it can be repeated after a crash.
 
-/// Returns from a stage unless this part of it is done.
-macro_rules! complete {
-    ($part:expr) => {
-        match $part.await? {
-            StageProgress::Done => {}
-            unfinished => return Ok(unfinished),
-        }
-    };
-}
-
 mod copy;
 mod dry_run;
 mod nodes;
@@ -23,8 +13,10 @@ mod volumes;
 use serde_json::Value;
 
 pub(crate) use copy::{CopyError, VolumeCopy};
+use pods::Side;
 use swap::Direction;
 pub(crate) use swap::FinalCopy;
+pub(super) use volumes::replacement_claim;
 
 use super::{Address, Cluster, ClusterError, RequestMode};
 use crate::model::{HELPER_LABEL, RetainedData};
@@ -119,9 +111,15 @@ impl Cluster {
                 // The copy may have taken days, and this is the last step before the eviction.
                 complete!(self.prepare(context));
                 self.validate_swap(context).await?;
+                if relocation.gated
+                    && let Some(why) = self.ensure_copy_pod(context, Side::Gate).await?
+                {
+                    return Ok(StageProgress::Waiting(why));
+                }
                 self.set_relocation_taint(context, &relocation.source, true, RequestMode::Apply).await?;
             }
             Stage::UnblockNode => {
+                self.open_gate(context).await?;
                 for node in [&relocation.source, &relocation.target] {
                     self.set_relocation_taint(context, node, false, RequestMode::Apply).await?;
                 }
@@ -130,6 +128,7 @@ impl Cluster {
             Stage::Swap => {
                 complete!(self.commit_copy(context));
                 complete!(self.rebind_claims(context, Direction::ToNew));
+                self.open_gate(context).await?;
                 complete!(self.admit_member(context));
             }
             Stage::SwapBack => {}
@@ -140,12 +139,19 @@ impl Cluster {
             }
             Stage::Finalize => {
                 complete!(self.rebind_claims(context, Direction::ToNew));
-                self.retain_old_volumes(context, RetainedData::Superseded).await?;
+                let data =
+                    if context.plan.allows("diverged") { RetainedData::Unique } else { RetainedData::Superseded };
+                self.retain_old_volumes(context, data).await?;
                 self.finalize(context).await?;
                 self.keep_cordon(context).await?;
             }
         }
         Ok(StageProgress::Done)
+    }
+
+    /// Deletes the pod that keeps the member unscheduled.
+    async fn open_gate(&self, context: &RelocationContext<'_>) -> Result<(), ClusterError> {
+        if context.relocation.gated { self.force_delete_copy_pod(context, Side::Gate).await } else { Ok(()) }
     }
 
     /// Reads the pod of the member.
@@ -155,19 +161,19 @@ impl Cluster {
 }
 
 /// A text in an object; empty if it has none.
-fn text<'v>(object: &'v Value, path: &str) -> &'v str {
+pub(super) fn text<'v>(object: &'v Value, path: &str) -> &'v str {
     object.pointer(path).and_then(Value::as_str).unwrap_or_default()
 }
 
-fn label<'v>(object: &'v Value, key: &str) -> Option<&'v str> {
+pub(super) fn label<'v>(object: &'v Value, key: &str) -> Option<&'v str> {
     object["metadata"]["labels"][key].as_str()
 }
 
-fn annotation<'v>(object: &'v Value, key: &str) -> Option<&'v str> {
+pub(super) fn annotation<'v>(object: &'v Value, key: &str) -> Option<&'v str> {
     object["metadata"]["annotations"][key].as_str()
 }
 
-fn is_terminating(object: &Value) -> bool {
+pub(super) fn is_terminating(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 

@@ -37,6 +37,8 @@ pub(super) enum Side {
     Reader,
     /// Writes the new volumes, and reserves capacity for the member on the target node.
     Writer,
+    /// Keeps the member off all nodes: the scheduler also respects the anti-affinity of running pods.
+    Gate,
 }
 
 impl Side {
@@ -45,6 +47,7 @@ impl Side {
         match self {
             Self::Reader => relocation.reader_pod(),
             Self::Writer => relocation.writer_pod(),
+            Self::Gate => format!("kubectl-stateful-{}-gate", relocation.member),
         }
     }
 }
@@ -100,7 +103,11 @@ impl Blueprint<'_> {
             "stdin": true,
             "securityContext": context,
         });
-        let mut spec = if side == Side::Reader { self.reader_spec(idle)? } else { self.writer_spec(&idle)? };
+        let mut spec = match side {
+            Side::Reader => self.reader_spec(idle)?,
+            Side::Writer => self.writer_spec(&idle)?,
+            Side::Gate => self.gate_spec(idle)?,
+        };
         let (volumes, mounts) = self.volumes(side);
         spec.extend(pick(template, COMMON_FIELDS));
         let mut spec = Value::Object(spec);
@@ -145,7 +152,7 @@ impl Blueprint<'_> {
 
     /// The volumes of a pod, and their mounts.
     fn volumes(&self, side: Side) -> (Vec<Value>, Vec<Value>) {
-        let claims = self.relocation.claims.iter().map(|one| {
+        let claims = self.relocation.claims.iter().filter(|_| side != Side::Gate).map(|one| {
             let claim = if side == Side::Reader { one.claim.name.clone() } else { one.copy_claim_name() };
             let source = json!({"claimName": claim, "readOnly": self.relabelling == Relabelling::Forbidden});
             let path = format!("{VOLUMES_DIR}/{}", one.template);
@@ -180,6 +187,15 @@ impl Blueprint<'_> {
         ]))
     }
 
+    fn gate_spec(&self, container: Value) -> Result<Map<String, Value>, String> {
+        let mut spec = self.reader_spec(container)?;
+        let member = json!({"matchLabels": {POD_NAME_LABEL: self.relocation.member}});
+        let terms = json!([{"topologyKey": "kubernetes.io/os", "labelSelector": member}]);
+        let affinity = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}});
+        spec.insert("affinity".to_owned(), affinity);
+        Ok(spec)
+    }
+
     /// The writer has the scheduling rules of the member, and an idle container for each of its containers that needs resources or ports.
     fn writer_spec(&self, idle: &Value) -> Result<Map<String, Value>, String> {
         let member = self.member_spec();
@@ -189,6 +205,12 @@ impl Blueprint<'_> {
         *tolerations = elements(tolerations).cloned().chain([toleration(&self.run.relocation_taint())]).collect();
         pin_to_node(&mut spec, &self.relocation.target.node.name);
         ignore_in_anti_affinity(&mut spec, self.relocation.member.as_str());
+        // The member itself holds its capacity on this node.
+        if self.relocation.is_in_place() {
+            spec.retain(|field, _| !["resources", "topologySpreadConstraints"].contains(&field.as_str()));
+            spec.extend(self.reader_spec(idle.clone())?.remove_entry("containers"));
+            return Ok(spec);
+        }
         let stand_in = |original: &Value| {
             let ports = elements(&original["ports"])
                 .filter(|port| self.member.is_some() && port["hostPort"].as_u64() > Some(0));

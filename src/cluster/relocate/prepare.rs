@@ -66,7 +66,7 @@ impl Cluster {
     }
 
     /// Creates one of the copy pods, unless it exists. Returns why it does not run yet.
-    async fn ensure_copy_pod(
+    pub(super) async fn ensure_copy_pod(
         &self,
         context: &RelocationContext<'_>,
         side: Side,
@@ -84,7 +84,7 @@ impl Cluster {
             };
             let mut manifest = blueprint.manifest(side).map_err(ClusterError::Malformed)?;
             match self.create_object(&context.pod_address(None), &manifest).await {
-                Err(error) if side == Side::Reader && is_below_limit_range(&error.to_string()) => {
+                Err(error) if is_below_limit_range(&error.to_string()) => {
                     manifest["spec"]["containers"][0]["resources"] =
                         blueprint.member_resources().map_err(ClusterError::Malformed)?;
                     self.create_object(&context.pod_address(None), &manifest).await?

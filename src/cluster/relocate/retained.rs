@@ -127,8 +127,8 @@ impl Cluster {
             let mut policy = "Retain";
             if self.is_in_use(context, relocated, &volume).await? {
                 // Data that was retained stays retained, whatever policy a static PV had before.
-                let of_static = annotation(&volume, STATIC_ANNOTATION).filter(|_| relocated.policy != "Retain");
-                policy = of_static.unwrap_or(&relocated.policy);
+                let of_static = annotation(&volume, STATIC_ANNOTATION).filter(|_| relocated.new_policy() != "Retain");
+                policy = of_static.unwrap_or(relocated.new_policy());
                 let patch = json!({"metadata": {
                     "uid": volume["spec"]["claimRef"]["uid"], "annotations": {SELECTED_NODE: context.relocation.target.node.name},
                 }});

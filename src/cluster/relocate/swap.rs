@@ -22,6 +22,7 @@ use crate::cluster::{Cluster, ClusterError, RequestMode, Stopwatch};
 use crate::model::{OUT_OF_SERVICE_TAINT, RetainedData, SWAPPED_LABEL};
 use crate::phrase::kubectl;
 use crate::plan::{CURRENT_VOLUME, NEW_VOLUME, OLD_VOLUME, ObjectRef, RelocatedClaim};
+use crate::wire::parse_bytes;
 
 /// How long a terminating PVC usually remains after its last pod is deleted.
 const CLAIM_DELETION_TIME: Duration = Duration::from_millis(250);
@@ -54,6 +55,21 @@ struct Binding<'a> {
 }
 
 impl Binding<'_> {
+    /// Whether the StatefulSet controller has created the PVC first, from a template that does not fit the desired volume.
+    fn has_wrong_spec(&self) -> bool {
+        let manifest = saved_claim_manifest(&self.desired);
+        let size = |claim: &Value| parse_bytes(text(claim, "/spec/resources/requests/storage"));
+        self.claim.as_ref().is_some_and(|claim| {
+            let has_wrong_size = match self.relocated.new {
+                Some(_) => size(claim) != size(&manifest),
+                None => size(claim) > parse_bytes(text(&self.desired, "/spec/capacity/storage")),
+            };
+            claim["metadata"]["uid"] != self.relocated.claim.uid.as_str()
+                && (has_wrong_size
+                    || text(claim, "/spec/storageClassName") != text(&manifest, "/spec/storageClassName"))
+        })
+    }
+
     /// The PV that the PVC has instead of the desired one.
     fn wrong_volume(&self) -> Option<&str> {
         self.claim.as_ref()?["spec"]["volumeName"]
@@ -148,16 +164,29 @@ impl Cluster {
         context: &RelocationContext<'_>,
         direction: Direction,
     ) -> Result<StageProgress, ClusterError> {
-        let pod = self.member_pod(context).await?.filter(|pod| node_of(pod).is_some());
+        let pod = self.member_pod(context).await?;
         let mut bindings = Vec::new();
         for relocated in &context.relocation.claims {
             bindings.extend(self.read_binding(context, relocated, direction, pod.as_ref()).await?);
         }
+        let pod = pod.filter(|pod| node_of(pod).is_some());
         // A member that runs on the right volumes is not stopped for a terminating PVC: its next pod gets the same volumes.
         let keeps_running = bindings.iter().all(|binding| binding.wrong_volume().is_none())
             && pod.as_ref().is_some_and(|pod| pod["status"]["phase"] == "Running" && !is_terminating(pod));
         let (mut waiting, mut is_held) = (None, false);
         for binding in &bindings {
+            if let Some(claim) = binding
+                .claim
+                .as_ref()
+                .filter(|_| pod.is_none() && binding.wrong_volume().is_none() && binding.has_wrong_spec())
+            {
+                let name = &binding.relocated.claim.name;
+                self.patch_reclaim_policy(&binding.desired, "Retain").await?;
+                self.delete_object(&context.claim_address(Some(name)), text(claim, "/metadata/uid")).await?;
+                self.recreate_claim_when_deleted(context, binding).await?;
+                waiting = Some(format!("pvc/{name} was created from the template, and is replaced"));
+                continue;
+            }
             waiting = waiting.or(self.rebind_claim(context, binding).await?);
             is_held |= binding.wrong_volume().is_some() || binding.claim.as_ref().is_some_and(is_terminating);
         }
@@ -181,7 +210,7 @@ impl Cluster {
         context: &RelocationContext<'_>,
         relocated: &'a RelocatedClaim,
         direction: Direction,
-        scheduled_pod: Option<&Value>,
+        pod: Option<&Value>,
     ) -> Result<Option<Binding<'a>>, ClusterError> {
         // The volumes first: their versions then reveal a binding that happens after the PVC was read.
         let (old, new) = (self.old_volume(relocated).await?, self.new_volume(context, relocated).await?);
@@ -189,8 +218,15 @@ impl Cluster {
         let current = claim.as_ref().map(|claim| text(claim, "/spec/volumeName")).unwrap_or_default().to_owned();
         let is_new = new.as_ref().is_some_and(|new| new["metadata"]["name"] == current.as_str());
         let is_protected = old.as_ref().is_some_and(|old| annotation(old, CLAIM_ANNOTATION).is_some());
+        // A template that does not fit gets an empty volume. Nothing has used that while the pod from before the swap is pending.
+        let is_unused = context.relocation.gated
+            && current != relocated.volume.name
+            && pod.and_then(node_of).is_none()
+            && pod.is_some()
+            && new.as_ref().and_then(|new| label(new, SWAPPED_LABEL)) == Some(uid_of(pod));
         let is_own = is_new
             || current.is_empty()
+            || is_unused
             || match direction {
                 Direction::ToNew => {
                     claim.as_ref().is_some_and(|claim| claim["metadata"]["uid"] == relocated.claim.uid.as_str())
@@ -227,7 +263,7 @@ impl Cluster {
         }
         // All data of a rebuilt member comes from the other members.
         let may_evict = is_overridden || context.relocation.empty && direction == Direction::ToOld;
-        match scheduled_pod.and_then(node_of) {
+        match pod.and_then(node_of) {
             Some(node) if binding.wrong_volume().is_some() && !may_evict => Err(already_scheduled_error(context, node)),
             Some(_) | None => Ok(Some(binding)),
         }

@@ -4,9 +4,10 @@ use serde_json::{Value, json};
 
 use super::{RelocationContext, annotation, is_terminating, label, text};
 use crate::cluster::pod_template::pick;
+use crate::cluster::recreate::set_class;
 use crate::cluster::{Address, Cluster, ClusterError};
 use crate::model::{HELPER_LABEL, PROVISIONED_BY};
-use crate::phrase::bytes;
+use crate::phrase::{bytes, quantity};
 use crate::plan::RelocatedClaim;
 use crate::wire::parse_bytes;
 
@@ -39,6 +40,7 @@ const BINDING_ANNOTATIONS: &[&str] = &[
     SELECTED_NODE,
     PROVISIONER,
     "volume.beta.kubernetes.io/storage-provisioner",
+    "volume.kubernetes.io/storage-resizer",
 ];
 
 pub(super) fn volume_address(name: &str) -> Address {
@@ -104,7 +106,7 @@ impl Cluster {
                 "pvc/{} was expanded to {}, and its new volume has {}: run `undo`, then start a new migration",
                 relocated.claim.name,
                 bytes(requested),
-                bytes(relocated.bytes)
+                bytes(relocated.new_bytes())
             )));
         }
         if let Some(found) = self.read_claim(context, &relocated.copy_claim_name()).await? {
@@ -112,10 +114,10 @@ impl Cluster {
             return Ok(provisioning_status(&found));
         }
         // Provisioners and admission policies may depend on the labels and annotations.
-        let mut claim = replacement_claim(old, None);
+        let mut claim = new_claim(relocated, old, None);
         claim["metadata"]["name"] = json!(relocated.copy_claim_name());
         claim["metadata"]["labels"][HELPER_LABEL] = json!(context.run);
-        claim["spec"]["resources"] = json!({"requests": {"storage": quantity(relocated.bytes)}});
+        claim["spec"]["resources"] = json!({"requests": {"storage": quantity(relocated.new_bytes())}});
         if let Some(volume) = self.new_volume(context, relocated).await? {
             self.bind_to_claim(context, &volume, &relocated.copy_claim_name()).await?;
             claim["spec"]["volumeName"] = volume["metadata"]["name"].clone();
@@ -140,7 +142,7 @@ impl Cluster {
                 relocated.copy_claim_name()
             )));
         }
-        let manifest = replacement_claim(old, Some(name)).to_string();
+        let manifest = new_claim(relocated, old, Some(name)).to_string();
         let policy = &volume["spec"]["persistentVolumeReclaimPolicy"];
         let is_known = label(&volume, HELPER_LABEL) == Some(&context.run.0);
         if is_known && policy == "Retain" && annotation(&volume, CLAIM_ANNOTATION) == Some(&manifest) {
@@ -275,11 +277,14 @@ fn provisioning_status(claim: &Value) -> Option<String> {
         .then(|| format!("{provisioner} is provisioning the volume of pvc/{} on {node}", text(claim, "/metadata/name")))
 }
 
-/// Formats a size with the largest unit that is exact: `1Gi`.
-fn quantity(bytes: u64) -> String {
-    let units = [("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10)];
-    let unit = units.into_iter().find(|(_, size)| bytes.is_multiple_of(*size));
-    unit.map_or_else(|| bytes.to_string(), |(suffix, size)| format!("{}{suffix}", bytes / size))
+/// The manifest of a PVC for the new volume.
+fn new_claim(relocated: &RelocatedClaim, old: &Value, volume: Option<&str>) -> Value {
+    let mut claim = replacement_claim(old, volume);
+    if let Some(new) = &relocated.new {
+        set_class(&mut claim, &new.class);
+        claim["spec"]["resources"] = json!({"requests": {"storage": quantity(new.bytes)}});
+    }
+    claim
 }
 
 pub(super) fn deleted_error(what: &str) -> ClusterError {
@@ -292,7 +297,7 @@ pub(super) fn saved_claim_manifest(volume: &Value) -> Value {
 }
 
 /// The manifest of a new PVC: that of the old one, without its binding. The StatefulSet controller adds the owner references.
-pub(super) fn replacement_claim(old: &Value, volume: Option<&str>) -> Value {
+pub(in crate::cluster) fn replacement_claim(old: &Value, volume: Option<&str>) -> Value {
     let mut annotations = old.pointer("/metadata/annotations").and_then(Value::as_object).cloned().unwrap_or_default();
     annotations.retain(|key, _| {
         !BINDING_ANNOTATIONS.contains(&key.as_str()) && key != "kubectl.kubernetes.io/last-applied-configuration"
@@ -317,9 +322,7 @@ mod tests {
 
     #[test]
     fn sizes_have_the_largest_exact_unit() {
-        for (bytes, message) in
-            [(1 << 30, "1Gi"), (1536 << 20, "1536Mi"), (5_000_000_000, "5000000000"), (1025, "1025")]
-        {
+        for (bytes, message) in [(1 << 30, "1Gi"), (1536 << 20, "1536Mi"), (5_000_000_000, "5G"), (1025, "1025")] {
             assert_eq!(quantity(bytes), message);
         }
     }

@@ -8,8 +8,8 @@ use crate::journal::Journals;
 use crate::model::{PodName, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
-    CURRENT_VOLUME, Check, Confirmation, Consent, Goal, JournalEvent, NEW_VOLUME, OLD_VOLUME, OUTDATED_DATA_LOSS, Plan,
-    Progress, Relocation, RequiredReads, Run, Stage, Step, WorkloadRef,
+    CURRENT_VOLUME, Check, Confirmation, Consent, Effect, Goal, JournalEvent, NEW_VOLUME, OLD_VOLUME,
+    OUTDATED_DATA_LOSS, Plan, Progress, Relocation, RequiredReads, ResizeEffect, Run, Stage, Step, WorkloadRef,
 };
 use crate::planner::{self, OUT_OF_SCOPE, UNKNOWN_ROLE};
 use crate::view::{Screen, plan};
@@ -363,6 +363,17 @@ pub(super) fn should_roll_back(run: &Run, stop: &StopReason) -> bool {
             is_down && run.irreversible_reason().is_none()
         }
         StopReason::Failed { .. } | StopReason::Interrupted { .. } if run.is_before_fencing() => true,
+        // The first check of the undo refuses if the StatefulSet is deleted.
+        StopReason::Failed { .. } if run.plan.is_recreation() => run.irreversible_reason().is_none(),
+        // A pending resize could take effect at any time.
+        StopReason::Failed { step, .. }
+            if matches!(
+                run.plan.steps.get(*step),
+                Some(Step { effect: Effect::Resize(ResizeEffect::Pod { .. }), .. })
+            ) =>
+        {
+            !run.is_closed()
+        }
         StopReason::Failed { step, .. } if run.plan.steps.get(*step).is_some_and(measures_data_loss) => true,
         // The preconditions of a batch fail at its last step.
         StopReason::Failed { step, .. } => {

@@ -90,15 +90,10 @@ impl Change<'_> {
                 plan.goal,
                 write_pause_duration(run)
                     .map(|pause| {
-                        let outage = match &plan.goal {
-                            Goal::Migrate { pod, .. } => format!("{pod} was down"),
-                            Goal::ScaleDown { .. }
-                            | Goal::ScaleUp { .. }
-                            | Goal::Promote { .. }
-                            | Goal::Finish { .. }
-                            | Goal::Restart { .. }
-                            | Goal::Rollout { .. }
-                            | Goal::Undo { .. } => "writes paused".to_owned(),
+                        let outage = if let Goal::Migrate { pod, .. } = &plan.goal {
+                            format!("{pod} was down")
+                        } else {
+                            "writes paused".to_owned()
                         };
                         format!("; {outage} for at most {:.1} s", pause.as_secs_f64())
                     })
@@ -162,6 +157,9 @@ impl Change<'_> {
             self.context
                 .ui
                 .warn(&format!("if {} is down, it stays down until you run `resume` or `undo`", relocation.member));
+        }
+        if run.plan.is_recreation() && run.has_started_point_of_no_return() && run.irreversible_reason().is_none() {
+            self.context.ui.warn("if the StatefulSet is deleted, its pods have no controller until you run `resume`");
         }
         with_recovery_hints(Failure::new(kind, message), Some(run), &journals.workload, journals.location)
     }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::recovery::close;
 use super::report::BRIEF_WAIT;
-use super::{Change, ChangeArgs, DryRun, run_id};
+use super::{Change, ChangeArgs, run_id};
 use crate::analyze::Criteria;
 use crate::commands::journal_args::{journal_failure, resume_hint};
 use crate::commands::plan_input::PlanInput;
@@ -17,9 +17,9 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{Snapshot, Workload};
 use crate::phrase::{self, kubectl};
-use crate::plan::{Consent, Goal, JournalEvent, ObjectionKind, Plan, RestartKind, Run, Timeout, WorkloadRef};
+use crate::plan::{Consent, Goal, JournalEvent, ObjectionKind, Plan, Resized, RestartKind, Run, Timeout, WorkloadRef};
 use crate::planner::{self, Action, Refusal, Restart};
-use crate::ui::Written;
+
 use crate::view::{self, restart::Outline};
 
 /// How long the next action may wait for the other members.
@@ -56,22 +56,21 @@ impl Rolling<'_> {
             ui.status(&format!("{}: nothing to do; {}", set.database_display(), self.state(&snapshot)?));
             return Ok(());
         }
-        let outline = self.outline(&snapshot, &actions, findings).await?;
-        let draw = |screen: &view::Screen| view::restart::outline(&outline, change.args.detail(), screen);
-        if let Some(dry_run) = change.args.dry_run {
-            // The later actions depend on the first.
-            for plan in outline.plans().take(usize::from(dry_run == DryRun::Server)) {
-                change.validate_on_server(plan).await?;
-            }
-            return change.print_dry_run(&outline, draw, dry_run);
+        let mut outline = self.outline(&snapshot, &actions, findings).await?;
+        let snapshots = match outline.plans().next() {
+            Some(first) => change.plan_snapshots(first).await?,
+            None => None,
+        };
+        outline
+            .actions
+            .splice(..0, snapshots.clone().map(|plan| view::restart::Action::of(Plan { notes: Vec::new(), ..plan })));
+        let Some(consent) = self.confirm(&outline, journals).await? else { return Ok(()) };
+        // Without a prompt or a wait, the snapshot is still current.
+        let snapshot = Some(snapshot).filter(|_| matches!(consent, Consent::Flag) && snapshots.is_none());
+        if let Some(plan) = snapshots {
+            journals.focus(plan.workload.clone());
+            change.run_plan(&plan.approve(consent), journals, self.interrupt).await?;
         }
-        let first = outline.plans().next().ok_or_else(|| Failure::new(FailureKind::Refused, "nothing was changed"))?;
-        let steps = outline.plans().flat_map(|plan| plan.steps.clone()).collect();
-        change.check_permissions(&Plan { steps, ..first.clone() }, journals).await?;
-        ui.print_stderr(&draw(&ui.stderr_screen()));
-        let consent = change.consent(first, &format!("run this {}", self.restart.rolling.kind.command()))?;
-        // Without a prompt, the snapshot is still current.
-        let snapshot = Some(snapshot).filter(|_| matches!(consent, Consent::Flag));
         let hint = resume_hint(&journals.workload, journals.location);
         tokio::select! {
             biased;
@@ -83,7 +82,24 @@ impl Rolling<'_> {
         }
     }
 
-    fn workload<'s>(&'s self, snapshot: &'s Snapshot) -> Result<&'s Workload, Failure> {
+    /// Checks the permissions for all actions, and asks; `None` in a dry run.
+    async fn confirm(&self, outline: &Outline, journals: &Journals<'_>) -> Result<Option<Consent>, Failure> {
+        let change = self.change;
+        if let Some(first) = outline.plans().next().filter(|_| change.applies_changes()) {
+            let steps = outline.plans().flat_map(|plan| plan.steps.clone()).collect();
+            change.check_permissions(&Plan { steps, ..first.clone() }, journals).await?;
+            // An admission webhook must not refuse the template after the volumes have grown.
+            for plan in outline.plans().filter(|plan| matches!(plan.goal, Goal::Resize(_))) {
+                change.validate_on_server(plan).await?;
+            }
+        }
+        let WorkloadRef { name, namespace, .. } = &journals.workload;
+        let question =
+            format!("run this {} on statefulset/{name} in namespace {namespace}?", self.restart.rolling.kind.noun());
+        change.confirm_outline(outline, &question).await
+    }
+
+    pub(super) fn workload<'s>(&'s self, snapshot: &'s Snapshot) -> Result<&'s Workload, Failure> {
         Ok(self.input.situation(snapshot, self.criteria)?.set_of(self.input.name.as_str()))
     }
 
@@ -92,10 +108,20 @@ impl Rolling<'_> {
     }
 
     /// Plans an action from a snapshot; `None` if its candidate is not known yet.
-    async fn plan(&self, snapshot: &Snapshot, action: &Action) -> Result<Option<Plan>, Failure> {
+    async fn plan(
+        &self,
+        snapshot: &Snapshot,
+        action: &Action,
+        follows_switchover: bool,
+    ) -> Result<Option<Plan>, Failure> {
+        let (storage, kind) = (&self.restart.rolling.storage, self.restart.rolling.kind);
         let plan = if let Action::Switchover { from, to: Some(to) } = action {
             let (source, request) = ((self.input, self.criteria), self.restart.switchover(from));
             Some(plan_promotion(self.change, source, &request, snapshot.clone(), to).await?)
+        } else if let (Action::Recreate, Some(storage)) = (action, storage) {
+            Some(self.plan_recreation(snapshot, storage).await?)
+        } else if let (Action::Restart { pod, .. }, Some(storage), RestartKind::Migration) = (action, storage, kind) {
+            Some(Box::pin(self.plan_copy(snapshot, storage, pod, follows_switchover)).await?)
         } else {
             let now = (self.change.context.now)();
             let situation = self.input.situation(snapshot, self.criteria)?;
@@ -111,7 +137,8 @@ impl Rolling<'_> {
         actions: &[Action],
         findings: Vec<String>,
     ) -> Result<Outline, Failure> {
-        let mut shown: Vec<view::restart::Action> = Vec::new();
+        let (storage, kind) = (&self.restart.rolling.storage, self.restart.rolling.kind);
+        let (mut shown, mut follows_switchover) = (Vec::<view::restart::Action>::new(), false);
         for action in actions {
             if let Action::Restart { pod, .. } = action
                 && shown.last().and_then(|last| last.plan.as_ref()).is_some_and(|plan| plan.deletes_pod(pod))
@@ -122,20 +149,32 @@ impl Rolling<'_> {
                 });
                 continue;
             }
-            let plan = self.plan(snapshot, action).await?;
+            let plan = self.plan(snapshot, action, follows_switchover).await?;
+            follows_switchover = matches!(action, Action::Switchover { .. });
             let description = match (&plan, action) {
-                (Some(plan), Action::Hold | Action::Release) => view::restart::effects(plan),
+                (Some(plan), Action::Hold | Action::Release | Action::Expand | Action::Recreate) => {
+                    view::restart::effects(plan)
+                }
+                (_, Action::Restart { pod, .. }) if kind == RestartKind::Migration => {
+                    format!("copy the volume of {pod} while it runs, then {action}")
+                }
                 _ => action.to_string(),
             };
             shown.push(view::restart::Action { description, plan });
         }
-        let (set, kind) = (self.workload(snapshot)?, self.restart.rolling.kind);
+        if let Some(storage) = storage {
+            self.check_quotas(snapshot, storage).await?;
+        }
+        let set = self.workload(snapshot)?;
         let members = actions.iter().filter(|action| matches!(action, Action::Restart { .. })).count();
         let is_unverified = shown.iter().flat_map(|action| &action.plan).any(Plan::is_unverified);
-        let operation = match (members, kind) {
-            (0, RestartKind::Canary) => "hold its rollouts".to_owned(),
+        let operation = match (members, storage) {
+            (_, Some(storage)) => {
+                format!("{} of volume {} to {}", kind.noun(), storage.volume.template, storage.volume)
+            }
+            (0, _) if kind == RestartKind::Canary => "hold its rollouts".to_owned(),
             (0, _) => "end the hold of its rollouts".to_owned(),
-            _ => format!("{} of {}", kind.command(), phrase::count(members, "member")),
+            _ => format!("{} of {}", kind.noun(), phrase::count(members, "member")),
         };
         let headline = format!(
             "{}plan for {} in namespace {}: {operation}",
@@ -145,11 +184,23 @@ impl Rolling<'_> {
         );
         let notes = [
             (members > 1).then(|| "one member is down at a time, and is in sync before the next".to_owned()),
-            (!kind.is_rollout()).then(|| "the template is not changed".to_owned()),
+            (members > 0 && kind == RestartKind::Expansion)
+                .then(|| "the file systems have not grown while they are mounted".to_owned()),
+            (!kind.is_rollout() && storage.is_none()).then(|| "the template is not changed".to_owned()),
             (kind == RestartKind::Canary).then(|| "other pods keep their revision until the next `rollout`".to_owned()),
             (!self.restart.allowed.is_empty()).then(|| format!("overrides: {}", self.restart.allowed.join(", "))),
         ];
-        Ok(Outline { headline, findings, actions: shown, notes: notes.into_iter().flatten().collect() })
+        Ok(Outline {
+            headline,
+            findings,
+            actions: shown,
+            notes: notes.into_iter().flatten().chain(self.storage_notes(snapshot)?).collect(),
+        })
+    }
+
+    fn storage_notes(&self, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {
+        let Some(storage) = &self.restart.rolling.storage else { return Ok(Vec::new()) };
+        Ok(planner::storage_notes(&self.input.situation(snapshot, self.criteria)?, self.restart.rolling.kind, storage))
     }
 
     /// Runs actions until none remains. Each is chosen from the current state, and must be one of those that were `shown`.
@@ -160,11 +211,10 @@ impl Rolling<'_> {
         consent: Consent,
         journals: &mut Journals<'_>,
     ) -> Result<(), Failure> {
-        let (started, total) = (Instant::now(), shown.len());
+        let (started, mut has_changed, mut has_expanded) = (Instant::now(), false, false);
         let deadline = self.change.args.timeout.map(|timeout| started + timeout);
         loop {
-            let has_changed = shown.len() < total;
-            let next = self.next_plan(current.take(), &mut shown, deadline, journals).await;
+            let next = Box::pin(self.next_plan(current.take(), (&mut shown, has_expanded), deadline, journals)).await;
             let plan = match next {
                 Ok(Ok(plan)) => plan,
                 Ok(Err(end)) => return self.report_end(&end, started.elapsed()),
@@ -176,6 +226,7 @@ impl Rolling<'_> {
             let journal = Box::pin(journals.open(plan.clone(), None)).await.map_err(|error| journal_failure(&error));
             let journal =
                 journal.map_err(|failure| if has_changed { self.stopped(failure, journals) } else { failure })?;
+            (has_changed, has_expanded) = (true, plan.goal == Goal::Resize(Resized::Volumes));
             let result = Box::pin(change.run_steps(&plan.approve(consent), journal, journals, self.interrupt)).await;
             result.map_err(|failure| self.with_hints(failure, journals))?;
         }
@@ -185,7 +236,7 @@ impl Rolling<'_> {
     async fn next_plan(
         &self,
         mut current: Option<Snapshot>,
-        shown: &mut Vec<Action>,
+        (shown, has_expanded): (&mut Vec<Action>, bool),
         deadline: Option<Instant>,
         journals: &mut Journals<'_>,
     ) -> Result<Result<Plan, Snapshot>, Failure> {
@@ -199,7 +250,17 @@ impl Rolling<'_> {
                 Some(snapshot) => snapshot,
                 None => self.unless_interrupted(self.input.read(context, cluster, self.criteria)).await??,
             };
-            let refusal = match self.actions(&snapshot)?.map(|actions| actions.into_iter().next()) {
+            let actions = self.actions(&snapshot)?;
+            // Only the expansion shows whether the driver needs restarts.
+            let has_restart = |actions: &[Action]| actions.iter().any(|one| matches!(one, Action::Restart { .. }));
+            if let Some(actions) =
+                actions.as_ref().ok().filter(|all| has_expanded && has_restart(all) && !has_restart(shown))
+            {
+                self.confirm(&self.outline(&snapshot, actions, Vec::new()).await?, journals).await?;
+                shown.clone_from(actions);
+                continue;
+            }
+            let refusal = match actions.map(|actions| actions.into_iter().next()) {
                 Ok(Some(action)) => break (snapshot, action),
                 Ok(None) => return Ok(Err(snapshot)),
                 Err(refusal) => refusal,
@@ -222,7 +283,8 @@ impl Rolling<'_> {
             return Err(Failure::new(FailureKind::Stopped, "the run exceeded --timeout"));
         }
         let position = shown.iter().position(|shown| action.is_covered_by(shown)).ok_or_else(|| unplanned(&action))?;
-        let plan = self.unless_interrupted(self.plan(&snapshot, &action)).await??.ok_or_else(|| unplanned(&action))?;
+        let plan =
+            self.unless_interrupted(self.plan(&snapshot, &action, false)).await??.ok_or_else(|| unplanned(&action))?;
         journals.include(plan.statefulsets().cloned());
         journals.focus(plan.workload.clone());
         if matches!(shown.remove(position), Action::Switchover { to: None, .. }) {
@@ -242,7 +304,7 @@ impl Rolling<'_> {
     /// Converts the reason against the next action: the earlier ones have changed the cluster.
     fn stopped(&self, failure: Failure, journals: &Journals<'_>) -> Failure {
         let why = failure.message.trim_start_matches("refused, ").trim_start_matches("nothing was changed: ");
-        let message = format!("the {} stopped between two actions: {why}", self.restart.rolling.kind.command());
+        let message = format!("the {} stopped between two actions: {why}", self.restart.rolling.kind.noun());
         let kind = if failure.kind == FailureKind::Interrupted { failure.kind } else { FailureKind::Stopped };
         self.with_hints(Failure { kind, message, ..failure }, journals)
     }
@@ -266,6 +328,11 @@ impl Rolling<'_> {
             let rollout = kubectl("stateful rollout {} -n {}", &[&set.database_name(), &set.meta.namespace]);
             return Ok(format!("no pod restarts by itself until you continue with `{rollout}`"));
         }
+        if let Some(storage) = &self.restart.rolling.storage {
+            self.require_same_revision(snapshot)?;
+            let template = if storage.keeps_template { "" } else { " and their template" };
+            return Ok(format!("the PVCs{template} have {}", storage.volume));
+        }
         let mut members = situation.statefulsets().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
         let primary = members.find(|member| situation.is_sole_primary(member));
         let done =
@@ -275,13 +342,9 @@ impl Rolling<'_> {
     }
 
     fn report_end(&self, snapshot: &Snapshot, took: Duration) -> Result<(), Failure> {
-        let (name, command) = (self.workload(snapshot)?.database_display(), self.restart.rolling.kind.command());
-        let text = match self.change.args.data_format() {
-            Some(_) => "{\"event\":\"completed\"}\n".to_owned(),
-            None => format!("{name}: {command} took {}; {}\n", phrase::duration(took.as_secs()), self.state(snapshot)?),
-        };
-        let (Written::All | Written::ReaderGone) = self.change.context.ui.print_wrapped(&text)?;
-        Ok(())
+        let (name, command) = (self.workload(snapshot)?.database_display(), self.restart.rolling.kind.noun());
+        let result = format!("{name}: {command} took {}; {}", phrase::duration(took.as_secs()), self.state(snapshot)?);
+        self.change.report_completed(&result, &self.storage_notes(snapshot)?)
     }
 }
 
@@ -293,7 +356,9 @@ fn unplanned(action: &Action) -> Failure {
              restart the primary without a switchover"
                 .to_owned()
         }
-        Action::Restart { .. } | Action::Switchover { .. } | Action::Release => {
+        Action::Recreate => "the StatefulSet has its old template again: another user or controller created it first, or the API \
+                             server refused the new one".to_owned(),
+Action::Restart { .. } | Action::Switchover { .. } | Action::Release | Action::Expand => {
             format!("the cluster has changed, and the next action is not in the confirmed plan: {action}")
         }
     };
@@ -314,7 +379,9 @@ impl Change<'_> {
         journals: &Journals<'_>,
     ) -> Result<(), Failure> {
         close(run, JournalEvent::Abandoned, journals).await?;
-        let message = format!("{} failed, and no further member was restarted: {why}", run.plan.goal);
+        let effect =
+            if run.plan.goal == Goal::Resize(Resized::Volumes) { "PVC was changed" } else { "member was restarted" };
+        let message = format!("{} failed, and no further {effect}: {why}", run.plan.goal);
         Err(Failure::new(FailureKind::Stopped, message))
     }
 
@@ -334,10 +401,12 @@ impl Change<'_> {
             close(run, JournalEvent::Undone { by: run_id((self.context.now)()) }, journals).await?;
         }
         let ui = &self.context.ui;
-        ui.status(&format!(
-            "run {} has nothing to revert: deleted pods are recreated, and no others restart",
-            run.plan.id
-        ));
+        let state = if run.plan.goal == Goal::Resize(Resized::Volumes) {
+            "volumes cannot shrink, and no others are expanded"
+        } else {
+            "deleted pods are recreated, and no others restart"
+        };
+        ui.status(&format!("run {} has nothing to revert: {state}", run.plan.id));
         back.inspect(|hint| ui.hint(hint));
         Ok(())
     }

@@ -35,7 +35,8 @@ impl Change<'_> {
         run: &Run,
         journals: &Journals<'_>,
     ) -> Result<Option<String>, Failure> {
-        if effects.is_empty() || journals.is_own(run) {
+        // Each stage of a recreation compares the plan with the StatefulSet, or with what is left of it.
+        if effects.is_empty() || plan.is_recreation() || journals.is_own(run) {
             return Ok(None);
         }
         let reads = planner::scope_reads(effects.iter().copied());

@@ -66,6 +66,8 @@ pub(super) const ENGINE: Engine = Engine {
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
     maintenance: maintenance::prepare_maintenance,
-    resync: Resync::Never("shards without a copy on another node would be lost with its volume"),
+    resync: Resync::Planned(|_, _| {
+        super::Rebuild::by_template("starts a new cluster if only it is in the initial master nodes")
+    }),
     ..Engine::UNKNOWN
 };

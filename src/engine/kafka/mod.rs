@@ -52,7 +52,7 @@ pub(super) const ENGINE: Engine = Engine {
         "each partition has its own leader; `kafka-leader-election --election-type preferred` distributes the \
               leaders",
     ),
-    resync: Resync::Never("a controller with an empty volume could elect a leader that lacks committed metadata"),
+    resync: Resync::Planned(super::rebuild::unless_voter),
     is_verified: true,
     ..Engine::UNKNOWN
 };

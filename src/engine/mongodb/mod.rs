@@ -50,7 +50,9 @@ pub(super) const ENGINE: Engine = Engine {
     leader_transfer_hint: Some(
         "run `rs.stepDown()` on the primary: an up-to-date secondary becomes the primary, or nothing changes",
     ),
-    resync: Resync::Never("the initial sync of an empty MongoDB member has not been tested"),
+    resync: Resync::Planned(|_, _| {
+        super::Rebuild::by_template("starts a new replica set if its template initiates one")
+    }),
     ..Engine::UNKNOWN
 };
 

@@ -53,7 +53,12 @@ impl Channel {
         let number = |names: &[&str]| cell(row, names).and_then(|text| text.parse::<u64>().ok());
         let error = |number: &str, text: &str| {
             let number = cell(row, &[number]).filter(|number| *number != "0")?;
-            Some(format!("error {number}: {}", one_line(cell(row, &[text]).unwrap_or_default())))
+            // The cause of a failed connection follows a long text about the attempts.
+            let text = cell(row, &[text]).unwrap_or_default();
+            Some(format!(
+                "error {number}: {}",
+                one_line(text.split_once("attempts. Message: ").map_or(text, |(_, cause)| cause))
+            ))
         };
         let file = cell(row, &["Relay_Source_Log_File", "Relay_Master_Log_File"]).map(str::to_owned);
         let read = || {

@@ -43,9 +43,11 @@ pub(super) const MYSQL: Engine = Engine {
     probes: |_, _, container| vec![probe::probe(container)],
     read,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
-    resync: Resync::Never(
-        "the server initializes a new, empty database on an empty volume, unless its image clones one",
-    ),
+    resync: Resync::Planned(|_, _| {
+        super::Rebuild::by_template(
+            "starts a new, writable database unless its template clones or replicates the others",
+        )
+    }),
     promoter: Some(Promoter {
         judge: promotion::judge,
         measure_data_loss: promotion::measure_data_loss,

@@ -39,7 +39,7 @@ pub(super) const ENGINE: Engine = Engine {
         |answers, request| removal::removal(answers.topology, request),
         |check, answers| removal::judge(check, answers.topology),
     ),
-    resync: Resync::Never("it is unknown whether Patroni clones an empty member of this StatefulSet from its leader"),
+    resync: Resync::Planned(|_, _| super::Rebuild::default()),
     promoter: Some(Promoter {
         judge: |check, answers| promotion::judge(check, answers.topology),
         measure_data_loss: postgres::measure_data_loss,

@@ -43,7 +43,7 @@ pub(super) const ENGINE: Engine = Engine {
         |answers, request| removal::removal(answers.topology, request),
         |check, answers| judge(check, answers.topology),
     ),
-    resync: Resync::Never("PostgreSQL runs `initdb` on an empty volume, unless the image clones the primary"),
+    resync: Resync::Planned(addition::rebuild),
     promoter: Some(Promoter {
         judge: promotion::judge,
         measure_data_loss,

@@ -57,7 +57,15 @@ operations! {
     VERIFY_WRITE = "postgres.verify-write" (Host, Number) => |args| script(include_str!("promotion/verify-write.sh"), args);
     CONNINFO = "postgres.conninfo" (Host, Number, Word) => |args| script(include_str!("promotion/conninfo.sh"), args);
     REJOIN = "postgres.rejoin" (Path, Host, Number, Optional(&Word))
-        => |args| change_argv(&[SERVER, include_str!("promotion/rejoin.sh")].concat(), &[args, &[HELPER_INPUT]].concat());
+        => |args| helper_script(include_str!("promotion/rejoin.sh"), args);
+    CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) => |args| helper_script(include_str!("clone.sh"), args);
+}
+
+/// A script that prepares the data directory of a standby in a helper pod.
+fn helper_script(text: &str, args: &[&str]) -> Vec<String> {
+    let parts =
+        [SERVER, include_str!("promotion/connect-helper.sh"), text, include_str!("promotion/finish-standby.sh")];
+    change_argv(&parts.concat(), &[args, &[HELPER_INPUT]].concat())
 }
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {

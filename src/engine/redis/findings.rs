@@ -160,7 +160,7 @@ fn stale_masters(probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
 /// The keys of both servers, if the first has so few that expiry and recent writes do not explain it.
 fn fewer_keys(first: &ProbedPod<'_>, second: &ProbedPod<'_>) -> Option<(u64, u64)> {
     let (own, other) = (*first.server()?.keys.value()?, *second.server()?.keys.value()?);
-    (own < other / 4 * 3).then_some((own, other))
+    (own < other / 20 * 19).then_some((own, other))
 }
 
 /// A master that is down, and whose configuration is probably that of its replicas. Sentinels would replace it by themselves.

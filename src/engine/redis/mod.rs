@@ -36,7 +36,7 @@ pub(super) const ENGINE: Engine = Engine {
     probes: |_, pod, container| probe::probes(pod, container),
     read: topology::topology,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
-    resync: Resync::When(resync::resynced_when),
+    resync: Resync::Planned(resync::rebuild),
     restart_risk: resync::restart_risk,
     promoter: Some(Promoter {
         judge: promotion::judge,

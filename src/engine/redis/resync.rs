@@ -2,10 +2,22 @@
 
 use super::removal::{check_no_cascade, replicating_check};
 use super::topology::{ProbedPod, is_cluster};
-use crate::engine::ProbeAnswers;
 use crate::engine::removal::no_resync;
+use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest};
 use crate::model::{Member, PodName};
 use crate::plan::{Check, Objection};
+
+/// Plans the rebuild of a replica. Most templates make their first ordinal the master.
+pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+    let is_first = *request.name == request.workload.pod_name(request.workload.first_ordinal);
+    let plan = if is_first {
+        Rebuild::by_template("may start as a master, because it has the first ordinal")
+    } else {
+        Rebuild::default()
+    };
+    resynced_when(answers, request.name)
+        .map_or_else(Rebuild::refused, |check| Rebuild { resynced_when: Some(check), ..plan })
+}
 
 /// Returns the check that a replica has resynced, or the reason why it must not start on an empty volume.
 pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Result<Check, Objection> {
@@ -39,5 +51,5 @@ pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option
     };
     let has_no_master = !others.is_empty() && !others.iter().any(ProbedPod::is_master);
     (has_no_master || others.iter().any(has_lost_its_master))
-        .then(|| format!("{name} may be the master, and would restart with older data than its replicas"))
+        .then(|| format!("{name} may restart as the master, with older data than its replicas"))
 }

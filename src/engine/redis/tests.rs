@@ -136,7 +136,7 @@ fn only_a_replica_without_unique_data_may_start_empty() {
         let (pods, outputs): (Vec<&Pod>, Vec<&ProbeOutput>) = (pods.iter().collect(), outputs.iter().collect());
         let topology = ENGINE.read(&Workload::default(), &pods, &outputs);
         let probes = ProbeAnswers { pods: &pods, outputs: &outputs, topology: &topology };
-        match ENGINE.resynced_when(&probes, &member.into()) {
+        match super::resync::resynced_when(&probes, &member.into()) {
             Ok(check) => check.to_string(),
             Err(objection) => format!("{}: {}", objection.code, objection.measured),
         }

@@ -1,7 +1,7 @@
 //! Reasons not to migrate a PVC and its PV.
 
 use super::{MemberVolume, MemberVolumes};
-use crate::model::{ClaimReference, HELPER_LABEL, Volume};
+use crate::model::{ClaimReference, Expansion, HELPER_LABEL, Volume};
 use crate::phrase::list;
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
@@ -16,9 +16,11 @@ pub(super) fn objections(
     volume: &MemberVolume<'_>,
 ) -> Vec<Objection> {
     let mut objections = check_bound(volume);
-    match volume.pinned_to {
-        Some(_) => objections.extend(check_copyable(situation, volume)),
-        None => objections.extend(check_reattachable(volume)),
+    if volume.is_replaced {
+        objections.extend(check_copyable(situation, volume));
+        objections.extend(check_class(situation, member, volume));
+    } else if !member.stays {
+        objections.extend(check_reattachable(volume));
     }
     objections.extend(check_not_shared(situation, member, volume));
     objections
@@ -77,7 +79,11 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
         let rule = "a second pod must read the volume while the member runs";
         objections.push(permanent_objection("accessMode", format!("pvc/{name} is ReadWriteOncePod"), rule));
     }
-    if let Some(condition) = claim.conditions.iter().find(|condition| condition.status == "True") {
+    if let Some(condition) = claim
+        .conditions
+        .iter()
+        .find(|condition| condition.status == "True" && !matches!(claim.expansion(), Expansion::Infeasible(_)))
+    {
         objections.push(permanent_objection(
             "resize",
             format!("pvc/{name} has condition {}", condition.kind),
@@ -97,21 +103,25 @@ fn check_copyable(situation: &Situation<'_>, volume: &MemberVolume<'_>) -> Vec<O
         let measured = format!("the template of pvc/{name} has a data source");
         objections.push(permanent_objection("dataSource", measured, "the new volume must start empty"));
     }
-    let class = situation.snapshot.classes.iter().find(|class| Some(&class.meta.name) == claim.class.as_ref());
-    match class {
-        None => objections.push(permanent_objection(
-            "class",
-            format!("the StorageClass of pvc/{name} does not exist"),
-            "the StorageClass is needed to provision the new volume",
-        )),
-        Some(class) if !class.waits_for_consumer => objections.push(permanent_objection(
-            "class",
-            format!("StorageClass {} has volumeBindingMode Immediate", class.meta.name),
-            "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)",
-        )),
-        Some(_) => {}
-    }
     objections
+}
+
+/// Refuses a StorageClass that cannot provision the new volume where it is needed.
+fn check_class(situation: &Situation<'_>, member: &MemberVolumes<'_>, volume: &MemberVolume<'_>) -> Option<Objection> {
+    let classes = &situation.snapshot.classes;
+    let Some(class) = classes.iter().find(|class| Some(&class.meta.name) == volume.class.as_ref()) else {
+        let measured = match &volume.class {
+            Some(class) => format!("StorageClass {class} does not exist"),
+            None => format!("pvc/{} has no StorageClass", volume.claim.meta.name),
+        };
+        let names: Vec<&String> = classes.iter().map(|class| &class.meta.name).collect();
+        let objection =
+            permanent_objection("class", measured, "the StorageClass is needed to provision the new volume");
+        return Some(objection.hint(format!("the classes are {}", list(&names))));
+    };
+    let measured = format!("StorageClass {} has volumeBindingMode Immediate", class.meta.name);
+    let rule = "the new volume must be provisioned on the node of its pod (WaitForFirstConsumer)";
+    (!class.waits_for_consumer && !member.needs_gate()).then(|| permanent_objection("class", measured, rule))
 }
 
 /// Reasons not to reattach a volume.

@@ -5,10 +5,10 @@ use super::{
     stays_cordoned_note,
 };
 use crate::model::{Node, NodeName};
-use crate::phrase::{bytes, kubectl};
+use crate::phrase::{bytes, kubectl, quantity};
 use crate::plan::{
-    AppliedWhen, Check, Effect, ObjectRef, Objection, ObjectionKind, RelocatedClaim, Relocation, RelocationNode,
-    Reversal, Stage, Step, Timeout, Undo, When, WritePause,
+    AppliedWhen, Check, Effect, NewVolume, ObjectRef, Objection, ObjectionKind, RelocatedClaim, Relocation,
+    RelocationNode, Reversal, Stage, Step, Timeout, Undo, When, WritePause,
 };
 use crate::planner::Situation;
 
@@ -34,7 +34,7 @@ pub(super) fn plan_copy(
         to: Some(target.name()),
         summary: format!(
             "only {} goes down, for its restart and the copy of the last changes; if it is not scheduled on {} within {} s, the migration is undone",
-            member.row.pod, target.meta.name, request.max_downtime_seconds
+            member.row.pod, target.meta.name, request.copy.max_downtime_seconds
         ),
         notes: notes(situation, member, &relocation),
         confirmations: Vec::new(),
@@ -69,32 +69,39 @@ pub(super) fn build_relocation(
     target: &Node,
     request: &Migrate,
 ) -> Relocation {
-    let pod = situation.pod(&member.row.pod);
-    let database = pod.and_then(|pod| situation.container(pod));
-    let first = || situation.workload.template.containers.first().map(|container| container.name.clone());
     let claims = member.copied().map(|volume| {
         let template = situation.workload.claim_templates.iter().find(|one| one.name == volume.template);
         let sizes =
             [volume.claim.requested_bytes, volume.volume.capacity_bytes, template.and_then(|one| one.size_bytes)];
+        let bytes = sizes.into_iter().flatten().max().unwrap_or_default();
+        let change = request.volume.as_ref().filter(|change| change.template == volume.template);
+        let class = situation.snapshot.classes.iter().find(|class| Some(&class.meta.name) == volume.class.as_ref());
+        let new = change.zip(class).map(|(change, class)| NewVolume {
+            class: class.meta.name.clone(),
+            bytes: change.bytes.or(volume.claim.requested_bytes).unwrap_or(bytes),
+            is_retained: class.reclaim_policy == "Retain",
+        });
         RelocatedClaim {
             template: volume.template.to_owned(),
             claim: ObjectRef::of(&volume.claim.meta),
             volume: ObjectRef::of(&volume.volume.meta),
             policy: volume.volume.reclaim_policy.clone(),
-            bytes: sizes.into_iter().flatten().max().unwrap_or_default(),
+            bytes,
+            new,
         }
     });
     Relocation {
         member: member.row.pod.clone(),
         source: relocation_node(member.node),
         target: relocation_node(target),
-        container: database.or_else(first).unwrap_or_default(),
-        image: request.image.clone(),
+        container: situation.server_container().unwrap_or_default(),
+        image: request.copy.image.clone(),
         claims: claims.collect(),
-        max_downtime_seconds: request.max_downtime_seconds,
-        bytes_per_second: request.bytes_per_second,
-        verify_all: request.verify_all,
+        max_downtime_seconds: request.copy.max_downtime_seconds,
+        bytes_per_second: request.copy.bytes_per_second,
+        verify_all: request.copy.verify_all,
         empty: request.strategy == Strategy::Rebuild,
+        gated: member.needs_gate(),
     }
 }
 
@@ -124,7 +131,7 @@ fn steps(
     let first = steps.len();
     let undo_note = "the StatefulSet recreates the pod on the old volume once the node is schedulable";
     steps.push(evict(situation, member, Some(NodeName(relocation.target.node.name.clone())), request, undo_note));
-    let limit = Timeout::seconds(request.max_downtime_seconds);
+    let limit = Timeout::seconds(request.copy.max_downtime_seconds);
     let has_stopped = Check::Evicted { pod: relocation.member.clone(), node: member.node.name(), stopped: true };
     let is_down = Check::NotScheduled { member: relocation.member.clone(), terminating: None };
     for (stage, check) in [(Stage::Finish, has_stopped), (Stage::Reserve, is_down)] {
@@ -154,9 +161,13 @@ fn steps(
 }
 
 /// Keeps new pods of the member off its old node. The undo waits for `rejoined_when`.
-pub(super) fn block_node_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> [Step; 2] {
+pub(super) fn block_node_steps(relocation: &Relocation, rejoined_when: Vec<Check>) -> Vec<Step> {
+    if relocation.is_in_place() {
+        let unblock = Undo::by(relocate(Stage::UnblockNode, relocation), AppliedWhen::Idempotent, rejoined_when);
+        return vec![stage_step(Stage::BlockNode, relocation, unblock, START_TIMEOUT)];
+    }
     let allow_return = Undo::by(relocate(Stage::AllowReturn, relocation), AppliedWhen::Idempotent, rejoined_when);
-    [
+    vec![
         stage_step(Stage::Cordon, relocation, allow_return, START_TIMEOUT),
         stage_step(Stage::BlockNode, relocation, undo_by(Stage::UnblockNode, relocation), PREPARE_TIMEOUT),
     ]
@@ -185,12 +196,13 @@ pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, time
 
 /// Binds the PVCs to the new volumes. This is the point of no return: once the member is scheduled on the target node, it may write there.
 fn swap_step(relocation: &Relocation, timeout: Timeout) -> Step {
-    let (member, target) = (&relocation.member, &relocation.target.node.name);
+    let member = &relocation.member;
+    let target = relocation.required_node().map_or_else(|| "the new volume".to_owned(), |node| node.0);
     let why = format!("migrate {member} back with `migrate`, because its new data exists only on {target}");
     let mut step = stage_step(Stage::Swap, relocation, Undo::NotNeeded { why: String::new() }, timeout);
     step.ensures.push(Check::ScheduledOn {
         pod: member.clone(),
-        to: NodeName(target.clone()),
+        to: relocation.required_node(),
         claims: claim_refs(relocation),
     });
     let by = Reversal {
@@ -210,8 +222,8 @@ fn wait_ready_step(
     healthy_when: &[Check],
 ) -> Step {
     let (pod_name, to) = (&relocation.member, NodeName(relocation.target.node.name.clone()));
-    let reattached = member.reattached().next().map(|_| member.reattached_check(situation, Some(to.clone())));
-    let moved = Check::RunsOn { pod: pod_name.clone(), to: to.clone(), claims: claim_refs(relocation) };
+    let reattached = member.reattached().next().map(|_| member.reattached_check(situation, relocation.required_node()));
+    let moved = Check::RunsOn { pod: pod_name.clone(), to: relocation.required_node(), claims: claim_refs(relocation) };
     Step {
         when: When::Always,
         requires: Vec::new(),
@@ -230,9 +242,15 @@ fn claim_refs(relocation: &Relocation) -> Vec<ObjectRef> {
 /// Notes for the plan.
 fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Vec<String> {
     let (source, pod_name) = (&relocation.source.node.name, &relocation.member);
+    let place = if relocation.gated { String::new() } else { format!(" on {source}") };
     let copied = relocation.claims.iter().map(|one| {
+        let new = one
+            .new
+            .as_ref()
+            .map(|new| format!(" to {} of StorageClass {}", quantity(new.bytes), new.class))
+            .unwrap_or_default();
         format!(
-            "pvc/{} ({}) is copied; its old volume pv/{} stays on {source}, unused, until `{}` deletes it",
+            "pvc/{} ({}) is copied{new}; its old volume pv/{} stays{place}, unused, until `{}` deletes it",
             one.claim.name,
             bytes(one.bytes),
             one.volume.name,
@@ -241,13 +259,17 @@ fn notes(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Rel
     });
     let reattached = reattach_notes(situation, member);
     let target = &relocation.target.node.name;
-    let neighbours = situation.report.rows.iter().filter(|row| row.node.as_ref().is_some_and(|node| node.0 == *target));
+    let neighbours = situation
+        .report
+        .rows
+        .iter()
+        .filter(|row| !member.stays && row.node.as_ref().is_some_and(|node| node.0 == *target));
     let shared =
         neighbours.map(|row| format!("{} runs on {target} too: a failure of that node takes both down", row.pod));
     copied
         .chain(reattached)
         .chain(shared)
-        .chain([stays_cordoned_note(member)])
+        .chain(stays_cordoned_note(member))
         .chain(restart_notes(situation, member))
         .collect()
 }

@@ -4,11 +4,14 @@ use jiff::Timestamp;
 
 use super::MemberVolumes;
 use crate::analyze::pinned_node;
+use crate::analyze::report::PodState;
 use crate::model::{Claim, Node, NodeName, PodName, Resource, RetainedData, Volume};
 use crate::phrase::{bytes, duration, kubectl};
 use crate::plan::{
-    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, When,
+    AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
+    When,
 };
+use crate::planner::restart::has_rejoined;
 use crate::planner::{Refusal, Situation};
 
 /// Timeout for a provisioner to delete a volume.
@@ -46,9 +49,15 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
     objections.extend(tainted.iter().filter_map(|node| check_node_stable(situation, &node.meta.uid)));
     let row = situation.report.rows.iter().find(|row| row.pod == *member);
     // A member that was removed has no row.
-    if row.is_some_and(|row| row.state != crate::analyze::report::PodState::Ready) {
+    if row.is_some_and(|row| row.state != PodState::Ready) {
         let rule = "the member must be ready with its new volumes";
         objections.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), rule));
+    }
+    // A rebuilt member can be ready without its data.
+    if let Some(Verdict::NotYet { why, .. } | Verdict::Broken { why }) =
+        row.filter(|row| row.state == PodState::Ready && !retained.is_empty()).map(|_| has_rejoined(situation, member))
+    {
+        objections.push(Objection::new("notReady", ObjectionKind::Transient, why, "the member must be in sync"));
     }
     let claims = situation.pod(member).map(|pod| pod.claims.as_slice()).unwrap_or_default();
     let is_used = |claim: &&Claim| {
@@ -112,7 +121,7 @@ fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String>
 
 fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Step {
     // If the member fails before a `resume`, the old volume may have the only copy of its data.
-    let is_ready = |node: &NodeName| Check::RunsOn { pod: member.clone(), to: node.clone(), claims: Vec::new() };
+    let is_ready = |node: &NodeName| Check::RunsOn { pod: member.clone(), to: Some(node.clone()), claims: Vec::new() };
     let volume_ref = ObjectRef::of(&volume.meta);
     let gone = Check::VolumeGone { volume: volume_ref.clone() };
     Step {
@@ -158,14 +167,14 @@ pub(in crate::planner) fn check_node_stable(situation: &Situation<'_>, uid: &cra
     let Some(node) = situation.snapshot.nodes.iter().find(|node| node.meta.uid == *uid) else {
         return Some(Objection::new("nodeOff", ObjectionKind::Permanent, "the node was deleted", "it must be Ready"));
     };
-    let (name, set) = (&node.meta.name, &situation.workload.meta.name);
+    let name = &node.meta.name;
     let rule =
         format!("the node must be Ready for {MIN_NODE_READY_SECONDS} s, so that its kubelet can stop its old pods");
     let objection = |kind, measured: String| Objection::new("nodeOff", kind, measured, rule.as_str());
     if !node.is_ready() {
         return Some(objection(ObjectionKind::Transient, format!("node/{name} is NotReady")).hint(format!(
-            "wait for it, or remove the taint immediately with `{}`",
-            kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
+            "wait for it; only if its machine never returns, `{}`",
+            kubectl("delete node {}", &[name])
         )));
     }
     let Some(since) = node.readiness().and_then(|ready| ready.since) else {

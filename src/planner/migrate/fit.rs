@@ -137,7 +137,7 @@ fn volume_conflicts(situation: &Situation<'_>, member: &MemberVolumes<'_>, node:
         Some(format!("cannot use pv/{} of pvc/{}, which is pinned to {nodes}", volume.meta.name, claim.meta.name))
     };
     let is_kept = |claim: &&Claim| match member.volumes.iter().find(|volume| volume.claim.meta.uid == claim.meta.uid) {
-        Some(volume) => volume.pinned_to.is_none(),
+        Some(volume) => !volume.is_replaced,
         None => {
             claim.meta.namespace == situation.workload.meta.namespace
                 && pod_claims.iter().any(|(_, name)| name.0 == claim.meta.name)

@@ -12,6 +12,7 @@ mod reattach;
 mod reattached;
 mod rebuild;
 mod recovery;
+mod started;
 mod strategy;
 mod target;
 #[cfg(test)]
@@ -25,7 +26,8 @@ use super::objections::{node_off_unconfirmed, without_overridden};
 use super::{Refusal, Situation};
 use crate::model::{ClaimPolicy, EphemeralKind, Node, NodeName, PodName, Role};
 use crate::plan::{
-    AppliedWhen, Check, Confirmation, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo, When, WritePause,
+    AppliedWhen, Check, Confirmation, CopyOptions, Effect, Goal, ObjectRef, Plan, RunId, Step, Timeout, Undo,
+    VolumeChange, When, WritePause,
 };
 
 pub(super) use finish::check_node_stable;
@@ -34,8 +36,10 @@ use maintenance::{MaintenanceSteps, all_healthy};
 use objections::MoveKind;
 pub(super) use objections::recheck;
 pub(super) use reattached::is_reattached;
+pub(super) use rebuild::check_other_copies;
 pub(super) use recovery::are_new_volumes_unused;
 pub use recovery::migration_state;
+pub(super) use started::{is_scheduled_on, runs_on};
 pub use strategy::Strategy;
 pub(super) use unreachable::is_unreachable;
 use volumes::{MemberVolume, MemberVolumes};
@@ -57,16 +61,12 @@ pub struct Migrate {
     pub allowed: Vec<String>,
     /// Whether the user can be asked to type the confirmations of the plan.
     pub interactive: bool,
-    /// The longest time from the eviction until the member is scheduled on its new node, in seconds.
-    pub max_downtime_seconds: u64,
-    /// How long to retry an eviction that a PDB refuses.
-    pub evict_timeout: Option<Timeout>,
-    /// The image of the copy pods; `None` to use the member's image.
-    pub image: Option<String>,
-    /// The bandwidth limit, in bytes per second.
-    pub bytes_per_second: Option<u64>,
-    /// Whether to verify the whole copy while the member is down.
-    pub verify_all: bool,
+    /// The class and size of the new volume, if they change.
+    pub volume: Option<VolumeChange>,
+    /// Whether the purpose is a new volume, so that the member stays on its node if it can.
+    pub may_stay: bool,
+    /// How the volumes are copied.
+    pub copy: CopyOptions,
 }
 
 impl Default for Migrate {
@@ -77,11 +77,9 @@ impl Default for Migrate {
             strategy: Strategy::Auto,
             allowed: Vec::new(),
             interactive: true,
-            max_downtime_seconds: 60,
-            evict_timeout: None,
-            image: None,
-            bytes_per_second: None,
-            verify_all: false,
+            volume: None,
+            may_stay: false,
+            copy: CopyOptions::default(),
         }
     }
 }
@@ -97,15 +95,16 @@ pub fn migrate(
     id: RunId,
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
-    let refused =
-        |objections| Refusal { operation: format!("{}, migrate {pod_name}", situation.display()), objections };
-    let member = MemberVolumes::of(situation, pod_name).map_err(|objection| refused(vec![objection]))?;
+    let is_rebuild = request.strategy == Strategy::Rebuild;
+    let verb = if is_rebuild && request.may_stay { "rebuild" } else { "migrate" };
+    let refused = |objections| Refusal { operation: format!("{}, {verb} {pod_name}", situation.display()), objections };
+    let member =
+        MemberVolumes::for_request(situation, pod_name, request).map_err(|objection| refused(vec![objection]))?;
     let objections = strategy::objections(&member, request.strategy);
     if !objections.is_empty() {
         return Err(refused(objections));
     }
     let to = target::choose(situation, &member, request.to.as_ref()).map_err(refused)?;
-    let is_rebuild = request.strategy == Strategy::Rebuild;
     let move_kind = MoveKind::of(&member, is_rebuild);
     let mut objections = objections::objections(situation, &member, to, move_kind, &request.allowed);
     if !move_kind.node_off && !is_rebuild {
@@ -197,17 +196,15 @@ fn evict(
         // The next step waits for the deletion, with a timeout of its own.
         ensures: Vec::new(),
         undo: Undo::NotNeeded { why: undo_note.to_owned() },
-        timeout: request.evict_timeout.unwrap_or_else(|| Timeout::seconds(situation.pod_stop_seconds())),
+        timeout: request.copy.evict_timeout.unwrap_or_else(|| Timeout::seconds(situation.pod_stop_seconds())),
     }
 }
 
 /// A note that the node stays cordoned.
-fn stays_cordoned_note(member: &MemberVolumes<'_>) -> String {
+fn stays_cordoned_note(member: &MemberVolumes<'_>) -> Option<String> {
     let source = &member.node.meta.name;
-    format!(
-        "{source} stays cordoned: run `{}` to make it schedulable again",
-        crate::phrase::kubectl("uncordon {}", &[&source])
-    )
+    let uncordon = crate::phrase::kubectl("uncordon {}", &[&source]);
+    (!member.stays).then(|| format!("{source} stays cordoned: run `{uncordon}` to make it schedulable again"))
 }
 
 /// Notes on lost emptyDir data, the PVC retention policy and closed sessions.

@@ -3,6 +3,7 @@
 use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
 use crate::analyze::report::{PodState, Safe};
 use crate::model::{EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
+use crate::phrase::kubectl;
 use crate::plan::{Goal, Objection, ObjectionKind, Plan, Stage};
 use crate::planner::Situation;
 use crate::planner::objections::{
@@ -44,7 +45,7 @@ pub(super) fn objections(
     objections.extend(check_rollout(situation));
     objections.extend(check_update_strategy(situation));
     objections.extend(check_tolerations(situation, to, move_kind));
-    objections.extend(check_host_paths(situation));
+    objections.extend(check_host_paths(situation).into_iter().filter(|_| !member.stays));
     objections.extend(match to {
         Destination::Node(target) => target::objections(situation, member, target),
         Destination::SchedulerChoice(requested_node) => fit::objections(situation, member, requested_node),
@@ -59,9 +60,10 @@ pub(super) fn objections(
         objections.extend(check_restart(situation, &member.row.pod).filter(|_| !move_kind.is_rebuild));
     } else {
         objections.extend((!member.node.is_ready()).then(|| target::source_not_ready(member)));
-        objections.extend(check_ready(member));
-        objections.extend(check_pdb_overlap(situation));
-        objections.extend(check_safe_to_stop(situation, member));
+        objections.extend(check_ready(member).filter(|_| !move_kind.is_rebuild));
+        objections.extend(check_pdbs(situation, member));
+        objections.extend(check_recreated(member));
+        objections.extend(check_safe_to_stop(situation, member, move_kind));
         objections.extend(check_persistence(situation, &member.row.pod));
     }
     without_overridden(objections, allowed)
@@ -74,10 +76,11 @@ pub(in crate::planner) fn recheck(
     to: Option<&NodeName>,
     plan: &Plan,
 ) -> Vec<Objection> {
-    let member = match MemberVolumes::of(situation, pod_name) {
+    let mut member = match MemberVolumes::of(situation, pod_name) {
         Ok(member) => member,
         Err(objection) => return vec![objection],
     };
+    plan.stage(Stage::Swap).inspect(|(_, relocation)| member.apply(relocation));
     if plan.stage(Stage::BlockNode).is_some() && !recovery::has_taint(member.node, plan) {
         let measured = format!("another user has removed the taint from node/{}", member.node.meta.name);
         return vec![Objection::new(
@@ -179,13 +182,34 @@ fn check_ready(member: &MemberVolumes<'_>) -> Option<Objection> {
     })
 }
 
-fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {
+/// The column `SAFE` has this reason only for a ready member.
+fn check_recreated(member: &MemberVolumes<'_>) -> Option<Objection> {
+    let blocker = member.row.unready_blockers.iter().find(|blocker| blocker.code == "lowerOrdinals")?;
+    let objection = Objection::new("unsafe", ObjectionKind::Transient, &blocker.why, "the member must get a new pod");
+    Some(objection.hint("repair the members from the lowest ordinal"))
+}
+
+fn check_pdbs(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let set = situation.workload;
     let covers_pods = |pdb: &&Pdb| {
         pdb.meta.namespace == set.meta.namespace && pdb.has_selector && pdb.selector.matches(&set.template.labels)
     };
-    let names: Vec<&str> =
-        situation.snapshot.pdbs.iter().filter(covers_pods).map(|one| one.meta.name.as_str()).collect();
+    let pdbs: Vec<&Pdb> = situation.snapshot.pdbs.iter().filter(covers_pods).collect();
+    let is_unready = situation.pod(&member.row.pod).is_some_and(|pod| pod.phase == "Running" && !pod.is_ready());
+    if let [pdb] = pdbs[..]
+        && is_unready
+        && pdb.current_healthy < pdb.desired_healthy
+        && !pdb.always_evicts_unready
+    {
+        let measured = format!("pdb/{} has too few healthy pods, and protects the others too", pdb.meta.name);
+        let patch = r#"patch pdb {} -n {} --type merge -p '{"spec":{"unhealthyPodEvictionPolicy":"AlwaysAllow"}}'"#;
+        let hint = format!(
+            "let it release pods that are not ready: `{}`",
+            kubectl(patch, &[&pdb.meta.name, &set.meta.namespace])
+        );
+        return Some(Objection::new("pdb", ObjectionKind::Transient, measured, "the pod must be evicted").hint(hint));
+    }
+    let names: Vec<&str> = pdbs.iter().map(|one| one.meta.name.as_str()).collect();
     (names.len() > 1).then(|| {
         Objection::new(
             "pdb",
@@ -197,17 +221,20 @@ fn check_pdb_overlap(situation: &Situation<'_>) -> Option<Objection> {
 }
 
 /// Converts the member's blockers (column `SAFE` of `status`) to objections.
-fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
+fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, move_kind: MoveKind) -> Vec<Objection> {
+    // A rebuild has its own checks for the data of the member.
+    let is_ignored =
+        |code| IGNORED_BLOCKERS.contains(&code) || move_kind.is_rebuild && ["diverged", "clusters"].contains(&code);
     let (blockers, kind) = match &member.row.safe {
         Safe::Yes => return Vec::new(),
-        Safe::No(blockers) if blockers.iter().all(|blocker| IGNORED_BLOCKERS.contains(&blocker.code)) => {
+        Safe::No(blockers) if blockers.iter().all(|blocker| is_ignored(blocker.code)) => {
             (&member.row.also_unknown, ObjectionKind::Unknown)
         }
         Safe::No(blockers) => (blockers, ObjectionKind::Permanent),
         Safe::Unknown(blockers) => (blockers, ObjectionKind::Unknown),
     };
     let pod_name = &member.row.pod;
-    let objections = blockers.iter().filter(|blocker| !IGNORED_BLOCKERS.contains(&blocker.code)).map(|blocker| {
+    let objections = blockers.iter().filter(|blocker| !is_ignored(blocker.code)).map(|blocker| {
         let objection = Objection::new(
             "unsafe",
             kind,
@@ -215,9 +242,13 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> 
             "the other members must work without it while it is down",
         );
         match blocker.code {
-            // These two cause downtime, but no data loss.
+            "primary" if situation.topology.primaries().count() > 1 => objection.hint(
+                "save the writes of the wrong primary, and make it a replica first (standby.signal, `REPLICAOF`)",
+            ),
+            // These cause downtime, but no data loss.
             "primary" => objection.hint("run a switchover first: `kubectl stateful promote`").allow("downtime"),
             "lastCopy" => objection.allow("downtime"),
+            "quorum" if situation.engine.name == "generic" => objection.allow("downtime"),
             "roleReset" => objection.allow("role-reset"),
             // An unknown role can be overridden only for the generic engine, which has no way to query it.
             "roleUnknown" if situation.report.head.engine.engine == "generic" => objection.allow("unknown-role"),

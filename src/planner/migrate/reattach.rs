@@ -38,7 +38,7 @@ pub(super) fn plan_reattach(
     let mut notes = reattach_notes(situation, member);
     notes.push(fit::scheduler_note(&candidates, pod_name));
     notes.extend(ignored_flags_note(request));
-    notes.push(stays_cordoned_note(member));
+    notes.extend(stays_cordoned_note(member));
     notes.extend(restart_notes(situation, member));
     MoveSteps {
         to: sole_candidate.map(Node::name),
@@ -55,7 +55,8 @@ pub(super) fn plan_reattach(
 
 /// A note on flags that only matter for copies.
 pub(super) fn ignored_flags_note(request: &Migrate) -> Option<String> {
-    let has_copy_flags = request.image.is_some() || request.bytes_per_second.is_some() || request.verify_all;
+    let has_copy_flags =
+        request.copy.image.is_some() || request.copy.bytes_per_second.is_some() || request.copy.verify_all;
     has_copy_flags.then(|| "nothing is copied: --helper-image, --bwlimit and --verify have no effect".to_owned())
 }
 

@@ -1,30 +1,128 @@
-//! Plans a rebuild: the member starts with empty volumes on another node, and resyncs from the other members.
+//! Plans a rebuild: the member starts with empty volumes on its own node or another one, and resyncs from the other members.
 
 use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, stage_step, undo_by};
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
 use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, evict, restart_notes, stays_cordoned_note};
-use crate::model::{Code, Node, NodeName};
+use crate::analyze::report::PodState;
+use crate::engine::{Rebuild, RebuildRequest, Rejoin};
+use crate::model::{Code, Known, Needs, Node, PodName, Role, Severity};
 use crate::phrase::{kubectl, list};
-use crate::plan::{Check, Objection, ObjectionKind, Relocation, Stage, Step, Timeout, Undo, WritePause};
+use crate::plan::{
+    Check, Effect, HelperPod, Objection, ObjectionKind, Relocation, RestartCheck, Stage, Step, Timeout, Undo, Verdict,
+    WritePause,
+};
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
+use crate::planner::{clients, helper, members, promote::member_server};
 
 /// Timeout for the pod garbage collector to delete the pods of a node with the out-of-service taint, in seconds.
 const POD_GC_SECONDS: u64 = 120;
 
-/// Timeout of the resync.
-const RESYNC_TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
+const HAS_COPY: &str = "another member must have a complete copy of the data";
+
+fn engine_part(situation: &Situation<'_>, name: &PodName) -> Rebuild {
+    let servers: Vec<_> =
+        situation.report.rows.iter().filter_map(|row| member_server(situation, &row.pod).ok()).collect();
+    let request = RebuildRequest { workload: situation.workload, name, servers: &servers };
+    situation.with_answers(|answers| situation.engine.rebuild(answers, &request))
+}
 
 /// Reasons not to start a member with empty volumes.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
-    let resynced = situation.with_answers(|answers| situation.engine.resynced_when(answers, &member.row.pod));
-    let mut objections: Vec<Objection> = resynced.err().into_iter().collect();
-    let misrouted = situation.report.findings.iter().filter(|one| one.code == Code::WritesToReplica);
-    objections.extend(misrouted.map(|one| {
-        let rule = "clients must not write to an empty member";
-        Objection::new("writes", ObjectionKind::Permanent, one.message.clone(), rule)
+    let name = &member.row.pod;
+    let mut objections = Vec::from_iter(engine_part(situation, name).objection);
+    if objections.iter().any(|one| one.allow.is_none()) {
+        return objections;
+    }
+    objections.extend(check_other_copies(situation, name));
+    objections.extend(check_own_data(situation, member));
+    let misrouted = situation.report.findings.iter().find(|one| one.code == Code::WritesToReplica);
+    let routed = match clients::no_writes_routed(situation, name) {
+        Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => Some(why),
+        Verdict::Holds => None,
+    };
+    let writes = misrouted.map(|one| one.message.clone()).or(routed.filter(|_| situation.has_manual_roles()));
+    objections.extend(writes.map(|why| {
+        Objection::new("writes", ObjectionKind::Permanent, why, "clients must not write to an empty member")
     }));
     objections
+}
+
+/// Refuses unless the primary, or the other peers together, are known to have all data.
+pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &PodName) -> Option<Objection> {
+    let topology = &situation.topology;
+    let refuse = |kind, why: String| Some(Objection::new("lastCopy", kind, why, HAS_COPY));
+    if !topology.is_peer_cluster() {
+        let followers =
+            topology.member(name).and_then(|member| member.followers.as_ref()).filter(|all| !all.is_empty());
+        let doubts = [Code::TwoPrimaries, Code::StalePrimary, Code::PrimaryBehind];
+        let why = match (situation.report.findings.iter().find(|one| doubts.contains(&one.code)), followers) {
+            (Some(doubt), _) => doubt.message.clone(),
+            _ if situation.is_primary(name) => format!("{name} is the primary"),
+            _ if topology.primaries().count() != 1 => "no other member is known to be the only primary".to_owned(),
+            (None, followers) => format!("{} replicate from {name}", list(followers?)),
+        };
+        return refuse(ObjectionKind::Permanent, why);
+    }
+    if let Some(other) = topology.members.iter().find(|one| one.pod != *name && one.role != Known::Value(Role::Peer)) {
+        return refuse(ObjectionKind::Transient, format!("{} is not known to be in the cluster", other.pod));
+    }
+    let unknown = topology.objections.iter().filter(|one| one.pod != *name).find_map(|one| one.why.why());
+    let critical = topology.findings.iter().find(|one| one.severity == Severity::Critical).map(|one| &*one.message);
+    if let Some(why) = critical.or(unknown).or((topology.members.len() < 2).then_some("there is no other member")) {
+        return refuse(ObjectionKind::Unknown, why.to_owned());
+    }
+    let lost =
+        topology.parts.iter().find(|part| part.needs == Needs::Copy && part.shortage(|pod| pod == name).is_some())?;
+    refuse(
+        ObjectionKind::Permanent,
+        format!("{} {} is in sync on no other member", lost.noun, lost.name.as_deref().unwrap_or_default()),
+    )
+}
+
+/// Refuses if the member is known to have data that the others lack, or has been there before them.
+fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
+    let (name, topology) = (&member.row.pod, &situation.topology);
+    let codes = [Code::TimelineDiverged, Code::ErrantTransactions];
+    let finding =
+        situation.report.findings.iter().find(|one| codes.contains(&one.code) && one.message.contains(name.as_str()));
+    let is_replicating = topology.member(name).is_some_and(|one| one.receiving == Some(Known::Value(true)));
+    let others = || {
+        situation
+            .report
+            .rows
+            .iter()
+            .filter(|row| row.pod != *name && (topology.is_peer_cluster() || situation.is_primary(&row.pod)))
+    };
+    let sources = || {
+        situation
+            .snapshot
+            .claims
+            .iter()
+            .filter(|claim| others().flat_map(|row| &row.claims).any(|one| one.name == claim.name()))
+    };
+    let older = member.volumes.iter().find(|one| !is_replicating && one.claim.predates(sources()));
+    let is_alone =
+        !topology.is_peer_cluster() && topology.members.iter().all(|one| one.receiving != Some(Known::Value(true)));
+    let why = finding
+        .map(|one| one.message.clone())
+        .or_else(|| {
+            topology.has_several_clusters().then(|| "the members have the data of different clusters".to_owned())
+        })
+        .or_else(|| older.map(|one| members::older_claim(&one.claim.name())))
+        .or_else(|| {
+            is_alone.then(|| "no member replicates from the primary, which may have started empty".to_owned())
+        })?;
+    let hint = format!("data that only {name} has stays on its old volume, until --finish");
+    Some(Objection::new("diverged", ObjectionKind::Permanent, why, HAS_COPY).hint(hint).allow("diverged"))
+}
+
+/// Fills the new volumes while the member still has its old ones, so that a failure does not affect it.
+fn clone_steps(relocation: &Relocation, clone: &Rejoin) -> [Step; 2] {
+    let pod = helper::pod(&relocation.member, &relocation.target.node, &relocation.container, clone);
+    let delete = helper::delete_step(&relocation.member);
+    let undo = Undo::by(delete.effect.clone(), delete.applied_when.clone(), delete.ensures.clone());
+    [helper::run_step(HelperPod { on_new_volumes: true, ..pod }, undo, clone.timeout), delete]
 }
 
 /// Plans the rebuild of a member.
@@ -41,42 +139,58 @@ pub(super) fn plan_rebuild(
         stage_step(Stage::Protect, &relocation, undo_by(Stage::Unprotect, &relocation), API_STAGE_TIMEOUT),
         stage_step(Stage::Prepare, &relocation, undo_by(Stage::Discard, &relocation), PREPARE_TIMEOUT),
     ];
+    let Rebuild { objection: _, before, clone, resynced_when } = engine_part(situation, &member.row.pod);
+    steps.extend(before.into_iter().chain(clone.iter().flat_map(|clone| clone_steps(&relocation, clone))));
     if adds_taint {
         steps.push(add_taint_step(situation, member, Some(target.name())));
     } else if !node_off {
-        steps.extend(block_node_steps(&relocation, all_healthy(situation, member)));
+        // An undo returns a broken member to that state.
+        let works = member.row.state == PodState::Ready
+            && crate::planner::restart::has_rejoined(situation, &member.row.pod) == Verdict::Holds;
+        steps.extend(block_node_steps(&relocation, if works { all_healthy(situation, member) } else { Vec::new() }));
     }
     let first = steps.len();
     if !node_off {
         let undo_note = "the StatefulSet recreates the pod once the node is schedulable";
         steps.push(evict(situation, member, Some(target.name()), request, undo_note));
     }
-    steps.extend([reserve_step(situation, member, &relocation), swap_step(situation, member, &relocation)]);
+    steps.extend([
+        reserve_step(situation, member, &relocation),
+        swap_step(situation, &relocation, resynced_when.clone()),
+    ]);
     // If the node is off, the member is already down: the rebuild adds no downtime.
     let write_pause = (!node_off).then(|| WritePause { first, last: steps.len() - 1, ..WritePause::default() });
     if !node_off {
         steps.push(stage_step(Stage::UnblockNode, &relocation, no_undo("the taint is temporary"), API_STAGE_TIMEOUT));
     }
+    if resynced_when.is_none() {
+        let wait = Effect::Wait { description: format!("wait for {} to be in sync", relocation.member) };
+        let rejoined = Check::Restart(RestartCheck::Rejoined(relocation.member.clone()));
+        let ensures = clone.iter().flat_map(|clone| clone.rejoined_when.clone()).chain([rejoined]).collect();
+        steps.push(Step { ensures, ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT) });
+    }
+    steps.extend(clone.iter().flat_map(|clone| clone.after.clone()));
     steps.push(stage_step(Stage::Finalize, &relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT));
     MoveSteps {
         to: Some(target.name()),
-        summary: summary(member, target, node_off),
-        notes: notes(situation, member, &relocation, adds_taint),
+        summary: summary(member, target, node_off, clone.is_some()),
+        notes: notes(situation, member, &relocation, adds_taint, clone.is_some()),
         confirmations: if adds_taint { vec![node_off_confirmation(&member.node.meta.name)] } else { Vec::new() },
         write_pause,
         steps,
     }
 }
 
-fn summary(member: &MemberVolumes<'_>, target: &Node, node_off: bool) -> String {
+fn summary(member: &MemberVolumes<'_>, target: &Node, node_off: bool, is_cloned: bool) -> String {
+    let start = if is_cloned { "with a clone" } else { "empty" };
     let (source, pod_name, target) = (&member.node.meta.name, &member.row.pod, &target.meta.name);
     if node_off {
         return format!(
-            "{pod_name} is down because {source} is down; it starts empty on {target} and resyncs from the other \
+            "{pod_name} is down because {source} is down; it starts {start} on {target} and resyncs from the other \
              members; its old volumes are kept"
         );
     }
-    format!("only {pod_name} goes down: it stops, starts empty on {target}, and resyncs from the other members")
+    format!("only {pod_name} goes down: it stops, starts {start} on {target}, and resyncs from the other members")
 }
 
 /// Reserves the target node for the member, once its pod is deleted.
@@ -96,19 +210,19 @@ fn reserve_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocatio
 }
 
 /// Binds the PVCs to the empty volumes, and waits for the resync. This can be undone as long as the old volumes exist.
-fn swap_step(situation: &Situation<'_>, member: &MemberVolumes<'_>, relocation: &Relocation) -> Step {
-    let mut step = stage_step(Stage::Swap, relocation, undo_by(Stage::SwapBack, relocation), RESYNC_TIMEOUT);
+fn swap_step(situation: &Situation<'_>, relocation: &Relocation, resynced_when: Option<Check>) -> Step {
+    let mut step = stage_step(Stage::Swap, relocation, undo_by(Stage::SwapBack, relocation), Rebuild::TIMEOUT);
     step.requires = relocation.claims.iter().map(|one| Check::VolumeKept { volume: one.volume.clone() }).collect();
-    step.requires.push(Check::OtherPrimary { pod: relocation.member.clone() });
+    let pod = relocation.member.clone();
+    step.requires.push(if situation.topology.is_peer_cluster() {
+        Check::OtherCopies { pod }
+    } else {
+        Check::OtherPrimary { pod }
+    });
     step.requires.push(Check::Replicas { are: situation.workload.replicas });
     let claims = relocation.claims.iter().map(|one| one.claim.clone()).collect();
-    step.ensures.push(Check::RunsOn {
-        pod: relocation.member.clone(),
-        to: NodeName(relocation.target.node.name.clone()),
-        claims,
-    });
-    step.ensures
-        .extend(situation.with_answers(|answers| situation.engine.resynced_when(answers, &member.row.pod)).ok());
+    step.ensures.push(Check::RunsOn { pod: relocation.member.clone(), to: relocation.required_node(), claims });
+    step.ensures.extend(resynced_when);
     step
 }
 
@@ -122,27 +236,28 @@ fn notes(
     member: &MemberVolumes<'_>,
     relocation: &Relocation,
     adds_taint: bool,
+    is_cloned: bool,
 ) -> Vec<String> {
-    let (source, pod_name, set) = (&member.node.meta.name, &relocation.member, &situation.workload.meta.name);
-    let volumes: Vec<String> = relocation.claims.iter().map(|one| one.volume.name.clone()).collect();
-    let mut notes = vec![
-        format!(
-            "the data of {pod_name} on {} stays on {source}, unused, until `{}` deletes it; until then `{}` restores \
-             the old volumes",
-            list(&volumes),
-            kubectl("stateful migrate {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace]),
-            kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
-        ),
-        format!(
+    let (pod_name, set) = (&relocation.member, &situation.workload.meta.name);
+    let volumes: Vec<String> = relocation.claims.iter().map(|one| format!("pv/{}", one.volume.name)).collect();
+    let mut notes = vec![format!(
+        "the old data of {pod_name} stays on {} until `{}` deletes it; until then `{}` restores the old volumes",
+        list(&volumes),
+        kubectl("stateful rebuild {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace]),
+        kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
+    )];
+    notes.push(format!("settings that only {pod_name} has on its volume, such as a replication delay, are not kept"));
+    if !is_cloned && situation.has_manual_roles() {
+        notes.push(format!(
             "{pod_name} must start as a replica when its volumes are empty, which depends on its image and \
              configuration; if it starts as a primary, the run stops, and `undo` reverts it"
-        ),
-    ];
+        ));
+    }
     if adds_taint {
         notes.extend(taint_notes(situation, member));
     }
     if member.node.is_ready() {
-        notes.push(stays_cordoned_note(member));
+        notes.extend(stays_cordoned_note(member));
     }
     notes.extend(current_primary(situation, member).map(|primary| {
         format!("if {pod_name} was the primary before {primary}, its unreplicated data is only on its old volume")

@@ -49,6 +49,12 @@ impl<'a> Objects<'a> {
         self.snapshot.pods.iter().find(|pod| pod.meta.namespace == *namespace && pod.name() == self.relocation.member)
     }
 
+    /// Whether the pod from before the swap is still pending, so that it has not used a volume from the template either.
+    fn is_behind_gate(&self) -> bool {
+        let pending = self.pod().filter(|pod| self.relocation.gated && pod.node.is_none());
+        pending.is_some_and(|pod| self.swapped_volumes().any(|new| new.meta.labels[SWAPPED_LABEL] == pod.meta.uid.0))
+    }
+
     fn ready_node(&self, node: &ObjectRef) -> Option<&'a Node> {
         self.snapshot.nodes.iter().find(|one| one.meta.uid == node.uid && one.is_ready())
     }
@@ -63,15 +69,15 @@ impl<'a> Objects<'a> {
             };
             if volume.as_str() == relocated.volume.name {
                 has_old_volume = true;
-            } else if self.swapped_volumes().all(|new| new.name() != *volume) {
+            } else if self.swapped_volumes().all(|new| new.name() != *volume) && !self.is_behind_gate() {
                 return NewestData::Replaced(claim);
             }
         }
-        let is_off_target =
-            |pod: &&Pod| pod.node.as_ref().is_none_or(|node| node.0 != self.relocation.target.node.name);
+        let target = self.relocation.required_node();
+        let is_off_target = |pod: &&Pod| pod.node.is_none() || target.is_some() && pod.node != target;
         let waiting_pod = self.pod().filter(is_off_target).map(|pod| pod.meta.uid.as_str());
         let is_unused = |volume: &Volume| volume.meta.labels.get(SWAPPED_LABEL).map(String::as_str) == waiting_pod;
-        // With one volume on each node, no pod can be scheduled.
+        // With one volume on each node, or behind the gate, no pod can be scheduled.
         if has_old_volume || self.swapped_volumes().all(is_unused) { NewestData::Old } else { NewestData::New }
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn objections(member: &MemberVolumes<'_>, strategy: Strategy) -> Vec<
                     measured,
                     "only volumes pinned to a node can be copied or rebuilt",
                 )
-                .hint("omit --strategy to reattach it")
+                .hint("`migrate` without --strategy reattaches it")
             };
             member.reattached().map(refuse).collect()
         }

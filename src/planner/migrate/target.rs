@@ -1,7 +1,7 @@
 //! The target node of a migration, and whether the member can leave its node.
 
 use super::{Destination, MemberVolumes, fit};
-use crate::analyze::report::Row;
+
 use crate::model::{Node, NodeName, RELOCATION_TAINT};
 use crate::phrase::{agree, kubectl, list};
 use crate::plan::{Objection, ObjectionKind};
@@ -13,6 +13,7 @@ pub(super) fn choose<'a>(
     member: &MemberVolumes<'_>,
     requested_node: Option<&NodeName>,
 ) -> Result<Destination<'a>, Vec<Objection>> {
+    member.require_attachments(situation).map_err(|objection| vec![objection])?;
     let nodes = &situation.snapshot.nodes;
     let requested_node = match requested_node {
         None => None,
@@ -33,21 +34,23 @@ pub(super) fn choose<'a>(
     if member.reattaches_all() {
         return Ok(Destination::SchedulerChoice(requested_node));
     }
-    if let Some(node) = requested_node {
+    if let Some(node) =
+        requested_node.or(nodes.iter().find(|node| member.stays && node.meta.uid == member.node.meta.uid))
+    {
         return Ok(Destination::Node(node));
     }
-    let members = |node: &Node| {
-        let here = |row: &&Row| row.node.as_ref().is_some_and(|name| name.0 == node.meta.name);
-        situation.report.rows.iter().filter(here).count()
-    };
     let eligible = fit::candidates(situation, member).into_iter();
-    let emptiest = eligible.min_by_key(|node| (members(node), node.meta.name.clone()));
+    let emptiest = eligible.min_by_key(|node| (members_on(situation, node), node.meta.name.clone()));
     emptiest.map(Destination::Node).ok_or_else(|| fit::rejected_nodes(situation, member))
+}
+
+pub(super) fn members_on(situation: &Situation<'_>, node: &Node) -> usize {
+    situation.report.rows.iter().filter(|row| row.node == Some(node.name())).count()
 }
 
 /// Reasons not to copy volumes to a node.
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, target: &Node) -> Vec<Objection> {
-    if target.meta.uid == member.node.meta.uid {
+    if target.meta.uid == member.node.meta.uid && !member.stays {
         return vec![already_on_node(member)];
     }
     let objection = |why: String| {
@@ -55,7 +58,9 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>, 
         let kind = if why.contains(RELOCATION_TAINT) { ObjectionKind::Transient } else { ObjectionKind::Permanent };
         Objection { kind, ..fit::unsuitable_nodes(&target.meta.name, &why) }
     };
-    fit::rejection_reasons(situation, member, target).into_iter().map(objection).collect()
+    // On its own node, that taint is the one of this migration.
+    let reasons = fit::rejection_reasons(situation, member, target).into_iter();
+    reasons.filter(|why| !member.stays || !why.contains(RELOCATION_TAINT)).map(objection).collect()
 }
 
 /// Refuses the member's current node as the target.
@@ -68,7 +73,7 @@ pub(super) fn already_on_node(member: &MemberVolumes<'_>) -> Objection {
 pub(super) fn source_objections(member: &MemberVolumes<'_>) -> Vec<Objection> {
     let name = &member.node.meta.name;
     let mut objections = Vec::new();
-    for volume in member.copied() {
+    for volume in member.copied().filter(|_| !member.stays) {
         let Some(node) = volume.pinned_to.as_ref().filter(|node| *node != name) else { continue };
         let measured = format!("pv/{} is pinned to {node}", volume.volume.meta.name);
         objections.push(Objection::new(
@@ -100,5 +105,5 @@ pub(super) fn source_not_ready(member: &MemberVolumes<'_>) -> Objection {
     let rule =
         "a volume can be copied only while its node runs, and only its kubelet can confirm that a pod has stopped";
     Objection::new("source", ObjectionKind::Transient, format!("node/{name} is NotReady{pinned_note}"), rule)
-        .hint(format!("bring {name} back, or use --strategy rebuild if the member can resync from the others"))
+        .hint(format!("bring {name} back, or use `rebuild` if the member can resync from the others"))
 }

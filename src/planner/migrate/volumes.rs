@@ -1,9 +1,10 @@
 //! A member with its PVCs, its PVs and its node.
 
+use super::{Migrate, Strategy, fit, target};
 use crate::analyze::pinned_node;
 use crate::analyze::report::Row;
 use crate::model::{Attachment, Claim, Gap, Node, NodeName, PodName, Resource, Snapshot, Volume};
-use crate::plan::{Check, ObjectRef, Objection, ObjectionKind};
+use crate::plan::{Check, ObjectRef, Objection, ObjectionKind, Relocation};
 use crate::planner::Situation;
 
 /// The resources that every migration must be able to read.
@@ -19,6 +20,8 @@ pub(super) struct MemberVolumes<'a> {
     pub(super) pod: ObjectRef,
     pub(super) node: &'a Node,
     pub(super) volumes: Vec<MemberVolume<'a>>,
+    /// Whether its new volumes are created on the same node.
+    pub(super) stays: bool,
 }
 
 /// A PVC with its PV.
@@ -28,19 +31,81 @@ pub(super) struct MemberVolume<'a> {
     pub(super) volume: &'a Volume,
     /// The node to which the PV is pinned; `None` if other nodes can use it.
     pub(super) pinned_to: Option<String>,
+    /// Whether the member gets a new volume for it.
+    pub(super) is_replaced: bool,
+    /// The StorageClass of the new volume.
+    pub(super) class: Option<String>,
 }
 
 impl<'a> MemberVolumes<'a> {
-    /// Finds a member with its volumes and its node.
+    /// Finds a member, and decides which of its volumes a request replaces, and where.
+    pub(super) fn for_request(
+        situation: &'a Situation<'a>,
+        name: &PodName,
+        request: &Migrate,
+    ) -> Result<Self, Objection> {
+        let is_rebuild = request.may_stay && request.strategy == Strategy::Rebuild;
+        let adjusted = |mut member: Self| {
+            let node = member.node;
+            let can_stay = node.is_ready() && !node.unschedulable;
+            member.stays =
+                request.may_stay && request.to.as_ref().map_or(can_stay || !is_rebuild, |to| *to == node.name());
+            for one in &mut member.volumes {
+                let change = request.volume.as_ref().filter(|change| change.template == one.template);
+                one.is_replaced = change.is_some() || is_rebuild && node.is_ready() || one.is_replaced && !member.stays;
+                one.class = change.and_then(|change| change.class.clone()).or(one.class.take());
+            }
+            member
+        };
+        if !is_rebuild || situation.node_of(name).is_some() {
+            return Self::of(situation, name).map(adjusted);
+        }
+        // A pending member has no node to leave, so it is planned as if it stayed on its target.
+        let mut nodes: Vec<&Node> = situation
+            .snapshot
+            .nodes
+            .iter()
+            .filter(|node| request.to.as_ref().is_none_or(|to| *to == node.name()))
+            .collect();
+        nodes.sort_by_key(|node| target::members_on(situation, node));
+        for node in nodes {
+            let member = adjusted(Self::on_node(situation, name, Some(&node.name()))?);
+            if fit::rejection_reasons(situation, &member, node).is_empty() {
+                return Ok(member);
+            }
+        }
+        Err(fit::unsuitable_nodes(
+            request.to.as_ref().map_or("all nodes", NodeName::as_str),
+            &format!("cannot run {name}"),
+        ))
+    }
+
+    /// Applies the decisions of a plan.
+    pub(super) fn apply(&mut self, relocation: &Relocation) {
+        self.stays = relocation.is_in_place();
+        for one in &mut self.volumes {
+            let planned = relocation.claims.iter().find(|planned| planned.template == one.template);
+            one.is_replaced = planned.is_some();
+            one.class = planned.and_then(|planned| Some(planned.new.as_ref()?.class.clone())).or(one.class.take());
+        }
+    }
+
+    /// See [`Relocation::gated`].
+    pub(super) fn needs_gate(&self) -> bool {
+        self.stays || self.copied().any(|one| one.pinned_to.is_none() || one.class != one.claim.class)
+    }
+
+    /// Finds a member with its node. The volumes that are pinned to that node are replaced.
     pub(super) fn of(situation: &'a Situation<'a>, member: &PodName) -> Result<Self, Objection> {
+        Self::on_node(situation, member, situation.node_of(member))
+    }
+
+    fn on_node(situation: &'a Situation<'a>, member: &PodName, node: Option<&NodeName>) -> Result<Self, Objection> {
         let snapshot = situation.snapshot;
         require_resources(snapshot, &REQUIRED_RESOURCES)?;
         let row = situation.report.rows.iter().find(|row| row.pod == *member && row.wanted);
         let pod = situation.pod(member);
-        let current_node = pod.and_then(|pod| {
-            let node = pod.node.as_ref()?;
-            snapshot.nodes.iter().find(|one| one.meta.name == node.0)
-        });
+        let current_node = node.and_then(|node| snapshot.nodes.iter().find(|one| one.meta.name == node.0));
         let (Some(row), Some(pod), Some(node)) = (row, pod, current_node) else {
             let measured = format!("{member} is not scheduled on a node");
             return Err(Objection::new(
@@ -73,23 +138,25 @@ impl<'a> MemberVolumes<'a> {
                 ));
             };
             let pinned_to = pinned_node(snapshot, volume);
-            volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to });
+            let (is_replaced, class) = (pinned_to.is_some(), claim.class.clone());
+            volumes.push(MemberVolume { template: &template.name, claim, volume, pinned_to, is_replaced, class });
         }
-        let member_volumes = Self { row, pod: ObjectRef::of(&pod.meta), node, volumes };
-        if member_volumes.reattached().next().is_some() {
-            require_resources(snapshot, &REQUIRED_TO_REATTACH)?;
-        }
-        Ok(member_volumes)
+        Ok(Self { row, pod: ObjectRef::of(&pod.meta), node, volumes, stays: false })
+    }
+
+    /// Refuses if a volume is reattached, and the attachments are unknown.
+    pub(super) fn require_attachments(&self, situation: &Situation<'_>) -> Result<(), Objection> {
+        self.reattached().next().map_or(Ok(()), |_| require_resources(situation.snapshot, &REQUIRED_TO_REATTACH))
     }
 
     /// The volumes that are copied.
     pub(super) fn copied(&self) -> impl Iterator<Item = &MemberVolume<'a>> {
-        self.volumes.iter().filter(|volume| volume.pinned_to.is_some())
+        self.volumes.iter().filter(|volume| volume.is_replaced)
     }
 
     /// The volumes that are reattached.
     pub(super) fn reattached(&self) -> impl Iterator<Item = &MemberVolume<'a>> {
-        self.volumes.iter().filter(|volume| volume.pinned_to.is_none())
+        self.volumes.iter().filter(|volume| !volume.is_replaced && !self.stays)
     }
 
     /// Whether all volumes are reattached, so that nothing is copied.

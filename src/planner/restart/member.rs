@@ -173,7 +173,7 @@ pub(super) fn is_ready(row: &Row) -> Verdict {
 }
 
 /// Whether a member is in its cluster with all its data, according to the engine.
-pub(super) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict {
+pub(in crate::planner) fn has_rejoined(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let member = situation.topology.member(pod);
     let role = member.and_then(|member| member.role.value());
     let other_primary = situation.topology.primaries().find(|member| member.pod != *pod);

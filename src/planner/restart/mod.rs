@@ -12,13 +12,15 @@ use jiff::Timestamp;
 
 use super::judge::judge_objections;
 use super::objections::{check_not_deleting, without_overridden};
-use super::{Promote, Refusal, Situation, candidates};
+use super::{Promote, Refusal, Situation, candidates, resize};
 use crate::analyze::report::{PodState, Row};
 use crate::model::{Known, PodManagement, PodName, Resource, Role, SyncState};
 use crate::phrase::kubectl;
 use crate::plan::{
     ObjectRef, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, Revert, RollingRestart, RunId, Verdict,
 };
+pub(super) use member::has_rejoined;
+pub(super) use rollout::hold_step;
 
 /// A rolling restart, with the overrides that apply to each of its runs.
 #[derive(Clone, Debug)]
@@ -50,6 +52,10 @@ pub enum Action {
     },
     /// Restore the update strategy.
     Release,
+    /// Expand the PVCs.
+    Expand,
+    /// Recreate the StatefulSet with another `volumeClaimTemplate`.
+    Recreate,
 }
 
 impl Action {
@@ -74,6 +80,8 @@ impl std::fmt::Display for Action {
                 write!(f, "switch over from {from} to {to}, or the best candidate by then")
             }
             Self::Switchover { from, to: None } => write!(f, "switch over from {from} to the best candidate"),
+            Self::Expand => write!(f, "expand the PVCs"),
+            Self::Recreate => write!(f, "recreate the StatefulSet"),
             Self::Release => write!(f, "restore the update strategy"),
         }
     }
@@ -84,13 +92,19 @@ impl Restart {
     #[must_use]
     pub fn switchover(&self, from: &PodName) -> Promote {
         let (allowed, step_timeout) = (self.allowed.clone(), self.rolling.step_timeout);
-        Promote { expected: Some(from.clone()), allowed, step_timeout, replaces_pod: true, ..Promote::default() }
+        let replaces_pod = self.rolling.kind != RestartKind::Migration;
+        Promote { expected: Some(from.clone()), allowed, step_timeout, replaces_pod, ..Promote::default() }
     }
 
     /// Whether a member still has the pod that is to be replaced.
     fn is_pending(&self, situation: &Situation<'_>, member: &PodName) -> bool {
         let pod = situation.pod(member).filter(|pod| pod.meta.deleting.is_none());
-        pod.is_some_and(|pod| self.rolling.pods.iter().any(|planned| planned.uid == pod.meta.uid))
+        let is_planned = pod.is_some_and(|pod| self.rolling.pods.iter().any(|planned| planned.uid == pod.meta.uid));
+        match (&self.rolling.storage, self.rolling.kind) {
+            (Some(storage), RestartKind::Migration) => resize::needs_copy(situation, storage, member),
+            (Some(storage), _) => is_planned && resize::needs_remount(situation, storage, member),
+            (None, _) => is_planned,
+        }
     }
 
     /// The members that are still to be restarted: those that do not work, then the others from the highest ordinal, leaders last.
@@ -135,7 +149,8 @@ pub fn select_pods(
     };
     let pods = situation.report.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
     let pods = pods.map(|pod| ObjectRef::of(&pod.meta)).collect();
-    let rolling = RollingRestart { kind, pods, revisions, revert, changes_startup: false, step_timeout: None };
+    let rolling =
+        RollingRestart { kind, pods, revisions, revert, changes_startup: false, storage: None, step_timeout: None };
     let mut restart = Restart { rolling, allowed: Vec::new() };
     if kind == RestartKind::Canary {
         let first = restart.pending(situation).first().map(|row| row.pod.clone());
@@ -149,6 +164,19 @@ pub fn select_pods(
 /// # Errors
 /// If the first one is not safe now, or a later one is known to be refused.
 pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Action>, Refusal> {
+    let set = situation.workload;
+    let operation = format!("{} in {}, {}", set.database_display(), set.meta.namespace, restart.rolling.kind.noun());
+    let actions = match &restart.rolling.storage {
+        Some(storage) => resize::outline(situation, restart, storage, || {
+            if restart.pending(situation).is_empty() { Ok(Vec::new()) } else { pod_actions(situation, restart) }
+        }),
+        None => pod_actions(situation, restart),
+    };
+    actions.map_err(|objections| Refusal { operation, objections })
+}
+
+/// The actions that replace the pending pods.
+fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Action>, Vec<Objection>> {
     let pending = restart.pending(situation);
     let is_held_first = !rollout::hold_steps(situation, restart).is_empty();
     let mut actions = Vec::from_iter(is_held_first.then_some(Action::Hold));
@@ -201,12 +229,10 @@ pub fn outline(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
     if objections.is_empty() || actions.is_empty() && objections.iter().all(|one| one.code == "owner") {
         return Ok(actions);
     }
-    let set = situation.workload;
-    let operation = format!("{} in {}, {}", set.database_display(), set.meta.namespace, restart.rolling.kind.command());
-    Err(Refusal { operation, objections })
+    Err(objections)
 }
 
-/// Plans an action of [`outline`]; `None` for a switchover, which [`super::promote`] plans.
+/// Plans an action of [`outline`]; `None` for a switchover and a recreation, which need more than a snapshot.
 #[must_use]
 pub fn plan_action(
     situation: &Situation<'_>,
@@ -220,7 +246,8 @@ pub fn plan_action(
         }
         Action::Hold => rollout::plan(situation, restart, true, (id, now)),
         Action::Release => rollout::plan(situation, restart, false, (id, now)),
-        Action::Switchover { .. } => return None,
+        Action::Expand => resize::plan_expansion(situation, restart, (id, now))?,
+        Action::Switchover { .. } | Action::Recreate => return None,
     };
     for step in &mut plan.steps {
         step.timeout = restart.rolling.step_timeout.unwrap_or(step.timeout);
@@ -241,7 +268,7 @@ pub(super) fn judge(check: &RestartCheck, plan: &Plan, situation: &Situation<'_>
         RestartCheck::Terminating(pod) => member::is_terminating(situation, pod),
         RestartCheck::NothingToReplace(pod) => member::has_nothing_to_replace(situation, pod),
         RestartCheck::Replaced(pod) => member::is_replaced(situation, plan, pod),
-        RestartCheck::Rejoined(pod) => member::has_rejoined(situation, pod),
+        RestartCheck::Rejoined(pod) => has_rejoined(situation, pod),
         RestartCheck::Held { set, held } => rollout::judge_set(situation, set, |set| rollout::is_held(set, *held)),
         RestartCheck::Revision { set, revision } => {
             rollout::judge_set(situation, set, |set| rollout::has_revision(set, revision))

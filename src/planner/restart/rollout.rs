@@ -41,7 +41,7 @@ pub(super) fn unheld<'a>(situation: &Situation<'a>, restart: &Restart) -> Vec<&'
     situation.statefulsets().filter(|_| restart.rolling.kind.is_rollout()).filter(needs_hold).collect()
 }
 
-fn hold_step(set: &Workload, held: bool) -> Step {
+pub(in crate::planner) fn hold_step(set: &Workload, held: bool) -> Step {
     let set = WorkloadRef::of(set);
     let effect = |held| Effect::HoldRollout { set: set.clone(), held };
     let check = |held| Check::Restart(RestartCheck::Held { set: set.clone(), held });

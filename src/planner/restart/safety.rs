@@ -23,7 +23,8 @@ pub(super) fn has_moved(situation: &Situation<'_>, primary: &Row) -> bool {
 
 /// Whether a pod is replaced because it does not work. It need not wait for the other members, which may depend on it.
 pub(super) fn is_repair(situation: &Situation<'_>, restart: &Restart, row: &Row) -> bool {
-    restart.rolling.kind == RestartKind::Member || restart.rolling.kind.is_rollout() && !works(situation, row)
+    let kind = restart.rolling.kind;
+    kind == RestartKind::Member || (kind.is_rollout() || kind == RestartKind::Expansion) && !works(situation, row)
 }
 
 /// Whether a member is ready, and is not outside of its cluster.
@@ -133,7 +134,7 @@ pub(super) fn check_start_script(
     row: &Row,
     has_switchover: bool,
 ) -> Option<Objection> {
-    (situation.has_manual_roles() && situation.topology.upstream.is_none()).then_some(())?;
+    let has_manual_roles = situation.has_manual_roles() && situation.topology.upstream.is_none();
     let set = situation.set_of(row.pod.as_str());
     let primaries = || situation.topology.primaries();
     let may_be_primary = match row.role.value() {
@@ -142,16 +143,18 @@ pub(super) fn check_start_script(
     };
     let is_first = row.ordinal == set.first_ordinal;
     let refuse = |why: &str| {
-        let measured = format!("{} may restart with another role, or without its data: {why}", row.pod);
+        let measured = format!("{} may restart without its role, data or clients: {why}", row.pod);
         Objection::new("roleReset", ObjectionKind::Permanent, measured, KEEPS_DATA).allow("role-reset")
     };
-    if restart.rolling.changes_startup {
-        return Some(refuse("the new template changes a command, a mount or the data directory"));
+    // In a larger cluster, the other members show that the first new pod has not rejoined.
+    let is_small = situation.report.rows.iter().filter(|row| row.wanted).count() < 3;
+    if restart.rolling.changes_startup && (has_manual_roles || is_small) {
+        return Some(refuse("the new template may change a command, a mount, a port or the data directory"));
     }
     // `SAFE` has the risks of replicas in another StatefulSet than the primary.
     let is_beside_primary = primaries().any(|primary| set.ordinal_of(primary.pod.as_str()).is_some());
     let has_other_role = if may_be_primary { has_moved(situation, row) } else { is_first && is_beside_primary };
-    (has_other_role && !set.keeps_role()).then_some(())?;
+    (has_manual_roles && has_other_role && !set.keeps_role()).then_some(())?;
     let server = situation.container(situation.pod(&row.pod)?)?;
     let why = if set.template.containers.iter().any(|one| one.name == server && !one.uses_image_entrypoint) {
         "its container has its own command"

@@ -192,6 +192,12 @@ pub(crate) fn network_volumes() -> String {
     script(&["volumes"])
 }
 
+/// Adds CSI snapshots to the cluster.
+#[track_caller]
+pub(crate) fn enable_snapshots() {
+    script(&["snapshots"]);
+}
+
 /// Waits until no other test uses the cluster, and keeps it until the thread of this test ends.
 pub(super) fn lock() {
     thread_local!(static LOCK: LazyCell<File> = LazyCell::new(|| {

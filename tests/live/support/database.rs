@@ -76,13 +76,18 @@ pub(crate) struct Database {
 impl Database {
     /// Starts the members, and a pod that writes to every member: a second primary would acknowledge writes that are lost later.
     pub(crate) fn start(engine: Engine, test: &str) -> Self {
+        // Redis notices an unresponsive master only after this time.
+        let manifest = workload(engine.name)
+            .replace("'appendonly yes'", "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'");
+        Self::install(engine, test, |namespace| namespace.apply(&manifest))
+    }
+
+    /// Like [`Self::start`], with another way to create the objects.
+    pub(crate) fn install(engine: Engine, test: &str, create: impl FnOnce(&Namespace)) -> Self {
         let Engine { name, set, image, setup, client, write, .. } = engine;
         let database = Self { namespace: Namespace::new(&format!("{set}-{test}")), engine, failovers: Cell::new(0) };
         database.kubectl(&format!("run client --image=docker.io/library/{image} --command -- sleep infinity"));
-        // Redis notices an unresponsive master only after this time.
-        let manifest = workload(name)
-            .replace("'appendonly yes'", "'appendonly yes' 'repl-timeout 8' 'repl-ping-replica-period 1'");
-        database.namespace.start(&manifest, set, 3);
+        create(&database.namespace);
         database.wait_for_primary();
         database.namespace.exec_in(&format!("{set}-0"), name, &["sh", "-c", setup]).ok();
         database.kubectl("wait pod/client --for=condition=Ready");

@@ -11,6 +11,9 @@ pvc-missing:
   objects: {PersistentVolumeClaim/data-db-2: null}
 pvc-differs:
   objects: {PersistentVolumeClaim/data-db-2: {spec: {volumeMode: Block}}}
+template-smaller:
+  objects:
+    PersistentVolumeClaim/data-db-2: {spec: {resources: {requests: {storage: 200Gi}}}, status: {capacity: {storage: 200Gi}}}
 volume-missing:
   objects: {PersistentVolume/pv-0: null}
 volume-released:

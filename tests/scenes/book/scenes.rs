@@ -6,6 +6,7 @@ use crate::exec::prints;
 use crate::interruptions::{add_finalizer, remove_finalizer};
 use crate::postgres::{on_three_nodes, postgres};
 use crate::promotions::postgres_answer;
+use crate::restart::add_first_revision;
 use crate::scene::Scene;
 
 pub(super) fn named(name: &str) -> Scene {
@@ -37,6 +38,8 @@ pub(super) fn link_examples(scene: &Scene) {
 fn healthy() -> Scene {
     let mut scene = postgres();
     scene.install_mover();
+    add_first_revision(&scene, "db");
+    scene.add("storageclasses", json!({"metadata": {"name": "fast"}, "provisioner": "rancher.io/local-path", "volumeBindingMode": "WaitForFirstConsumer"}));
     scene.cluster(|cluster| cluster.make_node("node-4"));
     scene
 }
@@ -55,7 +58,11 @@ fn full_volume() -> Scene {
     let manifest = include_str!("../../cluster/workloads/postgres.yaml").replace("1Gi", "10Gi");
     let scene = on_three_nodes(&manifest);
     scene.exec(|_, call| postgres_answer(call, &[]));
-    scene.patch("storageclasses/local-path", json!({"allowVolumeExpansion": true}));
+    scene.patch(
+        "storageclasses/local-path",
+        json!({"allowVolumeExpansion": true, "parameters": {"expansion": "online"}}),
+    );
+    add_first_revision(&scene, "db");
     scene.cluster(|cluster| cluster.used_bytes = (10 << 30) / 100 * 92);
     scene
 }

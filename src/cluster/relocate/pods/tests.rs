@@ -5,12 +5,14 @@ fn relocation() -> Relocation {
     let object_ref = |name: &str| ObjectRef { name: name.to_owned(), uid: format!("{name}-uid").into() };
     let node = |name: &str| RelocationNode { node: object_ref(name), architecture: "amd64".to_owned() };
     Relocation {
+        gated: false,
         member: "db-2".into(),
         source: node("n1"),
         target: node("n2"),
         container: "postgres".into(),
         image: None,
         claims: vec![RelocatedClaim {
+            new: None,
             template: "data".to_owned(),
             claim: object_ref("data-db-2"),
             volume: object_ref("pv-1"),

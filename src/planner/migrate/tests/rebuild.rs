@@ -46,16 +46,15 @@ fn a_replica_starts_empty_on_another_node() {
 fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
     for (name, description) in [
         ("postgres", "initdb"),
-        ("patroni", "Patroni clones"),
-        ("mysql", "initializes a new, empty database"),
-        ("mariadb", "initializes a new, empty database"),
+        ("mysql", "starts a new, writable database"),
+        ("mariadb", "starts a new, writable database"),
         ("cassandra", "replace_address"),
-        ("elasticsearch", "without a copy on another node"),
+        ("elasticsearch", "starts a new cluster"),
         ("generic", "it is unknown whether"),
     ] {
         let refused = plan_with_engine(&cluster(|_| ()), name, "db-2", &Migrate::default()).expect_err(name);
-        let objection = refused.objections.iter().find(|one| one.code == "resync").expect(name);
-        assert!(objection.measured.contains(description) && objection.allow.is_none(), "{name}: {objection:?}");
+        let objection = refused.objections.iter().find(|one| one.measured.contains(description)).expect(name);
+        assert_eq!(objection.allow.is_none(), ["cassandra", "generic"].contains(&name), "{objection:?}");
     }
 }
 
@@ -106,7 +105,7 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     let back = undo(&run, RunId("20261121-093016-001".to_owned()), now);
     assert_eq!(stages(&back), ["SwapBack", "UnblockNode", "AllowReturn", "Discard", "Unprotect"]);
     let description = back.steps[0].effect.to_string();
-    assert_eq!(description, "evict db-2, and bind data-db-2 to its old volume on node-3 again");
+    assert_eq!(description, "evict db-2, and bind data-db-2 to its old volume again");
     let needs: Vec<String> = back.steps[0].requires.iter().map(ToString::to_string).collect();
     assert_eq!(
         needs,
@@ -158,4 +157,13 @@ fn a_member_on_a_dead_node_is_rebuilt_without_eviction() {
         refusal_reasons(&lost, "db-2").iter().any(|one| one.starts_with("resync: no member")),
         "db-2 may have been the master"
     );
+}
+
+#[test]
+fn a_member_does_not_return_to_a_volume_on_a_dead_node() {
+    let plan = plan_migration(&cluster(|_| ()));
+    let Effect::Relocate { relocation, .. } = &plan.steps[0].effect else { panic!("{plan:?}") };
+    let checks = [Check::VolumeReachable { volume: relocation.claims[0].volume.clone() }];
+    let holds = |change: Change| judge(&checks, &plan, &cluster(change).snapshot) == Verdict::Holds;
+    assert!(holds(|_| ()) && !holds(|cluster| cluster.node_down(2)));
 }

@@ -106,7 +106,10 @@ impl World {
             Effect::DeleteHelperPod { .. } => (self.helper, self.mounted_claim) = (None, None),
             Effect::Relocate { stage, relocation } => self.relocate(*stage, relocation, process)?,
             Effect::Wait { .. } => {}
-            Effect::HoldRollout { .. } | Effect::SetTemplate { .. } => unreachable!("only the scenes have revisions"),
+            Effect::HoldRollout { .. }
+            | Effect::SetTemplate { .. }
+            | Effect::Resize(_)
+            | Effect::SnapshotClaims { .. } => unreachable!("only the scenes have revisions and CSI drivers"),
         }
         Ok(())
     }

@@ -1,0 +1,360 @@
+//! Replaces a StatefulSet with one that has another `volumeClaimTemplate`, and adopts the same pods.
+//!
+//! Between the deletion and the creation, the plan and the orphaned `ControllerRevision` are all that is left of it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::pod_template::{elements, pick};
+use super::relocate::{annotation, is_terminating, text};
+use super::rollout::{is_on_delete, require_observed, template_of};
+use super::write::MANAGER;
+use super::{Address, Cluster, ClusterError, RequestMode, StageProgress, Stopwatch};
+use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, Selector, parse_ordinal};
+use crate::phrase::quantity;
+use crate::plan::{ObjectRef, RecreateStage, Recreation, RunId, VolumeChange, WorkloadRef};
+use crate::wire::LabelSelector;
+
+const APPS: &str = "/apis/apps/v1";
+const POLICY: &str = "persistentVolumeClaimRetentionPolicy";
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+/// The annotation of a StatefulSet with the run that must still restore its settings.
+const RECREATED_BY: &str = "kubectl-stateful.io/recreated-by";
+/// How long the garbage collector may take to orphan the pods before the wait is reported, and can be interrupted.
+const ORPHAN_TIME: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+impl Cluster {
+    /// Reads what a plan must store to recreate a StatefulSet.
+    pub(crate) async fn read_recreation(
+        &self,
+        set: &WorkloadRef,
+        volume: &VolumeChange,
+    ) -> Result<Recreation, ClusterError> {
+        let found = self.read_statefulset(set).await?;
+        let name = text(&found, "/status/updateRevision");
+        let revision = self.read_object(&revision_address(set, name)).await?;
+        Ok(Recreation {
+            volume: volume.clone(),
+            revision: ObjectRef { name: name.to_owned(), uid: text(&revision, "/metadata/uid").into() },
+            manifest: without_pod_template(&found, &revision),
+        })
+    }
+
+    /// Names the other controllers that would adopt pods with these labels, or their revisions, once they are orphaned.
+    pub(crate) async fn competing_controllers(
+        &self,
+        set: &WorkloadRef,
+        labels: &BTreeMap<String, String>,
+    ) -> Result<Vec<String>, ClusterError> {
+        let mut names = Vec::new();
+        for resource in ["statefulsets", "daemonsets", "replicasets"] {
+            for other in self.list_all(&Address::new(APPS, &set.namespace, resource, None)).await? {
+                let selector = LabelSelector::deserialize(&other["spec"]["selector"]).ok().map(Selector::from);
+                if other["metadata"]["uid"] != set.uid.as_str() && selector.is_none_or(|one| one.matches(labels)) {
+                    names.push(format!("{}/{}", resource.trim_end_matches('s'), text(&other, "/metadata/name")));
+                }
+            }
+        }
+        Ok(names)
+    }
+
+    /// Does the next part of a stage. A dry run validates the deletion and the creation.
+    pub(super) async fn recreate(
+        &self,
+        (set, run): (&WorkloadRef, &RunId),
+        stage: RecreateStage,
+        planned: &Recreation,
+        mode: RequestMode,
+    ) -> Result<StageProgress, ClusterError> {
+        let recreator = Recreator { cluster: self, set, run, planned, address: Address::statefulset(set) };
+        match (stage, mode) {
+            (RecreateStage::Replace, RequestMode::DryRun) => {
+                recreator.validate(&self.read_statefulset(set).await?).await.map(|()| StageProgress::Done)
+            }
+            (_, RequestMode::DryRun) => Ok(StageProgress::Done),
+            (RecreateStage::RetainClaims, _) => recreator.retain_claims().await,
+            (RecreateStage::Replace, _) => recreator.replace().await,
+            (RecreateStage::Restore, _) => recreator.restore().await,
+        }
+    }
+}
+
+fn revision_address(set: &WorkloadRef, name: &str) -> Address {
+    Address::new(APPS, &set.namespace, "controllerrevisions", Some(name))
+}
+
+struct Recreator<'a> {
+    cluster: &'a Cluster,
+    set: &'a WorkloadRef,
+    run: &'a RunId,
+    planned: &'a Recreation,
+    address: Address,
+}
+
+impl Recreator<'_> {
+    fn is_old(&self, object: &Value) -> bool {
+        object["metadata"]["uid"] == self.set.uid.as_str()
+    }
+
+    fn conflict(&self, predicate: &str) -> ClusterError {
+        ClusterError::Conflict(format!("statefulset/{} {predicate}", self.set.name))
+    }
+
+    async fn patch(&self, found: &Value, mut patch: Value) -> Result<Value, ClusterError> {
+        patch["metadata"]["resourceVersion"] = found["metadata"]["resourceVersion"].clone();
+        self.cluster.patch_object(&self.address, &patch).await
+    }
+
+    async fn revision(&self) -> Result<Value, ClusterError> {
+        let revision = &self.planned.revision;
+        self.cluster.read_same_object(&revision_address(self.set, &revision.name), revision).await
+    }
+
+    /// The names of the pods, whether they are orphaned or not.
+    async fn pod_names(&self) -> Result<Vec<String>, ClusterError> {
+        let list = Address::new("/api/v1", &self.set.namespace, "pods", None);
+        let pods = self.cluster.list_labelled(&list, REVISION_LABEL, &self.planned.revision.name).await?;
+        Ok(pods.iter().map(|pod| text(pod, "/metadata/name").to_owned()).collect())
+    }
+
+    /// The deletion orphans the PVCs too, but a controller with an outdated cache could make the deleted StatefulSet their owner again.
+    async fn retain_claims(&self) -> Result<StageProgress, ClusterError> {
+        let found = self.cluster.read_statefulset(self.set).await?;
+        if found["spec"][POLICY]["whenDeleted"] == "Delete" {
+            let metadata = json!({"annotations": {RECREATED_BY: self.run}});
+            self.patch(&found, json!({"metadata": metadata, "spec": {POLICY: {"whenDeleted": "Retain"}}})).await?;
+        }
+        let list = Address::new("/api/v1", &self.set.namespace, "persistentvolumeclaims", None);
+        let (claims, pods) = (self.cluster.list_all(&list).await?, self.pod_names().await?);
+        let owned = claims.iter().filter(|claim| {
+            elements(&claim["metadata"]["ownerReferences"]).any(|owner| owner["uid"] == self.set.uid.as_str())
+        });
+        // The controller does not update orphaned PVCs.
+        let mounted =
+            owned.map(|claim| text(claim, "/metadata/name")).find(|name| pods.iter().any(|pod| name.ends_with(pod)));
+        Ok(mounted.map_or(StageProgress::Done, |name| {
+            StageProgress::Waiting(format!("the StatefulSet still owns pvc/{name}"))
+        }))
+    }
+
+    async fn replace(&self) -> Result<StageProgress, ClusterError> {
+        let mut found = self.cluster.read_optional(&self.address).await?;
+        if let Some(old) = found.as_ref().filter(|found| self.is_old(found) && !is_terminating(found)) {
+            self.require_unchanged(old).await?;
+            self.validate(old).await?;
+            self.orphan(old, RequestMode::Apply).await?;
+        }
+        // An autoscaler may still change the terminating object, so its last state counts.
+        let (started, mut last) = (Stopwatch::start(), None);
+        while let Some(old) = found {
+            if !self.is_old(&old) {
+                return Ok(StageProgress::Done);
+            }
+            if started.elapsed() > ORPHAN_TIME {
+                return Ok(StageProgress::Waiting("the garbage collector has not orphaned the pods yet".to_owned()));
+            }
+            last = Some(old);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            found = self.cluster.read_optional(&self.address).await?;
+        }
+        let old = match last {
+            Some(old) => old,
+            None => self.stored_manifest().await?,
+        };
+        match self.create(&with_volume(&old, &self.planned.volume), RequestMode::Apply).await {
+            // The quota counts the deleted object for a moment.
+            Err(error) if error.is_quota_exceeded() => return Ok(StageProgress::Waiting(error.to_string())),
+            // A controller with the old template is better than none. The end of the resize reports that.
+            Err(error) if !error.is_outcome_unknown() => self.create(&old, RequestMode::Apply).await?,
+            created => created?,
+        }
+        Ok(StageProgress::Done)
+    }
+
+    /// Refuses to delete a StatefulSet that the plan could not bring back as it is.
+    async fn require_unchanged(&self, old: &Value) -> Result<(), ClusterError> {
+        require_observed(old)?;
+        let comparable = |mut manifest: Value| {
+            manifest["metadata"]["managedFields"] = Value::Null;
+            manifest["metadata"]["annotations"][RECREATED_BY] = Value::Null;
+            manifest["spec"][POLICY]["whenDeleted"] = Value::Null;
+            manifest
+        };
+        let count = |path| old.pointer(path).and_then(Value::as_u64).unwrap_or_default();
+        let is_unchanged = comparable(without_pod_template(old, &self.revision().await?))
+            == comparable(self.planned.manifest.clone())
+            && old["status"]["updateRevision"] == self.planned.revision.name
+            && old["spec"][POLICY]["whenDeleted"] != "Delete"
+            && elements(&old["metadata"]["finalizers"]).next().is_none()
+            && count("/status/replicas") <= count("/spec/replicas");
+        if is_unchanged { Ok(()) } else { Err(self.conflict("was changed by another user or controller")) }
+    }
+
+    async fn validate(&self, old: &Value) -> Result<(), ClusterError> {
+        self.orphan(old, RequestMode::DryRun).await?;
+        match self.create(&with_volume(old, &self.planned.volume), RequestMode::DryRun).await {
+            Err(error) if error.is_quota_exceeded() => Ok(()),
+            validated => validated,
+        }
+    }
+
+    async fn orphan(&self, old: &Value, mode: RequestMode) -> Result<(), ClusterError> {
+        let fields: &[&str] = if mode == RequestMode::Apply { &["uid", "resourceVersion"] } else { &["uid"] };
+        let options = json!({"propagationPolicy": "Orphan", "preconditions": pick(&old["metadata"], fields)});
+        self.cluster.delete(&self.address, self.set.uid.as_str(), &options, mode).await
+    }
+
+    /// Creates the StatefulSet, unless it exists. With `OnDelete`, nothing restarts if a webhook changes its pod template.
+    async fn create(&self, like: &Value, mode: RequestMode) -> Result<(), ClusterError> {
+        let metadata = pick(&like["metadata"], &["labels", "annotations", "ownerReferences"]);
+        let mut new =
+            json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": like["spec"]});
+        new["metadata"]["name"] = json!(self.set.name);
+        new["metadata"]["annotations"][RECREATED_BY] = json!(self.run);
+        if !is_on_delete(like) {
+            new["metadata"]["annotations"][STRATEGY_ANNOTATION] = json!(like["spec"]["updateStrategy"].to_string());
+            new["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+        }
+        match self
+            .cluster
+            .create_with_mode(&Address::new(APPS, &self.set.namespace, "statefulsets", None), &new, mode)
+            .await
+        {
+            Ok(_) | Err(ClusterError::Conflict(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Assembles the deleted StatefulSet. The journal may be forged, so it must fit the orphaned revision and pods.
+    async fn stored_manifest(&self) -> Result<Value, ClusterError> {
+        let (revision, spec) = (self.revision().await?, &self.planned.manifest["spec"]);
+        let first = spec["ordinals"]["start"].as_u64().unwrap_or(0);
+        let ordinals = first..first.saturating_add(spec["replicas"].as_u64().unwrap_or(1));
+        let is_kept = |pod: &String| {
+            let ordinal = pod.strip_prefix(&format!("{}-", self.set.name)).and_then(parse_ordinal);
+            ordinal.is_some_and(|ordinal| ordinals.contains(&ordinal.into()))
+        };
+        if elements(&revision["metadata"]["ownerReferences"]).next().is_some()
+            || !self.pod_names().await?.iter().all(is_kept)
+        {
+            return Err(self.conflict("in the journal does not match the orphaned pods: apply its own manifest"));
+        }
+        Ok(with_pod_template(&self.planned.manifest, &revision))
+    }
+
+    async fn restore(&self) -> Result<StageProgress, ClusterError> {
+        let found = self.cluster.read_object(&self.address).await?;
+        // It is restored already, or another user or controller has created it.
+        if annotation(&found, RECREATED_BY) != Some(&self.run.0) {
+            return Ok(StageProgress::Done);
+        }
+        require_observed(&found)?;
+        let (old, mut patch) = (&self.planned.manifest, json!({}));
+        if old["spec"][POLICY]["whenDeleted"] == "Delete" {
+            patch["spec"][POLICY] = json!({"whenDeleted": "Delete"});
+        }
+        let is_held = is_on_delete(&found) && !is_on_delete(old) && !self.is_old(&found);
+        // With another revision the hold stays, and `rollout` ends it.
+        let stays_held = is_held && found["status"]["updateRevision"] != self.planned.revision.name;
+        if is_held && !stays_held {
+            patch["spec"]["updateStrategy"] = old["spec"]["updateStrategy"].clone();
+        }
+        if !stays_held && !is_on_delete(old) {
+            patch["metadata"]["annotations"][STRATEGY_ANNOTATION] = Value::Null;
+        }
+        let found = self.patch(&found, patch).await?;
+        // Last: this program would manage any field that it changed afterwards, and server-side apply would conflict with it.
+        let metadata = json!({"annotations": {RECREATED_BY: null}, "managedFields": managers(old, &found, stays_held)});
+        self.patch(&found, json!({"metadata": metadata})).await.map(|_| StageProgress::Done)
+    }
+}
+
+/// The field managers of the old StatefulSet, and the others that have written the new one.
+fn managers(old: &Value, new: &Value, stays_held: bool) -> Vec<Value> {
+    let key = |entry: &Value| pick(entry, &["manager", "operation", "subresource"]);
+    let mut entries: Vec<Value> = elements(&old["metadata"]["managedFields"]).cloned().collect();
+    for entry in entries.iter_mut().filter(|_| stays_held) {
+        remove(entry, "/fieldsV1/f:spec", "f:updateStrategy");
+    }
+    for entry in elements(&new["metadata"]["managedFields"]).filter(|entry| entry["manager"] != MANAGER) {
+        entries.retain(|old| key(old) != key(entry) || entry["operation"] != "Apply");
+        if entries.iter().all(|old| key(old) != key(entry)) {
+            entries.push(entry.clone());
+        }
+    }
+    entries
+}
+
+/// Removes a field of the object at a JSON pointer, and returns its value.
+pub(super) fn remove(object: &mut Value, pointer: &str, field: &str) -> Option<Value> {
+    object.pointer_mut(pointer)?.as_object_mut()?.remove(field)
+}
+
+/// Parses an annotation in which a tool such as kubectl keeps the manifest that it has applied.
+fn embedded_manifest(annotation: &Value) -> Option<Value> {
+    serde_json::from_str(annotation.as_str()?).ok().filter(|manifest: &Value| manifest["spec"].is_object())
+}
+
+/// The manifest for a journal. An annotation is `true` if the revision has the same value, and an object if it is a manifest itself.
+fn without_pod_template(set: &Value, revision: &Value) -> Value {
+    let metadata = pick(&set["metadata"], &["labels", "annotations", "ownerReferences", "managedFields"]);
+    let mut manifest = json!({"metadata": metadata, "spec": set["spec"]});
+    remove(&mut manifest, "/spec", "template");
+    for (key, value) in manifest["metadata"]["annotations"].as_object_mut().into_iter().flatten() {
+        if revision["metadata"]["annotations"][key] == *value {
+            *value = json!(true);
+        } else if let Some(mut embedded) = embedded_manifest(value) {
+            remove(&mut embedded, "/spec", "template");
+            *value = embedded;
+        }
+    }
+    manifest
+}
+
+/// The inverse of [`without_pod_template`].
+fn with_pod_template(manifest: &Value, revision: &Value) -> Value {
+    let mut set = manifest.clone();
+    set["spec"]["template"] = template_of(revision).unwrap_or_default();
+    for (key, value) in set["metadata"]["annotations"].as_object_mut().into_iter().flatten() {
+        let copy = &revision["metadata"]["annotations"][key];
+        if value.is_boolean() {
+            *value = copy.clone();
+        } else if let Some(spec) = value.get_mut("spec").and_then(Value::as_object_mut) {
+            spec.extend(pick(&embedded_manifest(copy).unwrap_or_default()["spec"], &["template"]));
+            *value = json!(value.to_string());
+        }
+    }
+    set
+}
+
+/// A StatefulSet with the new size and class, also in the manifest that `kubectl apply` compares with.
+fn with_volume(set: &Value, volume: &VolumeChange) -> Value {
+    let mut set = set.clone();
+    let templates = set["spec"]["volumeClaimTemplates"].as_array_mut().into_iter().flatten();
+    for template in templates.filter(|template| template["metadata"]["name"] == volume.template) {
+        if let Some(bytes) = volume.bytes {
+            template["spec"]["resources"]["requests"]["storage"] = json!(quantity(bytes));
+        }
+        if let Some(class) = &volume.class {
+            set_class(template, class);
+        }
+    }
+    if let Some(applied) = embedded_manifest(&set["metadata"]["annotations"][LAST_APPLIED]) {
+        set["metadata"]["annotations"][LAST_APPLIED] = json!(with_volume(&applied, volume).to_string());
+    }
+    set
+}
+
+/// Gives the manifest of a PVC another StorageClass, and removes the settings that belong to the old one.
+pub(super) fn set_class(claim: &mut Value, class: &str) {
+    if claim["spec"]["storageClassName"] != class {
+        claim["spec"]["storageClassName"] = json!(class);
+        remove(claim, "/spec", "selector");
+        remove(claim, "/spec", "volumeAttributesClassName");
+        remove(claim, "/metadata/annotations", "volume.beta.kubernetes.io/storage-class");
+    }
+}

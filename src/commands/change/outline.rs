@@ -1,0 +1,40 @@
+//! One confirmation for several runs.
+
+use super::{Change, DryRun};
+use crate::failure::Failure;
+use crate::plan::Consent;
+use crate::ui::Written;
+use crate::view::{self, restart::Outline};
+
+impl Change<'_> {
+    /// Shows the actions, and asks for confirmation; `None` in a dry run.
+    pub(in crate::commands) async fn confirm_outline(
+        &self,
+        outline: &Outline,
+        question: &str,
+    ) -> Result<Option<Consent>, Failure> {
+        let draw = |screen: &view::Screen| view::restart::outline(outline, self.args.detail(), screen);
+        if let Some(dry_run) = self.args.dry_run {
+            // The later actions depend on the first.
+            for plan in outline.plans().take(usize::from(dry_run == DryRun::Server)) {
+                self.validate_on_server(plan).await?;
+            }
+            return self.print_dry_run(outline, draw, dry_run).map(|()| None);
+        }
+        self.context.ui.print_stderr(&draw(&self.context.ui.stderr_screen()));
+        let consent = self.ask(question)?;
+        let mut words: Vec<_> = outline.plans().flat_map(|plan| plan.confirmations.clone()).collect();
+        words.dedup();
+        self.confirm_words(consent, words.into_iter())?;
+        Ok(Some(consent))
+    }
+
+    /// Prints the result of all runs, and what remains for the user to do.
+    pub(in crate::commands) fn report_completed(&self, result: &str, notes: &[String]) -> Result<(), Failure> {
+        let ui = &self.context.ui;
+        let line = if self.args.data_format().is_some() { r#"{"event":"completed"}"# } else { result };
+        let (Written::All | Written::ReaderGone) = ui.print_wrapped(&format!("{line}\n"))?;
+        ui.print_stderr(&view::plan::notes(notes, &ui.stderr_screen()));
+        Ok(())
+    }
+}

@@ -1,0 +1,56 @@
+//! `--snapshot`: a run of its own between the confirmation of a plan and its first change.
+
+use jiff::SignedDuration;
+
+use super::{Change, run_id};
+use crate::failure::{Failure, FailureKind};
+use crate::model::HELPER_LABEL;
+use crate::phrase::kubectl;
+use crate::plan::{Effect, Goal, Plan, Step, Timeout, Undo};
+
+/// The first snapshot of a cloud disk copies all its data.
+const TIMEOUT: Timeout = Timeout::seconds(6 * 60 * 60);
+
+impl Change<'_> {
+    /// Plans the snapshots before a plan, if the user has asked for them: of a migrated member, or else of all members.
+    pub(in crate::commands) async fn plan_snapshots(&self, plan: &Plan) -> Result<Option<Plan>, Failure> {
+        if !self.snapshot {
+            return Ok(None);
+        }
+        let mut claims = plan.claims.clone();
+        if let (Goal::Migrate { pod, .. }, None) = (&plan.goal, &plan.part_of) {
+            claims.retain(|claim| claim.name.ends_with(&format!("-{pod}")));
+        }
+        let refuse = |why: String| {
+            Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
+                .hint("take a backup in another way, and omit --snapshot")
+        };
+        if claims.is_empty() {
+            return Err(refuse("no member has a PVC".to_owned()));
+        }
+        let classes = self.cluster.snapshot_classes(&claims).await?;
+        let claims = claims.into_iter().zip(classes).map(|(claim, class)| match class {
+            Some(class) => Ok((claim, class)),
+            None => Err(refuse(format!("the driver of pvc/{} has no default VolumeSnapshotClass", claim.name))),
+        });
+        let effect = Effect::SnapshotClaims { claims: claims.collect::<Result<_, _>>()? };
+        let step = Step::idempotent(effect, Undo::NotNeeded { why: "the snapshots are kept".to_owned() }, TIMEOUT);
+        // Runs of the same second are sorted by their IDs.
+        let id = run_id(plan.made_at - SignedDuration::from_millis(1));
+        let namespace = &plan.workload.namespace;
+        let select = |verb: &str| kubectl("{} volumesnapshots -l {}={} -n {}", &[&verb, &HELPER_LABEL, &id, namespace]);
+        let notes = vec![
+            format!(
+                "if `undo` is not enough, this way back loses later writes: `{}`, delete these PVCs (their PVs survive only with reclaim policy \
+                 Retain), `{} -o jsonpath='{}' | {}`, and scale up; the members get their earlier roles",
+                kubectl("stateful scale-down {} --replicas 0 --to-zero -n {}", &[&plan.workload.name, namespace]),
+                select("get"),
+                r"{..kubectl-stateful\.io/restore}",
+                kubectl("create -f - -n {}", &[namespace])
+            ),
+            format!("the snapshots are kept until `{}`", select("delete")),
+        ];
+        let summary = "each snapshot is crash-consistent, but they are not from the same instant".to_owned();
+        Ok(Some(Plan { summary, notes, ..plan.sibling(id, Goal::Snapshot, vec![step]) }))
+    }
+}

@@ -1,0 +1,137 @@
+//! The plans for one member: its migration, the switchover before it, and the cleanup after it.
+
+use std::time::Duration;
+
+use kubectl_stateful_mover::program::find_mover;
+
+use crate::analyze::Criteria;
+use crate::commands::change::{Change, run_id};
+use crate::commands::plan_input::PlanInput;
+use crate::commands::promote;
+use crate::failure::{Failure, FailureKind};
+use crate::model::{PodName, Snapshot, Workload};
+use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
+use crate::planner::{self, Migrate, Refusal, Situation};
+
+/// The timeout for measuring the data of a volume with `du`.
+const USAGE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A member that is migrated or rebuilt.
+#[derive(Clone, Copy)]
+pub(in crate::commands) struct Member<'a> {
+    pub(in crate::commands) change: &'a Change<'a>,
+    pub(in crate::commands) input: &'a PlanInput,
+    pub(in crate::commands) criteria: &'a Criteria,
+    pub(in crate::commands) pod: &'a PodName,
+    pub(in crate::commands) request: &'a Migrate,
+}
+
+impl Member<'_> {
+    pub(super) async fn read(&self) -> Result<Snapshot, Failure> {
+        self.input.read(self.change.context, self.change.cluster, self.criteria).await
+    }
+
+    /// Plans the migration.
+    pub(in crate::commands) async fn plan(&self, snapshot: &Snapshot) -> Result<Plan, Failure> {
+        let (situation, now) = (self.input.situation(snapshot, self.criteria)?, (self.change.context.now)());
+        let mut plan = planner::migrate(&situation, self.pod, self.request, run_id(now), now)
+            .map_err(|refusal| self.change.refusal_failure(&refusal))?;
+        if let Some((_, relocation)) = plan.stage(Stage::Copy) {
+            ensure_movers_installed(relocation)?;
+            self.ensure_data_fits(&situation, &plan.workload, relocation).await?;
+        }
+        let name = &self.input.name;
+        plan.notes.extend(
+            self.request
+                .volume
+                .iter()
+                .map(|_| format!("the same command for {name} changes the other members, and then the template")),
+        );
+        Ok(plan)
+    }
+
+    /// Plans the migration of a primary as it will be after a switchover. This plan is only shown.
+    pub(in crate::commands) async fn preview(&self, snapshot: &Snapshot) -> Result<Plan, Failure> {
+        let mut request = self.request.clone();
+        request.allowed.extend(["downtime", "empty-primary"].map(str::to_owned));
+        Member { request: &request, ..*self }.plan(snapshot).await
+    }
+
+    async fn ensure_data_fits(
+        &self,
+        situation: &Situation<'_>,
+        set: &WorkloadRef,
+        relocation: &Relocation,
+    ) -> Result<(), Failure> {
+        for relocated in &relocation.claims {
+            let answer = match planner::usage_probe(situation, relocation, relocated) {
+                Some(probe) => Some(self.change.cluster.exec(&set.namespace, self.pod, &probe, USAGE_TIMEOUT).await),
+                None => None,
+            };
+            if let Some(objection) = planner::check_fit(situation, relocated, answer.as_ref()) {
+                let operation = format!("{}, migrate {}", situation.display(), self.pod);
+                return Err(self.change.refusal_failure(&Refusal { operation, objections: vec![objection] }));
+            }
+        }
+        Ok(())
+    }
+
+    /// The member that becomes the primary first; `None` if this one is no primary, or stays it.
+    pub(super) fn successor(&self, snapshot: &Snapshot) -> Result<Option<PodName>, Failure> {
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        let switches = situation.is_primary(self.pod) && !self.request.allowed.iter().any(|word| word == "downtime");
+        Ok(situation
+            .node_of(self.pod)
+            .filter(|_| switches)
+            .and_then(|node| promote::replacement_primary(&situation, self.pod, node)))
+    }
+
+    /// Shows the plan, asks, and runs it.
+    pub(in crate::commands) async fn run(&self, workload: &Workload) -> Result<(), Failure> {
+        Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), async || self.plan(&self.read().await?).await))
+            .await
+    }
+
+    /// Switches over first if the member is the primary, and its migration would not be refused afterwards.
+    pub(super) async fn run_with_switchover(&self, workload: &Workload) -> Result<(), Failure> {
+        let Self { change, input, criteria, pod, .. } = *self;
+        let snapshot = self.read().await?;
+        // If the migration would be refused, its own plan reports why.
+        if let Some(successor) = self.successor(&snapshot)?
+            && let Ok(migration) = self.preview(&snapshot).await
+        {
+            let journals =
+                change.context.journals(change.cluster, WorkloadRef::of(workload), &change.args.journal_args).await;
+            change.check_permissions(&migration, &journals).await?;
+            change.context.ui.status(&format!(
+                "{pod} is the primary. Two plans follow: switchover to {successor}, then {}",
+                migration.goal
+            ));
+            promote::switch_over(change, input, criteria, workload, (pod, &successor)).await?;
+            if !change.applies_changes() {
+                return Ok(());
+            }
+        }
+        self.run(workload).await
+    }
+
+    /// Deletes the old volumes.
+    pub(in crate::commands) async fn finish(&self, workload: &Workload) -> Result<(), Failure> {
+        let build_plan = async || {
+            let (snapshot, now) = (self.read().await?, (self.change.context.now)());
+            planner::finish(&self.input.situation(&snapshot, self.criteria)?, self.pod, run_id(now), now)
+                .map_err(|refusal| self.change.refusal_failure(&refusal))
+        };
+        Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), build_plan)).await
+    }
+}
+
+/// Checks before any change that the mover binaries are installed.
+fn ensure_movers_installed(relocation: &Relocation) -> Result<(), Failure> {
+    let plugin_path = std::env::current_exe()?;
+    for node in [&relocation.source, &relocation.target] {
+        find_mover(&plugin_path, &node.architecture)
+            .map_err(|error| Failure::new(FailureKind::Refused, format!("nothing was changed: {error}")))?;
+    }
+    Ok(())
+}

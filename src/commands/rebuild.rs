@@ -1,0 +1,76 @@
+//! `rebuild`: gives a member new volumes, and resyncs it from the other members.
+
+use super::Context;
+use super::migrate::{Member, parse_member, parse_node};
+use super::plan_input::{PlanArgs, PlanInput, find_workload};
+use crate::analyze::DEFAULT_MAX_LAG_BYTES;
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+use crate::planner::{Migrate, Strategy};
+
+/// Arguments of `rebuild`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Resync db-1 onto a new volume, and keep the old one
+  kubectl stateful rebuild db-1 -n shop
+
+  # Do that on another node
+  kubectl stateful rebuild db-1 --to node-3
+
+  # Delete the old volume afterwards
+  kubectl stateful rebuild db-1 --finish")]
+pub struct Args {
+    /// Member to rebuild: name of its pod, or NAME/ORDINAL
+    #[arg(value_name = "POD|NAME/ORDINAL")]
+    member: String,
+    /// Delete the old volumes of a rebuilt member with their data
+    #[arg(long, conflicts_with_all = ["to", "allow", "snapshot"])]
+    finish: bool,
+    /// Node for the new volumes [default: the node of the member, unless it is down or cordoned]
+    #[arg(long, value_name = "NODE")]
+    to: Option<String>,
+    /// Override a safety check
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(OVERRIDES))]
+    allow: Vec<String>,
+    #[command(flatten)]
+    plan: PlanArgs,
+}
+
+/// The values of `--allow` that apply to a rebuild.
+pub(super) const OVERRIDES: &[&str] = &[
+    "autoscaler",
+    "diverged",
+    "downtime",
+    "finalizer",
+    "host-path",
+    "node-off",
+    "on-delete",
+    "operator",
+    "role-reset",
+    "self-join",
+];
+
+/// Rebuilds a member, or deletes its old volumes.
+///
+/// # Errors
+/// If the rebuild is refused, stops or fails.
+pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let (name, ordinal) = parse_member(&args.member)?;
+    let cluster = &Cluster::connect(&context.connect).await?;
+    let workload = find_workload(&name, context, cluster).await?;
+    let member = Member {
+        change: &args.plan.change(context, cluster),
+        input: &PlanInput { attachments: true, ..args.plan.engine.plan_input(&name) },
+        criteria: &args.plan.engine.criteria(DEFAULT_MAX_LAG_BYTES),
+        pod: &workload.pod_name(ordinal),
+        request: &Migrate {
+            to: args.to.as_deref().map(parse_node),
+            strategy: Strategy::Rebuild,
+            allowed: args.allow.clone(),
+            interactive: !args.plan.change.skips_confirmation(),
+            may_stay: true,
+            ..Migrate::default()
+        },
+    };
+    if args.finish { member.finish(&workload).await } else { member.run(&workload).await }
+}

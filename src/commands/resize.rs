@@ -1,0 +1,155 @@
+//! `resize`: expands the volumes of a StatefulSet with their template, or changes CPU and memory in place.
+
+use std::time::Duration;
+
+use super::Context;
+use super::change::run_id;
+use super::namespace_args::parse_single_name;
+use super::plan_input::{find_workload, to_timeout};
+use super::restart::{OVERRIDES, RollingArgs};
+use crate::cluster::{Cluster, parse_duration};
+use crate::failure::{Failure, FailureKind};
+use crate::model::{Workload, parse_quantity};
+use crate::phrase::alternatives;
+use crate::plan::{Resources, RestartKind, StorageChange, VolumeChange, WorkloadRef};
+use crate::planner::{ContainerResize, resize_containers};
+
+/// Arguments of `resize`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:
+  # Expand all volumes of db, and their template
+  kubectl stateful resize db --size 200Gi -n shop
+
+  # Expand one of several volumes, after a snapshot
+  kubectl stateful resize db --size 200Gi --pvc data --snapshot
+
+  # Change CPU and memory without a restart
+  kubectl stateful resize db --cpu 4 --memory 16Gi")]
+pub struct Args {
+    /// The StatefulSet: NAME, sts/NAME or statefulset/NAME
+    #[arg(value_name = "NAME", required = true, num_args = 1..=2)]
+    names: Vec<String>,
+    /// New size of the volumes, for example 200Gi
+    #[arg(long, value_name = "SIZE", value_parser = parse_volume_size, required_unless_present_any = ["cpu", "memory"])]
+    size: Option<u64>,
+    #[command(flatten)]
+    template: TemplateArgs,
+    /// Restart the members whose file system has not grown this long after their disk [default: 3m]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    restart_after: Option<Duration>,
+    /// New CPU of the database container; without LIMIT, a limit that equals the request follows it
+    #[arg(long, value_name = "REQUEST[:LIMIT]", value_parser = |text: &str| parse_amounts(text, 0.001), conflicts_with_all = VOLUME_FLAGS)]
+    cpu: Option<Amounts>,
+    /// New memory of the database container, like --cpu
+    #[arg(long, value_name = "REQUEST[:LIMIT]", value_parser = |text: &str| parse_amounts(text, 1e6), conflicts_with_all = VOLUME_FLAGS)]
+    memory: Option<Amounts>,
+    /// Override a safety check
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', value_parser = super::allowed_parser(&[OVERRIDES, &["less-memory"]].concat()))]
+    allow: Vec<String>,
+    #[command(flatten)]
+    rolling: RollingArgs,
+}
+
+const VOLUME_FLAGS: [&str; 4] = ["size", "pvc", "only_pvcs", "restart_after"];
+
+/// The flags that select a `volumeClaimTemplate`.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct TemplateArgs {
+    /// Name of the volumeClaimTemplate [default: the only one]
+    #[arg(long, value_name = "NAME")]
+    pvc: Option<String>,
+    /// Keep the volumeClaimTemplate, so that the StatefulSet is not recreated
+    #[arg(long)]
+    only_pvcs: bool,
+}
+
+impl TemplateArgs {
+    /// Describes the change of the selected template to a size in bytes, a StorageClass, or both.
+    pub(super) fn change(
+        &self,
+        set: &Workload,
+        bytes: Option<u64>,
+        class: Option<String>,
+    ) -> Result<StorageChange, Failure> {
+        let names: Vec<&String> = set.claim_templates.iter().map(|template| &template.name).collect();
+        let template = match (&self.pvc, &names[..]) {
+            (Some(name), _) if names.contains(&name) => name.clone(),
+            (None, [only]) => (*only).clone(),
+            (_, []) => {
+                return Err(Failure::new(FailureKind::Usage, format!("{} has no volumeClaimTemplate", set.display())));
+            }
+            _ => {
+                let failure =
+                    Failure::new(FailureKind::Usage, format!("specify a volumeClaimTemplate of {}", set.display()));
+                return Err(failure.hint(format!("pass --pvc {}", alternatives(&names))));
+            }
+        };
+        Ok(StorageChange {
+            keeps_template: self.only_pvcs,
+            ..StorageChange::new(set.name(), VolumeChange { template, bytes, class })
+        })
+    }
+}
+
+/// Reads a size in bytes. A tiny one has lost its unit.
+pub(super) fn parse_volume_size(text: &str) -> Result<u64, &'static str> {
+    let bytes = super::status::parse_size(text).ok().map(|size| size.0);
+    bytes.filter(|bytes| *bytes >= 1 << 20).ok_or("write it with a unit, such as 200Gi")
+}
+
+/// A request, and perhaps a limit.
+type Amounts = (String, Option<String>);
+
+fn parse_amounts(text: &str, minimum: f64) -> Result<Amounts, &'static str> {
+    let (request, limit) = text.split_once(':').map_or((text, None), |(request, limit)| (request, Some(limit)));
+    let is_valid = |text| parse_quantity(text).is_some_and(|amount| amount.is_finite() && amount >= minimum);
+    let amounts =
+        (is_valid(request) && limit.is_none_or(is_valid)).then(|| (request.to_owned(), limit.map(str::to_owned)));
+    amounts.ok_or("write CPU as 4, 500m or 2:4, and memory as 16Gi or 8Gi:16Gi")
+}
+
+/// Resizes the volumes or the containers of a StatefulSet.
+///
+/// # Errors
+/// If the resize is refused, stops or fails.
+pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
+    let name = &parse_single_name(&args.names)?;
+    let cluster = &Cluster::connect(&context.connect).await?;
+    let workload = find_workload(name, context, cluster).await?;
+    if args.size.is_some() {
+        let restart_after = args.restart_after.map_or(StorageChange::RESTART_AFTER, to_timeout);
+        let storage = StorageChange { restart_after, ..args.template.change(&workload, args.size, None)? };
+        return args.rolling.change_storage((context, cluster), &args.allow, RestartKind::Expansion, storage).await;
+    }
+    let mut to = Resources::default();
+    for (name, (request, limit)) in
+        [("cpu", args.cpu), ("memory", args.memory)].into_iter().filter_map(|(name, amounts)| Some((name, amounts?)))
+    {
+        to.requests.insert(name.to_owned(), request);
+        to.limits.extend(limit.map(|limit| (name.to_owned(), limit)));
+    }
+    let RollingArgs { max_lag, step_timeout, plan } = &args.rolling;
+    let (change, input, criteria) =
+        (plan.change(context, cluster), plan.engine.plan_input(name), plan.engine.criteria(max_lag.0));
+    let set = WorkloadRef::of(&workload);
+    let build_plan = async || {
+        let snapshot = input.read(context, cluster, &criteria).await?;
+        let situation = input.situation(&snapshot, &criteria)?;
+        let container = situation.server_container().unwrap_or_default();
+        let (sizes, now) = (cluster.container_sizes(&set, &container).await?, (context.now)());
+        let request = ContainerResize {
+            container,
+            to: to.clone(),
+            allowed: args.allow.clone(),
+            step_timeout: step_timeout.map(to_timeout),
+        };
+        let plan = resize_containers(&situation, &request, &sizes, (run_id(now), now))
+            .map_err(|refusal| change.refusal_failure(&refusal))?;
+        if change.applies_changes() {
+            let hint = "a resize in place needs Kubernetes 1.33, and cannot change the QoS class; `rollout` applies any template";
+            change.validate_on_server(&plan).await.map_err(|failure| failure.hint(hint))?;
+        }
+        Ok(plan)
+    };
+    change.plan_and_run(set.clone(), build_plan).await
+}

@@ -1,0 +1,42 @@
+# The start of a script in a helper pod: reads the primary_conninfo, and tests it. $output has the result of IDENTIFY_SYSTEM.
+export LC_ALL=C
+unset PGOPTIONS
+wait_for_input "$5"
+from_hex "$(cat "$5")"
+conninfo=$decoded
+# Other users of the node can read command lines, so the password is passed in the environment.
+pattern="^(.* )?password=('(([^'\\\\]|\\\\.)*)'|(([^ '\\\\]|\\\\.)([^ \\\\]|\\\\.)*))( .*)?\$"
+replication_password=$(printf '%s\n' "$conninfo" | sed -nE "s/$pattern/\\3\\5/p" | sed 's/\\\(.\)/\1/g')
+public_conninfo=$(printf '%s\n' "$conninfo" | sed -E "s/$pattern/\\1\\8/")
+as_standby() (
+  if [ -n "$replication_password" ]; then export PGPASSWORD="$replication_password"; fi
+  "$@"
+)
+dir=$1 server="host='$2' port='$3' user='${user:-postgres}' dbname=postgres"
+move_files() {
+  for file in "$1"/* "$1"/.[!.]*; do
+    case ${file##*/} in kubectl-stateful.* | lost+found | '*' | '.[!.]*') ;; *) mv "$file" "$2" ;; esac
+  done
+}
+# pg_rewind and pg_basebackup must run as the owner of the data directory.
+as_owner() {
+  owner=$(stat -c %u "$dir")
+  if [ "$(id -u)" = "$owner" ]; then "$@"
+  elif command -v gosu >/dev/null; then gosu "$owner" "$@"
+  elif command -v su-exec >/dev/null; then su-exec "$owner" "$@"
+  else setpriv --reuid "$owner" --regid "$(stat -c %g "$dir")" --clear-groups "$@"; fi
+}
+if ! command -v pg_rewind >/dev/null; then
+  for bin in /usr/lib/postgresql/*/bin /opt/bitnami/postgresql/bin /usr/pgsql-*/bin; do
+    if [ -x "$bin/pg_rewind" ]; then PATH="$bin:$PATH"; fi
+  done
+fi
+# A NetworkPolicy or pg_hba.conf may block connections to the primary, so test the connection before changing anything. The network of a new
+# pod may need some seconds.
+tries=10
+until output=$(as_standby psql -XAtw -d "$public_conninfo replication=true" -c IDENTIFY_SYSTEM 2>&1); do
+  tries=$((tries - 1))
+  if [ "$tries" = 0 ]; then exit_on_error 1 "$output"; fi
+  sleep 1
+done
+

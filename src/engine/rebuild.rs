@@ -1,0 +1,70 @@
+//! The rebuild of a member on empty volumes: the types that engines share.
+
+use super::removal::no_resync;
+use super::{Engine, MemberServer, ProbeAnswers, Rejoin, SELF_JOIN};
+use crate::model::{CopyState, Needs, PartCopy, PodName, Workload};
+use crate::plan::{Check, Objection, ObjectionKind, Step, Timeout};
+
+/// The rebuild of a member.
+pub struct RebuildRequest<'a> {
+    /// The StatefulSet.
+    pub workload: &'a Workload,
+    /// The member.
+    pub name: &'a PodName,
+    /// All members that have a pod.
+    pub servers: &'a [MemberServer],
+}
+
+/// An engine's part of a rebuild. By default, an empty member joins and resyncs by itself.
+#[derive(Debug, Default)]
+pub struct Rebuild {
+    /// The reason against it.
+    pub objection: Option<Objection>,
+    /// Steps before the clone.
+    pub before: Vec<Step>,
+    /// The helper pod that clones another member onto the new volumes, before this one stops.
+    pub clone: Option<Rejoin>,
+    /// The engine's own check that the member has resynced, instead of the general one.
+    pub resynced_when: Option<Check>,
+}
+
+impl Rebuild {
+    /// The timeout for copying all data of a member.
+    pub const TIMEOUT: Timeout = Timeout::seconds(24 * 60 * 60);
+
+    pub(super) fn refused(objection: Objection) -> Self {
+        Self { objection: Some(objection), ..Self::default() }
+    }
+
+    /// A rebuild that depends on scripts, which cannot be inspected. `risk` is what an empty member may do instead of joining.
+    pub(super) fn by_template(risk: &str) -> Self {
+        let objection = Objection::new(
+            "newCluster",
+            ObjectionKind::Permanent,
+            format!("an empty member {risk}"),
+            "it must join the others",
+        );
+        Self::refused(objection.hint("check what the template does for this ordinal").allow(SELF_JOIN))
+    }
+}
+
+/// Refuses a member that may be a voter. With an empty volume, it could elect a leader that lacks committed changes.
+pub(super) fn unless_voter(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) -> Rebuild {
+    let quorums = answers.topology.parts.iter().filter(|part| part.needs == Needs::Quorum);
+    let mut votes = quorums.flat_map(|part| &part.copies).peekable();
+    let may_be_own =
+        |vote: &PartCopy| vote.pod.as_ref().map_or(vote.state != CopyState::InSync, |pod| pod == request.name);
+    if votes.peek().is_some() && !votes.any(may_be_own) {
+        return Rebuild::default();
+    }
+    Rebuild::refused(no_resync(format!(
+        "{} may be a voter, and could elect a leader that lacks committed changes",
+        request.name
+    )))
+}
+
+/// Whether a rebuild was tested on a real cluster.
+#[must_use]
+pub fn is_rebuild_verified(engine: &Engine) -> bool {
+    ["postgres", "patroni", "mysql", "mariadb", "redis"].contains(&engine.name)
+}

@@ -1,0 +1,258 @@
+//! Changes of the size of volumes and containers, and of their templates.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{ObjectRef, Permission, RequiredReads, Timeout};
+use crate::model::{ContainerName, PodName, WorkloadName};
+use crate::phrase::{list, quantity};
+
+/// What a run resizes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Resized {
+    /// PVCs.
+    Volumes,
+    /// A `volumeClaimTemplate`. It is immutable, so the StatefulSet is recreated.
+    Template,
+    /// CPU and memory, in the pods and in their template.
+    Containers,
+}
+
+/// The new size or class of the PVCs of one `volumeClaimTemplate`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeChange {
+    /// The name of the template.
+    pub template: String,
+    /// The size in bytes; `None` keeps it.
+    pub bytes: Option<u64>,
+    /// The StorageClass; `None` keeps it.
+    pub class: Option<String>,
+}
+
+impl VolumeChange {
+    /// Whether a PVC or a template with this size and class needs no change.
+    #[must_use]
+    pub fn is_met(&self, bytes: Option<u64>, class: Option<&String>) -> bool {
+        self.bytes.is_none_or(|new| bytes == Some(new)) && self.class.as_ref().is_none_or(|new| class == Some(new))
+    }
+}
+
+impl fmt::Display for VolumeChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let class = self.class.iter().map(|class| format!("StorageClass {class}"));
+        f.write_str(&list(&self.bytes.map(quantity).into_iter().chain(class).collect::<Vec<_>>()))
+    }
+}
+
+/// A change of all volumes of a StatefulSet, which takes several runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StorageChange {
+    /// The StatefulSet. Its uid changes at the end.
+    pub set: WorkloadName,
+    /// The new size and class.
+    pub volume: VolumeChange,
+    /// Whether the template stays as it is (`--only-pvcs`).
+    pub keeps_template: bool,
+    /// How long a mounted file system may take to grow before its pod is restarted.
+    pub restart_after: Timeout,
+    /// The options of a migration.
+    pub copy: CopyOptions,
+}
+
+impl StorageChange {
+    /// The kubelet looks for expanded volumes every 60 to 90 s.
+    pub const RESTART_AFTER: Timeout = Timeout::seconds(180);
+
+    /// Creates a change with the default options.
+    #[must_use]
+    pub fn new(set: WorkloadName, volume: VolumeChange) -> Self {
+        Self { set, volume, keeps_template: false, restart_after: Self::RESTART_AFTER, copy: CopyOptions::default() }
+    }
+}
+
+/// How a member is stopped and its volumes are copied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CopyOptions {
+    /// The longest time from the eviction until the member is scheduled again, in seconds.
+    pub max_downtime_seconds: u64,
+    /// How long to retry an eviction that a PDB refuses.
+    pub evict_timeout: Option<Timeout>,
+    /// The image of the copy pods; `None` to use the member's image.
+    pub image: Option<String>,
+    /// The bandwidth limit, in bytes per second.
+    pub bytes_per_second: Option<u64>,
+    /// Whether to verify the whole copy while the member is down.
+    pub verify_all: bool,
+}
+
+impl Default for CopyOptions {
+    fn default() -> Self {
+        Self { max_downtime_seconds: 60, evict_timeout: None, image: None, bytes_per_second: None, verify_all: false }
+    }
+}
+
+/// Everything that is needed to create a StatefulSet again after it was deleted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recreation {
+    /// The change of its `volumeClaimTemplate`.
+    pub volume: VolumeChange,
+    /// The `ControllerRevision` with its pod template.
+    pub revision: ObjectRef,
+    /// Its manifest without any copy of the pod template, which may contain passwords.
+    pub manifest: Value,
+}
+
+/// A stage of a recreation. Each detects its own progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RecreateStage {
+    /// Sets `whenDeleted: Retain`, and waits until the StatefulSet no longer owns the PVCs.
+    RetainClaims,
+    /// Deletes the StatefulSet without its pods, and creates the new one with `OnDelete`.
+    Replace,
+    /// Reverts the temporary settings of the other stages.
+    Restore,
+}
+
+/// Requests and limits of a container, as quantities by the name of the resource.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Resources {
+    /// `resources.requests`.
+    pub requests: BTreeMap<String, String>,
+    /// `resources.limits`.
+    pub limits: BTreeMap<String, String>,
+}
+
+impl Resources {
+    /// Each value with its field and its resource.
+    pub fn entries(&self) -> impl Iterator<Item = (&'static str, &String, &String)> {
+        let fields = [("requests", &self.requests), ("limits", &self.limits)].into_iter();
+        fields.flat_map(|(field, values)| values.iter().map(move |(name, value)| (field, name, value)))
+    }
+}
+
+impl fmt::Display for Resources {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let describe = |(name, request)| match self.limits.get(name) {
+            Some(limit) => format!("{name} {request} (limit {limit})"),
+            None => format!("{name} {request}"),
+        };
+        f.write_str(&self.requests.iter().map(describe).collect::<Vec<_>>().join(", "))
+    }
+}
+
+/// One change of a resize.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ResizeEffect {
+    /// Sets the requested size of PVCs.
+    Claims {
+        /// The PVCs.
+        claims: Vec<ObjectRef>,
+        /// The size, in bytes.
+        bytes: u64,
+    },
+    /// One stage of the recreation of the StatefulSet.
+    Recreate(RecreateStage, Box<Recreation>),
+    /// Resizes a container in place, and waits for the kubelet.
+    Pod {
+        /// The member.
+        member: PodName,
+        /// The container.
+        container: ContainerName,
+        /// The new values.
+        to: Resources,
+    },
+    /// Changes the pod template of a held StatefulSet, and labels each pod with the new revision once it has these values.
+    PodTemplate {
+        /// The container.
+        container: ContainerName,
+        /// The values that the template must have.
+        from: Resources,
+        /// The new values.
+        to: Resources,
+    },
+}
+
+pub(super) fn claim_names<'c>(claims: impl IntoIterator<Item = &'c ObjectRef>) -> String {
+    list(&claims.into_iter().map(|claim| format!("pvc/{}", claim.name)).collect::<Vec<_>>())
+}
+
+impl fmt::Display for ResizeEffect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Claims { claims, bytes } => write!(f, "expand {} to {}", claim_names(claims), quantity(*bytes)),
+            Self::Recreate(RecreateStage::RetainClaims, _) => write!(f, "set whenDeleted: Retain on the StatefulSet"),
+            Self::Recreate(RecreateStage::Replace, new) => {
+                write!(f, "recreate the StatefulSet with {}; its pods keep running", new.volume)
+            }
+            Self::Recreate(RecreateStage::Restore, _) => {
+                write!(f, "restore the update strategy, the PVC retention policy and the field managers")
+            }
+            Self::Pod { member, to, .. } => write!(f, "resize {member} in place to {to}"),
+            Self::PodTemplate { to, .. } => write!(f, "set {to} in the template, and mark the pods as updated"),
+        }
+    }
+}
+
+impl ResizeEffect {
+    pub(super) fn permissions(&self) -> Vec<Permission> {
+        let rules: &[(&[&'static str], &'static str, &'static str)] = match self {
+            Self::Claims { .. } => &[(&["get", "patch"], "", "persistentvolumeclaims")],
+            Self::Recreate(..) => &[
+                (&["get", "create", "patch", "delete"], "apps", "statefulsets"),
+                (&["get"], "apps", "controllerrevisions"),
+            ],
+            Self::Pod { .. } => &[(&["get"], "", "pods"), (&["patch"], "", "pods/resize")],
+            Self::PodTemplate { .. } => &[
+                (&["get", "patch"], "apps", "statefulsets"),
+                (&["list"], "apps", "controllerrevisions"),
+                (&["patch"], "", "pods"),
+            ],
+        };
+        let rules = rules.iter();
+        rules
+            .flat_map(|(verbs, group, resource)| verbs.iter().map(|verb| Permission::new(verb, group, resource)))
+            .collect()
+    }
+}
+
+/// A condition of a resize.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ResizeCheck {
+    /// A PVC has the size of the plan, or its file system grows only at the next mount.
+    Expanded(ObjectRef),
+    /// The kubelet measures more than this many bytes in the file system of a PVC, or it grows only at the next mount.
+    FileSystemGrown(ObjectRef, u64),
+    /// The StatefulSet of the plan is not deleted.
+    NotDeleted,
+}
+
+impl ResizeCheck {
+    pub(super) fn required_reads(&self) -> RequiredReads {
+        let nothing = RequiredReads::default();
+        match self {
+            Self::Expanded(_) => RequiredReads { pods: true, claims: true, ..nothing },
+            Self::FileSystemGrown(..) => RequiredReads { everything: true, ..nothing },
+            Self::NotDeleted => nothing,
+        }
+    }
+}
+
+impl fmt::Display for ResizeCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Expanded(claim) => write!(f, "pvc/{} is expanded", claim.name),
+            Self::FileSystemGrown(claim, _) => write!(f, "the file system of pvc/{} has grown", claim.name),
+            Self::NotDeleted => write!(f, "the StatefulSet is not deleted"),
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! CPU and memory without a restart: the pods first, then their template, while `OnDelete` keeps the controller from replacing them.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use super::{CONTROLLER_TIMEOUT, check_gitops, check_operator, check_revision, members, refusal};
+use crate::model::{ContainerName, PodName, UpdateStrategy, is_same_quantity, parse_quantity};
+use crate::plan::{
+    AppliedWhen, Check, Effect, Goal, Objection, Plan, ResizeEffect, Resized, Resources, RestartCheck, RunId, Step,
+    Timeout, Undo, WorkloadRef,
+};
+use crate::planner::objections::{check_not_deleting, check_required_reads, without_overridden};
+use crate::planner::restart::hold_step;
+use crate::planner::{Refusal, Situation};
+
+const USE_ROLLOUT: &str = "run `rollout --hold`, change the template, and run `rollout`";
+
+/// The settings that do not follow the size of the container: engines, settings for memory, settings for CPU.
+const FIXED_SETTINGS: &[(&[&str], &str, &str)] = &[
+    (&["postgres", "patroni", "citus"], "shared_buffers, work_mem, effective_cache_size", "max_parallel_workers"),
+    (&["mysql", "mariadb"], "innodb_buffer_pool_size", "its I/O and replication threads"),
+    (&["redis"], "maxmemory", "io-threads"),
+    (&["cassandra", "elasticsearch", "kafka", "zookeeper"], "the heap of the JVM", "its thread pools"),
+    (&["mongodb"], "the WiredTiger cache", "its thread pools"),
+    (&["rabbitmq"], "vm_memory_high_watermark", "the Erlang schedulers"),
+    (&["cockroachdb"], "--cache, --max-sql-memory", "GOMAXPROCS"),
+];
+
+/// A request for other CPU and memory.
+#[derive(Clone, Debug)]
+pub struct ContainerResize {
+    /// The container.
+    pub container: ContainerName,
+    /// The new requests, and the limits that the user has given.
+    pub to: Resources,
+    /// The overrides (`--allow`).
+    pub allowed: Vec<String>,
+    /// The timeout of each step, if set.
+    pub step_timeout: Option<Timeout>,
+}
+
+/// The current requests and limits of a container.
+#[derive(Clone, Debug)]
+pub struct ContainerSizes {
+    /// Those of the template.
+    pub template: Resources,
+    /// Those of each pod.
+    pub pods: BTreeMap<PodName, Resources>,
+    /// The resources for which its `resizePolicy` restarts it.
+    pub restarts_for: Vec<String>,
+}
+
+/// Adds the limits that the user has left out: one that equals its request follows it, another one stays.
+fn with_limits(mut to: Resources, old: &Resources) -> Resources {
+    for (name, request) in &to.requests {
+        let Some(limit) = old.limits.get(name) else { continue };
+        let follows = old.requests.get(name).is_some_and(|old| is_same_quantity(old, limit));
+        to.limits.entry(name.clone()).or_insert_with(|| if follows { request } else { limit }.clone());
+    }
+    to
+}
+
+fn objections(sizes: &ContainerSizes, to: &Resources) -> Vec<Objection> {
+    let amount = |value: Option<&String>| parse_quantity(value?);
+    let mut found = Vec::new();
+    for (name, request) in &to.requests {
+        let (old, limit) = (&sizes.template, to.limits.get(name));
+        if !old.requests.contains_key(name) || limit.is_some() && !old.limits.contains_key(name) {
+            let missing = if old.requests.contains_key(name) { "limit" } else { "request" };
+            let rule = "a value that is added in place could not be removed again";
+            found.push(refusal("resources", format!("the template has no {name} {missing}"), rule).hint(USE_ROLLOUT));
+        }
+        if let Some(limit) = limit.filter(|limit| parse_quantity(limit) < parse_quantity(request)) {
+            let measured = format!("the {name} limit would be {limit}, less than {request}");
+            found.push(
+                refusal("resources", measured, "a request cannot exceed its limit")
+                    .hint(format!("pass --{name} REQUEST:LIMIT")),
+            );
+        }
+        if sizes.restarts_for.contains(name) {
+            let measured = format!("the resizePolicy restarts the container for {name}");
+            found.push(
+                refusal("resizePolicy", measured, "members restart only in the order of roles").hint(USE_ROLLOUT),
+            );
+        }
+    }
+    let new = amount(to.limits.get("memory"));
+    if let Some((pod, _)) = sizes.pods.iter().find(|(_, old)| new.is_some() && new < amount(old.limits.get("memory"))) {
+        let objection = refusal(
+            "memory",
+            format!("the memory limit of {pod} would be lower"),
+            "the server does not release its buffers or its heap",
+        );
+        found.push(objection.hint("lower these settings first").allow("less-memory"));
+    }
+    found
+}
+
+/// Plans the resize of a container in all pods and in their template.
+///
+/// # Errors
+/// If any check refuses it.
+pub fn resize_containers(
+    situation: &Situation<'_>,
+    request: &ContainerResize,
+    sizes: &ContainerSizes,
+    (id, now): (RunId, Timestamp),
+) -> Result<Plan, Refusal> {
+    let (set, container, to) =
+        (situation.workload, &request.container, with_limits(request.to.clone(), &sizes.template));
+    let mut found = check_required_reads(situation);
+    found.extend(
+        check_not_deleting(situation).into_iter().chain(check_revision(situation)).chain(objections(sizes, &to)),
+    );
+    found.extend(check_operator(situation, "the resources", |_| None));
+    found.extend(check_gitops(
+        situation,
+        "if it reverts the template, the controller restarts the pods from the highest ordinal",
+    ));
+    let objections = without_overridden(found, &request.allowed);
+    if !objections.is_empty() {
+        return Err(Refusal { operation: format!("{}, resize", situation.display()), objections });
+    }
+    let previous = |old: &Resources| {
+        let mut old = old.clone();
+        old.requests.retain(|name, _| to.requests.contains_key(name));
+        old.limits.retain(|name, _| to.limits.contains_key(name));
+        old
+    };
+    let step = |effect, back| {
+        let undo = Undo::by(Effect::Resize(back), AppliedWhen::Idempotent, Vec::new());
+        Step::idempotent(Effect::Resize(effect), undo, request.step_timeout.unwrap_or(CONTROLLER_TIMEOUT))
+    };
+    let resize_pod = |member: &PodName| {
+        let effect = |to| ResizeEffect::Pod { member: member.clone(), container: container.clone(), to };
+        Some(step(effect(to.clone()), effect(previous(sizes.pods.get(member)?))))
+    };
+    let mut steps: Vec<Step> = members(situation).iter().filter_map(resize_pod).collect();
+    let from = previous(&sizes.template);
+    let effect = |from: &Resources, to: &Resources| ResizeEffect::PodTemplate {
+        container: container.clone(),
+        from: from.clone(),
+        to: to.clone(),
+    };
+    let ensures = vec![Check::Restart(RestartCheck::Updated(WorkloadRef::of(set)))];
+    let template = Step { ensures, ..step(effect(&from, &to), effect(&to, &from)) };
+    if set.update == UpdateStrategy::OnDelete {
+        steps.push(template);
+    } else {
+        let hold = hold_step(set, true);
+        let undo = Undo::by(hold.effect.clone(), hold.applied_when.clone(), hold.ensures.clone());
+        steps.extend([hold, template, Step { undo, ..hold_step(set, false) }]);
+    }
+    let summary = format!("container {container}: {from} -> {to}; nothing restarts");
+    Ok(Plan {
+        summary,
+        notes: notes(situation, &to),
+        steps,
+        ..situation.plan(id, now, Goal::Resize(Resized::Containers), &request.allowed)
+    })
+}
+
+fn notes(situation: &Situation<'_>, to: &Resources) -> Vec<String> {
+    let known = FIXED_SETTINGS.iter().find(|(engines, ..)| engines.contains(&situation.engine.name));
+    let (_, memory, cpu) = known.copied().unwrap_or((&[], "its caches", "its threads"));
+    let settings: Vec<&str> = to.requests.keys().map(|name| if name == "cpu" { cpu } else { memory }).collect();
+    let source = match &situation.report.head.owner {
+        Some(owner) if owner.reverts => "Git",
+        Some(_) => "the Helm values",
+        None => "its manifest",
+    };
+    vec![
+        format!("the server does not adjust these settings by itself: {}", settings.join(", ")),
+        format!("set the same resources in {source}: applying the old ones restarts the pods"),
+    ]
+}

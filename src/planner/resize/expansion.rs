@@ -1,0 +1,228 @@
+//! The expansion of PVCs: that of one replica first, then all others.
+
+use jiff::Timestamp;
+
+use super::fit::own_usage;
+use super::{claim_of, members, orphaned_claims, refusal};
+use crate::model::{Claim, Expansion, Known, PodName, Resource};
+use crate::phrase::{bytes, clause, kubectl, quantity};
+use crate::plan::{
+    Check, Effect, Goal, ObjectRef, Objection, Plan, ResizeCheck, ResizeEffect, Resized, RestartKind, RunId, Step,
+    StorageChange, Timeout, Undo, Verdict,
+};
+use crate::planner::{Restart, Situation};
+
+/// The timeout for a driver to expand a volume, in seconds.
+const EXPANSION_SECONDS: u64 = 900;
+
+/// A limit of a `ResourceQuota` for the sum of PVCs.
+#[derive(Clone, Debug)]
+pub struct Quota {
+    /// The name of the object.
+    pub name: String,
+    /// The StorageClass that it applies to; `None` for all.
+    pub class: Option<String>,
+    /// The unused part, in bytes.
+    pub free_bytes: u64,
+}
+
+fn member_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
+    members(situation).iter().filter_map(|member| claim_of(situation, storage, member)).collect()
+}
+
+/// The PVCs that are still to be patched or waited for, in order.
+pub(super) fn remaining<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
+    let orphaned = orphaned_claims(situation, storage)
+        .into_iter()
+        .filter(|claim| check_claim(situation, storage, claim).is_none());
+    let all = member_claims(situation, storage).into_iter().chain(orphaned);
+    all.filter(|claim| is_expanded(situation, storage, claim) != Verdict::Holds).collect()
+}
+
+pub(super) fn objections(situation: &Situation<'_>, storage: &StorageChange) -> Vec<Objection> {
+    let mut found: Vec<_> = member_claims(situation, storage)
+        .into_iter()
+        .filter_map(|claim| check_claim(situation, storage, claim))
+        .collect();
+    found.dedup_by(|one, other| one.rule == other.rule);
+    found
+}
+
+/// The reason why a PVC cannot get the new size.
+pub(super) fn check_claim(situation: &Situation<'_>, storage: &StorageChange, claim: &Claim) -> Option<Objection> {
+    let (name, size) = (&claim.meta.name, storage.volume.bytes?);
+    let copy = |flags: &str| {
+        let pvc = if situation.workload.claim_templates.len() > 1 { " --pvc {}" } else { "" };
+        let template = format!("stateful migrate {{}} --size {}{flags} -n {{}}{pvc}", quantity(size));
+        let words: [&dyn std::fmt::Display; 3] = [&storage.set, &claim.meta.namespace, &storage.volume.template];
+        format!("copy the data to new volumes: `{}`", kubectl(&template, &words[..template.matches("{}").count()]))
+    };
+    let (Some(requested), Some(capacity), None) = (claim.requested_bytes, claim.capacity_bytes, claim.meta.deleting)
+    else {
+        let state = if claim.meta.deleting.is_some() { "terminating" } else { &claim.phase };
+        return Some(refusal("claim", format!("pvc/{name} is {state}"), "the PVC must be Bound"));
+    };
+    match claim.expansion() {
+        // Kubernetes accepts a smaller request after such a failure.
+        Expansion::Infeasible(_) if capacity < size && size < requested => None,
+        Expansion::Infeasible(why) | Expansion::Failing(why) => {
+            let measured = format!("the expansion of pvc/{name} to {} has failed: {}", bytes(requested), clause(why));
+            let hint =
+                format!("fix that, or request less than the driver has refused, or {}", copy(" --storage-class CLASS"));
+            Some(refusal("resize", measured, "the earlier expansion must succeed first").hint(hint))
+        }
+        _ if size == requested => None,
+        Expansion::InProgress(_) | Expansion::AwaitsNode { .. } if is_mounted(situation, claim) || size < requested => {
+            let objection = refusal(
+                "resize",
+                format!("pvc/{name} is being expanded to {}", bytes(requested)),
+                "one expansion at a time",
+            );
+            Some(objection.hint(format!("finish it with --size {}", quantity(requested))))
+        }
+        _ if size < capacity.max(requested) => {
+            let measured = format!("pvc/{name} has {}, more than {}", bytes(capacity), bytes(size));
+            Some(refusal("size", measured, "a volume cannot shrink").hint(copy("")))
+        }
+        // Without the permission to read classes, the dry run of the patch decides.
+        _ if situation.snapshot.gap(Resource::Classes).is_some() => None,
+        Expansion::Complete | Expansion::InProgress(_) | Expansion::AwaitsNode { .. } => {
+            let mut classes = situation.snapshot.classes.iter();
+            let measured =
+                format!("StorageClass {} does not allow expansion", claim.class.as_deref().unwrap_or("\"\""));
+            (!classes.any(|class| Some(&class.meta.name) == claim.class.as_ref() && class.expandable))
+                .then(|| refusal("class", measured, "the class must have allowVolumeExpansion").hint(copy("")))
+        }
+    }
+}
+
+/// Refuses if a quota allows the change of some PVCs, but not of all.
+#[must_use]
+pub fn check_quotas(
+    situation: &Situation<'_>,
+    kind: RestartKind,
+    storage: &StorageChange,
+    quotas: &[Quota],
+) -> Option<Objection> {
+    let is_copy = kind == RestartKind::Migration;
+    let mut claims = if is_copy { member_claims(situation, storage) } else { remaining(situation, storage) };
+    claims.retain(|claim| !super::is_changed(storage, claim));
+    quotas.iter().find_map(|quota| {
+        let counted = |class: Option<&String>, size: Option<u64>| {
+            i128::from(size.filter(|_| quota.class.is_none() || quota.class.as_ref() == class).unwrap_or(0))
+        };
+        let (mut growth, mut needed) = (0, 0);
+        for claim in &claims {
+            let old = counted(claim.class.as_ref(), claim.requested_bytes);
+            let new = counted(
+                storage.volume.class.as_ref().or(claim.class.as_ref()),
+                storage.volume.bytes.or(claim.requested_bytes),
+            );
+            growth += new - old;
+            // During a copy, both PVCs exist.
+            needed = needed.max(growth + if is_copy { old } else { 0 });
+        }
+        let needed = u64::try_from(needed).unwrap_or(u64::MAX);
+        let measured = format!("the PVCs need {} more", bytes(needed));
+        let rule = format!("resourcequota/{} has {} left", quota.name, bytes(quota.free_bytes));
+        (needed > quota.free_bytes).then(|| refusal("quota", measured, &rule).hint("raise the quota, or request less"))
+    })
+}
+
+/// Plans the expansion; `None` if no PVC remains.
+pub(in crate::planner) fn plan_expansion(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    (id, now): (RunId, Timestamp),
+) -> Option<Plan> {
+    let storage = restart.rolling.storage.as_ref()?;
+    let (claims, bytes) = (remaining(situation, storage), storage.volume.bytes?);
+    let step = |claims: &[&Claim]| {
+        let refs: Vec<ObjectRef> = claims.iter().map(|claim| ObjectRef::of(&claim.meta)).collect();
+        // A file system may not use a few more blocks.
+        let growing = claims.iter().filter(|claim| claim.capacity_bytes < Some(bytes - bytes / 50));
+        let measured = growing.filter_map(|claim| {
+            Some(ResizeCheck::FileSystemGrown(ObjectRef::of(&claim.meta), own_usage(situation, claim)?.capacity_bytes))
+        });
+        let ensures = refs.iter().cloned().map(ResizeCheck::Expanded).chain(measured).map(Check::Resize).collect();
+        let undo =
+            Undo::Impossible { why: "a volume cannot shrink; `migrate --size` copies it to a smaller one".to_owned() };
+        let timeout = Timeout::seconds(EXPANSION_SECONDS.saturating_add(storage.restart_after.duration().as_secs()));
+        Step {
+            ensures,
+            ..Step::idempotent(Effect::Resize(ResizeEffect::Claims { claims: refs, bytes }), undo, timeout)
+        }
+    };
+    let (first, others) = claims.split_at_checked(1)?;
+    let unmounted = claims.iter().filter(|claim| !is_mounted(situation, claim));
+    Some(Plan {
+        summary: "POINT OF NO RETURN: volumes cannot shrink again".to_owned(),
+        notes: unmounted
+            .map(|claim| format!("the file system of pvc/{} grows when it is mounted", claim.meta.name))
+            .collect(),
+        interim_notes: vec![
+            "only if the driver needs it, a second plan restarts the members in the order of roles".to_owned(),
+        ],
+        steps: [first, others].into_iter().filter(|claims| !claims.is_empty()).map(step).collect(),
+        ..situation.plan(id, now, Goal::Resize(Resized::Volumes), &restart.allowed)
+    })
+}
+
+fn is_mounted(situation: &Situation<'_>, claim: &Claim) -> bool {
+    let scheduled =
+        situation.snapshot.pods.iter().filter(|pod| pod.node.is_some() && pod.meta.namespace == claim.meta.namespace);
+    scheduled.flat_map(|pod| &pod.claims).any(|(_, name)| name.0 == claim.meta.name)
+}
+
+/// Whether the disk of a member has grown, but not its mounted file system.
+pub(in crate::planner) fn needs_remount(situation: &Situation<'_>, storage: &StorageChange, member: &PodName) -> bool {
+    claim_of(situation, storage, member)
+        .is_some_and(|claim| matches!(claim.expansion(), Expansion::AwaitsNode { .. }) && is_mounted(situation, claim))
+}
+
+pub(super) fn judge_claim(situation: &Situation<'_>, claim: &ObjectRef, judge: impl Fn(&Claim) -> Verdict) -> Verdict {
+    match situation.snapshot.claim(&claim.uid) {
+        Known::Value(Some(found)) => judge(found),
+        Known::Value(None) => Verdict::broken(format!("pvc/{} was deleted", claim.name)),
+        Known::Unknown(why) => Verdict::unknown(why),
+    }
+}
+
+pub(super) fn is_expanded(situation: &Situation<'_>, storage: &StorageChange, claim: &Claim) -> Verdict {
+    let name = &claim.meta.name;
+    let is_overdue = |since: Timestamp| {
+        situation
+            .snapshot
+            .taken_at
+            .duration_since(since)
+            .try_into()
+            .is_ok_and(|time: std::time::Duration| time >= storage.restart_after.duration())
+    };
+    match claim.expansion() {
+        _ if claim.requested_bytes != storage.volume.bytes => {
+            Verdict::broken(format!("another user or controller changed the size of pvc/{name}"))
+        }
+        Expansion::Complete => Verdict::Holds,
+        Expansion::AwaitsNode { since, needs_remount }
+            if needs_remount || !is_mounted(situation, claim) || since.is_some_and(is_overdue) =>
+        {
+            Verdict::Holds
+        }
+        Expansion::AwaitsNode { .. } => {
+            Verdict::not_yet(format!("the kubelet has not grown the file system of pvc/{name} yet"))
+        }
+        Expansion::InProgress(_) => Verdict::not_yet(format!("the driver has not expanded pvc/{name} yet")),
+        Expansion::Failing(why) => Verdict::not_yet(format!("the expansion of pvc/{name} fails: {}", clause(why))),
+        Expansion::Infeasible(why) => Verdict::broken(format!("pvc/{name} cannot be expanded: {}", clause(why))),
+    }
+}
+
+pub(super) fn has_grown(situation: &Situation<'_>, claim: &Claim, before: u64) -> Verdict {
+    let name = &claim.meta.name;
+    match situation.snapshot.usage.iter().find(|usage| usage.claim == claim.name()) {
+        _ if claim.expansion() != Expansion::Complete || !is_mounted(situation, claim) => Verdict::Holds,
+        Some(usage) if usage.capacity_bytes > before => Verdict::Holds,
+        Some(_) => Verdict::not_yet(format!("the kubelet still measures {} for pvc/{name}", bytes(before))),
+        None => Verdict::unknown(format!("the kubelet reports no size for pvc/{name}")),
+    }
+}

@@ -1,0 +1,252 @@
+//! Plans larger volumes, another `volumeClaimTemplate`, and other CPU and memory.
+//!
+//! A change of the volumes is a rolling restart with two more actions: the expansion of the PVCs first, and the recreation of the
+//! StatefulSet last.
+
+mod containers;
+mod expansion;
+mod fit;
+
+use jiff::Timestamp;
+
+use super::judge::judge_objections;
+use super::objections::{check_not_deleting, check_required_reads, check_rollout, without_overridden};
+use super::{Action, Restart, Situation};
+use crate::model::{Claim, ClaimPolicy, ClaimTemplate, PodName};
+use crate::phrase::{kubectl, list, quantity};
+use crate::plan::{
+    AppliedWhen, Effect, Goal, Objection, ObjectionKind, Plan, RecreateStage, Recreation, ResizeCheck, ResizeEffect,
+    Resized, RestartKind, Reversal, RunId, Step, StorageChange, Timeout, Undo, Verdict,
+};
+pub use containers::{ContainerResize, ContainerSizes, resize_containers};
+pub use expansion::{Quota, check_quotas};
+pub(super) use expansion::{needs_remount, plan_expansion};
+pub use fit::{check_fit, usage_probe};
+
+/// The timeout for a controller to react.
+const CONTROLLER_TIMEOUT: Timeout = Timeout::seconds(120);
+
+fn refusal(code: &'static str, measured: String, rule: &str) -> Objection {
+    Objection::new(code, ObjectionKind::Permanent, measured, rule)
+}
+
+fn template<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Option<&'a ClaimTemplate> {
+    situation.workload.claim_templates.iter().find(|template| template.name == storage.volume.template)
+}
+
+/// The PVC of an ordinal, if the change applies to its StatefulSet.
+fn claim_of<'a>(situation: &Situation<'a>, storage: &StorageChange, member: &PodName) -> Option<&'a Claim> {
+    let set = Some(situation.set_of(member.as_str())).filter(|set| set.name() == storage.set)?;
+    let name = format!("{}-{member}", storage.volume.template);
+    situation.snapshot.claims.iter().find(|claim| claim.meta.namespace == set.meta.namespace && claim.meta.name == name)
+}
+
+fn orphaned_claims<'a>(situation: &Situation<'a>, storage: &StorageChange) -> Vec<&'a Claim> {
+    let orphaned = situation.report.orphaned_claims.iter().filter_map(|one| {
+        claim_of(situation, storage, &situation.workload.pod_name(one.ordinal))
+            .filter(|claim| claim.name() == one.claim.name)
+    });
+    orphaned.collect()
+}
+
+/// The members of the StatefulSet: ready replicas first, from the highest ordinal.
+fn members(situation: &Situation<'_>) -> Vec<PodName> {
+    let set = situation.workload;
+    let mut members: Vec<PodName> = set.ordinals().rev().map(|ordinal| set.pod_name(ordinal)).collect();
+    members.sort_by_key(|member| {
+        (situation.is_primary(member), !situation.pod(member).is_some_and(crate::model::Pod::is_ready))
+    });
+    members
+}
+
+fn is_changed(storage: &StorageChange, claim: &Claim) -> bool {
+    storage.volume.is_met(claim.requested_bytes.min(claim.capacity_bytes), claim.class.as_ref())
+}
+
+/// Whether the volume of a member still has its old class or size.
+pub(super) fn needs_copy(situation: &Situation<'_>, storage: &StorageChange, member: &PodName) -> bool {
+    claim_of(situation, storage, member).is_some_and(|claim| !is_changed(storage, claim))
+}
+
+/// Lists the remaining actions; `pod_actions` returns those for the members that must restart.
+pub(super) fn outline(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    storage: &StorageChange,
+    pod_actions: impl FnOnce() -> Result<Vec<Action>, Vec<Objection>>,
+) -> Result<Vec<Action>, Vec<Objection>> {
+    let is_expansion = restart.rolling.kind == RestartKind::Expansion;
+    let recreates = !storage.keeps_template
+        && template(situation, storage).is_some_and(|old| !storage.volume.is_met(old.size_bytes, old.class.as_ref()));
+    let mut objections = check_required_reads(situation);
+    objections.extend(check_not_deleting(situation));
+    objections.extend(check_operator(situation, "the volumes", |owner| owner.volumes.clone()));
+    if is_expansion {
+        objections.extend(expansion::objections(situation, storage));
+    }
+    if recreates {
+        objections.extend(recreation_objections(situation).into_iter().map(|mut objection| {
+            let alternative = is_expansion.then(|| "--only-pvcs expands the volumes without the template".to_owned());
+            objection.hint =
+                objection.hint.into_iter().chain(alternative).reduce(|one, other| format!("{one}; {other}"));
+            objection
+        }));
+    }
+    let objections = without_overridden(objections, &restart.allowed);
+    if !objections.is_empty() {
+        return Err(objections);
+    }
+    let expands = is_expansion && !expansion::remaining(situation, storage).is_empty();
+    let actions = if expands { vec![Action::Expand] } else { pod_actions()? };
+    let remounted = members(situation).into_iter().find(|member| needs_remount(situation, storage, member));
+    if let Some(member) = remounted.filter(|_| is_expansion && actions.is_empty()) {
+        let measured = format!("the file system of {member} has not grown after its restart");
+        return Err(vec![Objection::new(
+            "resize",
+            ObjectionKind::Transient,
+            measured,
+            "all volumes must have the new size",
+        )]);
+    }
+    Ok(actions.into_iter().chain(recreates.then_some(Action::Recreate)).collect())
+}
+
+/// Refuses a StatefulSet that an operator would change back. `field` returns the place of the `setting` in its resource.
+fn check_operator(
+    situation: &Situation<'_>,
+    setting: &str,
+    field: fn(&crate::analyze::report::Owner) -> Option<String>,
+) -> Option<Objection> {
+    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && !owner.is_gitops)?;
+    let objection =
+        refusal("owner", format!("managed by {} ({})", owner.title, owner.by), &format!("the operator sets {setting}"));
+    Some(
+        objection.hint(format!(
+            "change {}",
+            field(owner).unwrap_or_else(|| format!("{setting} in the operator's resource"))
+        )),
+    )
+}
+
+/// Refuses if Argo CD or Flux would revert the StatefulSet, with this `risk`.
+fn check_gitops(situation: &Situation<'_>, risk: &str) -> Option<Objection> {
+    let owner = situation.report.head.owner.as_ref().filter(|owner| owner.reverts && owner.is_gitops)?;
+    let hint = format!(
+        "suspend its synchronization until {} has the new values",
+        owner.instead.as_deref().unwrap_or("its source")
+    );
+    Some(refusal("gitops", format!("managed by {} ({})", owner.title, owner.by), risk).hint(hint).allow("gitops"))
+}
+
+/// Refuses while pods differ from their template, or that is not known yet.
+fn check_revision(situation: &Situation<'_>) -> Option<Objection> {
+    let (measured, rule) = ("the controller has not observed the latest change", "the revision must be known");
+    let unobserved = Objection::new("notObserved", ObjectionKind::Transient, measured, rule);
+    check_rollout(situation).or((!situation.workload.is_observed()).then_some(unobserved))
+}
+
+fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
+    let finalizers = &situation.workload.meta.finalizers;
+    let finalizer = (!finalizers.is_empty()).then(|| {
+        refusal(
+            "finalizer",
+            format!("the StatefulSet has the finalizer {}", list(finalizers)),
+            "its controller may clean up when the StatefulSet is deleted",
+        )
+    });
+    let gitops = check_gitops(situation, "with the old template it may replace the StatefulSet together with its pods");
+    [check_revision(situation), gitops, finalizer].into_iter().flatten().collect()
+}
+
+/// Plans the recreation of the StatefulSet. `competitors` are the other controllers whose selectors match its pods.
+///
+/// # Errors
+/// If there are any.
+pub fn plan_recreation(
+    situation: &Situation<'_>,
+    restart: &Restart,
+    (recreation, competitors): (&Recreation, &[String]),
+    (id, now): (RunId, Timestamp),
+) -> Result<Plan, Objection> {
+    if !competitors.is_empty() {
+        let measured = format!("the selector of {} matches the pods too", list(competitors));
+        let objection =
+            refusal("selector", measured, "no other controller may adopt the orphaned pods or their revision");
+        return Err(objection.hint("--only-pvcs changes the volumes without the template"));
+    }
+    let effect = |stage| Effect::Resize(ResizeEffect::Recreate(stage, Box::new(recreation.clone())));
+    let step =
+        |stage, undo| Step::idempotent(effect(stage), undo, restart.rolling.step_timeout.unwrap_or(CONTROLLER_TIMEOUT));
+    let by = Box::new(Reversal {
+        effect: effect(RecreateStage::Restore),
+        applied_when: AppliedWhen::Idempotent,
+        ensures: Vec::new(),
+    });
+    let retain = (situation.workload.when_deleted == ClaimPolicy::Delete)
+        .then(|| step(RecreateStage::RetainClaims, Undo::Reverse(by.clone())));
+    let why = "`resize` or `migrate` changes the volumes and the template again".to_owned();
+    let replace = step(RecreateStage::Replace, Undo::PointOfNoReturn { by, why });
+    let restore = step(RecreateStage::Restore, Undo::NotNeeded { why: "the settings were temporary".to_owned() });
+    Ok(Plan {
+        summary: "for about a second, a pod that fails is not replaced".to_owned(),
+        steps: retain.into_iter().chain([replace, restore]).collect(),
+        ..situation.plan(id, now, Goal::Resize(Resized::Template), &restart.allowed)
+    })
+}
+
+/// What the user must know or do after a change of the volumes.
+#[must_use]
+pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &StorageChange) -> Vec<String> {
+    let (set, volume) = (situation.workload, &storage.volume);
+    let is_skipped = |claim: &&Claim| {
+        !is_changed(storage, claim)
+            && (kind == RestartKind::Migration || expansion::check_claim(situation, storage, claim).is_some())
+    };
+    let skipped = orphaned_claims(situation, storage).into_iter().filter(is_skipped);
+    let mut notes: Vec<String> =
+        skipped.map(|claim| format!("the orphaned pvc/{} is not changed", claim.meta.name)).collect();
+    if kind == RestartKind::Migration {
+        let finish = kubectl("stateful migrate {} --finish -n {}", &[&set.meta.name, &set.meta.namespace]);
+        notes.push(format!("the old volumes are kept until `{finish}`"));
+    }
+    let values = |prefix: &String| {
+        let size = volume.bytes.map(|bytes| format!("{prefix}.size={}", quantity(bytes)));
+        list(
+            &size
+                .into_iter()
+                .chain(volume.class.iter().map(|class| format!("{prefix}.storageClass={class}")))
+                .collect::<Vec<_>>(),
+        )
+    };
+    let field = format!("{volume} for volumeClaimTemplate {}", volume.template);
+    notes.push(match situation.report.head.owner.as_ref().filter(|owner| owner.is_gitops) {
+        _ if storage.keeps_template => "the template is not changed: a new member gets a volume as before".to_owned(),
+        Some(owner) if owner.reverts => {
+            format!("{}: set {field} in {}", owner.title, owner.instead.as_deref().unwrap_or("its source"))
+        }
+        Some(owner) => {
+            let usual = owner
+                .volumes
+                .as_ref()
+                .filter(|_| set.claim_templates.len() == 1)
+                .map(|prefix| format!(" (usually {})", values(prefix)));
+            format!("Helm: set {volume} in the values{}; an upgrade with the old ones fails", usual.unwrap_or_default())
+        }
+        None => format!("if there is a manifest, set {field} there: applying the old one fails"),
+    });
+    notes
+}
+
+/// Evaluates a condition of a resize.
+pub(super) fn judge(check: &ResizeCheck, plan: &Plan, situation: &Situation<'_>) -> Verdict {
+    match (check, plan.part_of.as_ref().and_then(|rolling| rolling.storage.as_ref())) {
+        (ResizeCheck::NotDeleted, _) => judge_objections(check_not_deleting(situation).as_slice()),
+        (ResizeCheck::Expanded(claim), Some(storage)) => {
+            expansion::judge_claim(situation, claim, |found| expansion::is_expanded(situation, storage, found))
+        }
+        (ResizeCheck::FileSystemGrown(claim, before), _) => {
+            expansion::judge_claim(situation, claim, |found| expansion::has_grown(situation, found, *before))
+        }
+        (ResizeCheck::Expanded(_), None) => Verdict::broken("the plan is not part of a resize"),
+    }
+}
