@@ -250,6 +250,13 @@ impl Recreator<'_> {
         let found = self.cluster.read_object(&self.address).await?;
         // It is restored already, or another user or controller has created it.
         if annotation(&found, RECREATED_BY) != Some(&self.run.0) {
+            let [now, before] =
+                [&found, &self.planned.manifest].map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1));
+            if now < before && !self.is_old(&found) {
+                return Err(self.conflict(&format!(
+                    "was scaled from {before} to {now} by another user or controller: scale it back"
+                )));
+            }
             return Ok(StageProgress::Done);
         }
         require_observed(&found)?;

@@ -153,8 +153,14 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
                 format!("nothing was changed: no old volume of {} was found", workload.display()),
             ));
         }
+        context.ui.print_stderr(&format!("each of these members has its own plan: {}\n", crate::phrase::list(&pods)));
         for pod in &pods {
-            Member { change, input, criteria, pod, request }.finish(&workload).await?;
+            let finished = Member { change, input, criteria, pod, request }.finish(&workload).await;
+            let kept = format!("the old volumes of {pod} are kept");
+            finished.map_err(|failure| Failure {
+                message: failure.message.replace("nothing was changed", &kept),
+                ..failure
+            })?;
         }
         return Ok(());
     };

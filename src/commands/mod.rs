@@ -76,7 +76,7 @@ pub enum Command {
     Resume(runs::ResumeArgs),
     /// Undo the changes of a run
     Undo(runs::UndoArgs),
-    /// List the runs of a StatefulSet: user, time, operation and result
+    /// List the latest runs of a StatefulSet: user, time, operation and result
     History(runs::HistoryArgs),
     /// Print a shell completion script
     Completion(completion::Args),

@@ -31,7 +31,7 @@ fn startup(container: &Value) -> Vec<&Value> {
     let script = Some(&container["args"])
         .filter(|_| !container["command"].is_null() || container["args"][0].as_str().is_some_and(is_other_program));
     let variables = container["env"].as_array().into_iter().flatten().filter(is_about_data);
-    ["command", "workingDir", "volumeMounts", "ports"]
+    ["command", "workingDir", "volumeMounts", "ports", "lifecycle"]
         .iter()
         .map(|field| &container[field])
         .chain(script)
@@ -141,7 +141,8 @@ mod tests {
         let env = |name: &str| json!({"name": "db", "env": [{"name": name, "value": "/data/new"}]});
         assert!(starts_alike(json!({"name": "db"}), env("TZ")) && !starts_alike(json!({"name": "db"}), env("PGDATA")));
         let args = |command: Value, arg: &str| json!({"name": "db", "command": command, "args": [arg]});
-        assert!(starts_alike(args(Value::Null, "a"), args(Value::Null, "b")));
+        assert!(starts_alike(args(Value::Null, "-a"), args(Value::Null, "-b")));
+        assert!(!starts_alike(args(Value::Null, "a.sh"), args(Value::Null, "b.sh")));
         assert!(!starts_alike(args(json!(["sh"]), "a"), args(json!(["sh"]), "b")));
     }
 

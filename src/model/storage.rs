@@ -69,7 +69,7 @@ impl RetainedData {
     #[must_use]
     pub fn describe(self, member: &PodName) -> String {
         match self {
-            Self::Superseded => format!("the data of {member} from before its migration"),
+            Self::Superseded => format!("the data of {member} from before its migration or rebuild"),
             Self::Copy => format!("an unused copy of the data of {member}"),
             Self::Rescued => format!("a copy of the data of {member}, whose own volume could not be read"),
             Self::Unique => format!("data of {member} that its current volume may lack"),

@@ -76,6 +76,13 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     if let Some(first) = steps.first_mut().filter(|_| !run.is_unfinished()) {
         first.requires.extend(can_return(&run.plan));
     }
+    if let Some((first, sources)) = steps.first_mut().zip(sources_of_rebuild(run)) {
+        first.requires.extend_from_slice(sources);
+        notes.push(
+            "the member then resyncs, which may overwrite its old volume: copy that first if the others have lost data"
+                .to_owned(),
+        );
+    }
     if run.plan.goal == Goal::Resize(Resized::Containers) {
         notes.push("if the server has grown beyond its previous memory limit, it may be killed".to_owned());
     }
@@ -87,6 +94,13 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
         notes,
         ..run.plan.sibling(id, Goal::Undo { of: run.plan.id.clone() }, steps)
     }
+}
+
+/// The check that the members from which a rebuilt one resyncs still have their data; `None` until the member has stopped.
+fn sources_of_rebuild(run: &Run) -> Option<&[Check]> {
+    let (last, _) = run.plan.stage(Stage::Finalize).filter(|(_, relocation)| relocation.empty)?;
+    let stop = run.plan.stage(Stage::Reserve)?.0.checked_sub(1)?;
+    (run.progress(stop) != Progress::Waiting).then_some(&run.plan.steps.get(last)?.requires)
 }
 
 /// The conditions under which the state before a finished run works again.

@@ -102,7 +102,7 @@ pub fn result(run: &Run, write_pause: Option<std::time::Duration>) -> String {
             format!("switchover from {from} to {to}{}{restarted}", pause.unwrap_or_default())
         }
         // GitOps or a webhook may have kept the old template, which the end of the resize checks.
-        Goal::Resize(_) if plan.is_recreation() => "the StatefulSet is recreated, and its pods kept running".to_owned(),
+        Goal::Resize(_) if plan.is_recreation() => "the StatefulSet is recreated, and has adopted its pods".to_owned(),
         Goal::Migrate { pod, .. } => {
             let down = write_pause.map(|pause| format!(": down for at most {:.1} s", pause.as_secs_f64()));
             format!("{pod} migrated{}", down.unwrap_or_default())

@@ -2,7 +2,9 @@
 # after constructed
 # A person would say: db-0 is empty, and the others would resync from it: do not start them yet
 # cause: primary-restarts-empty pod/db-0
-# shows: not before the data is safe
+# cause: volume-node-cordoned persistentvolume/pv-1
+# cause: volume-node-cordoned persistentvolume/pv-2
+# never: kubectl uncordon
 apiVersion: v1
 kind: List
 items:

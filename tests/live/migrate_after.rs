@@ -132,6 +132,7 @@ fn it_does_not_start_on_the_target(of: &Move<'_>) {
     assert_ne!(begun.end().code, 0);
     let refused = of.recover("undo");
     assert!(refused.code == 4 && refused.stderr.contains("migrate web-0 back with `migrate`"), "{refused:?}");
+    of.kubectl(&["wait", "pod/web-0", "--for=jsonpath={.status.phase}=Running"]);
     of.exec("echo there >/data/written-there");
     of.namespace.stateful(&["undo", "web", "--yes", "--take-over", "--abandon"]).ok();
     of.source.uncordon();

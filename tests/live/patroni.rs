@@ -63,7 +63,8 @@ fn switchovers_migration_scale_down_and_failover_of_patroni_lose_no_data() {
     let read = |pod: &str| sql(&namespace, pod, "SELECT count(*), sum(n) FROM t");
     a_primary_is_migrated(&namespace, "pat", &read);
     restart(&namespace, "pat", &["pat"]);
-    let replica = ["pat-2", "pat-1"].into_iter().find(|pod| sql(&namespace, pod, "SELECT pg_is_in_recovery()") == "t");
+    let replica =
+        ["pat-2", "pat-1"].into_iter().find(|pod| sql(&namespace, pod, "SELECT pg_is_in_recovery()").trim() == "t");
     let replica = replica.expect("a replica");
     rebuild(&namespace, replica, &[]);
     assert_eq!(read(replica), read("pat-0"));

@@ -145,6 +145,16 @@ fn a_statefulset_that_gitops_has_created_first_is_not_overwritten() {
     assert_eq!(scene.changes(), changes);
 }
 
+#[test]
+fn a_statefulset_that_gitops_has_created_with_fewer_replicas_stops_the_run() {
+    let (scene, mut old) = without_controller();
+    old["spec"]["replicas"] = json!(1);
+    scene.add("statefulsets", serde_json::from_str(&old.to_string().replace("10Gi", "20Gi")).unwrap());
+    assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(5).contains("from 3 to 1"));
+    scene.patch(SET, json!({"spec": {"replicas": 3}}));
+    scene.run(&["resume", "q", "--yes"]).expect_exit(0);
+}
+
 fn is_larger_statefulset(request: &crate::request::ApiRequest) -> bool {
     request.body["kind"] == "StatefulSet" && request.body.to_string().contains("20Gi")
 }
@@ -249,6 +259,8 @@ fn each_refusal_names_the_way_out() {
         "need 30Gi more",
     );
     refuses(&|scene| change_image(scene, "q", "busybox:1.38", "two"), "finish the rollout first");
+    let deletes = json!({"spec": {"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}});
+    refuses(&|scene| scene.patch(SET, deletes.clone()), "suspend all tools");
     let agent = json!({"metadata": {"name": "agent"}, "spec": {"selector": {"matchLabels": {"app": "q"}}}});
     refuses(&|scene| scene.add("daemonsets", agent.clone()), "daemonset/agent");
     let label = |scene: &Scene, labels| scene.patch(SET, json!({"metadata": {"labels": labels}}));
@@ -335,6 +347,6 @@ fn nothing_changes_before_all_snapshots_are_ready() {
             assert_eq!(scene.changes().len(), 3);
             scene.patch(&format!("volumesnapshots/{name}"), json!({"status": {"readyToUse": true}}));
         }
-        assert!(running.wait().expect_exit(0).contains("the way back") && scene.changes().len() > 3);
+        assert!(running.wait().expect_exit(0).contains("return to the snapshots") && scene.changes().len() > 3);
     }
 }

@@ -40,14 +40,19 @@ impl Change<'_> {
         let namespace = &plan.workload.namespace;
         let select = |verb: &str| kubectl("{} volumesnapshots -l {}={} -n {}", &[&verb, &HELPER_LABEL, &id, namespace]);
         let notes = vec![
+            "if `undo` is not enough, return to the snapshots, with their roles and without later writes:".to_owned(),
             format!(
-                "if `undo` is not enough, this way back loses later writes: `{}`, delete these PVCs (their PVs survive only with reclaim policy \
-                 Retain), `{} -o jsonpath='{}' | {}`, and scale up; the members get their earlier roles",
-                kubectl("stateful scale-down {} --replicas 0 --to-zero -n {}", &[&plan.workload.name, namespace]),
+                "1. `{}`",
+                kubectl("stateful scale-down {} --replicas 0 --to-zero -n {}", &[&plan.workload.name, namespace])
+            ),
+            "2. delete the PVCs that have a snapshot; their PVs survive only with reclaim policy Retain".to_owned(),
+            format!(
+                "3. `{} -o jsonpath='{}' | {}`",
                 select("get"),
                 r"{..kubectl-stateful\.io/restore}",
                 kubectl("create -f - -n {}", &[namespace])
             ),
+            "4. scale up again".to_owned(),
             format!("the snapshots are kept until `{}`", select("delete")),
         ];
         let summary = "each snapshot is crash-consistent, but they are not from the same instant".to_owned();

@@ -96,7 +96,7 @@ fn a_disconnected_replica_has_no_lag_value_but_a_reason() {
         assert_eq!((cut.role.clone(), cut.receiving.clone()), (Known::Value(Role::Replica), Some(Known::Value(false))));
         assert_eq!(cut.lag, Some(no_lag("disconnected")), "{folder}");
         let state = cut.replication.as_deref().unwrap();
-        assert!(state.starts_with("connecting: error 1045: ") && state.contains("rep@db-0.db:3306"), "{state}");
+        assert!(state.starts_with("connecting: error 1045: ") && state.contains("Access denied"), "{state}");
         assert_eq!(topology.members[2].lag, Some(lag(0, 0)), "{folder}");
     }
 }

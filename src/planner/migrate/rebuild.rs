@@ -5,11 +5,11 @@ use super::out_of_service::{add_taint_step, current_primary, taint_notes};
 use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, evict, restart_notes, stays_cordoned_note};
 use crate::analyze::report::PodState;
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
-use crate::model::{Code, Known, Needs, Node, PodName, Role, Severity};
+use crate::model::{Claim, Code, Known, Needs, Node, PodName, Role, Severity};
 use crate::phrase::{kubectl, list};
 use crate::plan::{
-    Check, Effect, HelperPod, Objection, ObjectionKind, Relocation, RestartCheck, Stage, Step, Timeout, Undo, Verdict,
-    WritePause,
+    Check, Effect, HelperPod, ObjectRef, Objection, ObjectionKind, Relocation, RestartCheck, Stage, Step, Timeout,
+    Undo, Verdict, WritePause,
 };
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
@@ -35,7 +35,15 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
         return objections;
     }
     objections.extend(check_other_copies(situation, name));
+    if situation.is_primary(name) {
+        return objections;
+    }
     objections.extend(check_own_data(situation, member));
+    objections.extend(source_claims(situation, name).filter(|claim| claim.meta.deleting.is_some()).map(|claim| {
+        let measured = format!("pvc/{} is terminating: it is deleted with its pod", claim.name());
+        Objection::new("claim", ObjectionKind::Permanent, measured, HAS_COPY)
+            .hint("`status` shows how to keep its data")
+    }));
     let misrouted = situation.report.findings.iter().find(|one| one.code == Code::WritesToReplica);
     let routed = match clients::no_writes_routed(situation, name) {
         Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => Some(why),
@@ -80,6 +88,15 @@ pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &P
     )
 }
 
+/// The PVCs from which a member is filled: those of the primary, or of all other peers.
+fn source_claims<'s>(situation: &'s Situation<'_>, name: &'s PodName) -> impl Iterator<Item = &'s Claim> {
+    let others = situation.report.rows.iter().filter(move |row| row.pod != *name);
+    let sources = others.filter(|row| situation.topology.is_peer_cluster() || situation.is_primary(&row.pod));
+    sources
+        .flat_map(|row| &row.claims)
+        .filter_map(|one| situation.snapshot.claims.iter().find(|claim| claim.name() == one.name))
+}
+
 /// Refuses if the member is known to have data that the others lack, or has been there before them.
 fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Option<Objection> {
     let (name, topology) = (&member.row.pod, &situation.topology);
@@ -87,21 +104,7 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
     let finding =
         situation.report.findings.iter().find(|one| codes.contains(&one.code) && one.message.contains(name.as_str()));
     let is_replicating = topology.member(name).is_some_and(|one| one.receiving == Some(Known::Value(true)));
-    let others = || {
-        situation
-            .report
-            .rows
-            .iter()
-            .filter(|row| row.pod != *name && (topology.is_peer_cluster() || situation.is_primary(&row.pod)))
-    };
-    let sources = || {
-        situation
-            .snapshot
-            .claims
-            .iter()
-            .filter(|claim| others().flat_map(|row| &row.claims).any(|one| one.name == claim.name()))
-    };
-    let older = member.volumes.iter().find(|one| !is_replicating && one.claim.predates(sources()));
+    let older = member.volumes.iter().find(|one| !is_replicating && one.claim.predates(source_claims(situation, name)));
     let is_alone =
         !topology.is_peer_cluster() && topology.members.iter().all(|one| one.receiving != Some(Known::Value(true)));
     let why = finding
@@ -170,7 +173,10 @@ pub(super) fn plan_rebuild(
         steps.push(Step { ensures, ..Step::idempotent(wait, no_undo("it changes nothing"), Rebuild::TIMEOUT) });
     }
     steps.extend(clone.iter().flat_map(|clone| clone.after.clone()));
-    steps.push(stage_step(Stage::Finalize, &relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT));
+    // Only now: if the source has lost its data, the old volume is safest while no member runs on it.
+    let claims = source_claims(situation, &member.row.pod).map(|claim| ObjectRef::of(&claim.meta)).collect();
+    let finalize = stage_step(Stage::Finalize, &relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT);
+    steps.push(Step { requires: vec![Check::ClaimsKept { claims }], ..finalize });
     MoveSteps {
         to: Some(target.name()),
         summary: summary(member, target, node_off, clone.is_some()),

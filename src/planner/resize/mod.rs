@@ -155,7 +155,13 @@ fn recreation_objections(situation: &Situation<'_>) -> Vec<Objection> {
         )
     });
     let gitops = check_gitops(situation, "with the old template it may replace the StatefulSet together with its pods");
-    [check_revision(situation), gitops, finalizer].into_iter().flatten().collect()
+    let deletes = (situation.workload.when_scaled == ClaimPolicy::Delete).then(|| {
+        let risk = "a tool that creates the StatefulSet meanwhile, with fewer replicas or none set, deletes volumes";
+        refusal("claimsDeleted", "its PVCs are deleted on scale-down (whenScaled: Delete)".to_owned(), risk)
+            .hint("suspend all tools that apply its manifest")
+            .allow("gitops")
+    });
+    [check_revision(situation), gitops, deletes, finalizer].into_iter().flatten().collect()
 }
 
 /// Plans the recreation of the StatefulSet. `competitors` are the other controllers whose selectors match its pods.
@@ -208,6 +214,12 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
     if kind == RestartKind::Migration {
         let finish = kubectl("stateful migrate {} --finish -n {}", &[&set.meta.name, &set.meta.namespace]);
         notes.push(format!("the old volumes are kept until `{finish}`"));
+        notes.extend(
+            volume
+                .class
+                .iter()
+                .map(|class| format!("if {class} has local volumes, they pin the members to their nodes")),
+        );
     }
     let values = |prefix: &String| {
         let size = volume.bytes.map(|bytes| format!("{prefix}.size={}", quantity(bytes)));

@@ -60,7 +60,8 @@ fn an_engine_that_may_not_resync_an_empty_member_is_refused() {
 
 #[test]
 fn a_member_that_may_have_unreplicated_data_is_not_rebuilt() {
-    let cases: [(&str, Change); 5] = [
+    let cases: [(&str, Change); 6] = [
+        ("claim: pvc/data-db-0 is terminating", |cluster| cluster.snapshot.claims[0].meta.deleting = ago(5)),
         ("resync: no member is known to be the master", |cluster| {
             cluster.member(0).role = Known::Unknown("no answer".to_owned());
         }),
@@ -108,13 +109,17 @@ fn undo_returns_to_the_old_volume_as_long_as_it_exists() {
     assert_eq!(description, "evict db-2, and bind data-db-2 to its old volume again");
     let needs: Vec<String> = back.steps[0].requires.iter().map(ToString::to_string).collect();
     assert_eq!(
-        needs,
+        needs[..3],
         ["pv/pv-2 still exists", "a member other than db-2 is the primary", "db-2 replicates from its master"]
     );
     let kept = |cluster: &TestCluster| judge(&back.steps[0].requires[..1], &back, &cluster.snapshot);
     assert_eq!(kept(&cluster), Verdict::Holds);
     let Check::WhileOnNode { node, .. } = &back.steps[0].requires[2] else { panic!("{needs:?}") };
-    let replicating = |cluster: &TestCluster| judge(&back.steps[0].requires[2..], &back, &cluster.snapshot);
+    let replicating = |cluster: &TestCluster| judge(&back.steps[0].requires[2..3], &back, &cluster.snapshot);
+    let sources = |cluster: &TestCluster| judge(&back.steps[0].requires[3..], &back, &cluster.snapshot);
+    assert_eq!(sources(&cluster), Verdict::Holds);
+    cluster.snapshot.claims[0].meta.uid = "new".into();
+    assert_ne!(sources(&cluster), Verdict::Holds, "an empty master would overwrite the old volume");
     cluster.member(2).role = Known::Unknown("no answer".to_owned());
     cluster.snapshot.pods[2].node = Some(node.clone());
     assert_ne!(replicating(&cluster), Verdict::Holds);
