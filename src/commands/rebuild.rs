@@ -24,7 +24,7 @@ pub struct Args {
     #[arg(value_name = "POD|NAME/ORDINAL")]
     member: String,
     /// Delete the old volumes of a rebuilt member with their data
-    #[arg(long, conflicts_with_all = ["to", "allow", "snapshot"])]
+    #[arg(long, conflicts_with_all = ["to", "snapshot"])]
     finish: bool,
     /// Node for the new volumes [default: the node of the member, unless it is down or cordoned]
     #[arg(long, value_name = "NODE")]

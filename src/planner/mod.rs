@@ -49,7 +49,7 @@ pub use scale_down::{ScaleDown, scale_down};
 pub use scale_up::{ScaleUp, scale_up};
 pub use scope::{OUT_OF_SCOPE, out_of_scope, scope_reads, validate};
 pub use situation::Situation;
-pub use undo::{restored_primary, undo};
+pub use undo::{lost_source, restored_primary, undo};
 pub use verified::{require_verified_engine, unverified_objection};
 
 use crate::plan::Objection;

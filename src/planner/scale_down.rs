@@ -188,7 +188,7 @@ pub(super) fn are_claims_kept(snapshot: &Snapshot, claims: &[ObjectRef]) -> Verd
     let is_kept = |planned: &ObjectRef| match snapshot.claim(&planned.uid) {
         Known::Value(Some(claim)) if claim.meta.deleting.is_none() => Verdict::Holds,
         Known::Value(_) => Verdict::broken(format!(
-            "pvc/{} was deleted since the run started: another volume may have the only copy now",
+            "pvc/{} was deleted since the run started: another volume may have the only copy now; back it up before its member starts",
             planned.name
         )),
         Known::Unknown(why) => Verdict::unknown(why),

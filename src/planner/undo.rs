@@ -4,11 +4,11 @@ use jiff::Timestamp;
 
 use super::invariants::evicted_primary_not_replaced;
 use crate::engine::MemberServer;
-use crate::model::PodName;
+use crate::model::{PodName, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
     AppliedWhen, Check, Effect, EngineCheck, Goal, ObjectRef, Plan, Progress, ResizeCheck, ResizeEffect, Resized,
-    RestartCheck, Run, RunId, Stage, Step, Timeout, UNVERIFIED, Undo, When,
+    RestartCheck, Run, RunId, Stage, Step, Timeout, UNVERIFIED, Undo, Verdict, When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -101,6 +101,18 @@ fn sources_of_rebuild(run: &Run) -> Option<&[Check]> {
     let (last, _) = run.plan.stage(Stage::Finalize).filter(|(_, relocation)| relocation.empty)?;
     let stop = run.plan.stage(Stage::Reserve)?.0.checked_sub(1)?;
     (run.progress(stop) != Progress::Waiting).then_some(&run.plan.steps.get(last)?.requires)
+}
+
+/// Why the old volume that a run has kept in a rebuild of `member` may have the only copy of the data.
+#[must_use]
+pub fn lost_source(run: &Run, member: &PodName, snapshot: &Snapshot) -> Option<String> {
+    let (_, relocation) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| relocation.member == *member)?;
+    snapshot.volumes.iter().find(|volume| relocation.claims.iter().any(|one| one.volume.uid == volume.meta.uid))?;
+    let [Check::ClaimsKept { claims }] = sources_of_rebuild(run)? else { return None };
+    match super::scale_down::are_claims_kept(snapshot, claims) {
+        Verdict::Holds => None,
+        Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => Some(why),
+    }
 }
 
 /// The conditions under which the state before a finished run works again.

@@ -126,6 +126,13 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
     assert_eq!(redis_cli(&namespace, "redis-0", "DBSIZE"), KEYS);
     assert_no_leftovers(&namespace, &source);
     proves("if a member starts as an empty master, the run stops, and undo starts it on its old volume as a replica");
+
+    namespace.changes(&["promote", "redis", "--to", "0", "--yes"]);
+    namespace.changes(&["rebuild", "redis-2", "--yes"]);
+    namespace.kubectl(&["delete", "pvc", "data-redis-0", "--wait=false"]).ok();
+    namespace.refuses(&["undo", "redis"], &["the only copy"]);
+    namespace.refuses(&["rebuild", "redis-2", "--finish"], &["the only copy", "--allow diverged"]);
+    proves("after the PVC of the master was deleted, the old volume is neither overwritten nor deleted");
 }
 
 #[test]

@@ -76,6 +76,15 @@ fn a_node_is_reported_as_free_only_without_members() {
 }
 
 #[test]
+fn a_node_with_the_volume_of_an_unscheduled_member_is_not_free() {
+    let scene = postgres();
+    scene.patch("nodes/node-3", json!({"spec": {"unschedulable": true}}));
+    scene.patch("pods/db-2", json!({"spec": {"nodeName": null}, "status": {"phase": "Pending"}}));
+    let output = scene.run(&["migrate", "--off-node", "node-3", "--yes"]).expect_exit(4);
+    assert!(output.contains("is down, and its volume is on node-3"), "{output:?}");
+}
+
+#[test]
 fn a_rebuild_needs_a_complete_copy_on_another_member() {
     let refusal = |member: &str, change: fn(&str, &mut Value)| {
         let scene = postgres();

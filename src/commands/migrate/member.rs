@@ -6,10 +6,12 @@ use kubectl_stateful_mover::program::find_mover;
 
 use crate::analyze::Criteria;
 use crate::commands::change::{Change, run_id};
+use crate::commands::journal_args::journal_failure;
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote;
 use crate::failure::{Failure, FailureKind};
 use crate::model::{PodName, Snapshot, Workload};
+use crate::phrase::kubectl;
 use crate::plan::{Plan, Relocation, Stage, WorkloadRef};
 use crate::planner::{self, Migrate, Refusal, Situation};
 
@@ -115,10 +117,28 @@ impl Member<'_> {
         self.run(workload).await
     }
 
+    /// Refuses if a PVC from which the member was rebuilt is gone. All members may then be in sync, and empty.
+    async fn require_sources(&self, workload: &Workload, snapshot: &Snapshot) -> Result<(), Failure> {
+        if self.request.allowed.iter().any(|word| word == "diverged") {
+            return Ok(());
+        }
+        let Change { context, cluster, args, .. } = self.change;
+        let journals = context.journals(cluster, WorkloadRef::of(workload), &args.journal_args).await;
+        let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
+        let loss = found.readable().find_map(|run| planner::lost_source(run, self.pod, snapshot));
+        loss.map_or(Ok(()), |why| {
+            let finish =
+                kubectl("stateful rebuild {} --finish --allow diverged -n {}", &[self.pod, &workload.meta.namespace]);
+            Err(Failure::new(FailureKind::Refused, format!("nothing was changed: {} was rebuilt, and {why}", self.pod))
+                .hint(format!("only if the running members have all data: `{finish}`")))
+        })
+    }
+
     /// Deletes the old volumes.
     pub(in crate::commands) async fn finish(&self, workload: &Workload) -> Result<(), Failure> {
         let build_plan = async || {
             let (snapshot, now) = (self.read().await?, (self.change.context.now)());
+            self.require_sources(workload, &snapshot).await?;
             planner::finish(&self.input.situation(&snapshot, self.criteria)?, self.pod, run_id(now), now)
                 .map_err(|refusal| self.change.refusal_failure(&refusal))
         };

@@ -14,7 +14,7 @@ use crate::commands::promote::{default_switchover, plan_promotion};
 use crate::execute::Interrupt;
 use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
-use crate::model::{NodeName, Pod, PodName, Resource, Workload};
+use crate::model::{Claim, Node, NodeName, Pod, PodName, Resource, Workload};
 use crate::phrase::{count, kubectl, list};
 use crate::plan::{Consent, Effect, Goal, Plan};
 use crate::view::restart::{Action, Outline};
@@ -33,6 +33,10 @@ pub(super) async fn free(args: &Args, context: &Context, cluster: &Cluster, node
     for ((set, pod), input) in found.iter().zip(&inputs) {
         let member = Member { change, input, criteria, pod, request };
         match Box::pin(preview(&member, node)).await {
+            Ok(plans) if plans.is_empty() => {
+                context.ui.warn(&format!("{} is down, and its volume is on {node}: see `status`", display(set, pod)));
+                refused.push(display(set, pod));
+            }
             Ok(plans) => movable.push((member, plans)),
             Err(failure) if matches!(failure.kind, FailureKind::Refused | FailureKind::Locked) => {
                 context.ui.warn(&failure.message);
@@ -209,8 +213,21 @@ async fn members_on(
         let owner = pod.meta.controller()?;
         Some((snapshot.workloads.iter().find(|set| set.meta.uid == owner.uid)?.clone(), pod.name()))
     };
-    let mut members: Vec<_> =
-        snapshot.pods.iter().filter(|pod| pod.node.as_ref() == Some(node)).filter_map(member).collect();
+    // After a drain or an interrupted migration, only its volume shows where a member is.
+    let is_pinned = |pod: &Pod| {
+        let own = |claim: &&Claim| {
+            claim.meta.namespace == pod.meta.namespace && claim.meta.name.ends_with(&format!("-{}", pod.meta.name))
+        };
+        let mut names = snapshot.claims.iter().filter(own).filter_map(|claim| claim.volume.as_ref());
+        names.any(|name| {
+            snapshot.volumes.iter().filter(|volume| volume.name() == *name).any(|volume| {
+                let usable = snapshot.nodes.iter().filter(|one| volume.node_terms.iter().any(|term| term.matches(one)));
+                usable.map(Node::name).eq([node.clone()])
+            })
+        })
+    };
+    let is_on_node = |pod: &&Pod| pod.node.as_ref().map_or_else(|| is_pinned(pod), |own| own == node);
+    let mut members: Vec<_> = snapshot.pods.iter().filter(is_on_node).filter_map(member).collect();
     members.sort_by_key(|(set, pod)| {
         (set.meta.namespace.clone(), set.name(), std::cmp::Reverse(set.ordinal_of(pod.as_str())))
     });
