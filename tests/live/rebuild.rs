@@ -159,7 +159,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     );
     proves("a replica whose node is off was rebuilt on another one, and its old volume is kept");
 
-    let undo = namespace.stateful(&["undo", "redis", "--yes"]);
+    let undo = namespace.stateful(&["undo", "redis", "--yes", "--allow", "old-volume"]);
     assert!(undo.code == 4 && undo.stderr.contains("the member could not start"), "{undo:?}");
 
     drop(dead);
