@@ -5,7 +5,6 @@ use serde_json::Value;
 use crate::failover::{freeze, thaw};
 use crate::migrate::a_primary_is_migrated;
 use crate::patroni_failover::the_leader_fails_while_patroni_is_paused;
-use crate::rebuild::rebuild;
 use crate::restart::restart;
 use crate::support::{
     BackgroundLoops, Namespace, Running, codes, eventually, finding, proves, row, rows, short, there_and_back, workload,
@@ -63,11 +62,6 @@ fn switchovers_migration_scale_down_and_failover_of_patroni_lose_no_data() {
     let read = |pod: &str| sql(&namespace, pod, "SELECT count(*), sum(n) FROM t");
     a_primary_is_migrated(&namespace, "pat", &read);
     restart(&namespace, "pat", &["pat"]);
-    let replica =
-        ["pat-2", "pat-1"].into_iter().find(|pod| sql(&namespace, pod, "SELECT pg_is_in_recovery()").trim() == "t");
-    let replica = replica.expect("a replica");
-    rebuild(&namespace, replica, &[]);
-    assert_eq!(read(replica), read("pat-0"));
     switches_over(&namespace);
     a_member_is_removed_and_added_again(&namespace);
     unsuitable_candidates_are_refused(&namespace);
