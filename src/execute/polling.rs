@@ -21,6 +21,11 @@ const MAX_READ_AGE: Duration = Duration::from_secs(60);
 /// The shortest interval for polling while writes are paused.
 const MIN_DOWNTIME_INTERVAL: Duration = Duration::from_millis(30);
 
+/// An interval that is short at first, when most waits end. It prolongs a wait by 5% on average.
+fn poll_interval(wait: &Wait, shortest: Duration) -> Duration {
+    (wait.elapsed() / 10).clamp(shortest, MAX_PAUSE)
+}
+
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     /// Finds out whether an effect that may have been sent was applied, and waits while that is unknown.
     pub(super) async fn is_applied(&mut self, index: usize, step: &Step) -> Result<Applied, StopReason> {
@@ -61,7 +66,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
             let observed = self.observe(&wait, reads).await?;
             // A server that responds slowly is busy: do not add to its load.
             let delay = match self.downtime_interval(&wait) {
-                Some(_) if reads.runs_probes() => FIRST_PAUSE,
+                Some(interval) if reads.runs_probes() => interval.max(FIRST_PAUSE),
                 Some(interval) => interval,
                 None => pause.max(started.elapsed().min(MAX_BACKOFF)),
             };
@@ -106,7 +111,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
     async fn wait_without_probes(&mut self, wait: &mut Wait, check: &Check) -> Result<(), StopReason> {
         let started = Stopwatch::start();
         while started.elapsed() < MAX_CHECK_AGE {
-            let interval = (wait.elapsed() / 30).clamp(FIRST_PAUSE / 2, 2 * FIRST_PAUSE);
+            let interval = poll_interval(wait, FIRST_PAUSE / 2);
             self.wait(wait, self.downtime_interval(wait).unwrap_or(interval)).await?;
             let observed = self.observe(wait, check.required_reads()).await?;
             let Ok(Verdict::NotYet { why, .. }) = observed.map(|snapshot| self.judge(check, &snapshot)) else { break };
@@ -131,9 +136,9 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         }
     }
 
-    /// The interval for polling the API server, if writes are paused during this wait. It is short at first, when most waits end.
+    /// The interval for polling the API server, if writes are paused during this wait.
     pub(super) fn downtime_interval(&self, wait: &Wait) -> Option<Duration> {
-        self.is_in_write_pause(wait.step).then(|| (wait.elapsed() / 30).clamp(MIN_DOWNTIME_INTERVAL, FIRST_PAUSE))
+        self.is_in_write_pause(wait.step).then(|| poll_interval(wait, MIN_DOWNTIME_INTERVAL))
     }
 
     /// Whether writes are paused during this step.

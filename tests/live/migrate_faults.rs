@@ -14,6 +14,9 @@ use crate::support::{
 /// How long a member that must stay down is observed: the scheduler would have placed it by then.
 const OBSERVED: Duration = Duration::from_secs(5);
 
+/// Leaves time for faults during the first pass.
+const SLOW_COPY: &str = "--bwlimit=8M";
+
 /// A member to migrate, and its target.
 pub(crate) struct Move<'n> {
     pub(crate) namespace: &'n Namespace,
@@ -37,9 +40,9 @@ impl<'n> Move<'n> {
         Self { namespace, set: "db", member: "db-2", source, target, flags: &[] }
     }
 
-    /// The command line. The bandwidth limit leaves time for faults.
+    /// The command line.
     pub(crate) fn words(&self) -> Vec<&str> {
-        let words = ["migrate", self.member, "--to", &self.target.name, "--yes", "--bwlimit", "8M"];
+        let words = ["migrate", self.member, "--to", &self.target.name, "--yes"];
         [&words[..], self.flags].concat()
     }
 
@@ -190,7 +193,7 @@ spec: {{policyName: {name}, validationActions: [Deny]}}
 
 /// Rows 2 and 13: a second user migrates the same member, and a copy pod is deleted.
 fn a_copy_pod_is_deleted(of: &Move<'_>) {
-    let begun = of.begin("pass 1: ", &[]);
+    let begun = of.begin("pass 1: ", &[SLOW_COPY]);
     of.kubectl(&["delete", "pod", "kubectl-stateful-db-2-source", "--grace-period=1", "--wait=false"]);
     let second = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
     assert_eq!(second.code, 6, "{second:?}");
@@ -204,7 +207,7 @@ fn a_copy_pod_is_deleted(of: &Move<'_>) {
 
 /// Row 7: another user deletes the PVC of the new volume.
 fn the_new_claim_is_deleted(of: &Move<'_>) {
-    let begun = of.begin("pass 1: ", &[]);
+    let begun = of.begin("pass 1: ", &[SLOW_COPY]);
     of.kubectl(&["delete", "pvc", "kubectl-stateful-data-db-2", "--wait=false"]);
     of.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1", "--wait=false"]);
     let ended = begun.end();
@@ -215,7 +218,7 @@ fn the_new_claim_is_deleted(of: &Move<'_>) {
 
 /// Row 10: the member's pod is replaced during the copy.
 fn the_member_is_replaced(of: &Move<'_>) {
-    let begun = of.begin("pass 1: ", &[]);
+    let begun = of.begin("pass 1: ", &[SLOW_COPY]);
     of.kubectl(&["delete", "pod", "db-2", "--wait=false"]);
     let ended = begun.end();
     assert_eq!(ended.code, 0, "{ended:?}");
@@ -225,7 +228,7 @@ fn the_member_is_replaced(of: &Move<'_>) {
 
 /// Rows 14 and 16: the PDB no longer allows an eviction.
 fn the_pdb_allows_no_eviction(of: &Move<'_>) {
-    let begun = of.begin("pass 1: ", &["--evict-timeout", "5s"]);
+    let begun = of.begin("pass 1: ", &[SLOW_COPY, "--evict-timeout", "5s"]);
     of.namespace.patch("poddisruptionbudget/db", r#"{"spec": {"maxUnavailable": 0}}"#);
     let ended = begun.end();
     of.namespace.patch("poddisruptionbudget/db", r#"{"spec": {"maxUnavailable": 1}}"#);

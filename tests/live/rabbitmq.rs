@@ -66,7 +66,7 @@ fn online(namespace: &Namespace, queue: &str) -> String {
 fn a_node_is_migrated_with_its_queues(namespace: &Namespace) {
     in_pod(namespace, "mq-0", &["queue", "declare", "moved", "quorum"]);
     let clients = BackgroundLoops { namespace, pod: "mq-0", container: "rabbitmq" };
-    clients.begin("n=$((${n-0} + 1)); queue put moved $n && echo $n >>/tmp/acknowledged; sleep 0.5");
+    clients.begin("n=$((${n-0} + 1)); queue put moved $n && echo $n >>/tmp/acknowledged; sleep 3");
     let done = migrate_member(namespace, "mq-2", &LONG_PROBE_TIMEOUT);
     assert!(restart(namespace, "mq", &[&["mq-2"][..], &LONG_PROBE_TIMEOUT].concat()).contains("maintenance mode"));
     clients.until_written(3);

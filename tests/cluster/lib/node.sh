@@ -87,7 +87,7 @@ node_configure() { # N DIR
   local n=$1 dir=$2
   mkdir -p "$dir/cni"
   kubeconfig_write "$dir/kubeconfig"
-  cp "$STATE/pki/ca.crt" "$dir/ca.crt"
+  cp "$STATE"/pki/{ca.crt,apiserver.crt,apiserver.key} "$dir"
   cat >"$dir/cni/10-bridge.conflist" <<Y
 {"cniVersion": "1.0.0", "name": "pods", "plugins": [
   {"type": "bridge", "bridge": "cni0", "isGateway": true, "hairpinMode": true,
@@ -119,6 +119,9 @@ apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 authentication: {anonymous: {enabled: false}, x509: {clientCAFile: /var/lib/node/ca.crt}, webhook: {enabled: true}}
 authorization: {mode: Webhook}
+# Each exec opens a connection, and the kubelet's own certificate would have an RSA key, which signs slowly.
+tlsCertFile: /var/lib/node/apiserver.crt
+tlsPrivateKeyFile: /var/lib/node/apiserver.key
 containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 cgroupDriver: cgroupfs
 cgroupRoot: /kubectl-stateful/$NAME/node-$n/pods
@@ -133,14 +136,15 @@ resolvConf: /dev/null
 nodeStatusUpdateFrequency: 5s # a volume is mounted only after the status lists it
 # Periodic work that no test needs.
 containerLogMonitorInterval: 1h
+nodeStatusReportFrequency: 1h
 evictionHard: {}
 # Shorter than any cluster in production has them, so that tests wait less: for a dead node to be noticed, for a container to be
 # restarted, for a volume to be measured, for a file system to be expanded.
 nodeLeaseDurationSeconds: 12
 featureGates: {KubeletCrashLoopBackOffMax: true} # on by default since Kubernetes 1.35
 crashLoopBackOff: {maxContainerRestartPeriod: 1s}
-volumeStatsAggPeriod: 3s
-syncFrequency: 5s
+volumeStatsAggPeriod: 10s
+syncFrequency: 15s
 imageGCHighThresholdPercent: 100
 Y
   cat >"$dir/proxy.yaml" <<Y

@@ -94,7 +94,7 @@ impl Database {
         database.client().begin(&format!(
             "for pod in {set}-{{0,1,2}}; do n=${{EPOCHREALTIME/./}}; \
              if [ \"$(timeout 2 {client} -h $pod.{set} <<<\"{write}\")\" = $n ]; \
-             then echo $n >>/tmp/acknowledged; echo $pod 0; else echo $pod 1; fi >>/tmp/seen; done; sleep 0.7"
+             then echo $n >>/tmp/acknowledged; echo $pod 0; else echo $pod 1; fi >>/tmp/seen; done; read -t 1.2 -u 8"
         ));
         database.client().until_written(1);
         database

@@ -145,7 +145,10 @@ pub(crate) fn eventually<T>(what: &str, mut check: impl FnMut() -> Result<T, Str
             Err(seen) if began.elapsed() > WAIT_TIMEOUT => {
                 panic!("{what}: not within {WAIT_TIMEOUT:?}; last seen: {}", truncate(&seen));
             }
-            Err(_) => std::thread::sleep((checked.elapsed() * 2 + began.elapsed() / 5).clamp(PAUSE, MAX_PAUSE)),
+            Err(_) => {
+                let cost = checked.elapsed();
+                std::thread::sleep((cost * 2 + began.elapsed() / 5).min(cost * 10).clamp(PAUSE, MAX_PAUSE));
+            }
         }
     }
 }
