@@ -278,10 +278,13 @@ fn data_loss(promotion: &Promotion) -> DataLoss {
 fn failover_counts_unreplicated_transactions_and_rewinds_the_old_primary() {
     let mut set = start_with_data();
     fail_primary(&set, 0);
+    // So many preallocated segments that one of them is the first in the directory.
+    set.pods[0].sh("for n in $(seq 100 199); do truncate -s 16M $PGDATA/pg_wal/$(printf %08X 1 0 $n); done");
     let promotion = set.plan_failover(0, 1);
     let loss = data_loss(&promotion);
     assert_eq!(loss.transactions, Known::Value(3));
     assert!(loss.bytes.value().is_some_and(|bytes| (1..10_000).contains(bytes)), "{loss:?}");
+    set.pods[0].sh("for n in $(seq 100 199); do rm $PGDATA/pg_wal/$(printf %08X 1 0 $n); done");
     let rejoin = set.run_failover(0, &promotion).unwrap();
     assert_eq!(set.rejoin(0, &rejoin).unwrap(), "rewound");
     set.wait_until_all_replicate_from(1);
