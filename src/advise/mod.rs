@@ -130,6 +130,7 @@ impl Checker<'_> {
         let loses_data = |finding: &&Finding| {
             LOST_WITH_POD.contains(&finding.code) && command.replaces_pods()
                 || HARMFUL_START.contains(&finding.code) && command.starts_member()
+                || finding.code == Code::PrimaryRestartsEmpty && matches!(command.words()[..], ["stateful", "undo", ..])
         };
         if let Some(risk) = problems().find(loses_data) {
             return Some(format!("not before the data is safe: {}", risk.code.as_str()));

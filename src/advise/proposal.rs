@@ -113,7 +113,7 @@ impl Checker<'_> {
             }
             // A cleanup is not urgent: its command tells the user to wait.
             Proposal::Finish(pod) => {
-                let objections = objections_to(planner::finish(&of_member(pod)?, pod, id, now));
+                let objections = objections_to(planner::finish(&of_member(pod)?, pod, &allowed, id, now));
                 Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
             }
             Proposal::Repair(primary) => {

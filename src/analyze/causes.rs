@@ -218,7 +218,8 @@ impl<'s, 'a> Causes<'s, 'a> {
                 .or_else(|| pod(MEMBER))
                 .or_else(|| pod(REPLICATION))
                 .or_else(|| self.about(&self.database.first().workload.database_display(), UNAVAILABLE))
-                .or_else(|| self.any(&[Code::ScaledAway])),
+                .or_else(|| self.any(&[Code::ScaledAway]))
+                .or_else(|| pod(&[Code::ReplicaDisconnected])),
             Code::PodNotReady if matches!(ordinal.state, PodState::Failed(_)) => node(&[Code::NodePressure]),
             Code::PodRestarting => node_down().or(removed).or_else(suspect),
             Code::PodNotReady => node_down().or_else(suspect),
@@ -251,7 +252,9 @@ impl<'s, 'a> Causes<'s, 'a> {
                 return self.of_each(|other| other.name != ordinal.name && !other.is_ready());
             }
             Code::SlotInactive => return self.of_inactive_slots(ordinal),
-            Code::ErrantTransactions | Code::MemberNotServing => self.any(&[Code::PrimaryBehind]),
+            Code::ErrantTransactions => self.any(&[Code::PrimaryBehind]),
+            // Reconnecting it could overwrite its data.
+            Code::MemberNotServing => self.any(&[Code::PrimaryBehind, Code::SeparateCluster]),
             Code::TimelineDiverged => self.any(&[Code::PrimaryBehind, Code::StalePrimary]),
             Code::SentinelWrongMaster | Code::FormerPrimary => self.any(&[Code::StalePrimary]),
             _ => None,

@@ -196,7 +196,11 @@ pub(super) fn finish(sets: Vec<Findings>) -> Vec<Vec<Finding>> {
                 Code::StalePrimary | Code::FormerPrimary | Code::PrimaryRestartsEmpty | Code::ScaledAway
             )
         };
-        let order = |one: &Finding| (!one.is_cause(), one.severity, one.code.is_precaution(), can_wait(one), one.code);
+        let order = |one: &Finding| {
+            // A resize continues only while all members run.
+            let urgency = (one.code.is_precaution(), can_wait(one), one.code == Code::ResizePending);
+            (!one.is_cause(), one.severity, urgency, one.code)
+        };
         findings.sort_by(|a, b| {
             order(a)
                 .cmp(&order(b))

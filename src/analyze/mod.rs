@@ -19,6 +19,7 @@ mod claims;
 mod context;
 mod copies;
 mod credentials;
+mod empty_primary;
 mod evidence;
 mod findings;
 mod gaps;
@@ -187,8 +188,7 @@ fn assemble<'a>(
     replication::find(database, topology, replication, criteria, &mut findings);
     replication::find_unresponsive(database, context, &recognised, topology, &mut findings);
     credentials::find(database, &recognised, topology, &mut findings);
-    findings.add_optional(role_reset::find_empty_restart(database, context, &recognised.engine, topology));
-    findings.add_optional(role_reset::find_empty_survivor(database, context, &recognised.engine, topology));
+    empty_primary::find(database, context, &recognised.engine, topology, &mut findings);
     writes::find(database, context, &recognised.engine, topology, &mut findings);
     runs::find(context, topology, &mut findings);
     gaps::find(context, &recognised, &mut findings);

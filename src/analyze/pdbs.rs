@@ -157,6 +157,8 @@ pub(super) fn find_controllers(context: &SetContext<'_>, topology: &Topology, fi
         );
         let (severity, why) = if deletes {
             (Severity::Critical, "with whenScaled: Delete, it deletes data whenever the load falls")
+        } else if owners::of(context.workload).is_some_and(|owner| owner.is_gitops && owner.reverts) {
+            (Severity::Note, "it reverts manual scaling, and conflicts with GitOps if the manifest sets `replicas`")
         } else {
             (Severity::Note, "it reverts manual scaling")
         };

@@ -45,7 +45,7 @@
 - codes: [resize-pending]
   options:
     - follow the progress in the events of the PVC => describe pvc {name} -n {ns}
-- codes: [volume-released, volume-retained, volume-failed, volume-of-another-pvc]
+- codes: [volume-released, volume-retained, volume-last-copy, volume-failed, volume-of-another-pvc]
   options:
     - find out what is on the volume before you change or delete it => get pv {name} -o yaml
 - codes: [volume-not-attached, volume-on-other-node, volume-label-differs]
@@ -155,7 +155,7 @@
 - codes: [replica-disconnected]
   options:
     - find the error in its log; if it needs changes that the primary has removed, re-clone it => logs {name} -c {logs} -n {ns} --tail 50
-    - check the network between it and the primary
+    - check its password for the primary, and the network between them
 - codes: [lag-high]
   options:
     - check the write load of the primary, and the disk, the network and the long queries of the replica
@@ -197,7 +197,7 @@
     - scale back, with the PVCs of the removed members
 - codes: [primary-restarts-empty]
   options:
-    - before the master starts, run `REPLICAOF NO ONE` on the replica with the highest offset, and point the others to it => stateful status {database} -n {ns} -o wide
+    - before the master starts, run `REPLICAOF NO ONE` on the replica with the highest offset, point the others and the clients to it, and configure the old master as its replica => stateful status {database} -n {ns} -o wide
 - codes: [failover-paused]
   options:
     - run `patronictl resume` when the maintenance is over
@@ -236,8 +236,8 @@
 - codes: [member-not-serving]
   texts: [primary component, has no majority]
   options:
-    - bring the missing members back, and check the network between them
-    - only if they are certainly down, bootstrap from the member with the most transactions
+    - check the network between the members, and start those that are down
+    - only if all others are certainly down or refuse queries, bootstrap from the member with the most transactions => stateful status {database} -n {ns} -o wide
 - codes: [member-not-serving]
   engines: [mysql]
   texts: [": offline", ": error"]

@@ -10,6 +10,7 @@ use super::idle::first_sync;
 use super::names;
 use super::scaled_away::external_source;
 use super::slots;
+use super::state::STARTUP_GRACE_SECONDS;
 use crate::engine;
 use crate::model::{
     Answer, Code, DATABASE_ANNOTATION, Finding, Known, Member, Node, PodName, Recognised, Resource, Role, Severity,
@@ -252,17 +253,17 @@ impl ReplicationCheck<'_, '_> {
                 clusters.entry(id).or_default().push(member);
             }
         }
-        let oldest = self.oldest_cluster(&clusters);
+        let (original, evidence) = self.original_cluster(&clusters).unzip();
         // In several StatefulSets, the smaller cluster may be a database of its own.
         let is_majority = |members: &&Vec<&Member>| 2 * members.len() > self.topology.members.len();
         let main = match leader {
             _ if clusters.len() < 2 || self.database.sets.len() > 1 => None,
-            Some(leader) if !has_several => oldest.filter(|members| members[0].system_id != leader.system_id),
-            _ => oldest.or_else(|| clusters.values().find(is_majority)),
+            Some(leader) if !has_several => original.filter(|members| members[0].system_id != leader.system_id),
+            _ => original.or_else(|| clusters.values().find(is_majority)),
         };
         if let Some(main) = main {
             let names = names::list(&main.iter().map(|member| member.pod.to_string()).collect::<Vec<_>>());
-            let evidence = if oldest.is_some() { ", whose PVCs are older" } else { "" };
+            let evidence = evidence.unwrap_or_default();
             for member in clusters.values().flatten().filter(|member| member.system_id != main[0].system_id) {
                 let predicate = format!("is in a separate cluster: another cluster ID than {names}{evidence}");
                 findings.add(
@@ -274,11 +275,16 @@ impl ReplicationCheck<'_, '_> {
         }
         for (member, predicate) in &self.replication.diverged {
             // An older timeline is no proof: the member may have stopped before the newer one began.
-            let is_ahead = |leader: &&Member| leader.system_id == member.system_id && leader.timeline > member.timeline;
-            let why = leader.filter(is_ahead).map_or_else(
-                || "it must be rewound or re-cloned, and may have unreplicated transactions".to_owned(),
-                |leader| format!("it may only be behind: make it replicate from {}, and rewind or re-clone it only if that fails", leader.pod),
-            );
+            let why = match leader {
+                Some(leader) if leader.system_id != member.system_id => {
+                    "either of them may have started empty".to_owned()
+                }
+                Some(leader) if leader.timeline > member.timeline => format!(
+                    "it may only be behind: make it replicate from {}, and rewind or re-clone it only if that fails",
+                    leader.pod
+                ),
+                _ => "it must be rewound or re-cloned, and may have unreplicated transactions".to_owned(),
+            };
             findings.add(pod_finding(Severity::Critical, Code::TimelineDiverged, member, predicate.clone()).why(why));
         }
         if leader.is_none() && clusters.len() > 1 {
@@ -290,15 +296,23 @@ impl ReplicationCheck<'_, '_> {
         }
     }
 
-    /// The members of the cluster whose first PVC is clearly older than all PVCs of the others.
-    fn oldest_cluster<'c, 'm>(&self, clusters: &'c BTreeMap<&str, Vec<&'m Member>>) -> Option<&'c Vec<&'m Member>> {
-        let claim = |member: &&Member| self.database.ordinal_of(&member.pod)?.first_claim();
-        let is_oldest = |(id, members): &(&&str, &Vec<&Member>)| {
-            let others =
-                || clusters.iter().filter(|(other, _)| other != id).flat_map(|(_, members)| members).filter_map(claim);
-            members.iter().filter_map(claim).any(|own| own.predates(others()))
+    /// The members of the cluster that has probably not started empty, and the evidence.
+    fn original_cluster<'c, 'm>(
+        &self,
+        clusters: &'c BTreeMap<&str, Vec<&'m Member>>,
+    ) -> Option<(&'c Vec<&'m Member>, &'static str)> {
+        let pvc = |member: &&Member| self.database.ordinal_of(&member.pod)?.claims.first();
+        let claim = |member: &&Member| pvc(member)?.claim;
+        let used = |member: &&Member| Some(pvc(member)?.usage?.used_bytes);
+        let others =
+            |own: &'m Member| clusters.values().flatten().filter(move |other| other.system_id != own.system_id);
+        let is_oldest = |own: &&'m Member| claim(own).is_some_and(|one| one.predates(others(own).filter_map(claim)));
+        let is_fullest = |own: &&'m Member| {
+            others(own).all(|other| used(other).zip(used(own)).is_some_and(|(less, more)| less < more / 4))
         };
-        clusters.iter().find(is_oldest).map(|(_, members)| members)
+        let oldest = clusters.values().find(|members| members.iter().any(is_oldest));
+        let fullest = clusters.values().find(|members| members.iter().any(is_fullest));
+        oldest.zip(Some(", whose PVCs are older")).or(fullest.zip(Some(", whose volumes have much more data")))
     }
 
     fn check_replica(&self, member: &Member, findings: &mut Findings) {
@@ -311,6 +325,7 @@ impl ReplicationCheck<'_, '_> {
         if let Some(note) = first_sync(self.database.first(), self.database.ordinal_of(&member.pod), member) {
             return findings.add(note);
         }
+        findings.add_optional(self.check_own_address(member));
         if is_disconnected(member) && may_have_primary && !has_diverged {
             let describe =
                 |state: &String| if state.contains(": ") { format!(": {state}") } else { format!(" ({state})") };
@@ -349,6 +364,18 @@ impl ReplicationCheck<'_, '_> {
         }
     }
 
+    fn check_own_address(&self, member: &Member) -> Option<RawFinding> {
+        let own = self.database.ordinal_of(&member.pod)?.pod?.ip.as_ref();
+        let source = member.source.as_ref().filter(|source| is_disconnected(member) && own == Some(source))?;
+        let predicate = format!("replicates from its own address, {source}");
+        let finding = pod_finding(Severity::Warning, Code::AddressesChanged, member, predicate);
+        Some(
+            finding
+                .why("it may have got the IP address of an earlier primary")
+                .option("configure replicas and sentinels with DNS names", None),
+        )
+    }
+
     /// Replicas that all try an IP address which no pod has, although every pod runs.
     fn check_source_addresses(&self) -> Option<RawFinding> {
         let mut sources =
@@ -359,9 +386,17 @@ impl ReplicationCheck<'_, '_> {
         (!is_service && sources.all(|other| other.as_ref() == Some(source)) && self.database.ordinals().all(is_other))
             .then(|| {
                 let predicate = format!("has replicas of {source}, which is not the address of any of its pods");
-                self.workload_finding(Severity::Warning, Code::AddressesChanged, predicate)
-                    .why("unless that is an external server, the primary has got a new IP address")
-                    .option("if the primary has all data, point the replicas and any sentinels to its DNS name", None)
+                let is_connected =
+                    |one: &Member| one.replication.as_ref().is_some_and(|state| state.starts_with("replicates from"));
+                let why = if self.topology.members.iter().any(is_connected) {
+                    "another server responds there: these replicas serve its data"
+                } else {
+                    "unless that is an external server, the primary has got a new IP address"
+                };
+                self.workload_finding(Severity::Warning, Code::AddressesChanged, predicate).why(why).option(
+                    "if the primary has all data, replace this address with its DNS name wherever it is configured",
+                    None,
+                )
             })
     }
 
@@ -437,12 +472,15 @@ pub(super) fn find_unresponsive(
             Answer::Failed(why) => Some(why.as_str()),
             Answer::Ended { .. } => None,
         });
-        let (severity, reason) = match (&member.role, failed) {
-            (Known::Unknown(why), failed) => (Severity::Warning, failed.unwrap_or(why)),
-            (Known::Value(_), Some(failed)) => (Severity::Note, failed),
+        let age = context.index.seconds_since(entry.first_claim().and_then(|claim| claim.meta.created));
+        let is_first_start =
+            !entry.is_ready() && pod.restarts() == 0 && age.is_some_and(|age| age < STARTUP_GRACE_SECONDS);
+        let (severity, what, reason) = match (&member.role, failed) {
+            (Known::Unknown(_), _) if is_first_start => (Severity::Note, "is starting", "the role is not known yet"),
+            (Known::Unknown(why), failed) => (Severity::Warning, "has an unknown role", failed.unwrap_or(why)),
+            (Known::Value(_), Some(failed)) => (Severity::Note, "has an incomplete status", failed),
             (Known::Value(_), None) => continue,
         };
-        let what = if severity == Severity::Note { "has an incomplete status" } else { "has an unknown role" };
         let finding = RawFinding::new(
             severity,
             Code::ProbeFailed,

@@ -1,15 +1,11 @@
-//! Pod templates that may undo a change of the primary, or lose its data, when a member restarts.
+//! Pod templates that may undo a change of the primary when a member restarts.
 
 use super::context::{DatabaseContext, OrdinalContext, SetContext};
-use super::findings::{Kind, RawFinding};
-use super::replication::{is_disconnected, is_receiving};
+use super::replication::is_receiving;
 use super::{is_primary_label, is_replica_label};
 use crate::engine::{self, ProbeAnswers};
-use crate::model::{Code, Member, Resource, Role, Severity, Topology, Workload};
+use crate::model::{Member, Role, Topology, Workload};
 use crate::phrase::list;
-
-/// A migration makes a new PVC as well, so an older one than this is no sign of an empty member.
-const NEW_CLAIM_SECONDS: i64 = 24 * 60 * 60;
 
 /// Returns why a new pod may accept writes, although the member of `ordinal` does not.
 pub(super) fn risk(
@@ -84,56 +80,6 @@ pub(super) fn emptiness(
 pub(super) fn has_manual_roles(database: &DatabaseContext<'_>, engine: &str, topology: &Topology) -> bool {
     let promoter = engine::by_name(engine).and_then(|engine| engine.promoter.as_ref());
     promoter.is_some_and(|promoter| !with_answers(database, topology, promoter.has_failover_manager))
-}
-
-/// Finds a Redis master that is down and has lost its volume, or never had one. Replicas of other engines refuse to follow an empty primary.
-pub(super) fn find_empty_restart(
-    database: &DatabaseContext<'_>,
-    context: &SetContext<'_>,
-    engine: &str,
-    topology: &Topology,
-) -> Option<RawFinding> {
-    let waits = || topology.primaries().next().is_none() && topology.members.iter().any(is_disconnected);
-    (engine == "redis" && waits() && has_manual_roles(database, engine, topology)).then_some(())?;
-    topology.findings.iter().all(|one| one.code != Code::PrimaryRestartsEmpty).then_some(())?;
-    let loss = |master: &OrdinalContext<'_>| {
-        let replicas = context.ordinals.iter().filter(|one| topology.has_role(&one.name));
-        match master.first_claim() {
-            None => (master.claims.is_empty() || context.index.has_read(Resource::Claims)).then_some("no PVC"),
-            Some(own) => (own.volume.is_none()
-                || replicas.filter_map(OrdinalContext::first_claim).any(|old| old.predates([own])))
-            .then_some("a new PVC"),
-        }
-    };
-    let mut down = context.desired_ordinals().filter(|one| !topology.has_role(&one.name));
-    let (master, loss) = down.find_map(|one| Some((one, loss(one)?)))?;
-    let predicate = format!("may be the master, and has {loss}: its next pod may start empty");
-    let finding =
-        RawFinding::new(Severity::Critical, Code::PrimaryRestartsEmpty, Kind::Pod, master.name.as_str(), predicate);
-    Some(finding.why("its replicas then delete their data, too"))
-}
-
-/// Finds a Redis master or a Galera member that runs alone on a new PVC. Members that join it replace their data with its own.
-pub(super) fn find_empty_survivor(
-    database: &DatabaseContext<'_>,
-    context: &SetContext<'_>,
-    engine: &str,
-    topology: &Topology,
-) -> Option<RawFinding> {
-    let mut running = database.ordinals().filter(|one| topology.has_role(&one.name) || one.is_ready());
-    let only = context.ordinal_of(&running.next().filter(|_| running.next().is_none())?.name)?;
-    let role = topology.member(&only.name)?.role.value()?;
-    matches!((engine, role), ("redis", Role::Primary) | ("mysql" | "mariadb", Role::Peer)).then_some(())?;
-    let own = only.first_claim()?;
-    (context.index.seconds_since(own.meta.created)? < NEW_CLAIM_SECONDS).then_some(())?;
-    let is_older = |one: &&OrdinalContext<'_>| one.wanted && one.first_claim().is_some_and(|old| old.predates([own]));
-    let (name, older) = (only.name.as_str(), &database.ordinals().find(is_older)?.name);
-    let predicate = format!("runs alone, and may have started empty: the PVC of {older} is older");
-    let action = format!(
-        "check the data of {name}; if it is empty, copy the other volumes, and stop it before another member starts"
-    );
-    let finding = RawFinding::new(Severity::Critical, Code::PrimaryRestartsEmpty, Kind::Pod, name, predicate);
-    Some(finding.why("members that join it delete their own data").option(action, None))
 }
 
 fn with_answers<T>(database: &DatabaseContext<'_>, topology: &Topology, read: impl Fn(&ProbeAnswers<'_>) -> T) -> T {

@@ -54,7 +54,7 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
 }
 
 /// The member of this StatefulSet for which a volume is retained. Its label may be a hash, but its PVC ends with the ordinal.
-fn retained_member(context: &SetContext<'_>, volume: &Volume) -> Option<PodName> {
+pub(super) fn retained_member(context: &SetContext<'_>, volume: &Volume) -> Option<PodName> {
     let (_, ordinal) = volume.claim.as_ref()?.name.as_str().rsplit_once('-')?;
     let pod = context.workload.pod_name(parse_ordinal(ordinal)?);
     (*volume.meta.labels.get(RETAINED_LABEL)? == retained_for(&context.workload.meta.namespace, &pod)).then_some(pod)

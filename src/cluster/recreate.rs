@@ -253,8 +253,12 @@ impl Recreator<'_> {
             let [now, before] =
                 [&found, &self.planned.manifest].map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1));
             if now < before && !self.is_old(&found) {
+                let back = crate::phrase::kubectl(
+                    "scale statefulset {} --replicas {} -n {}",
+                    &[&self.set.name, &before, &self.set.namespace],
+                );
                 return Err(self.conflict(&format!(
-                    "was scaled from {before} to {now} by another user or controller: scale it back"
+                    "was scaled from {before} to {now} by another user or controller: run `{back}`"
                 )));
             }
             return Ok(StageProgress::Done);

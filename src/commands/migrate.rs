@@ -4,6 +4,7 @@
 mod member;
 mod node;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub(super) use member::Member;
@@ -47,7 +48,7 @@ pub struct Args {
     #[command(flatten)]
     template: TemplateArgs,
     /// Delete the old volumes of a migrated member with their data, and remove the out-of-service taint from its old node
-    #[arg(long, conflicts_with_all = ["off_node", "to", "strategy", "evict_timeout", "helper_image", "bwlimit", "allow", "snapshot"])]
+    #[arg(long, conflicts_with_all = ["off_node", "to", "strategy", "evict_timeout", "helper_image", "bwlimit", "snapshot"])]
     finish: bool,
     /// Target node; if no volume is copied, the scheduler chooses, and this must be the only eligible node [default: a schedulable
     /// node with the fewest members of the StatefulSet]
@@ -145,7 +146,11 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
     let Some(pod) = &pod else {
         let snapshot = input.read(context, cluster, criteria).await?;
         let situation = input.situation(&snapshot, criteria)?;
-        let mut pods: Vec<PodName> = workload.ordinals().map(|ordinal| workload.pod_name(ordinal)).collect();
+        // Also those of members that were removed since.
+        let claims = snapshot.volumes.iter().filter_map(|volume| volume.claim.as_ref());
+        let ordinals: BTreeSet<u32> =
+            claims.filter_map(|claim| claim.name.as_str().rsplit_once('-')?.1.parse().ok()).collect();
+        let mut pods: Vec<PodName> = ordinals.into_iter().map(|ordinal| workload.pod_name(ordinal)).collect();
         pods.retain(|pod| !situation.retained_volumes(pod).is_empty());
         if pods.is_empty() {
             return Err(Failure::new(

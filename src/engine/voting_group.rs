@@ -420,9 +420,13 @@ impl<'a> VotingGroup<'a> {
         let up = voters.iter().filter(|member| self.is_reachable(member) == Known::Value(true)).count();
         let unknown = voters.iter().filter(|member| self.is_reachable(member).value().is_none()).count();
         let unknown = if unknown == 0 { String::new() } else { format!(" ({unknown} unknown)") };
-        let leader = self.reports.iter().find(|report| report.role == Ok(RaftRole::Leader));
-        let leader =
-            leader.map(|report| format!(", {} {}", self.role_names.leader, report.pod.meta.name)).unwrap_or_default();
+        let leaders = self.reports.iter().filter(|report| report.role == Ok(RaftRole::Leader));
+        let leader = match &leaders.map(|report| report.pod.name()).collect::<Vec<_>>()[..] {
+            [] => String::new(),
+            [leader] => format!(", {} {leader}", self.role_names.leader),
+            // The member list is that of one side.
+            several => return Some(format!("{}s {}", self.role_names.leader, list(several))),
+        };
         (!voters.is_empty()).then(|| format!("{up} of {} up{unknown}{leader}", count(voters.len(), "voter")))
     }
 }

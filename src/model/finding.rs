@@ -167,6 +167,8 @@ codes! {
     VolumeReleased = "volume-released";
     /// An old PV was kept when its member was migrated.
     VolumeRetained = "volume-retained";
+    /// The primary has got a new PVC since an old PV was retained.
+    VolumeLastCopy = "volume-last-copy";
     /// A PV has failed.
     VolumeFailed = "volume-failed";
     /// A PV belongs to a deleted PVC of the same name.

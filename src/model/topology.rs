@@ -160,6 +160,9 @@ pub struct Member {
     pub followers: Option<Vec<String>>,
     /// Whether it stores data; arbiters and coordinating nodes do not.
     pub stores_data: Known<bool>,
+    /// Whether it is known to have no data at present.
+    #[serde(skip)]
+    pub is_empty: bool,
     /// Whether it has neither data nor a vote any more. Engines whose members are removed manually report this.
     pub is_removed: Known<bool>,
 }
@@ -189,6 +192,7 @@ impl Member {
             slot: None,
             followers: None,
             stores_data: Known::Value(true),
+            is_empty: false,
             is_removed: Known::unknown(why),
         }
     }

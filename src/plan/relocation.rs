@@ -44,6 +44,9 @@ pub struct Relocation {
     /// Whether a gate pod keeps the member unscheduled while it is down. A taint is enough only if both volumes are pinned to different nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gated: bool,
+    /// The PVCs of the members whose data replaces that of this member when it starts. If one is lost, the old volumes may have the only copy.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<ObjectRef>,
 }
 
 impl RunId {

@@ -7,8 +7,8 @@ use crate::engine::MemberServer;
 use crate::model::{PodName, Snapshot};
 use crate::phrase::kubectl;
 use crate::plan::{
-    AppliedWhen, Check, Effect, EngineCheck, Goal, ObjectRef, Plan, Progress, ResizeCheck, ResizeEffect, Resized,
-    RestartCheck, Run, RunId, Stage, Step, Timeout, UNVERIFIED, Undo, Verdict, When,
+    AppliedWhen, Check, Effect, EngineCheck, Goal, ObjectRef, Plan, Progress, RelocatedClaim, ResizeCheck,
+    ResizeEffect, Resized, RestartCheck, Run, RunId, Stage, Step, Timeout, UNVERIFIED, Undo, Verdict, When,
 };
 
 /// The minimum timeout of a step. A short timeout of the run may be why it stopped, and must not stop the undo as well.
@@ -60,6 +60,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
                     .into_iter()
                     .chain(claims_kept(run, step))
                     .chain(roles_unchanged(run))
+                    .chain(sources_kept(run))
                     .collect(),
                 ensures: unless_scaled_down(&run.plan, &reversed.ensures),
                 timeout: step.timeout.max(MIN_STEP_TIMEOUT),
@@ -76,8 +77,7 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     if let Some(first) = steps.first_mut().filter(|_| !run.is_unfinished()) {
         first.requires.extend(can_return(&run.plan));
     }
-    if let Some((first, sources)) = steps.first_mut().zip(sources_of_rebuild(run)) {
-        first.requires.extend_from_slice(sources);
+    if !steps.is_empty() && sources_kept(run).is_some() {
         notes.push(
             "the member then resyncs, which may overwrite its old volume: copy that first if the others have lost data"
                 .to_owned(),
@@ -96,20 +96,31 @@ pub fn undo(run: &Run, id: RunId, now: Timestamp) -> Plan {
     }
 }
 
-/// The check that the members from which a rebuilt one resyncs still have their data; `None` until the member has stopped.
-fn sources_of_rebuild(run: &Run) -> Option<&[Check]> {
-    let (last, _) = run.plan.stage(Stage::Finalize).filter(|(_, relocation)| relocation.empty)?;
-    let stop = run.plan.stage(Stage::Reserve)?.0.checked_sub(1)?;
-    (run.progress(stop) != Progress::Waiting).then_some(&run.plan.steps.get(last)?.requires)
+/// The check that the members from which a relocated one resyncs still have their data; `None` until the member has stopped.
+fn sources_kept(run: &Run) -> Option<Check> {
+    let (reserve, relocation) = run.plan.stage(Stage::Reserve).filter(|(_, one)| !one.sources.is_empty())?;
+    let stop = run.plan.write_pause.map(|pause| pause.first).or(reserve.checked_sub(1))?;
+    (run.progress(stop) != Progress::Waiting).then(|| Check::ClaimsKept { claims: relocation.sources.clone() })
 }
 
-/// Why the old volume that a run has kept in a rebuild of `member` may have the only copy of the data.
+/// Why an old volume of `member` that one of these runs has kept may have the only copy of the data.
 #[must_use]
-pub fn lost_source(run: &Run, member: &PodName, snapshot: &Snapshot) -> Option<String> {
-    let (_, relocation) = run.plan.stage(Stage::Swap).filter(|(_, relocation)| relocation.member == *member)?;
-    snapshot.volumes.iter().find(|volume| relocation.claims.iter().any(|one| one.volume.uid == volume.meta.uid))?;
-    let [Check::ClaimsKept { claims }] = sources_of_rebuild(run)? else { return None };
-    match super::scale_down::are_claims_kept(snapshot, claims) {
+pub fn lost_source(runs: &[&Run], member: &PodName, snapshot: &Snapshot) -> Option<String> {
+    let relocations = || runs.iter().filter_map(|run| Some((run, run.plan.stage(Stage::Swap)?)));
+    let is_retained = |old: &RelocatedClaim| {
+        snapshot.volumes.iter().any(|one| one.meta.uid == old.volume.uid && one.phase != "Bound")
+    };
+    // Such a PVC was replaced together with its data.
+    let is_relocated = |source: &ObjectRef| {
+        relocations().any(|(run, (swap, other))| {
+            run.progress(swap) == Progress::Done && other.claims.iter().any(|one| one.claim == *source)
+        })
+    };
+    let own = relocations()
+        .map(|(_, (_, one))| one)
+        .filter(|one| one.member == *member && one.claims.iter().any(is_retained));
+    let sources: Vec<_> = own.flat_map(|one| &one.sources).filter(|one| !is_relocated(one)).cloned().collect();
+    match super::scale_down::are_claims_kept(snapshot, &sources) {
         Verdict::Holds => None,
         Verdict::NotYet { why, .. } | Verdict::Unknown { why } | Verdict::Broken { why } => Some(why),
     }

@@ -18,13 +18,19 @@ impl Drop for CursorGuard {
     }
 }
 
-/// Columns for the suffix of a question: ` [y/N] `.
-const SUFFIX_COLUMNS: usize = 7;
+/// Columns for the suffix of a question: ` [y/N] yes`, and the cursor.
+const SUFFIX_COLUMNS: usize = 11;
 
 impl Ui {
-    fn wrap_question(&self, question: &str) -> String {
+    /// Prints a question except for its last line, and returns that: dialoguer redraws a prompt by erasing one line.
+    fn begin_question(&self, question: &str) -> String {
         let width = self.stderr_screen().width.unwrap_or(usize::MAX).saturating_sub(SUFFIX_COLUMNS);
-        text::wrap(&text::clean(question), width, width).join("\n")
+        let mut lines = text::wrap(&text::clean(question), width, width);
+        let last = lines.pop().unwrap_or_default();
+        for line in lines {
+            self.print_stderr(&format!("{line}\n"));
+        }
+        last
     }
 
     /// Lets the user choose an item; the first is the default. `None` without a terminal and for Ctrl-C.
@@ -37,7 +43,7 @@ impl Ui {
         }
         let guard = CursorGuard(Term::stderr());
         let items: Vec<_> = items.iter().map(|item| text::clean(item).into_owned()).collect();
-        let question = self.wrap_question(question);
+        let question = self.begin_question(question);
         match Select::new().with_prompt(question).items(&items).default(0).interact_on_opt(&guard.0) {
             Ok(chosen) => Ok(chosen),
             Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
@@ -54,7 +60,7 @@ impl Ui {
             return Ok(None);
         }
         let guard = CursorGuard(Term::stderr());
-        let question = self.wrap_question(question);
+        let question = self.begin_question(question);
         match Input::<String>::new().with_prompt(question).allow_empty(true).interact_on(&guard.0) {
             Ok(typed) => Ok(Some(typed.trim().to_owned())),
             Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
@@ -71,7 +77,7 @@ impl Ui {
             return Ok(None);
         }
         let guard = CursorGuard(Term::stderr());
-        let question = self.wrap_question(question);
+        let question = self.begin_question(question);
         match Confirm::new().with_prompt(question).default(false).wait_for_newline(true).interact_on_opt(&guard.0) {
             Ok(answer) => Ok(Some(answer.unwrap_or(false))),
             Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(Some(false)),

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::migrate::node_of;
 use crate::redis::{healthy, redis_cli};
-use crate::support::{Namespace, Node, eventually, finding, print_screen, proves, row, run, workload};
+use crate::support::{Namespace, Node, Running, eventually, finding, print_screen, proves, row, run, workload};
 
 /// Number of keys on the master.
 const KEYS: &str = "1000";
@@ -132,7 +132,28 @@ fn a_run_stops_if_the_rebuilt_member_starts_as_a_master() {
     namespace.kubectl(&["delete", "pvc", "data-redis-0", "--wait=false"]).ok();
     namespace.refuses(&["undo", "redis"], &["the only copy"]);
     namespace.refuses(&["rebuild", "redis-2", "--finish"], &["the only copy", "--allow diverged"]);
+    namespace.recreate(&["redis-0"]);
+    namespace.until_found("redis", "volume-last-copy");
     proves("after the PVC of the master was deleted, the old volume is neither overwritten nor deleted");
+}
+
+#[test]
+fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
+    let namespace = Namespace::new("last-copy");
+    let source = Node::new(&node_of(&start(&namespace), "redis-1"));
+    let _uncordoned = source.uncordoned_at_end();
+    let running = Running::begin_until(&namespace, &["migrate", "redis-1", "--yes"], "evict pod/redis-1: done");
+    running.signal("-KILL");
+    running.end();
+    namespace.kubectl(&["delete", "pvc", "data-redis-0", "--wait=false"]).ok();
+    namespace.recreate(&["redis-0"]);
+    namespace.kubectl(&["delete", "pod", "redis-1", "--ignore-not-found"]).ok();
+    namespace.until_found("redis", "primary-restarts-empty");
+    namespace.refuses(&["undo", "redis", "--take-over"], &["the only copy"]);
+    namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
+    namespace.until_found("redis", "volume-last-copy");
+    namespace.refuses(&["migrate", "redis-1", "--finish"], &["the only copy", "--allow diverged"]);
+    proves("neither undo nor --finish destroys the old volume, and status warns before and after resume");
 }
 
 #[test]

@@ -28,6 +28,7 @@ impl Change<'_> {
         if claims.is_empty() {
             return Err(refuse("no member has a PVC".to_owned()));
         }
+        let names = claims.iter().map(|claim| format!("pvc/{}", claim.name)).collect::<Vec<_>>().join(", ");
         let classes = self.cluster.snapshot_classes(&claims).await?;
         let claims = claims.into_iter().zip(classes).map(|(claim, class)| match class {
             Some(class) => Ok((claim, class)),
@@ -45,7 +46,7 @@ impl Change<'_> {
                 "1. `{}`",
                 kubectl("stateful scale-down {} --replicas 0 --to-zero -n {}", &[&plan.workload.name, namespace])
             ),
-            "2. delete the PVCs that have a snapshot; their PVs survive only with reclaim policy Retain".to_owned(),
+            format!("2. delete {names}; a PV survives only with reclaim policy Retain"),
             format!(
                 "3. `{} -o jsonpath='{}' | {}`",
                 select("get"),

@@ -117,7 +117,7 @@ impl Member<'_> {
         self.run(workload).await
     }
 
-    /// Refuses if a PVC from which the member was rebuilt is gone. All members may then be in sync, and empty.
+    /// Refuses if a PVC from which the member has resynced is gone. All members may then be in sync, and empty.
     async fn require_sources(&self, workload: &Workload, snapshot: &Snapshot) -> Result<(), Failure> {
         if self.request.allowed.iter().any(|word| word == "diverged") {
             return Ok(());
@@ -125,12 +125,15 @@ impl Member<'_> {
         let Change { context, cluster, args, .. } = self.change;
         let journals = context.journals(cluster, WorkloadRef::of(workload), &args.journal_args).await;
         let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
-        let loss = found.readable().find_map(|run| planner::lost_source(run, self.pod, snapshot));
+        let loss = planner::lost_source(&found.readable().collect::<Vec<_>>(), self.pod, snapshot);
         loss.map_or(Ok(()), |why| {
             let finish =
-                kubectl("stateful rebuild {} --finish --allow diverged -n {}", &[self.pod, &workload.meta.namespace]);
-            Err(Failure::new(FailureKind::Refused, format!("nothing was changed: {} was rebuilt, and {why}", self.pod))
-                .hint(format!("only if the running members have all data: `{finish}`")))
+                kubectl("stateful migrate {} --finish --allow diverged -n {}", &[self.pod, &workload.meta.namespace]);
+            Err(Failure::new(
+                FailureKind::Refused,
+                format!("nothing was changed: {} has resynced, and {why}", self.pod),
+            )
+            .hint(format!("only if the running members have all data: `{finish}`")))
         })
     }
 
@@ -139,8 +142,14 @@ impl Member<'_> {
         let build_plan = async || {
             let (snapshot, now) = (self.read().await?, (self.change.context.now)());
             self.require_sources(workload, &snapshot).await?;
-            planner::finish(&self.input.situation(&snapshot, self.criteria)?, self.pod, run_id(now), now)
-                .map_err(|refusal| self.change.refusal_failure(&refusal))
+            planner::finish(
+                &self.input.situation(&snapshot, self.criteria)?,
+                self.pod,
+                &self.request.allowed,
+                run_id(now),
+                now,
+            )
+            .map_err(|refusal| self.change.refusal_failure(&refusal))
         };
         Box::pin(self.change.plan_and_run(WorkloadRef::of(workload), build_plan)).await
     }

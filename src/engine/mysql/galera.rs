@@ -98,7 +98,7 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
         }
     }
     if remaining().next().is_none() {
-        found.push(blocker("lastCopy", Known::Value("it is the only member".to_owned())));
+        found.push(blocker("lastCopy", Known::Value("no other member has a pod".to_owned())));
     }
     let serving = responding(probed_pods).filter(|(_, server)| is_serving(server)).count();
     let own = target.server.as_ref().ok().filter(|server| is_serving(server)).and_then(size);
@@ -107,6 +107,13 @@ pub(super) fn objections(probed_pods: &[ProbedPod<'_>], target: &ProbedPod<'_>) 
         found.push(blocker("lastCopy", Known::Value(why)));
     }
     found
+}
+
+/// The evidence that members which all respond do not reach each other.
+fn describe_partition(probed_pods: &[ProbedPod<'_>]) -> Option<String> {
+    let sizes: Option<Vec<usize>> = probed_pods.iter().map(|probed| size(probed.server.as_ref().ok()?)).collect();
+    let largest = sizes?.into_iter().max().filter(|size| (1..probed_pods.len()).contains(size))?;
+    Some(format!(": {} members run, in partitions of at most {largest}", probed_pods.len()))
 }
 
 /// Returns the findings about the cluster.
@@ -119,8 +126,14 @@ fn cluster_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<F
     if serving.is_empty() && responding(probed_pods).next().is_some() {
         let unresponsive = probed_pods.iter().any(|probed| probed.server.is_err());
         let which = if unresponsive { " that responds" } else { "" };
-        let message = format!("no member of {}{which} is in the Primary Component", workload.database_display());
-        let why = "queries fail until a majority of members is back or the most advanced member is bootstrapped";
+        let evidence = describe_partition(probed_pods).unwrap_or_default();
+        let message =
+            format!("no member of {}{which} is in the Primary Component{evidence}", workload.database_display());
+        let why = if probed_pods.iter().any(|probed| probed.server.is_err() && probed.pod.is_ready()) {
+            "ready members that do not respond may be in it: a bootstrap could then split the cluster"
+        } else {
+            "queries fail until a majority of members is connected or the most advanced member is bootstrapped"
+        };
         found.push(finding(Severity::Critical, Code::MemberNotServing, workload.database_display(), message, why));
     }
     let names = |wanted| {

@@ -191,7 +191,8 @@ fn empty_master(probed_pods: &[ProbedPod<'_>]) -> Option<Finding> {
     let predicate = format!("is the master with less data than its replica: {own} keys, {keys} on {replica}");
     let why = "replicas delete their data as soon as they connect to it";
     let action = format!(
-        "unless these keys were deleted on purpose, run `REPLICAOF NO ONE` on {replica} now, and make it the master"
+        "unless these keys were deleted on purpose, run `REPLICAOF NO ONE` on {replica} now, move the clients to it, and make {} its replica",
+        probed.name()
     );
     Some(pod_finding(Severity::Critical, Code::PrimaryBehind, probed, &predicate, why).option(action, None))
 }

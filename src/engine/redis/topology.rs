@@ -152,6 +152,7 @@ pub(super) fn base_member(
     let mut member = Member {
         sessions,
         position: Some(server.offset.to_string()),
+        is_empty: server.keys == Known::Value(0),
         followers: Some(server.followers.iter().map(|follower| display_name(follower, probed_pods)).collect()),
         ..Member::unknown(probed.pod.name(), "")
     };

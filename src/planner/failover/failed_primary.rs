@@ -190,7 +190,9 @@ pub(super) fn locate_failed_primary(situation: &Situation<'_>, name: &PodName) -
         nodes.retain(Option::is_some);
     }
     nodes.dedup();
-    let manually = format!("make sure that {name} cannot start, and promote another member manually");
+    let manually = format!(
+        "make sure that {name} cannot start, and manually promote the member with the most data (`status -o wide`)"
+    );
     let [Some(node)] = nodes.as_slice() else {
         return Err(Objection::new(
             "notFenceable",

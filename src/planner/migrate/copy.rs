@@ -1,5 +1,6 @@
 //! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs are bound to the new volumes.
 
+use super::rebuild::source_claims;
 use super::{
     MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, evict, reattach_notes, restart_notes,
     stays_cordoned_note,
@@ -90,6 +91,10 @@ pub(super) fn build_relocation(
             new,
         }
     });
+    let empty = request.strategy == Strategy::Rebuild;
+    // Replicas of other engines refuse to follow a primary that has started empty.
+    let resyncs = empty || situation.engine.name == "redis" && situation.has_manual_roles();
+    let sources = source_claims(situation, &member.row.pod).filter(|_| resyncs);
     Relocation {
         member: member.row.pod.clone(),
         source: relocation_node(member.node),
@@ -100,8 +105,9 @@ pub(super) fn build_relocation(
         max_downtime_seconds: request.copy.max_downtime_seconds,
         bytes_per_second: request.copy.bytes_per_second,
         verify_all: request.copy.verify_all,
-        empty: request.strategy == Strategy::Rebuild,
+        empty,
         gated: member.needs_gate(),
+        sources: sources.map(|claim| ObjectRef::of(&claim.meta)).collect(),
     }
 }
 

@@ -5,12 +5,13 @@ use jiff::Timestamp;
 use super::MemberVolumes;
 use crate::analyze::pinned_node;
 use crate::analyze::report::PodState;
-use crate::model::{Claim, Node, NodeName, PodName, Resource, RetainedData, Volume};
+use crate::model::{Claim, Code, Node, NodeName, PodName, Resource, RetainedData, Volume};
 use crate::phrase::{bytes, duration, kubectl};
 use crate::plan::{
     AppliedWhen, Check, Effect, Goal, ObjectRef, Objection, ObjectionKind, Plan, RunId, Step, Timeout, Undo, Verdict,
     When,
 };
+use crate::planner::objections::without_overridden;
 use crate::planner::restart::has_rejoined;
 use crate::planner::{Refusal, Situation};
 
@@ -28,7 +29,13 @@ const MIN_NODE_READY_SECONDS: i64 = 60;
 ///
 /// # Errors
 /// If any check refuses it, or if there is nothing to clean up.
-pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Timestamp) -> Result<Plan, Refusal> {
+pub fn finish(
+    situation: &Situation<'_>,
+    member: &PodName,
+    allowed: &[String],
+    id: RunId,
+    now: Timestamp,
+) -> Result<Plan, Refusal> {
     let refused =
         |objections| Refusal { operation: format!("{}, migrate {member} --finish", situation.display()), objections };
     if let Some(gap) = situation.snapshot.gap(Resource::Volumes) {
@@ -82,6 +89,8 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
             "only an unused volume can be deleted",
         ));
     }
+    objections.extend(check_last_copy(situation).filter(|_| !retained.is_empty()));
+    let objections = without_overridden(objections, allowed);
     if !objections.is_empty() {
         return Err(refused(objections));
     }
@@ -94,6 +103,13 @@ pub fn finish(situation: &Situation<'_>, member: &PodName, id: RunId, now: Times
         steps: untaint_steps.chain(steps).collect(),
         ..situation.plan(id, now, goal, &[])
     })
+}
+
+fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {
+    let mut findings = situation.report.findings.iter();
+    let finding = findings.find(|one| matches!(one.code, Code::VolumeLastCopy | Code::PrimaryRestartsEmpty))?;
+    let rule = "the running members must have all data";
+    Some(Objection::new("diverged", ObjectionKind::Permanent, finding.message.as_str(), rule).allow("diverged"))
 }
 
 /// What is on a volume, and how old it is.

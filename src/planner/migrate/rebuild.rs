@@ -8,8 +8,8 @@ use crate::engine::{Rebuild, RebuildRequest, Rejoin};
 use crate::model::{Claim, Code, Known, Needs, Node, PodName, Role, Severity};
 use crate::phrase::{kubectl, list};
 use crate::plan::{
-    Check, Effect, HelperPod, ObjectRef, Objection, ObjectionKind, Relocation, RestartCheck, Stage, Step, Timeout,
-    Undo, Verdict, WritePause,
+    Check, Effect, HelperPod, Objection, ObjectionKind, Relocation, RestartCheck, Stage, Step, Timeout, Undo, Verdict,
+    WritePause,
 };
 use crate::planner::Situation;
 use crate::planner::objections::node_off_confirmation;
@@ -89,12 +89,15 @@ pub(in crate::planner) fn check_other_copies(situation: &Situation<'_>, name: &P
 }
 
 /// The PVCs from which a member is filled: those of the primary, or of all other peers.
-fn source_claims<'s>(situation: &'s Situation<'_>, name: &'s PodName) -> impl Iterator<Item = &'s Claim> {
-    let others = situation.report.rows.iter().filter(move |row| row.pod != *name);
-    let sources = others.filter(|row| situation.topology.is_peer_cluster() || situation.is_primary(&row.pod));
+pub(super) fn source_claims<'s>(situation: &'s Situation<'_>, name: &'s PodName) -> impl Iterator<Item = &'s Claim> {
+    let others = situation.topology.members.iter().map(|member| &member.pod).filter(move |pod| *pod != name);
+    let sources = others.filter(|pod| situation.topology.is_peer_cluster() || situation.is_primary(pod));
+    let claims =
+        || situation.snapshot.claims.iter().filter(|claim| claim.meta.namespace == situation.workload.meta.namespace);
     sources
-        .flat_map(|row| &row.claims)
-        .filter_map(|one| situation.snapshot.claims.iter().find(|claim| claim.name() == one.name))
+        .filter_map(|pod| situation.pod(pod))
+        .flat_map(|pod| &pod.claims)
+        .filter_map(move |(_, name)| claims().find(|claim| claim.name() == *name))
 }
 
 /// Refuses if the member is known to have data that the others lack, or has been there before them.
@@ -174,7 +177,7 @@ pub(super) fn plan_rebuild(
     }
     steps.extend(clone.iter().flat_map(|clone| clone.after.clone()));
     // Only now: if the source has lost its data, the old volume is safest while no member runs on it.
-    let claims = source_claims(situation, &member.row.pod).map(|claim| ObjectRef::of(&claim.meta)).collect();
+    let claims = relocation.sources.clone();
     let finalize = stage_step(Stage::Finalize, &relocation, no_undo("the old volume is kept"), API_STAGE_TIMEOUT);
     steps.push(Step { requires: vec![Check::ClaimsKept { claims }], ..finalize });
     MoveSteps {

@@ -21,6 +21,12 @@ volume-released:
     PersistentVolume/pv-old:
       spec: {capacity: {storage: 20Gi}, claimRef: {namespace: shop, name: data-db-1, uid: earlier}}
       status: {phase: Released}
+volume-last-copy:
+  objects:
+    PersistentVolume/pv-old:
+      metadata: {labels: {kubectl-stateful.io/retained-for: shop.db-2}}
+      spec: {capacity: {storage: 20Gi}, claimRef: {namespace: shop, name: data-db-2, uid: earlier}}
+      status: {phase: Released, lastPhaseTransitionTime: "2020-01-01T00:00:00Z"}
 volume-retained:
   objects:
     PersistentVolume/pv-old:

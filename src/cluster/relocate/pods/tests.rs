@@ -6,6 +6,7 @@ fn relocation() -> Relocation {
     let node = |name: &str| RelocationNode { node: object_ref(name), architecture: "amd64".to_owned() };
     Relocation {
         gated: false,
+        sources: Vec::new(),
         member: "db-2".into(),
         source: node("n1"),
         target: node("n2"),

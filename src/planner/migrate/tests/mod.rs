@@ -229,7 +229,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
     };
     let end = |cluster: &TestCluster, member: &str| {
         let id = RunId("20261121-093015-001".to_owned());
-        finish(&situation(cluster), &PodName(member.to_owned()), id, cluster.snapshot.taken_at)
+        finish(&situation(cluster), &PodName(member.to_owned()), &[], id, cluster.snapshot.taken_at)
     };
     let plan = end(&cluster(kept), "db-2").unwrap();
     assert_eq!(plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
@@ -250,6 +250,16 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         "no provisioner could delete its data"
     );
     assert!(plan.notes[0].starts_with("node/node-1 no longer exists"), "{:?}", plan.notes);
+    let now = Some(orphaned.snapshot.taken_at);
+    let primary_has_new_pvc = |volume_created| {
+        cluster(|cluster| {
+            kept(cluster);
+            (cluster.snapshot.claims[0].meta.created, cluster.volume(0).meta.created) = (now, volume_created);
+        })
+    };
+    assert_eq!(end(&primary_has_new_pvc(now), "db-2").unwrap_err().objections[0].code, "diverged");
+    let copied_at = now.map(|now| now - jiff::SignedDuration::from_mins(1));
+    assert!(end(&primary_has_new_pvc(copied_at), "db-2").is_ok(), "the primary was migrated as well");
     assert_eq!(end(&cluster(kept), "db-1").unwrap_err().objections[0].code, "nothing");
     let used = cluster(|cluster| {
         kept(cluster);

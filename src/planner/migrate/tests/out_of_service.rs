@@ -278,7 +278,7 @@ fn cleanup_removes_the_taint_once_the_node_has_been_ready_for_a_while() {
             change(cluster);
         });
         let id = RunId("20261121-093015-001".to_owned());
-        finish(&situation(&cluster), &"db-2".into(), id, cluster.snapshot.taken_at)
+        finish(&situation(&cluster), &"db-2".into(), &[], id, cluster.snapshot.taken_at)
     };
     let plan = finish_after(60, |_| ()).unwrap_or_else(|refusal| panic!("{:?}", objection_messages(&refusal)));
     assert_eq!(stages(&plan), ["remove"]);

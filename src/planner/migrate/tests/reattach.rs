@@ -372,7 +372,7 @@ fn undo_only_uncordons_the_node() {
 fn there_is_nothing_to_clean_up_after_reattaching() {
     let cluster = network(|_| ());
     let id = RunId("20261121-093015-001".to_owned());
-    let refusal = finish(&situation(&cluster), &"db-2".into(), id, cluster.snapshot.taken_at).unwrap_err();
+    let refusal = finish(&situation(&cluster), &"db-2".into(), &[], id, cluster.snapshot.taken_at).unwrap_err();
     assert_eq!(
         objection_messages(&refusal),
         ["nothing: db-2 has no old volume: its volumes are reattached, not copied"]
