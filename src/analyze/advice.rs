@@ -12,8 +12,17 @@ use crate::model::{Code, Finding, Known, PodManagement, Remedy, Role, Severity, 
 use crate::phrase;
 
 /// Findings whose remedies start a member with the data that it had when it went down.
-const KEEP_MEMBER_DOWN: [Code; 4] =
-    [Code::NodeNotReady, Code::VolumeNotAttached, Code::VolumeNodeCordoned, Code::VolumeFull];
+const KEEP_MEMBER_DOWN: [Code; 9] = [
+    Code::PodMissing,
+    Code::PodPending,
+    Code::VolumeOnOtherNode,
+    Code::VolumeNodeTainted,
+    Code::VolumeLabelDiffers,
+    Code::NodeNotReady,
+    Code::VolumeNotAttached,
+    Code::VolumeNodeCordoned,
+    Code::VolumeFull,
+];
 
 /// What comes before these remedies.
 const DEMOTE_FIRST: &str =

@@ -4,7 +4,7 @@ use super::context::{OrdinalContext, SetContext};
 use super::findings::{Findings, Kind, RawFinding};
 use super::report::{Owner, PdbSummary};
 use super::{is_primary_label, owners};
-use crate::model::{ClaimPolicy, Code, Known, Needs, Pdb, Resource, Severity, Topology};
+use crate::model::{Autoscaler, ClaimPolicy, Code, Known, Needs, Pdb, Resource, Severity, Topology};
 use crate::phrase;
 
 /// The label of autoscalers that KEDA created, with the name of their `ScaledObject`.
@@ -30,6 +30,9 @@ pub(super) fn rule(pdb: &Pdb) -> String {
         (None, None) => "minAvailable 1".to_owned(),
     }
 }
+
+/// In a conflict, an older change of the replicas would have been reverted.
+const RECENT_RESCALE_SECONDS: i64 = 15 * 60;
 
 pub(super) fn find(context: &SetContext<'_>, findings: &mut Findings) {
     if !context.index.has_read(Resource::Pdbs) {
@@ -185,12 +188,26 @@ pub(super) fn find_controllers(context: &SetContext<'_>, topology: &Topology, fi
     }
 }
 
+/// How often an autoscaler has set the same size again, if that is recent, and it has set no other one in between.
+fn reverted_rescales<'a>(context: &SetContext<'a>, scaler: &'a Autoscaler) -> Option<u32> {
+    let events = context.index.events("HorizontalPodAutoscaler", &scaler.meta);
+    let [only] = events.filter(|event| event.reason == "SuccessfulRescale").collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    (only.count > 2 && context.index.seconds_since(only.last_seen)? < RECENT_RESCALE_SECONDS).then(|| only.count - 1)
+}
+
 /// An autoscaler reports the value that it has set. Another value in the StatefulSet was set by something else afterwards.
 fn check_autoscaler_conflict(context: &SetContext<'_>, topology: &Topology) -> Option<RawFinding> {
     let (scalers, replicas) = (context.index.autoscalers(context.workload), context.workload.replicas);
     // An autoscaler is inactive while its target has no replicas.
-    let scaler =
-        scalers.iter().find(|one| replicas > 0 && one.desired_replicas > 0 && one.desired_replicas != replicas)?;
+    let mut active = scalers.iter().filter(|one| replicas > 0 && one.desired_replicas > 0);
+    let (scaler, reverted) = active.find_map(|one| {
+        if one.desired_replicas != replicas {
+            return Some((one, format!("are reverted to {replicas}")));
+        }
+        Some((one, format!("were reverted {} times", reverted_rescales(context, one)?)))
+    })?;
     // KEDA creates its autoscalers again.
     let autoscaler =
         scaler.meta.labels.get(KEDA_LABEL).map_or("the autoscaler".to_owned(), |name| format!("ScaledObject {name}"));
@@ -215,10 +232,7 @@ fn check_autoscaler_conflict(context: &SetContext<'_>, topology: &Topology) -> O
     } else {
         remedy
     };
-    let predicate = format!(
-        "conflicts with {other}: it sets {} replicas, which are reverted to {replicas}",
-        scaler.desired_replicas
-    );
+    let predicate = format!("conflicts with {other}: it sets {} replicas, which {reverted}", scaler.desired_replicas);
     Some(
         RawFinding::new(Severity::Warning, Code::AutoscalerConflict, Kind::Autoscaler, &scaler.meta.name, predicate)
             .why("pods are created and deleted again and again")

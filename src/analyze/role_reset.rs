@@ -44,6 +44,23 @@ pub(super) fn risk(
     Some(format!("it may restart with its role from before {primary} became the primary: {why}"))
 }
 
+/// Returns why a replica would restart as a primary, even with a template that keeps roles.
+pub(super) fn saved_as_primary(
+    database: &DatabaseContext<'_>,
+    context: &SetContext<'_>,
+    engine: &str,
+    topology: &Topology,
+    ordinal: &OrdinalContext<'_>,
+) -> Option<String> {
+    topology.member(&ordinal.name)?.role.value().filter(|role| **role == Role::Replica)?;
+    let (set, known) = (context.workload, engine::by_name(engine)?);
+    let (promoter, container) = (known.promoter.as_ref()?, engine::container(known, set, ordinal.pod?, None)?);
+    let why = with_answers(database, topology, |answers| {
+        (promoter.saved_as_primary)(answers, set, &ordinal.name, &container)
+    })?;
+    has_manual_roles(database, engine, topology).then(|| format!("it may restart as a second primary: {why}"))
+}
+
 /// Whether a member that is down has the ordinal of a first primary, and nothing would demote it beside the present one.
 pub(super) fn may_return_as_primary(
     database: &DatabaseContext<'_>,

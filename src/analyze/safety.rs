@@ -97,7 +97,10 @@ impl SafetyCheck<'_, '_> {
     fn check_new_pod(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         self.check_deletion(ordinal, blockers);
         self.check_restartable(ordinal, blockers);
-        if let Some(why) = role_reset::risk(self.database, self.context, self.engine, self.topology, ordinal) {
+        let checks = [role_reset::saved_as_primary, role_reset::risk];
+        if let Some(why) =
+            checks.iter().find_map(|check| check(self.database, self.context, self.engine, self.topology, ordinal))
+        {
             blockers.add_unknown("roleReset", why);
         }
         self.check_data(ordinal, blockers);

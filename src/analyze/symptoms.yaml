@@ -268,7 +268,7 @@
     - or, only if the old data is not needed, reinstall with a new PVC
 - texts: *passwords
   cause: has a password that the database rejects
-  why: a database reads the password from its Secret only when it is initialised
+  why: a database reads the password from its Secret only when it is initialised or, like Redis, when it starts
   common: true
   options:
     - put the previous password into the Secret, or set the new one in the database
@@ -389,7 +389,7 @@
   critical: true
   why: after all members have stopped, only the one with the newest data may start the cluster
   options:
-    - compare seqno in grastate.dat of all members (`--wsrep-recover` if it is -1), and bootstrap from the highest; any other loses transactions
+    - only if no member accepts queries, compare uuid and seqno in grastate.dat of all members (`--wsrep-recover` if it is -1), and bootstrap from the highest; any other loses transactions
 - engines: *mysql
   texts: [cannot downgrade, downgrade is only permitted, invalid mysql server downgrade, upgrade after a crash is not supported, unsupported redo log format, invalid mysql server upgrade]
   cause: has data of another version of the database

@@ -6,7 +6,7 @@ use super::migration::{read_attachments, read_unreachable_nodes};
 use super::{Collected, Keep, read};
 use crate::analyze::{crashed_containers, has_troubled_pod};
 use crate::cluster::{Cluster, ClusterError, Filter, Scope};
-use crate::model::{ContainerLog, Gap, Phase, Resource};
+use crate::model::{Autoscaler, ContainerLog, Gap, Phase, Resource};
 use crate::wire;
 
 /// The logs of so many containers of a StatefulSet are read: members usually crash for the same reason.
@@ -18,7 +18,7 @@ const MAX_CONCURRENT_LOGS: usize = 16;
 /// What is read about pods that do not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Diagnostics {
-    /// VolumeAttachments.
+    /// VolumeAttachments, and the events of autoscalers.
     Objects,
     /// Also the output of containers: their logs, and the events of pods, which quote probes.
     WithOutput,
@@ -35,6 +35,13 @@ pub async fn read_diagnostics(
     keep: Keep,
     collected: &mut Collected,
 ) -> Result<(), ClusterError> {
+    let snapshot = &collected.snapshot;
+    let scales_a_set = |one: &Autoscaler| snapshot.workloads.iter().any(|set| set.meta.name == one.target_name);
+    if snapshot.autoscalers.iter().any(scales_a_set) {
+        let fields = Some("involvedObject.kind=HorizontalPodAutoscaler,reason=SuccessfulRescale");
+        let events = read::<wire::Event>(cluster, scope, Filter { labels: None, fields }, keep).await;
+        collected.merge_or_record_gap(Resource::Events, events)?;
+    }
     if !has_troubled_pod(&collected.snapshot) {
         return Ok(());
     }

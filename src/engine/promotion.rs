@@ -27,6 +27,8 @@ pub struct Promoter {
     pub has_failover_manager: fn(&ProbeAnswers<'_>) -> bool,
     /// Returns why the server in a container may lose its role when its pod is recreated.
     pub unsaved_role: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
+    /// The evidence that the volume of a replica has the configuration of a primary, as after a manual switchover.
+    pub saved_as_primary: fn(&ProbeAnswers<'_>, &Workload, &PodName, &ContainerName) -> Option<String>,
     /// Returns the checks that the failover manager is not about to replace a primary. Only then may the fence of an abandoned run end.
     pub stays_primary: fn(&MemberServer) -> Vec<Check>,
     /// The hint for a failover that is refused because too few members are up.
@@ -45,6 +47,7 @@ impl Promoter {
             shard_primary_of: |_, _| None,
             has_failover_manager: |_| false,
             unsaved_role: |_, _, _, _| None,
+            saved_as_primary: |_, _, _, _| None,
             stays_primary: |_| Vec::new(),
             quorum_loss_hint: |_| None,
         }

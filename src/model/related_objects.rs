@@ -153,4 +153,6 @@ pub struct Event {
     pub message: String,
     /// When it last occurred.
     pub last_seen: Option<Timestamp>,
+    /// How often it has happened; 0 if that was not recorded.
+    pub count: u32,
 }

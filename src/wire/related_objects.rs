@@ -319,6 +319,9 @@ pub(crate) struct Event {
     #[prost(message, optional, tag = "7")]
     #[serde(alias = "deprecatedLastTimestamp")]
     last_timestamp: Option<Time>,
+    #[prost(uint32, tag = "8")]
+    #[serde(alias = "deprecatedCount")]
+    count: u32,
     #[prost(string, tag = "9")]
     #[serde(rename = "type")]
     kind: String,
@@ -357,6 +360,7 @@ impl Object for Event {
             reason: self.reason,
             message: self.message,
             last_seen,
+            count: self.count,
         });
     }
 }

@@ -142,6 +142,13 @@ fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
     let namespace = Namespace::new("last-copy");
     let source = Node::new(&node_of(&start(&namespace), "redis-1"));
     let _uncordoned = source.uncordoned_at_end();
+    namespace.exec("redis-1", &["sed", "-i", "/^replicaof/d", "/data/redis.conf"]).ok();
+    for command in ["migrate", "restart"] {
+        namespace.refuses(&[command, "redis-1"], &["CONFIG REWRITE", "role-reset"]);
+    }
+    redis_cli(&namespace, "redis-1", "CONFIG REWRITE");
+    proves("a replica whose role is only in memory is not stopped");
+
     let running = Running::begin_until(&namespace, &["migrate", "redis-1", "--yes"], "evict pod/redis-1: done");
     running.signal("-KILL");
     running.end();
@@ -150,6 +157,7 @@ fn the_last_copy_is_kept_if_the_master_loses_its_volume_during_a_migration() {
     namespace.kubectl(&["delete", "pod", "redis-1", "--ignore-not-found"]).ok();
     namespace.until_found("redis", "primary-restarts-empty");
     namespace.refuses(&["undo", "redis", "--take-over"], &["the only copy"]);
+    namespace.refuses(&["rebuild", "redis-1", "--dry-run"], &["may have started empty", "diverged"]);
     namespace.changes(&["resume", "redis", "--take-over", "--yes"]);
     namespace.until_found("redis", "volume-last-copy");
     namespace.refuses(&["migrate", "redis-1", "--finish"], &["the only copy", "--allow diverged"]);

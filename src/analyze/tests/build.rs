@@ -214,6 +214,7 @@ pub(crate) fn mk_event(kind: &str, name: &str, severity: &str, reason: &str, mes
         reason: reason.to_owned(),
         message: message.to_owned(),
         last_seen: ago(20),
+        count: 1,
     }
 }
 

@@ -103,7 +103,7 @@ fn errant_replica(pod: &str, primary: &Server, replica: &Server) -> Option<Findi
             pod,
             format!("{pod} has errant transactions that the primary does not have: {gtids}"),
         )
-        .why("they exist only there; promoting this replica would replicate them to all others"),
+        .why("the primary lacks them; promoting this replica would replicate them to all others"),
     )
 }
 

@@ -45,6 +45,7 @@ pub(super) const ENGINE: Engine = Engine {
         shard_primary_of: promotion::shard_primary_of,
         has_failover_manager: promotion::has_failover_manager,
         unsaved_role: promotion::unsaved_role,
+        saved_as_primary: promotion::saved_as_master,
         stays_primary: promotion::stays_primary,
         quorum_loss_hint: promotion::quorum_loss_hint,
         ..Promoter::new(promotion::promotion)

@@ -14,4 +14,10 @@ case $clients in
 esac
 echo '== sentinels'
 printf '%s\n' "$clients" | grep -c ' name=sentinel-.*-cmd '
+# Counts the lines of the configuration file that may make the server start as a replica.
+file=${answer#*config_file:}
+file=${file%%[![:print:]]*}
+case $answer in *role:slave*)
+  if [ -r "$file" ]; then echo '== replicaof' && grep -ciE '^[[:space:]]*(replicaof|slaveof|include)[[:space:]]' "$file"; fi ;;
+esac
 echo '== end'

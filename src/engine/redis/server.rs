@@ -49,6 +49,8 @@ pub(super) struct Server {
     pub(super) failed_to_write: Option<&'static str>,
     /// Number of client connections.
     pub(super) clients: Known<u32>,
+    /// The lines of its configuration file that may name a master. Reported by replicas only.
+    pub(super) replicaof_lines: Known<u32>,
     /// Whether sentinels are connected to it.
     pub(super) is_monitored: bool,
     /// Number of keys.
@@ -160,6 +162,7 @@ impl Server {
             failed_to_write: failed_to_write(&persistence),
             clients: number(parts, "clients"),
             is_monitored: number::<u32>(parts, "sentinels").value().is_some_and(|sentinels| *sentinels > 0),
+            replicaof_lines: number(parts, "replicaof"),
             keys: number(parts, "keys"),
             state: parse_section(cluster("cluster"), State::of),
             nodes: parse_section(cluster("nodes"), Nodes::read),

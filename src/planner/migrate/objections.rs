@@ -2,7 +2,7 @@
 
 use super::{Destination, MemberVolumes, claims, fit, rebuild, recovery, target, unreachable};
 use crate::analyze::report::{PodState, Safe};
-use crate::model::{EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
+use crate::model::{Code, EphemeralKind, NodeName, Pdb, PodName, UpdateStrategy};
 use crate::phrase::kubectl;
 use crate::plan::{Goal, Objection, ObjectionKind, Plan, Stage};
 use crate::planner::Situation;
@@ -51,6 +51,7 @@ pub(super) fn objections(
         Destination::SchedulerChoice(requested_node) => fit::objections(situation, member, requested_node),
     });
     objections.extend(target::source_objections(member));
+    objections.extend(check_primary_has_data(situation));
     objections.extend(member.volumes.iter().flat_map(|volume| claims::objections(situation, member, volume)));
     if move_kind.is_rebuild {
         objections.extend(rebuild::objections(situation, member));
@@ -67,6 +68,13 @@ pub(super) fn objections(
         objections.extend(check_persistence(situation, &member.row.pod));
     }
     without_overridden(objections, allowed)
+}
+
+fn check_primary_has_data(situation: &Situation<'_>) -> Option<Objection> {
+    situation.topology.primaries().next()?;
+    let finding = situation.report.findings.iter().find(|one| one.code == Code::PrimaryRestartsEmpty)?;
+    let objection = Objection::new("diverged", ObjectionKind::Permanent, &finding.message, &finding.why);
+    Some(objection.hint("back up the volumes of the members that are down").allow("diverged"))
 }
 
 /// Runs all checks again, immediately before the member is taken down.
@@ -243,7 +251,7 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, mov
         );
         match blocker.code {
             "primary" if situation.topology.primaries().count() > 1 => objection.hint(
-                "save the writes of the wrong primary, and make it a replica first (standby.signal, `REPLICAOF`)",
+                "save the writes of the wrong primary, and make it a replica first (standby.signal; `REPLICAOF` and `CONFIG REWRITE`)",
             ),
             // These cause downtime, but no data loss.
             "primary" => objection.hint("run a switchover first: `kubectl stateful promote`").allow("downtime"),

@@ -81,6 +81,19 @@ pub(super) fn unsaved_role(
     eligibility::check_role_set_by_image(workload, container).pop().map(|objection| objection.measured)
 }
 
+/// Finds a replica whose role is only in memory, although its configuration file survives a restart.
+pub(super) fn saved_as_master(
+    answers: &ProbeAnswers<'_>,
+    workload: &Workload,
+    pod: &PodName,
+    container: &ContainerName,
+) -> Option<String> {
+    let server = Server::read(answers.outputs, answers.pods.iter().find(|one| one.name() == *pod)?).ok()?;
+    let names_no_master = !server.in_cluster && server.replicaof_lines.value() == Some(&0);
+    (names_no_master && eligibility::is_on_pvc(workload, container, server.file.as_ref()?))
+        .then(|| "its configuration file has no replicaof; run `CONFIG REWRITE` on it".to_owned())
+}
+
 /// Builds the checks that a member is the only master, and that no sentinel is replacing it.
 pub(super) fn stays_primary(member: &MemberServer) -> Vec<Check> {
     vec![check::is_master(member), check::sentinels_report_master(member)]
