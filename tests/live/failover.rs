@@ -187,10 +187,7 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     proves("the node of the primary fails: writes resume on db-1, and the run waits for the node");
 
     drop(dead);
-    eventually("db-0 is deleted from its node, and not scheduled again", || {
-        let phase = namespace.kubectl(&["get", "pod/db-0", "-o", "jsonpath={.status.phase} {.spec.nodeName}"]).stdout;
-        if phase.trim() == "Pending" { Ok(()) } else { Err(phase) }
-    });
+    namespace.until_unscheduled("db-0");
     writer.until_more();
     let done = namespace.changes(&["resume", "db", "--yes"]);
     assert!(done.combined().contains("failover db-0 -> db-1 done"), "{done:?}");

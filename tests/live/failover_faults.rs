@@ -48,10 +48,7 @@ fn a_partitioned_primary_is_replaced_only_on_confirmation_and_never_gets_the_cli
     let writer = Writer::begin_through(&namespace, "db-2", "");
     drop(partition);
     drop(stopped);
-    eventually("a fenced db-0", || {
-        let phase = namespace.field("pod/db-0", "{.status.phase} {.spec.nodeName}");
-        if phase.trim() == "Pending" { Ok(()) } else { Err(phase) }
-    });
+    namespace.until_unscheduled("db-0");
     namespace.changes(&["resume", "db", "--yes"]);
     wait_for_primary(&namespace, "db-1");
     assert_nothing_lost(&namespace, "db-1", &writer.end());

@@ -362,10 +362,10 @@ fn node_failures_while_a_member_is_down_lose_no_data() {
 
 /// Row 21: the target node fails.
 fn the_target_fails(of: &Move<'_>) {
-    let begun = of.begin("6/12 evict pod/db-2", &[]);
+    let begun = of.begin("pod/db-2 is terminating", &[]);
     let dead = of.target.kill();
     eventually("db-2 runs on its old volume", || {
-        let path = "jsonpath={.spec.nodeName} {.status.containerStatuses[0].ready}";
+        let path = "jsonpath={.spec.nodeName} {.status.containerStatuses[0].ready}{.metadata.deletionTimestamp}";
         let output = of.namespace.kubectl(&["get", "pod", "db-2", "-o", path]).combined();
         if output == format!("{} true", of.source.name) { Ok(()) } else { Err(output) }
     });

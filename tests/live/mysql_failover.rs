@@ -98,10 +98,7 @@ fn node_of_the_primary_fails(fixture: &Fixture) {
     proves(format!("the node of {first} fails: {second} accepts writes, and the run waits for the node"));
 
     drop(dead);
-    eventually("the old pod is deleted, and not scheduled again", || {
-        let phase = namespace.field(&format!("pod/{first}"), "{.status.phase} {.spec.nodeName}");
-        if phase.trim() == "Pending" { Ok(()) } else { Err(phase) }
-    });
+    namespace.until_unscheduled(&first);
     let done = namespace.changes(&["resume", set, "--yes"]);
     assert!(done.combined().contains(&format!("failover {first} -> {second} done")), "{done:?}");
     loops.end();

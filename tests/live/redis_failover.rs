@@ -129,10 +129,7 @@ fn a_redis_master_whose_node_fails_rejoins_as_a_replica() {
     proves("the node of the master fails: redis-1 accepts writes, and the run waits for the node");
 
     drop(dead);
-    eventually("redis-0 is deleted from its node, and not scheduled again", || {
-        let phase = namespace.field("pod/redis-0", "{.status.phase} {.spec.nodeName}");
-        if phase.trim() == "Pending" { Ok(()) } else { Err(phase) }
-    });
+    namespace.until_unscheduled("redis-0");
     let done = namespace.changes(&["resume", "redis", "--yes"]);
     assert!(done.combined().contains("failover redis-0 -> redis-1 done"), "{done:?}");
     wait_for_master(&namespace, "both replicate from redis-1");

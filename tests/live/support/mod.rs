@@ -211,6 +211,15 @@ impl Namespace {
         }
     }
 
+    /// Waits until a pod has been replaced by one without a node. In between, there is none.
+    #[track_caller]
+    pub(crate) fn until_unscheduled(&self, pod: &str) {
+        eventually(&format!("an unscheduled {pod}"), || {
+            let found = self.kubectl(&["get", "pod", pod, "-o", "jsonpath={.status.phase}{.spec.nodeName}"]);
+            if found.stdout == "Pending" { Ok(()) } else { Err(found.combined()) }
+        });
+    }
+
     /// Applies a JSON merge patch.
     #[track_caller]
     pub(crate) fn patch(&self, object: &str, patch: &str) {
