@@ -114,7 +114,7 @@
 - codes: [primary-behind]
   why: the replica may have the only copy of these transactions; do not re-clone it
   options:
-    - unless the primary was restored on purpose, stop its clients, and continue with the data of the replica
+    - unless the primary was restored on purpose, make it read-only, save its new writes, and continue with the data of the replica
 - codes: [two-primaries]
   texts: ["primaries:"]
   options:

@@ -169,7 +169,7 @@ fn stale_primary(primaries: &[&Member]) -> Option<RawFinding> {
         pod_finding(Severity::Critical, Code::StalePrimary, old, predicate)
             .why("each accepts writes that the other does not have")
             .option(
-                format!("if {0} was promoted on purpose, disconnect the clients of {1}, save what was written to it, then rewind or re-clone it from {0}", new.pod, old.pod),
+                format!("if {0} was promoted on purpose, move the Services and clients away from {1}, save what was written to it, then rewind or re-clone it from {0}", new.pod, old.pod),
                 None,
             )
             .option(format!("otherwise keep {}: save what was written to {}, then re-clone the others", old.pod, new.pod), None)
@@ -411,7 +411,9 @@ impl ReplicationCheck<'_, '_> {
     }
 
     fn check_membership(&self, findings: &mut Findings) {
-        for name in self.topology.members_without_pod.value().into_iter().flatten() {
+        // In a split cluster, the member list is that of one side.
+        let without_pod = self.topology.members_without_pod.value().filter(|_| !self.topology.has_several_clusters());
+        for name in without_pod.into_iter().flatten() {
             findings.add(
                 self.workload_finding(
                     Severity::Warning,

@@ -46,6 +46,7 @@ pub(super) const OVERRIDES: &[&str] = &[
     "node-off",
     "on-delete",
     "operator",
+    "own-writes",
     "role-reset",
     "self-join",
 ];

@@ -50,7 +50,7 @@ fn describe(part: &Part, shortage: &Shortage, subject: &str) -> (&'static str, K
         }
         (Needs::Copy, _) => ("lastCopy", format!("{subject} would have no available copy")),
         (Needs::Replica, _) if *cause != Known::Value(None) => ("lag", String::new()),
-        (Needs::Replica, None) => ("lastCopy", "no other replica is ready and up to date".to_owned()),
+        (Needs::Replica, None) => ("lastCopy", "no other replica of the primary is ready and up to date".to_owned()),
         (Needs::Replica, Some(_)) => ("lastCopy", format!("{subject} would have no replica")),
         (Needs::Writable(_, setting), _) => ("inSync", format!("{subject} would accept no writes ({setting})")),
         (Needs::Confirmations(_), _) => {

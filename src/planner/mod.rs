@@ -93,6 +93,10 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("operator", "an operator may react while the member is down"),
     ("other-node", "the scheduler may choose a node other than the one given with --to"),
     (OUT_OF_SCOPE, "the journal may be forged, and change other objects or send credentials to another host"),
+    (
+        "own-writes",
+        "unless the template clones another member, this one may lack the data that it has written as the primary, or start a new database",
+    ),
     ("pdb", "a PDB can no longer be satisfied"),
     ("primary-running", "the failed primary may still accept writes, and the last ones are lost when it is stopped"),
     ("quorum", "the remaining members may lose their quorum if one more fails"),

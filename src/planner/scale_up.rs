@@ -280,7 +280,9 @@ pub(super) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let is_joining = |code| {
         matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)
     };
-    if let Some(finding) = topology.findings.iter().find(|finding| is_joining(finding.code)) {
+    if let Some(finding) = topology.findings.iter().find(|finding| {
+        is_joining(finding.code) || finding.code == Code::ReplicationBroken && finding.subject == format!("pod/{pod}")
+    }) {
         return Verdict::not_yet(finding.message.clone());
     }
     match &member.role {

@@ -14,6 +14,7 @@ mod operations;
 mod probe;
 mod probed_pod;
 mod promotion;
+mod rebuild;
 mod recognise;
 mod removal;
 mod result_tables;
@@ -43,11 +44,7 @@ pub(super) const MYSQL: Engine = Engine {
     probes: |_, _, container| vec![probe::probe(container)],
     read,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
-    resync: Resync::Planned(|_, _| {
-        super::Rebuild::by_template(
-            "starts a new, writable database unless its template clones or replicates the others",
-        )
-    }),
+    resync: Resync::Planned(rebuild::rebuild),
     promoter: Some(Promoter {
         judge: promotion::judge,
         measure_data_loss: promotion::measure_data_loss,

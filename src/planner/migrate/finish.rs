@@ -71,7 +71,9 @@ pub fn finish(
         claim.meta.namespace == situation.workload.meta.namespace
             && claims.iter().any(|(_, name)| name.0 == claim.meta.name)
     };
-    for claim in situation.snapshot.claims.iter().filter(is_used).filter(|claim| claim.meta.deleting.is_some()) {
+    let current = situation.snapshot.claims.iter().filter(is_used);
+    let kept = Check::ClaimsKept { claims: current.clone().map(|claim| ObjectRef::of(&claim.meta)).collect() };
+    for claim in current.filter(|claim| claim.meta.deleting.is_some()) {
         let rule = "the member must keep its current volumes";
         objections.push(Objection::new(
             "claim",
@@ -95,7 +97,7 @@ pub fn finish(
         return Err(refused(objections));
     }
     let untaint_steps = tainted.iter().map(|node| remove_taint_step(node, member));
-    let steps = retained.iter().map(|volume| delete_volume_step(situation, member, volume));
+    let steps = retained.iter().map(|volume| delete_volume_step(situation, member, volume, kept.clone()));
     let goal = Goal::Finish { pod: member.clone() };
     Ok(Plan {
         notes: retained.iter().filter_map(|volume| not_erased_note(situation, volume)).collect(),
@@ -135,14 +137,14 @@ fn not_erased_note(situation: &Situation<'_>, volume: &Volume) -> Option<String>
     Some(format!("{why}: the data of pv/{name} is not erased from its disk"))
 }
 
-fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Step {
-    // If the member fails before a `resume`, the old volume may have the only copy of its data.
+fn delete_volume_step(situation: &Situation<'_>, member: &PodName, volume: &Volume, claims_kept: Check) -> Step {
+    // If the member fails or loses a PVC during the prompt or before a `resume`, the old volume may have the only copy of its data.
     let is_ready = |node: &NodeName| Check::RunsOn { pod: member.clone(), to: Some(node.clone()), claims: Vec::new() };
     let volume_ref = ObjectRef::of(&volume.meta);
     let gone = Check::VolumeGone { volume: volume_ref.clone() };
     Step {
         when: When::Always,
-        requires: situation.node_of(member).map(is_ready).into_iter().collect(),
+        requires: situation.node_of(member).map(is_ready).into_iter().chain([claims_kept]).collect(),
         effect: Effect::DeleteVolume {
             volume: volume_ref,
             orphaned: volume.is_static || deleted_node(situation, volume).is_some(),
