@@ -14,7 +14,7 @@ use super::rollout::{is_on_delete, require_observed, template_of};
 use super::write::MANAGER;
 use super::{Address, Cluster, ClusterError, RequestMode, StageProgress, Stopwatch};
 use crate::model::{REVISION_LABEL, STRATEGY_ANNOTATION, Selector, parse_ordinal};
-use crate::phrase::quantity;
+use crate::phrase::{kubectl, quantity};
 use crate::plan::{ObjectRef, RecreateStage, Recreation, RunId, VolumeChange, WorkloadRef};
 use crate::wire::LabelSelector;
 
@@ -253,12 +253,12 @@ impl Recreator<'_> {
             let [now, before] =
                 [&found, &self.planned.manifest].map(|set| set["spec"]["replicas"].as_u64().unwrap_or(1));
             if now < before && !self.is_old(&found) {
-                let back = crate::phrase::kubectl(
+                let command = kubectl(
                     "scale statefulset {} --replicas {} -n {}",
                     &[&self.set.name, &before, &self.set.namespace],
                 );
                 return Err(self.conflict(&format!(
-                    "was scaled from {before} to {now} by another user or controller: run `{back}`"
+                    "was scaled from {before} to {now} by another user or controller: run `{command}`"
                 )));
             }
             return Ok(StageProgress::Done);

@@ -149,7 +149,7 @@ pub async fn run(args: Args, context: &Context) -> Result<(), Failure> {
         // Also those of members that were removed since.
         let claims = snapshot.volumes.iter().filter_map(|volume| volume.claim.as_ref());
         let ordinals: BTreeSet<u32> =
-            claims.filter_map(|claim| claim.name.as_str().rsplit_once('-')?.1.parse().ok()).collect();
+            claims.filter_map(|claim| parse_ordinal(claim.name.as_str().rsplit_once('-')?.1)).collect();
         let mut pods: Vec<PodName> = ordinals.into_iter().map(|ordinal| workload.pod_name(ordinal)).collect();
         pods.retain(|pod| !situation.retained_volumes(pod).is_empty());
         if pods.is_empty() {
