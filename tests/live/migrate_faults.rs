@@ -111,12 +111,14 @@ fn begin(namespace: &Namespace) {
     fill(namespace);
 }
 
-/// The same with servers that stop after a delay.
+/// The same with servers that stop after a delay. Each node has a member, and with `OrderedReady` the one on a failed target would
+/// keep the controller from creating the migrated pod.
 fn begin_slow_to_stop(namespace: &Namespace) {
     require_mover();
     let hook = "        lifecycle: {preStop: {exec: {command: [sleep, '8']}}}\n        readinessProbe:\n";
-    let manifest =
-        workload("postgres").replace("terminationGracePeriodSeconds: 60", "terminationGracePeriodSeconds: 20");
+    let manifest = workload("postgres")
+        .replace("terminationGracePeriodSeconds: 60", "terminationGracePeriodSeconds: 20")
+        .replace("  serviceName: db\n", "  serviceName: db\n  podManagementPolicy: Parallel\n");
     start_from(namespace, &manifest.replacen("        readinessProbe:\n", hook, 1));
     fill(namespace);
 }
