@@ -301,7 +301,7 @@
     - reset the setting when the maintenance is over
 - codes: [persistence-off]
   options:
-    - set `appendonly yes`, at runtime first, unless the data is only a cache
+    - unless the data is only a cache, set `appendonly yes` at runtime first, and then in the configuration
 
 # This program
 

@@ -170,7 +170,10 @@ fn stuck_finding(context: &SetContext<'_>, command: Option<&str>) -> Option<RawF
         .why("the controller does not replace it, even after the template is corrected")
         .option(format!("if the new template is the cause, {action}"), back);
     Some(match command {
-        Some(_) => finding.option("after you have corrected the template, run `kubectl stateful rollout`", None),
+        Some(_) => finding.option(
+            format!("after you have corrected the template, run `{}`", context.command("stateful rollout {}", &[set])),
+            None,
+        ),
         None => finding.option(format!("after the template is corrected, delete {pod}; its PVCs are kept"), delete),
     })
 }

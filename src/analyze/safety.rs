@@ -97,6 +97,12 @@ impl SafetyCheck<'_, '_> {
     fn check_new_pod(&self, ordinal: &OrdinalContext<'_>, blockers: &mut Blockers) {
         self.check_deletion(ordinal, blockers);
         self.check_restartable(ordinal, blockers);
+        if self.context.workload.template.containers.iter().any(|container| container.forces_new_cluster) {
+            blockers.add_unknown(
+                "roleReset",
+                "its template has a new-cluster option: it may restart without the other members",
+            );
+        }
         let checks = [role_reset::saved_as_primary, role_reset::risk];
         if let Some(why) =
             checks.iter().find_map(|check| check(self.database, self.context, self.engine, self.topology, ordinal))

@@ -184,7 +184,7 @@
   cause: cannot pull its image
   why: other members may fail in the same way when they restart
   options:
-    - correct the name, the tag or the pull secret in the template, then delete the pod => describe pod {pod} -n {ns}
+    - correct the name, the tag or the pull secret in the template, then check the status again => describe pod {pod} -n {ns}
 - codes: [pod-pending]
   texts: [failed to create pod sandbox, network is not ready]
   cause: gets no network or sandbox on its node

@@ -40,15 +40,19 @@ fn report_retained(context: &SetContext<'_>, findings: &mut Findings) {
         let (Some(pod), Some(claim)) = (retained_member(context, volume), &volume.claim) else { continue };
         let data = RetainedData::of(volume, context.index.all_volumes());
         let predicate = format!("is retained{}: it has {}", size_clause(volume), data.describe(&pod));
-        let why = match data {
-            RetainedData::Superseded | RetainedData::Copy => "it occupies storage and is no longer used",
-            RetainedData::Rescued | RetainedData::Unique => "check that you do not need this data before you delete it",
+        let (why, command) = if data.may_be_only_copy() {
+            (
+                "check that you do not need this data before you delete it",
+                "stateful migrate {} --finish --allow diverged --dry-run",
+            )
+        } else {
+            ("it occupies storage and is no longer used", "stateful migrate {} --finish")
         };
         findings.add(
             RawFinding::new(Severity::Note, Code::VolumeRetained, Kind::Volume, volume.meta.name.as_str(), predicate)
                 .qualifier(claim.name.as_str())
                 .why(why)
-                .next(context.command("stateful migrate {} --finish", &[&pod])),
+                .next(context.command(command, &[&pod])),
         );
     }
 }

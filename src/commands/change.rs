@@ -25,7 +25,6 @@ use crate::cluster::{Cluster, RequestMode, parse_duration};
 use crate::execute::{ExecutionOptions, Interrupt, LiveCluster, SendError, StopReason, execute};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, Journals, RunJournal};
-use crate::phrase;
 use crate::plan::{
     Approved, Confirmation, Consent, Effect, Event, Permission, Plan, RunId, Step, Timeout, WorkloadRef,
 };
@@ -362,9 +361,11 @@ impl Change<'_> {
     fn confirm_plan(&self, shown: &Plan, draw: impl Fn(&Screen) -> String) -> Result<Consent, Failure> {
         let ui = &self.context.ui;
         ui.print_stderr(&draw(&ui.stderr_screen()));
-        let steps = phrase::count(shown.steps.len(), "step");
-        let consent =
-            self.consent(shown, &format!("run {} {steps}", if shown.steps.len() == 1 { "this" } else { "these" }))?;
+        let question = match shown.steps.len() {
+            1 => "run this step".to_owned(),
+            steps => format!("run these {steps} steps"),
+        };
+        let consent = self.consent(shown, &question)?;
         self.confirm_words(consent, shown.confirmations.iter().cloned().chain(deletion_confirmations(&shown.steps)))?;
         Ok(consent)
     }

@@ -5,7 +5,7 @@ use crate::cluster::{Cluster, ClusterError};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalError, JournalLocation, Journals};
 use crate::phrase::kubectl;
-use crate::plan::{Run, WorkloadRef};
+use crate::plan::{JournalEvent, Run, WorkloadRef};
 use crate::ui::Ui;
 
 /// The hint for users without permission to keep a journal in the cluster.
@@ -114,7 +114,10 @@ pub(super) fn with_recovery_hints(
         _ if can_be_undone => undo_hint(workload, location),
         _ => abandon_hint(workload, location),
     };
-    failure.hint(resume_hint(workload, location)).hint(alternative)
+    let failure = failure.hint(resume_hint(workload, location)).hint(alternative);
+    // The cause may be permanent.
+    let was_resumed = run.is_some_and(|run| run.entries.iter().any(|entry| entry.event == JournalEvent::Resumed));
+    if can_be_undone && was_resumed { failure.hint(abandon_hint(workload, location)) } else { failure }
 }
 
 /// The hint for continuing a run.

@@ -16,7 +16,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::journal::Journals;
 use crate::model::{ContainerState, Phase, Pod, Revision, Snapshot, Workload, WorkloadName};
 use crate::phrase;
-use crate::plan::{Plan, RestartKind, Revert, RollingRestart, StorageChange, Timeout, UNVERIFIED, WorkloadRef};
+use crate::plan::{Goal, Plan, RestartKind, Revert, RollingRestart, StorageChange, Timeout, UNVERIFIED, WorkloadRef};
 use crate::planner::{Restart, Situation, select_pods};
 
 /// How many lines of the log of a broken pod are shown, and how many changes of a template.
@@ -102,6 +102,7 @@ pub(super) const OVERRIDES: &[&str] = &[
     "ephemeral",
     "errant",
     "events",
+    "failed-canary",
     "filters",
     "gitops",
     "logical-slots",
@@ -197,6 +198,12 @@ impl RollingArgs {
         let mut rolling = RollingRestart { step_timeout, ..select(&situation, &revisions)? };
         let changes = template_changes(&snapshot, &rolling, &revisions);
         rolling.changes_startup = changes.iter().any(|(_, changes_startup)| *changes_startup);
+        if !situation.is_ready() {
+            let runs = journals.runs().await.map_err(|error| super::journal_args::journal_failure(&error))?;
+            if let Some(Goal::Promote { to, .. }) = runs.last_promotion().map(|run| &run.plan.goal) {
+                rolling.last_promoted = Some(to.clone());
+            }
+        }
         let restart = Restart { rolling, allowed: allowed.to_vec() };
         let mut findings = broken_pods(cluster, &situation, &snapshot).await;
         findings.extend(changes.into_iter().map(|(text, _)| text));

@@ -140,6 +140,10 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
         Some(rolling) => {
             Box::pin(super::restart::resume(&change, (&run.plan, rolling), &allow, &mut journals, interrupt)).await
         }
+        None if run.plan.goal == Goal::Snapshot && change.applies_changes() => {
+            Err(Failure::new(FailureKind::Stopped, "the snapshots are ready, but the change itself has not started")
+                .hint("repeat its command, without --snapshot"))
+        }
         None => Ok(()),
     }
 }
@@ -270,7 +274,7 @@ fn single_unfinished_workload(workloads: Vec<(WorkloadRef, StoredRuns)>) -> Resu
     match (open.pop(), names.as_slice()) {
         (Some(only), [_]) => Ok(only),
         (None, _) => Err(Failure::new(FailureKind::Usage, "no run of this namespace is unfinished")
-            .hint("specify a StatefulSet; `kubectl stateful history` lists all runs")),
+            .hint("pass -n for another namespace, or a StatefulSet; `kubectl stateful history` lists all runs")),
         (Some(_), several) => Err(Failure::new(
             FailureKind::Usage,
             format!("several StatefulSets have an unfinished run: {}", phrase::list(several)),

@@ -109,6 +109,8 @@ pub struct Engine {
     pub drain: fn(&ProbeAnswers<'_>, &MemberServer) -> Option<Step>,
     /// Why the other members may lose data if a member whose node is down starts again with its volumes.
     pub restart_risk: fn(&ProbeAnswers<'_>, &PodName) -> Option<String>,
+    /// The state that every restart of a server loses, if it is not measured.
+    pub restart_note: Option<&'static str>,
     recognition: &'static dyn Recognition,
     probes: fn(&Workload, &Pod, &ContainerName) -> Vec<Probe>,
     read: fn(&Workload, &[&Pod], &[&ProbeOutput]) -> Topology,
@@ -140,6 +142,7 @@ impl Engine {
         maintenance: |_, _| Maintenance::default(),
         drain: |_, _| None,
         restart_risk: |_, _| None,
+        restart_note: None,
         recognition: &generic::AnyWorkload,
         probes: |_, _, _| Vec::new(),
         read: |_, pods, _| Topology::unknown(pods.iter().map(|pod| pod.name()), "no engine to query"),

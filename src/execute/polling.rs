@@ -41,7 +41,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                 },
                 Err(error) => error.to_string(),
             };
-            wait.set_reason(format!("cannot determine whether the step was applied: {why}"), None);
+            wait.set_reason(format!("checking whether the step is needed: {why}"), None);
             self.wait(&wait, MAX_PAUSE).await?;
         }
     }

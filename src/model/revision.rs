@@ -25,13 +25,32 @@ pub fn is_other_program(argument: &str) -> bool {
 fn startup(container: &Value) -> Vec<&Value> {
     let is_about_data = |variable: &&Value| {
         let name = variable["name"].as_str().unwrap_or_default();
-        ["PGDATA", "DATA_DIR", "DATADIR", "REPLICATION_MODE"].iter().any(|word| name.contains(word))
+        ["PGDATA", "DIR", "CLUSTER", "REPLICATION_MODE", "BOOTSTRAP", "AOF", "MASTER_HOST", "PRIMARY_HOST"]
+            .iter()
+            .any(|word| name.contains(word))
     };
     // The arguments of a command are often a script.
-    let script = Some(&container["args"])
-        .filter(|_| !container["command"].is_null() || container["args"][0].as_str().is_some_and(is_other_program));
+    let args = container["args"].to_string().replace('_', "-");
+    let options = [
+        "dir",
+        "\"-D",
+        ".conf",
+        "-file",
+        "filename",
+        "appendonly",
+        "replicaof",
+        "slaveof",
+        "read-only",
+        "server-id",
+        "cluster",
+    ];
+    let script = Some(&container["args"]).filter(|_| {
+        !container["command"].is_null()
+            || container["args"][0].as_str().is_some_and(is_other_program)
+            || options.iter().any(|option| args.contains(option))
+    });
     let variables = container["env"].as_array().into_iter().flatten().filter(is_about_data);
-    ["command", "workingDir", "volumeMounts", "ports", "lifecycle"]
+    ["command", "workingDir", "volumeMounts", "ports", "lifecycle", "envFrom"]
         .iter()
         .map(|field| &container[field])
         .chain(script)
@@ -84,14 +103,18 @@ impl Revision {
     /// Whether the containers of another revision start in the same way and in the same directories, or are new and mount nothing.
     #[must_use]
     pub fn starts_like(&self, other: &Self) -> bool {
-        ["initContainers", "containers"].into_iter().all(|kind| {
-            let [old, new] =
-                [self, other].map(|one| one.template["spec"][kind].as_array().map_or(&[][..], Vec::as_slice));
-            new.iter().all(|new| match old.iter().find(|old| old["name"] == new["name"]) {
-                Some(old) => startup(old) == startup(new),
-                None => new["volumeMounts"].is_null(),
+        let volumes = |one: &Self| one.template["spec"]["volumes"].as_array().cloned().unwrap_or_default();
+        // A volume may have the start script or the configuration.
+        let is_replaced = |old: &Value| volumes(other).iter().any(|new| new["name"] == old["name"] && new != old);
+        !volumes(self).iter().any(is_replaced)
+            && ["initContainers", "containers"].into_iter().all(|kind| {
+                let [old, new] =
+                    [self, other].map(|one| one.template["spec"][kind].as_array().map_or(&[][..], Vec::as_slice));
+                new.iter().all(|new| match old.iter().find(|old| old["name"] == new["name"]) {
+                    Some(old) => startup(old) == startup(new),
+                    None => new["volumeMounts"].is_null(),
+                })
             })
-        })
     }
 
     /// The images of its containers.

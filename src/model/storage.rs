@@ -65,6 +65,12 @@ impl RetainedData {
         if is_orphaned { Self::Unique } else { labelled(volume) }
     }
 
+    /// Whether some of the data may exist on no other volume.
+    #[must_use]
+    pub fn may_be_only_copy(self) -> bool {
+        matches!(self, Self::Rescued | Self::Unique)
+    }
+
     /// Describes the data, as the object of a sentence.
     #[must_use]
     pub fn describe(self, member: &PodName) -> String {

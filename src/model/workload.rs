@@ -249,6 +249,8 @@ pub struct ContainerSpec {
     pub readiness_probe: bool,
     /// Whether it starts the server with the image's own entrypoint. A `command`, or a script in `args`, may do anything.
     pub uses_image_entrypoint: bool,
+    /// Whether it has an option for disaster recovery with which etcd or Galera starts without the other members.
+    pub forces_new_cluster: bool,
 }
 
 impl ContainerSpec {

@@ -24,6 +24,9 @@ pub struct RollingRestart {
     /// Whether the new template has other commands or volume mounts. A declaration that pods keep their roles is about the old one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changes_startup: bool,
+    /// The member that was promoted last, according to the journals. It matters only while that member is down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_promoted: Option<PodName>,
     /// The change of the volumes for which pods are replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageChange>,

@@ -26,7 +26,7 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
             measured,
             "only members of one cluster are copies of each other",
         );
-        objections.push(objection.hint("`kubectl stateful status` shows what to do"));
+        objections.push(objection.hint(format!("`{}` shows what to do", situation.command("status", ""))));
     }
     objections.extend(members.check_not_diverged());
     objections.extend(members.check_data_is_elsewhere());
@@ -36,7 +36,7 @@ pub(super) fn objections(situation: &Situation<'_>, replicas: u32) -> Vec<Object
             objections.extend(situation.topology.parts.iter().filter_map(|part| members.check_replicas(part)));
         }
         [] if situation.topology.is_peer_cluster() => {}
-        [] if members.has_roles() && !members.follows_external_primary() => objections.push(no_primary()),
+        [] if members.has_roles() && !members.follows_external_primary() => objections.push(no_primary(situation)),
         [] => {}
         several => objections.push(two_primaries(several)),
     }
@@ -54,14 +54,14 @@ pub(super) fn older_claim(name: &ClaimName) -> String {
     format!("pvc/{name} is older than the PVCs of all members, which may have started empty")
 }
 
-fn no_primary() -> Objection {
+fn no_primary(situation: &Situation<'_>) -> Objection {
     Objection::new(
         "noPrimary",
         ObjectionKind::Unknown,
         "no member is known to be the primary",
         "the member to be removed may have the newest data",
     )
-    .hint("bring the primary back first; `kubectl stateful status` shows what is wrong")
+    .hint(format!("bring the primary back first; `{}` shows what is wrong", situation.command("status", "")))
 }
 
 fn two_primaries(primaries: &[&Member]) -> Objection {

@@ -2,7 +2,7 @@
 
 use super::{Situation, members};
 use crate::analyze::report::{PodState, Rollout};
-use crate::model::{ClaimPolicy, Code, Finding, Pdb, PodName, Resource, Severity};
+use crate::model::{ClaimPolicy, Code, Finding, Pdb, PodName, Resource, Role, Severity};
 use crate::phrase::{count, kubectl};
 use crate::plan::{Confirmation, Objection, ObjectionKind};
 
@@ -32,7 +32,7 @@ pub(super) fn check_data_kept(situation: &Situation<'_>, replicas: u32, allowed:
     let terminating = claims.filter(|claim| claim.phase == "Terminating").map(|claim| {
         let measured = format!("pvc/{} is terminating: it is deleted with its pod", claim.name);
         Objection::new("claim", ObjectionKind::Permanent, measured, "PVCs are kept unless --delete-pvcs is set")
-            .hint("`kubectl stateful status` shows how to keep its data")
+            .hint(format!("`{}` shows how to keep its data", situation.command("status", "")))
     });
     let stops_all = situation.remaining(replicas).next().is_none();
     let is_ephemeral = |finding: &&Finding| {
@@ -69,15 +69,16 @@ kubectl(r#"patch statefulset {} -n {} --type merge -p '{"spec":{"persistentVolum
 
 /// `--allow downtime` accepts no data loss, but a primary that keeps its data only in memory restarts empty.
 pub(super) fn check_persistence(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
+    let role = situation.topology.member(member).and_then(|one| one.role.value());
     let subject = format!("pod/{member}");
     let finding =
         situation.report.findings.iter().find(|one| one.code == Code::PersistenceOff && one.subject == subject);
     let objection = match finding {
         Some(finding) => Objection::new("emptyPrimary", ObjectionKind::Permanent, &finding.message, &finding.why),
         // The settings of a running server do not show which file its next start reads.
-        None => check_restart(situation, member).filter(|_| situation.is_primary(member))?,
+        None => check_restart(situation, member).filter(|_| matches!(role, Some(Role::Primary | Role::Peer)))?,
     };
-    let hint = "run a switchover first, or make sure that the configuration of its next start loads the saved data";
+    let hint = "make sure that the configuration of its next start loads the saved data, or switch over to a replica";
     Some(objection.hint(hint).allow("empty-primary"))
 }
 
@@ -85,9 +86,14 @@ pub(super) fn check_persistence(situation: &Situation<'_>, member: &PodName) -> 
 pub(super) fn check_restart(situation: &Situation<'_>, member: &PodName) -> Option<Objection> {
     let risk = situation.with_answers(|answers| (situation.engine.restart_risk)(answers, member))?;
     Some(
-        Objection::new("emptyPrimary", ObjectionKind::Permanent, risk, "replicas discard their data when they resync")
-            .hint("run a failover first: `kubectl stateful promote --failover`")
-            .allow("empty-primary"),
+        Objection::new(
+            "emptyPrimary",
+            ObjectionKind::Permanent,
+            risk,
+            "it must start with all data; replicas would discard theirs",
+        )
+        .hint(format!("run a failover first: `{}`", situation.command("promote", " --failover")))
+        .allow("empty-primary"),
     )
 }
 

@@ -312,7 +312,7 @@ fn is_standby_cluster(situation: &Situation<'_>) -> bool {
 /// The hint for an unresponsive primary.
 fn no_primary_hint(situation: &Situation<'_>) -> String {
     if situation.engine.promoter.is_none() {
-        return "bring the primary back; `kubectl stateful status` shows what is wrong".to_owned();
+        return format!("bring the primary back; `{}` shows what is wrong", situation.command("status", ""));
     }
     format!(
         "bring the primary back, or fail over: `{}` first measures how much data would be lost",
@@ -356,7 +356,7 @@ fn common_objections(situation: &Situation<'_>) -> Vec<Objection> {
         found.push(Objection::new("notRead", ObjectionKind::Unknown, measured, "unknown counts as unsafe"));
     }
     found.extend(check_owner(situation));
-    found.extend(situation.sets.iter().find_map(|(_, head)| check_rollout(&head.rollout)));
+    found.extend(situation.sets.iter().find_map(|(_, head)| check_rollout(situation, &head.rollout)));
     found
 }
 
@@ -430,7 +430,7 @@ fn check_owner(situation: &Situation<'_>) -> Option<Objection> {
     )
 }
 
-fn check_rollout(rollout: &Rollout) -> Option<Objection> {
+fn check_rollout(situation: &Situation<'_>, rollout: &Rollout) -> Option<Objection> {
     let measured = match rollout {
         Rollout::Complete | Rollout::Partitioned { .. } | Rollout::WaitsForDeletion { .. } => return None,
         Rollout::InProgress { updated } => format!("a rollout is in progress ({updated} pods have the new revision)"),
@@ -438,8 +438,10 @@ fn check_rollout(rollout: &Rollout) -> Option<Objection> {
     };
     let rule = "pods must not be replaced during a promotion";
     Some(
-        Objection::new("rollout", ObjectionKind::Transient, measured, rule)
-            .hint("finish the rollout first, or go back with `kubectl stateful rollout --to-revision`"),
+        Objection::new("rollout", ObjectionKind::Transient, measured, rule).hint(format!(
+            "finish the rollout first with `{}`; --to-revision goes back",
+            situation.command("rollout", "")
+        )),
     )
 }
 

@@ -65,7 +65,7 @@ pub fn scale_up(situation: &Situation<'_>, request: &ScaleUp, id: RunId, now: Ti
         found.extend(check_orphaned(situation, &member, &orphaned, &addition.old_volume));
         found.retain(|objection| !objections.contains(objection));
         objections.extend(without_overridden(found, &request.allowed));
-        plan.notes.extend(orphaned.iter().map(|one| {
+        plan.interim_notes.extend(orphaned.iter().map(|one| {
             let reused = || format!("{pod} starts on pvc/{} with its old data", one.claim.name);
             if member.reuses_volume { reused() } else { claim_deletion_note(&one.claim, one.node.as_ref()) }
         }));
@@ -209,8 +209,9 @@ fn check_orphaned(
     let names: Vec<String> = orphaned.iter().map(|one| format!("pvc/{}", one.claim.name)).collect();
     let refuse = |kind, why: &str| {
         let measured = format!("{pod} would start with the old data on {}: {why}", list(&names));
-        Objection::new("oldData", kind, measured, "a member must be able to catch up from its old data")
-            .hint("pass --delete-pvcs to delete that data and start it empty")
+        Objection::new("oldData", kind, measured, "a member must be able to catch up from its old data").hint(
+            "pass --delete-pvcs to delete that data and start it empty; its template must then join it to the others",
+        )
     };
     let fence = fence_taint(&situation.workload.meta.namespace, pod);
     if situation.snapshot.nodes.iter().flat_map(|node| &node.taints).any(|taint| taint.key == fence) {
@@ -273,9 +274,10 @@ pub(super) fn recheck(
 pub(super) fn is_in_sync(situation: &Situation<'_>, pod: &PodName) -> Verdict {
     let topology = &situation.topology;
     let Some(member) = topology.member(pod) else { return Verdict::not_yet(format!("pod {pod} not found")) };
-    let mut other_ids = topology.members.iter().filter_map(|other| other.system_id.as_ref());
-    if other_ids.any(|other| member.system_id.as_ref().is_some_and(|own| own != other)) {
-        return Verdict::broken(format!("{pod} has the data of another cluster"));
+    let differs =
+        |other: &&Member| other.system_id.as_ref().zip(member.system_id.as_ref()).is_some_and(|(id, own)| id != own);
+    if let Some(other) = topology.members.iter().find(differs) {
+        return Verdict::broken(format!("{pod} has the data of another cluster than {}", other.pod));
     }
     let is_joining = |code| {
         matches!(code, Code::MembersChanging | Code::PodWithoutMember | Code::SeparateCluster | Code::TwoPrimaries)

@@ -155,6 +155,24 @@ impl<'a> Situation<'a> {
         format!("{} in {}", self.workload.display(), self.workload.meta.namespace)
     }
 
+    /// The note of every plan that restarts a member.
+    #[must_use]
+    pub fn restart_note(&self) -> Option<String> {
+        self.engine.restart_note.map(str::to_owned)
+    }
+
+    /// Whether all members are ready.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.report.head.ready >= self.report.head.replicas
+    }
+
+    /// A command of this program for the database, with its namespace. Each of `flags` has a leading space.
+    pub(super) fn command(&self, subcommand: &str, flags: &str) -> String {
+        let (name, namespace) = (self.workload.database_name(), &self.workload.meta.namespace);
+        crate::phrase::kubectl(&format!("stateful {subcommand} {{}}{flags} -n {{}}"), &[&name, namespace])
+    }
+
     /// The rows of the members that remain if the StatefulSet keeps its first `replicas` ordinals, including those of other StatefulSets.
     pub(super) fn remaining(&self, replicas: u32) -> impl Iterator<Item = &Row> {
         let end = self.workload.first_ordinal.saturating_add(replicas);

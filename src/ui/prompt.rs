@@ -60,8 +60,9 @@ impl Ui {
             return Ok(None);
         }
         let guard = CursorGuard(Term::stderr());
-        let question = self.begin_question(question);
-        match Input::<String>::new().with_prompt(question).allow_empty(true).interact_on(&guard.0) {
+        // The word may be as long as the name of a PV, so it gets its own line.
+        self.print_stderr(&(self.begin_question(question) + "\n"));
+        match Input::<String>::new().with_prompt("name").allow_empty(true).interact_on(&guard.0) {
             Ok(typed) => Ok(Some(typed.trim().to_owned())),
             Err(dialoguer::Error::IO(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
             Err(dialoguer::Error::IO(error)) => Err(error),

@@ -3,12 +3,12 @@
 use crate::phrase;
 use crate::plan::{Event, Goal, Plan, When};
 
-/// Describes an event: `1/2 scale from 3 to 2 replicas, 12s of 6m: pod/db-2 is terminating`.
+/// Describes an event: `1/2 scale from 3 to 2 replicas, 12s of 6m: pod/db-2 is terminating`. Only steps that were shown are `numbered`.
 #[must_use]
-pub fn line(event: &Event, plan: &Plan) -> String {
+pub fn line(event: &Event, plan: &Plan, numbered: bool) -> String {
     let step = |at: usize| {
         let effect = plan.steps.get(at).map(|step| step.effect.to_string()).unwrap_or_default();
-        format!("{}/{} {effect}", at + 1, plan.steps.len())
+        if numbered { format!("{}/{} {effect}", at + 1, plan.steps.len()) } else { effect }
     };
     match event {
         Event::Started { step: at } => step(*at),

@@ -15,7 +15,7 @@ pub fn refusal(refusal: &Refusal, screen: &Screen) -> String {
             ("  reason    ", Some(&objection.measured)),
             ("  rule      ", Some(&objection.rule)),
             ("  fix       ", objection.hint.as_ref()),
-            ("  or        ", allow.as_ref()),
+            (if objection.hint.is_some() { "  or        " } else { "  to force  " }, allow.as_ref()),
         ];
         if !out.is_empty() {
             out.push('\n');

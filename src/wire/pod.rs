@@ -268,7 +268,12 @@ fn container_state(raw: ContainerStatus, init: bool) -> model::ContainerState {
 
 impl From<Container> for model::ContainerSpec {
     fn from(raw: Container) -> Self {
+        // Start scripts of Galera have their option for the first start.
+        let is_forcing =
+            |word: &String| word.contains("-force-new-cluster") || word.replace('_', "-") == "--wsrep-new-cluster";
         Self {
+            forces_new_cluster: raw.command.iter().chain(&raw.args).any(is_forcing)
+                || raw.env.iter().any(|variable| variable.name.ends_with("_NEW_CLUSTER")),
             name: raw.name.into(),
             image: raw.image,
             ports: raw.ports.iter().filter_map(|port| u16::try_from(port.container_port).ok()).collect(),

@@ -59,7 +59,7 @@ async fn an_effect_is_not_repeated_while_it_is_unknown_whether_it_was_applied() 
     cluster.hides_pods.set(true);
     let on_event = |event: Event| {
         if let Event::Waiting { why, since, .. } = event {
-            assert!(why.contains("cannot determine whether the step was applied"), "{why}");
+            assert!(why.contains("checking whether the step is needed"), "{why}");
             cluster.hides_pods.set(since.as_secs() < 20);
         }
     };

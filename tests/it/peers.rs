@@ -181,7 +181,7 @@ fn a_ring_during_a_decommission() {
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  unknown: not reported by ca-2
       rollout   complete; pdb/ca allows 1 disruption
-      safe      unknown which pods are safe to stop: cluster role unknown (no
+      pods      unknown which pods are safe to stop: cluster role unknown (no
                 response within 5s)
 
     POD    READY   ROLE   SHARE       SESSIONS   PVC         SAFE
@@ -222,7 +222,7 @@ fn a_ring_after_a_decommission() {
       network   ordinals 1-3, service/ca: 3/3 names resolve
       sessions  9 open
       rollout   complete; pdb/ca allows 1 disruption
-      safe      safe to stop: ca-3
+      pods      safe to stop: ca-3
 
     POD    READY   ROLE             SHARE       SESSIONS   PVC         SAFE
     ca-1   yes     UN               39.23 MiB   3 (?)      data-ca-1   no (1,2)
@@ -295,7 +295,7 @@ fn a_cluster_with_relocating_shards() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  unknown: not reported by os-2
       rollout   complete; pdb/os allows 1 disruption
-      safe      unknown which pods are safe to stop: cluster role unknown (no
+      pods      unknown which pods are safe to stop: cluster role unknown (no
                 response within 5s)
 
     POD   READY  ROLE     SHARE                   SESSIONS  PVC        SAFE
@@ -333,7 +333,7 @@ fn a_cluster_with_a_node_down() {
       network   ordinals 1-3, service/os: 3/3 names resolve
       sessions  unknown: not reported by os-3
       rollout   complete; pdb/os allows 1 disruption
-      safe      unknown which pods are safe to stop: cluster role unknown (no
+      pods      unknown which pods are safe to stop: cluster role unknown (no
                 response within 5s)
 
     POD    READY   ROLE      SHARE      SESSIONS   PVC         SAFE
@@ -371,7 +371,7 @@ fn a_cluster_without_a_quorum() {
                 volume; PVCs kept on scale-down and deletion
       network   ordinals 1-3, service/os: 3/3 names resolve
       rollout   complete; pdb/os allows 1 disruption
-      safe      unknown which pods are safe to stop: cluster role unknown (no
+      pods      unknown which pods are safe to stop: cluster role unknown (no
                 response within 5s)
 
     POD    READY   ROLE        SESSIONS   PVC         SAFE

@@ -96,7 +96,7 @@ fn plan(cluster: &FakeCluster, command: Command) -> Plan {
         Command::Failover(_) => promote(SwitchoverPath::Auto, Some(AcceptedLoss::Confirm)),
         Command::Copy(member) => planner::migrate(&situation, &member.into(), &migration, id, now),
         Command::Reattach => planner::migrate(&situation, &"db-0".into(), &migration, id, now),
-        Command::Finish(_) => planner::finish(&situation, &"db-0".into(), &[], id, now),
+        Command::Finish(_) => planner::finish(&situation, &"db-0".into(), &["diverged".to_owned()], id, now),
         Command::PipeToNewPod => promote(Safe, None).map(|plan| {
             let Effect::Pipe { from, description, .. } = plan.steps[1].effect.clone() else { panic!("{plan:?}") };
             let (container, operation) = (from.container.clone(), from.operation.clone());

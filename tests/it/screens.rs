@@ -145,8 +145,8 @@ fn a_broken_database_at_80_columns() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
       sessions  unknown: not reported by db-0
-      rollout   revision 6d5f8b7c9 complete; pdb/db allows no disruption
-      safe      no pod is safe to stop
+      rollout   revision 6d5f8b7c9 up to date; pdb/db allows no disruption
+      pods      no pod is safe to stop
 
     POD   READY        ROLE     LAG      SESSIONS  PVC        NODE    SAFE
     db-0  terminating  unknown  unknown  unknown   data-db-0  node-1  no (1,2)
@@ -186,8 +186,8 @@ fn a_broken_database_in_colour() {
     ^[2m  storage   ^[0mfast-local, pinned to nodes; PVCs kept on scale-down and deletion
     ^[2m  network   ^[0mordinals 0-2, service/db: 2/3 names resolve
     ^[2m  sessions  ^[0munknown: not reported by db-0
-    ^[2m  rollout   ^[0mrevision 6d5f8b7c9 complete; pdb/db allows no disruption
-    ^[2m  safe      ^[0mno pod is safe to stop
+    ^[2m  rollout   ^[0mrevision 6d5f8b7c9 up to date; pdb/db allows no disruption
+    ^[2m  pods      ^[0mno pod is safe to stop
 
     ^[2mPOD^[0m   ^[2mREADY^[0m        ^[2mROLE^[0m     ^[2mLAG^[0m      ^[2mSESSIONS^[0m  ^[2mPVC^[0m        ^[2mNODE^[0m    ^[2mSAFE^[0m
     db-0  ^[31mterminating^[0m  ^[38;5;136munknown^[0m  ^[2munknown^[0m  ^[2munknown^[0m   data-db-0  node-1  ^[38;5;136mno (1,2)^[0m
@@ -225,8 +225,8 @@ fn a_broken_database_with_everything() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 2/3 names resolve
       sessions  unknown: not reported by db-0
-      rollout   revision 6d5f8b7c9 complete; pdb/db allows no disruption
-      safe      no pod is safe to stop
+      rollout   revision 6d5f8b7c9 up to date; pdb/db allows no disruption
+      pods      no pod is safe to stop
 
     POD    READY         ROLE      LAG       POSITION    TIMELINE   SESSIONS   PVC         CLASS        ACCESS   RECLAIM   USED          SIZE   PV                                         NODE     ZONE   IP           DNS                REVISION       RESTARTS   SAFE
     db-0   terminating   unknown   unknown   -           -          unknown    data-db-0   fast-local   RWO      Delete    unknown       20Gi   pvc-93651c5a-7b1e-4f5e-9a43-2f1d1c0c7a11   node-1   a      10.42.0.10   -                  db-6d5f8b7c9   0          no (1,2)
@@ -434,8 +434,8 @@ fn text_from_the_cluster_cannot_control_the_terminal() {
       storage   fast-local, pinned to nodes; PVCs kept on scale-down and deletion
       network   ordinals 0-2, service/db: 3/3 names resolve
       sessions  16 open, 3 active
-      rollout   revision 6d5f8b7c9 complete; pdb/db allows 1 disruption
-      safe      safe to stop: db-1 or db-2, one at a time
+      rollout   revision 6d5f8b7c9 up to date; pdb/db allows 1 disruption
+      pods      safe to stop: db-1 or db-2, one at a time
 
     POD   READY   ROLE     LAG      SESSIONS  PVC        USED  NODE    SAFE
     db-0  yes     primary  -        12 (3)    data-db-0  12%   node-1  no (1)

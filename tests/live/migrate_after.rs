@@ -104,7 +104,7 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_source();
     assert_eq!(of.volumes(), before);
-    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
+    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "diverged"]);
     proves(
         "35: while one of two PVCs is not rebound, the member is not scheduled; undo gives it both old volumes again",
     );
@@ -131,7 +131,7 @@ fn it_does_not_start_on_the_target(of: &Move<'_>) {
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
     let refused = of.recover("undo");
-    assert!(refused.code == 4 && refused.stderr.contains("migrate web-0 back with `migrate`"), "{refused:?}");
+    assert!(refused.code == 4 && refused.stderr.contains("stateful migrate web-0 --to"), "{refused:?}");
     of.kubectl(&["wait", "pod/web-0", "--for=jsonpath={.status.phase}=Running"]);
     of.exec("echo there >/data/written-there");
     of.namespace.stateful(&["undo", "web", "--yes", "--take-over", "--abandon"]).ok();
@@ -143,7 +143,7 @@ fn it_does_not_start_on_the_target(of: &Move<'_>) {
     of.assert_on_source();
     assert_eq!(of.exec("cat /data/written-there"), "there\n");
     of.exec("rm /data/not-on-*");
-    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
+    of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "diverged"]);
     proves("30: a member that does not start on the target can be migrated back with its new data");
 }
 

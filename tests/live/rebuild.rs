@@ -17,7 +17,7 @@ pub(crate) fn rebuild(namespace: &Namespace, pod: &str, flags: &[&str]) {
     let done = namespace.changes(&[&["rebuild", pod, "--yes"], flags].concat());
     assert_ne!(namespace.volume_of(&claim), old);
     assert_eq!(state_of(&old), "Released Retain");
-    namespace.changes(&["rebuild", pod, "--finish", "--yes"]);
+    namespace.changes(&[&["rebuild", pod, "--finish", "--yes"], flags].concat());
     assert_eq!(state_of(&old), "");
     proves(done.stdout.trim());
 }
@@ -90,7 +90,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     let refused = namespace.stateful(&back);
     assert!(refused.code == 4 && refused.stderr.contains("redis-2 is the primary"), "{refused:?}");
     proves("a rebuild is not undone if the member has become the primary");
-    namespace.changes(&["migrate", "redis-2", "--finish", "--yes"]);
+    namespace.changes(&["migrate", "redis-2", "--finish", "--yes", "--allow", "diverged"]);
     assert_eq!(state_of(&old), "");
     let refused = namespace.stateful(&back);
     assert!(refused.code == 4 && refused.stderr.contains(&format!("pv/{old} was deleted")), "{refused:?}");

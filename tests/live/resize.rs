@@ -116,7 +116,7 @@ fn a_resize_survives_admission_control_and_its_snapshots_can_be_restored() {
     shell("printf after >/data/file");
     let output = stopped.combined();
     let printed = |word: &str| output.split('`').find(|part| part.contains(word)).expect("the way back");
-    run("sh", &["-c", &format!("{} --allow no-drain --yes", printed("--to-zero"))]).ok();
+    run("sh", &["-c", printed("--replicas 0")]).ok();
     namespace.kubectl(&["delete", "pvc", "--all"]).ok();
     run("sh", &["-c", printed("kubectl create -f")]).ok();
     namespace.start(&manifest("2Gi"), "q", 2);

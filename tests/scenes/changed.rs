@@ -12,7 +12,7 @@ const SCALE_DOWN: [&str; 6] = ["scale-down", "q", "--by", "1", "--allow", "no-dr
 fn outdated_plan_must_be_confirmed_again() {
     let scene = Scene::new("q", "busybox:1.37", 3);
     let running = scene.start_on_terminal(&SCALE_DOWN);
-    running.wait_for_text("run this 1 step on statefulset/q in namespace shop?");
+    running.wait_for_text("run this step on statefulset/q in namespace shop?");
     scene.patch("statefulsets/q", json!({"spec": {"replicas": 4}}));
     running.send_keys("y\r");
     running.wait_for_text("replicas is 4, not 3");
@@ -34,7 +34,7 @@ fn outdated_plan_must_be_confirmed_again() {
 fn statefulset_that_another_user_has_scaled_down_is_not_changed() {
     let scene = Scene::new("q", "busybox:1.37", 3);
     let running = scene.start_on_terminal(&SCALE_DOWN);
-    running.wait_for_text("run this 1 step on");
+    running.wait_for_text("run this step on");
     scene.patch("statefulsets/q", json!({"spec": {"replicas": 1}}));
     running.send_keys("y\r");
     let output = running.wait().expect_exit(4);

@@ -50,10 +50,13 @@ fn assert_runs_on(scene: &Scene, node: &str, output: &Output) {
     });
 }
 
-/// Returns what `migrate --finish` reports about the retained volumes.
+/// Returns what `migrate --finish` reports about the retained volumes. Data that may exist nowhere else needs an override.
 #[track_caller]
 fn retained(scene: &Scene) -> Output {
-    scene.run(&["migrate", "db-0", "--finish", "--dry-run"]).expect_exit(0)
+    let plan = scene.run(&["migrate", "db-0", "--finish", "--dry-run", "--allow", "diverged"]).expect_exit(0);
+    let may_be_needed = plan.contains("may lack") || plan.contains("could not be read");
+    scene.run(&["migrate", "db-0", "--finish", "--dry-run"]).expect_exit(if may_be_needed { 4 } else { 0 });
+    plan
 }
 
 fn remove_taints_and_cordons(scene: &Scene) {

@@ -89,7 +89,7 @@ fn a_resize_changes_only_the_sizes_and_keeps_the_history() {
     assert_eq!((manifest(&scene), requested(&scene)), (before.replace("10Gi", "20Gi"), vec![json!("20Gi"); 4]));
     assert!(scene.changes()[0].contains("data-q-2"));
     assert!(scene.cluster(|cluster| !json!(cluster.all("configmaps")).to_string().contains("hunter2")));
-    assert!(scene.run(&RESIZE).expect_exit(0).contains("nothing to do"));
+    assert!(scene.run(&RESIZE).expect_exit(0).contains("nothing left to do"));
     assert!(scene.run(&["undo", "q", "--yes"]).expect_exit(4).contains("was recreated"));
     scene.run(&["resize", "q", "--size", "30Gi", "--yes"]).expect_exit(0);
     assert_eq!(scene.run(&["history", "q"]).stdout.matches("expand volumes").count(), 2);
@@ -349,4 +349,17 @@ fn nothing_changes_before_all_snapshots_are_ready() {
         }
         assert!(running.wait().expect_exit(0).contains("return to the snapshots") && scene.changes().len() > 3);
     }
+}
+
+#[test]
+fn resumed_snapshots_are_not_reported_as_the_whole_change() {
+    let scene = with_larger_revision();
+    add_snapshot_class(&scene);
+    let running = scene.start(&[&RESIZE[..], &["--snapshot"]].concat());
+    running.wait_for_text("is not ready");
+    running.interrupt().expect_exit(130);
+    for name in scene.names("volumesnapshots") {
+        scene.patch(&format!("volumesnapshots/{name}"), json!({"status": {"readyToUse": true}}));
+    }
+    assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(5).contains("has not started"));
 }

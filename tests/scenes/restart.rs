@@ -86,7 +86,7 @@ fn a_restart_evicts_each_pod_once_and_changes_nothing_else() {
     scene.run(&RESTART).expect_exit(0);
     assert_eq!((replaced(&scene), scene.changes().len()), (["q-2", "q-1", "q-0"].map(String::from).to_vec(), 3));
     assert!(scene.run(&["undo", "q", "--yes"]).expect_exit(4).contains("cannot be undone"));
-    assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(0).contains("nothing to do"));
+    assert!(scene.run(&["resume", "q", "--yes"]).expect_exit(0).contains("nothing left to do"));
     scene.run(&["restart", "q-1", "--allow", "unknown-role", "--yes"]).expect_exit(0);
     assert_eq!(replaced(&scene)[3..], ["q-1"]);
 }
@@ -345,10 +345,10 @@ fn no_member_is_restarted_with_a_template_that_may_reset_its_role() {
     data["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = json!("other");
     scene.patch("controllerrevisions/two", json!({"data": data}));
     scene.patch("statefulsets/db", data);
-    assert!(scene.run(&["rollout", "db", "--yes"]).expect_exit(4).contains("db-2 may restart without its role"));
+    assert!(scene.run(&["rollout", "db", "--yes"]).expect_exit(4).contains("the new template may change"));
     scene.patch("statefulsets/db", json!({"spec": {"replicas": 1}}));
     let alone = scene.run(&["rollout", "db", "--allow", "downtime", "--yes"]).expect_exit(4);
-    assert!(alone.contains("db-0 may restart without its role"), "{alone:?}");
+    assert!(alone.contains("the new template may change"), "{alone:?}");
 }
 
 #[test]
@@ -376,4 +376,42 @@ fn the_primary_of_mongodb_steps_down_before_its_restart() {
     scene.run(&["restart", "orders-mongo", "--unverified", "--yes"]).expect_exit(0);
     let evicted: Vec<String> = replaced(&scene);
     assert_eq!((evicted.last().unwrap().as_str(), evicted.len(), *primary.lock().unwrap()), ("orders-mongo-0", 3, 1));
+}
+
+#[test]
+fn a_revision_does_not_spread_to_a_member_that_has_failed_since_its_canary() {
+    for (failed_at, exit_code) in [("2026-01-02T00:00:00Z", 0), ("2026-01-03T00:00:05Z", 4)] {
+        let scene = changed_template();
+        scene.cluster(|cluster| cluster.remove("pods/q-2"));
+        scene.patch("pods/q-2", json!({"metadata": {"creationTimestamp": "2026-01-03T00:00:00Z"}}));
+        fail_to_pull(&scene, "q-0");
+        let status = json!({"conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": failed_at}]});
+        scene.patch("pods/q-0", json!({"metadata": {"creationTimestamp": "2026-01-01T00:00:00Z", "labels": {"controller-revision-hash": "one"}}, "status": status}));
+        let output = scene.run(&["rollout", "q", "--dry-run", "--allow", "unknown-role"]).expect_exit(exit_code);
+        assert_eq!(output.contains("q-0 has failed since q-2 started"), exit_code == 4);
+    }
+}
+
+#[test]
+fn no_member_is_restarted_with_an_option_that_forces_a_new_cluster() {
+    for (field, value) in
+        [("args", json!(["--force-new-cluster"])), ("env", json!([{"name": "ETCD_FORCE_NEW_CLUSTER"}]))]
+    {
+        let scene = three_members();
+        let mut template = scene.object("statefulsets/q")["spec"]["template"].take();
+        template["spec"]["containers"][0][field] = value;
+        scene.patch("statefulsets/q", json!({"spec": {"template": template}}));
+        let refused = scene.run(&["restart", "q", "--dry-run", "--allow", "unknown-role"]).expect_exit(4);
+        assert!(refused.contains("new-cluster option"));
+    }
+}
+
+#[test]
+fn a_changed_command_needs_an_override_in_any_cluster() {
+    let scene = changed_template();
+    let mut data = scene.object("controllerrevisions/two")["data"].take();
+    data["spec"]["template"]["spec"]["containers"][0]["command"] = json!(["other"]);
+    scene.patch("controllerrevisions/two", json!({"data": data}));
+    scene.run(&["rollout", "q", "--dry-run", "--allow", "unknown-role"]).expect_exit(4);
+    scene.run(&["rollout", "q", "--dry-run", "--allow", "unknown-role,role-reset"]).expect_exit(0);
 }

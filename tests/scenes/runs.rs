@@ -141,7 +141,7 @@ fn volume_retained_for_a_removed_member_is_reported_and_can_be_deleted() {
     scene.add(
         "persistentvolumes",
         json!({
-            "metadata": {"name": "old", "labels": {"kubectl-stateful.io/retained-for": "shop.q-2"}},
+            "metadata": {"name": "old", "labels": {"kubectl-stateful.io/retained-for": "shop.q-2", "kubectl-stateful.io/retained-data": "copy"}},
             "spec": {"claimRef": claim, "persistentVolumeReclaimPolicy": "Retain"}, "status": {"phase": "Released"},
         }),
     );

@@ -139,8 +139,8 @@ impl Cluster {
             }
             Stage::Finalize => {
                 complete!(self.rebind_claims(context, Direction::ToNew));
-                let data =
-                    if context.plan.allows("diverged") { RetainedData::Unique } else { RetainedData::Superseded };
+                let may_lack_data = context.plan.allows("diverged") || context.plan.allows("own-writes");
+                let data = if may_lack_data { RetainedData::Unique } else { RetainedData::Superseded };
                 self.retain_old_volumes(context, data).await?;
                 self.finalize(context).await?;
                 self.keep_cordon(context).await?;

@@ -46,9 +46,10 @@ impl Change<'_> {
             let _ = self.context.ui.print(&(json::escaped(&line) + "\n"));
             return;
         }
-        let line = event::line(event, plan);
+
         // A rolling restart has one line for each run.
         let is_brief = plan.part_of.is_some() && self.args.detail() == plan::Detail::Effect;
+        let line = event::line(event, plan, !is_brief);
         match event {
             Event::Done { .. } if is_brief => {}
             Event::Done { step, .. } => progress.suspend(|| {

@@ -53,7 +53,7 @@ impl Rolling<'_> {
         })?;
         let set = self.workload(&snapshot)?;
         if actions.is_empty() {
-            ui.status(&format!("{}: nothing to do; {}", set.database_display(), self.state(&snapshot)?));
+            ui.status(&format!("{}: nothing left to do; {}", set.database_display(), self.state(&snapshot)?));
             return Ok(());
         }
         let mut outline = self.outline(&snapshot, &actions, findings).await?;
@@ -61,9 +61,7 @@ impl Rolling<'_> {
             Some(first) => change.plan_snapshots(first).await?,
             None => None,
         };
-        outline
-            .actions
-            .splice(..0, snapshots.clone().map(|plan| view::restart::Action::of(Plan { notes: Vec::new(), ..plan })));
+        outline.actions.splice(..0, snapshots.clone().map(view::restart::Action::of));
         let Some(consent) = self.confirm(&outline, journals).await? else { return Ok(()) };
         // Without a prompt or a wait, the snapshot is still current.
         let snapshot = Some(snapshot).filter(|_| matches!(consent, Consent::Flag) && snapshots.is_none());
@@ -182,9 +180,14 @@ impl Rolling<'_> {
             set.database_display(),
             set.meta.namespace,
         );
+        let situation = self.input.situation(snapshot, self.criteria)?;
+        let order = if situation.is_ready() { "" } else { "pods that are down are replaced first; then " };
         let notes = [
-            (members > 1).then(|| "one member is down at a time, and is in sync before the next".to_owned()),
-            (members > 0 && kind == RestartKind::Expansion)
+            (members > 1).then(|| format!("{order}one member is down at a time, and is in sync before the next")),
+            (members > 0 && kind.is_rollout()).then(|| "variables, arguments, scripts and images are not judged: one that changes a data directory or a role can lose data".to_owned()),
+situation.restart_note().filter(|_| members > 0 && kind != RestartKind::Migration),
+            (members > 0 && kind == RestartKind::Migration).then(|| "while a member is down, a taint keeps new pods off its node; after its restart, only another migration goes back".to_owned()),
+(members > 0 && kind == RestartKind::Expansion)
                 .then(|| "the file systems have not grown while they are mounted".to_owned()),
             (!kind.is_rollout() && storage.is_none()).then(|| "the template is not changed".to_owned()),
             (kind == RestartKind::Canary).then(|| "other pods keep their revision until the next `rollout`".to_owned()),

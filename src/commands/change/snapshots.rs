@@ -17,10 +17,8 @@ impl Change<'_> {
         if !self.snapshot {
             return Ok(None);
         }
-        let mut claims = plan.claims.clone();
-        if let (Goal::Migrate { pod, .. }, None) = (&plan.goal, &plan.part_of) {
-            claims.retain(|claim| claim.name.ends_with(&format!("-{pod}")));
-        }
+        // Of all members, also if one is changed: a snapshot has a role, and may be a second primary beside newer volumes.
+        let claims = plan.claims.clone();
         let refuse = |why: String| {
             Failure::new(FailureKind::Refused, format!("nothing was changed: {why}"))
                 .hint("take a backup in another way, and omit --snapshot")
@@ -40,23 +38,28 @@ impl Change<'_> {
         let id = run_id(plan.made_at - SignedDuration::from_millis(1));
         let namespace = &plan.workload.namespace;
         let select = |verb: &str| kubectl("{} volumesnapshots -l {}={} -n {}", &[&verb, &HELPER_LABEL, &id, namespace]);
-        let notes = vec![
+        let sets: Vec<String> = plan
+            .statefulsets()
+            .map(|set| kubectl("scale statefulset {} --replicas 0 -n {}", &[&set.name, namespace]))
+            .collect();
+        let interim_notes = vec![
             "if `undo` is not enough, return to the snapshots, with their roles and without later writes:".to_owned(),
-            format!(
-                "1. `{}`",
-                kubectl("stateful scale-down {} --replicas 0 --to-zero -n {}", &[&plan.workload.name, namespace])
-            ),
+            format!("1. `{}`", sets.join(" && ")),
             format!("2. delete {names}; a PV survives only with reclaim policy Retain"),
             format!(
-                "3. `{} -o jsonpath='{}' | {}`",
+                "3. restore the PVCs: `{} -o jsonpath='{}' | {}`",
                 select("get"),
                 r"{..kubectl-stateful\.io/restore}",
                 kubectl("create -f - -n {}", &[namespace])
             ),
-            "4. scale up again".to_owned(),
-            format!("the snapshots are kept until `{}`", select("delete")),
+            "4. scale up with `kubectl scale`; members without a snapshot must be re-cloned".to_owned(),
+            format!(
+                "5. `{}` shows whether a Service must select another pod",
+                kubectl("stateful status {} -n {}", &[&plan.workload.name, namespace])
+            ),
         ];
+        let notes = vec![format!("the snapshots are kept until `{}`", select("delete"))];
         let summary = "each snapshot is crash-consistent, but they are not from the same instant".to_owned();
-        Ok(Some(Plan { summary, notes, ..plan.sibling(id, Goal::Snapshot, vec![step]) }))
+        Ok(Some(Plan { summary, notes, interim_notes, ..plan.sibling(id, Goal::Snapshot, vec![step]) }))
     }
 }

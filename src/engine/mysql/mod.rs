@@ -45,6 +45,10 @@ pub(super) const MYSQL: Engine = Engine {
     read,
     removal: RemovalMethod::Steps(removal::removal, removal::judge),
     resync: Resync::Planned(rebuild::rebuild),
+    // Listing the tables by storage engine opens all their files.
+    restart_note: Some(
+        "a restart EMPTIES tables with ENGINE=MEMORY, which can stop replication, and reverts SET GLOBAL, also of read_only",
+    ),
     promoter: Some(Promoter {
         judge: promotion::judge,
         measure_data_loss: promotion::measure_data_loss,

@@ -13,9 +13,14 @@ pub(super) fn rebuild(answers: &ProbeAnswers<'_>, request: &RebuildRequest<'_>) 
         others.iter().any(|one| one.id.to_string() == origin || one.variable("server_uuid") == Some(origin))
     };
     if others.iter().flat_map(origins).all(is_other) {
-        return Rebuild::by_template(
-            "starts a new, writable database unless its template clones or replicates the others",
-        );
+        let is_purged = others
+            .iter()
+            .any(|one| one.is_writable && one.logs.first().is_none_or(|(name, _)| !name.ends_with(".000001")));
+        return Rebuild::by_template(if is_purged {
+            "gets no data unless its template clones another member: the first binary log of the primary is purged"
+        } else {
+            "starts a new, writable database unless its template clones or replicates the others"
+        });
     }
     let measured =
         format!("{} may have been the primary, and would skip its own transactions in the binary log", request.name);

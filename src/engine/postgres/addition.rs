@@ -128,6 +128,8 @@ fn check_clones(launch_settings: &[String]) -> Option<Objection> {
     (!clones).then(|| {
         let measured = "nothing shows that the pod template clones the primary";
         let rule = "on an empty volume, the image runs `initdb` and starts a second primary";
-        Objection::new("newCluster", ObjectionKind::Permanent, measured, rule).allow(SELF_JOIN)
+        Objection::new("newCluster", ObjectionKind::Permanent, measured, rule)
+            .hint("scripts are not read: check that one runs `pg_basebackup` on an empty volume, then override")
+            .allow(SELF_JOIN)
     })
 }

@@ -1,6 +1,7 @@
 //! Whether a member can start with an empty or outdated volume without a loss of data.
 
 use super::removal::{check_no_cascade, replicating_check};
+
 use super::topology::{ProbedPod, is_cluster};
 use crate::engine::removal::no_resync;
 use crate::engine::{ProbeAnswers, Rebuild, RebuildRequest};
@@ -34,7 +35,7 @@ pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Resul
     match masters.as_slice() {
         [master] if master.pod == *name => {
             Err(no_resync(format!("{name} is the master: the other members replicate from it"))
-                .hint("promote another member first: `kubectl stateful promote`"))
+                .hint("promote another member first"))
         }
         [_] => check_no_cascade(answers, name).map_or_else(|| Ok(replicating_check(name)), Err),
         [] => Err(no_resync("no member is known to be the master")),
@@ -45,6 +46,13 @@ pub(super) fn resynced_when(answers: &ProbeAnswers<'_>, name: &PodName) -> Resul
 /// A master that restarts has only what it had saved, and its replicas discard everything else when they resync from it.
 pub(super) fn restart_risk(answers: &ProbeAnswers<'_>, name: &PodName) -> Option<String> {
     let mut others = ProbedPod::all(answers.pods, answers.outputs);
+    // Its settings may be only in memory, or its ConfigMap may have changed.
+    let own = others.iter().find(|probed| probed.name() == name.as_str() && probed.is_master());
+    if own.and_then(ProbedPod::server).is_some_and(|server| server.followers.is_empty()) {
+        return Some(format!(
+            "{name} has no replica, and starts empty if its configuration has another appendonly or dir than it runs with"
+        ));
+    }
     others.retain(|probed| probed.name() != name.as_str());
     let has_lost_its_master = |probed: &ProbedPod<'_>| {
         probed.server().and_then(|server| server.upstream.as_ref()).is_some_and(|upstream| !upstream.is_up)

@@ -146,7 +146,7 @@ fn steps(
     }
     // The swap reads the pod itself, between its requests. It may be the only way out, so it needs no more than the ordinal.
     let exists = Check::MinReplicas { are: member.row.ordinal.saturating_sub(situation.workload.first_ordinal) + 1 };
-    steps.push(Step { requires: vec![exists], ..swap_step(relocation, limit) });
+    steps.push(Step { requires: vec![exists], ..swap_step(situation, relocation, limit) });
     steps.push(stage_step(
         Stage::UnblockNode,
         relocation,
@@ -201,10 +201,19 @@ pub(super) fn stage_step(stage: Stage, relocation: &Relocation, undo: Undo, time
 }
 
 /// Binds the PVCs to the new volumes. This is the point of no return: once the member is scheduled on the target node, it may write there.
-fn swap_step(relocation: &Relocation, timeout: Timeout) -> Step {
+fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeout) -> Step {
     let member = &relocation.member;
-    let target = relocation.required_node().map_or_else(|| "the new volume".to_owned(), |node| node.0);
-    let why = format!("migrate {member} back with `migrate`, because its new data exists only on {target}");
+    let why = match relocation.required_node().filter(|_| !relocation.is_in_place()) {
+        Some(target) => {
+            let (source, namespace) = (&relocation.source.node.name, &situation.workload.meta.namespace);
+            let back = kubectl(
+                "uncordon {} && kubectl stateful migrate {} --to {} -n {}",
+                &[source, member, source, namespace],
+            );
+            format!("new data exists only on {target}: migrate {member} back with `{back}`")
+        }
+        None => format!("new data exists only on the new volume: migrate {member} back with its old class and size"),
+    };
     let mut step = stage_step(Stage::Swap, relocation, Undo::NotNeeded { why: String::new() }, timeout);
     step.ensures.push(Check::ScheduledOn {
         pod: member.clone(),

@@ -61,7 +61,7 @@ pub fn finish(
         objections.push(Objection::new("notReady", ObjectionKind::Transient, format!("{member} is not ready"), rule));
     }
     // A rebuilt member can be ready without its data.
-    if let Some(Verdict::NotYet { why, .. } | Verdict::Broken { why }) =
+    if let Some(Verdict::NotYet { why, .. } | Verdict::Broken { why } | Verdict::Unknown { why }) =
         row.filter(|row| row.state == PodState::Ready && !retained.is_empty()).map(|_| has_rejoined(situation, member))
     {
         objections.push(Objection::new("notReady", ObjectionKind::Transient, why, "the member must be in sync"));
@@ -92,6 +92,7 @@ pub fn finish(
         ));
     }
     objections.extend(check_last_copy(situation).filter(|_| !retained.is_empty()));
+    objections.extend(retained.iter().filter_map(|volume| check_redundant(situation, member, volume)));
     let objections = without_overridden(objections, allowed);
     if !objections.is_empty() {
         return Err(refused(objections));
@@ -112,6 +113,15 @@ fn check_last_copy(situation: &Situation<'_>) -> Option<Objection> {
     let finding = findings.find(|one| matches!(one.code, Code::VolumeLastCopy | Code::PrimaryRestartsEmpty))?;
     let rule = "the running members must have all data";
     Some(Objection::new("diverged", ObjectionKind::Permanent, finding.message.as_str(), rule).allow("diverged"))
+}
+
+fn check_redundant(situation: &Situation<'_>, member: &PodName, volume: &Volume) -> Option<Objection> {
+    RetainedData::of(volume, &situation.snapshot.volumes).may_be_only_copy().then(|| {
+        let measured = contents_note(situation, member, volume);
+        Objection::new("diverged", ObjectionKind::Permanent, measured, "its data must be known to exist elsewhere")
+            .hint("check that the database has all data, or back up the volume")
+            .allow("diverged")
+    })
 }
 
 /// What is on a volume, and how old it is.

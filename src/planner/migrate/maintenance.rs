@@ -3,8 +3,9 @@
 use super::MemberVolumes;
 use crate::analyze::report::PodState;
 use crate::engine::Maintenance;
-use crate::plan::{Check, Objection, Step, Undo};
+use crate::plan::{Check, Objection, RestartCheck, Step, Undo, Verdict};
 use crate::planner::Situation;
+use crate::planner::restart::has_rejoined;
 
 /// The engine's steps before and after the downtime of a member.
 pub(super) struct MaintenanceSteps {
@@ -24,8 +25,7 @@ impl MaintenanceSteps {
         let Maintenance { objections: _, mut before, rejoined_when, after } =
             situation.with_answers(|answers| (situation.engine.maintenance)(answers, &request));
         let healthy_when = all_healthy(situation, member);
-        // If the member was not ready before, the undo does not wait for it.
-        let healthy_after_undo = if member.row.state == PodState::Ready { healthy_when.clone() } else { Vec::new() };
+        let healthy_after_undo = healthy_after_undo(situation, member);
         let rejoined = match before.first_mut() {
             // The first step is undone last, so its undo waits for all members. They might not become ready before that undo.
             Some(Step { undo: Undo::Reverse(last), .. }) => {
@@ -55,6 +55,20 @@ impl MaintenanceSteps {
 pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Objection> {
     let request = situation.maintenance_request(&member.row.pod);
     situation.with_answers(|answers| (situation.engine.maintenance)(answers, &request)).objections
+}
+
+/// The checks at the end of an undo. It does not wait for a member that did not work before, and accepts one that was promoted meanwhile.
+pub(super) fn healthy_after_undo(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
+    let pod = &member.row.pod;
+    if member.row.state != PodState::Ready {
+        return Vec::new();
+    }
+    if situation.engine.promoter.is_none() {
+        return all_healthy(situation, member);
+    }
+    let in_sync =
+        (has_rejoined(situation, pod) == Verdict::Holds).then(|| Check::Restart(RestartCheck::Rejoined(pod.clone())));
+    std::iter::once(Check::Ready { ordinals: situation.workload.replicas }).chain(in_sync).collect()
 }
 
 /// Returns the checks that all members are ready and, if the engine reports it, have caught up.

@@ -214,7 +214,7 @@ fn restart_notes(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<S
     let empty_dirs = volumes
         .filter(|volume| volume.kind == EphemeralKind::EmptyDir)
         .map(|volume| format!("the data of {pod_name} in emptyDir {} is deleted with the pod", volume.name));
-    let mut notes: Vec<String> = empty_dirs.collect();
+    let mut notes: Vec<String> = empty_dirs.chain(situation.restart_note()).collect();
     if situation.workload.when_scaled == ClaimPolicy::Delete {
         notes.push("do not scale the StatefulSet during the migration: whenScaled is Delete".to_owned());
     }

@@ -65,7 +65,7 @@ pub(super) fn objections(
         objections.extend(check_pdbs(situation, member));
         objections.extend(check_recreated(member));
         objections.extend(check_safe_to_stop(situation, member, move_kind));
-        objections.extend(check_persistence(situation, &member.row.pod));
+        objections.extend(check_persistence(situation, &member.row.pod).filter(|_| !move_kind.is_rebuild));
     }
     without_overridden(objections, allowed)
 }
@@ -254,7 +254,7 @@ fn check_safe_to_stop(situation: &Situation<'_>, member: &MemberVolumes<'_>, mov
                 "save the writes of the wrong primary, and make it a replica first (standby.signal; `REPLICAOF` and `CONFIG REWRITE`)",
             ),
             // These cause downtime, but no data loss.
-            "primary" => objection.hint("run a switchover first: `kubectl stateful promote`").allow("downtime"),
+            "primary" => objection.hint(format!("run a switchover first: `{}`", situation.command("promote", ""))).allow("downtime"),
             "lastCopy" => objection.allow("downtime"),
             "quorum" if situation.engine.name == "generic" => objection.allow("downtime"),
             "roleReset" => objection.allow("role-reset"),

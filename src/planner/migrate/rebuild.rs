@@ -1,9 +1,9 @@
 //! Plans a rebuild: the member starts with empty volumes on its own node or another one, and resyncs from the other members.
 
 use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, stage_step, undo_by};
+use super::maintenance::healthy_after_undo;
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
-use super::{MemberVolumes, Migrate, MoveSteps, all_healthy, evict, restart_notes, stays_cordoned_note};
-use crate::analyze::report::PodState;
+use super::{MemberVolumes, Migrate, MoveSteps, evict, restart_notes, stays_cordoned_note};
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
 use crate::model::{Claim, Code, Known, Needs, Node, PodName, Role, Severity};
 use crate::phrase::{kubectl, list};
@@ -42,7 +42,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
     objections.extend(source_claims(situation, name).filter(|claim| claim.meta.deleting.is_some()).map(|claim| {
         let measured = format!("pvc/{} is terminating: it is deleted with its pod", claim.name());
         Objection::new("claim", ObjectionKind::Permanent, measured, HAS_COPY)
-            .hint("`status` shows how to keep its data")
+            .hint(format!("`{}` shows how to keep its data", situation.command("status", "")))
     }));
     let misrouted = situation.report.findings.iter().find(|one| one.code == Code::WritesToReplica);
     let routed = match clients::no_writes_routed(situation, name) {
@@ -151,9 +151,11 @@ pub(super) fn plan_rebuild(
         steps.push(add_taint_step(situation, member, Some(target.name())));
     } else if !node_off {
         // An undo returns a broken member to that state.
-        let works = member.row.state == PodState::Ready
-            && crate::planner::restart::has_rejoined(situation, &member.row.pod) == Verdict::Holds;
-        steps.extend(block_node_steps(&relocation, if works { all_healthy(situation, member) } else { Vec::new() }));
+        let works = crate::planner::restart::has_rejoined(situation, &member.row.pod) == Verdict::Holds;
+        steps.extend(block_node_steps(
+            &relocation,
+            if works { healthy_after_undo(situation, member) } else { Vec::new() },
+        ));
     }
     let first = steps.len();
     if !node_off {
@@ -255,7 +257,9 @@ fn notes(
         kubectl("stateful rebuild {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace]),
         kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
     )];
-    notes.push(format!("settings that only {pod_name} has on its volume, such as a replication delay, are not kept"));
+    notes.push(format!(
+        "settings that only {pod_name} has on its volume, such as read-only mode or a replication delay, are not kept"
+    ));
     if !is_cloned && situation.has_manual_roles() {
         notes.push(format!(
             "{pod_name} must start as a replica when its volumes are empty, which depends on its image and \
@@ -266,6 +270,7 @@ fn notes(
         notes.extend(taint_notes(situation, member));
     }
     if member.node.is_ready() {
+        notes.push("the taints only keep new pods off a node; running pods are not affected".to_owned());
         notes.extend(stays_cordoned_note(member));
     }
     notes.extend(current_primary(situation, member).map(|primary| {

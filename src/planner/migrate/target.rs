@@ -7,7 +7,8 @@ use crate::phrase::{agree, kubectl, list};
 use crate::plan::{Objection, ObjectionKind};
 use crate::planner::Situation;
 
-/// Chooses the target: the node given with `--to`, or the node with the fewest members. If nothing is copied, the scheduler chooses.
+/// Chooses the target: the node given with `--to`, or one with the fewest members, if possible without the primary.
+/// If nothing is copied, the scheduler chooses.
 pub(super) fn choose<'a>(
     situation: &'a Situation<'a>,
     member: &MemberVolumes<'_>,
@@ -40,7 +41,9 @@ pub(super) fn choose<'a>(
         return Ok(Destination::Node(node));
     }
     let eligible = fit::candidates(situation, member).into_iter();
-    let emptiest = eligible.min_by_key(|node| (members_on(situation, node), node.meta.name.clone()));
+    let has_primary =
+        |node: &Node| situation.topology.primaries().any(|one| situation.node_of(&one.pod) == Some(&node.name()));
+    let emptiest = eligible.min_by_key(|node| (members_on(situation, node), has_primary(node), node.meta.name.clone()));
     emptiest.map(Destination::Node).ok_or_else(|| fit::rejected_nodes(situation, member))
 }
 

@@ -15,7 +15,6 @@ use super::objections::{check_not_deleting, without_overridden};
 use super::{Promote, Refusal, Situation, candidates, resize};
 use crate::analyze::report::{PodState, Row};
 use crate::model::{Known, PodManagement, PodName, Resource, Role, SyncState};
-use crate::phrase::kubectl;
 use crate::plan::{
     ObjectRef, Objection, ObjectionKind, Plan, RestartCheck, RestartKind, Revert, RollingRestart, RunId, Verdict,
 };
@@ -149,8 +148,16 @@ pub fn select_pods(
     };
     let pods = situation.report.rows.iter().filter(is_selected).filter_map(|row| situation.pod(&row.pod));
     let pods = pods.map(|pod| ObjectRef::of(&pod.meta)).collect();
-    let rolling =
-        RollingRestart { kind, pods, revisions, revert, changes_startup: false, storage: None, step_timeout: None };
+    let rolling = RollingRestart {
+        kind,
+        pods,
+        revisions,
+        revert,
+        changes_startup: false,
+        last_promoted: None,
+        storage: None,
+        step_timeout: None,
+    };
     let mut restart = Restart { rolling, allowed: Vec::new() };
     if kind == RestartKind::Canary {
         let first = restart.pending(situation).first().map(|row| row.pod.clone());
@@ -191,6 +198,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
         rollout::unheld(situation, restart).is_empty() || objection.kind == ObjectionKind::Permanent
     };
     objections.extend(unhealthy.into_iter().filter(|objection| needs_health && applies(objection)));
+    objections.extend(safety::check_new_template(restart).filter(|_| !pending.is_empty()));
     for row in pending {
         let has_switchover = match switchover(situation, restart, row, is_healthy) {
             Some(Err(mut refused)) => {
@@ -352,9 +360,4 @@ fn no_switchover(primary: &Row) -> Objection {
     let measured = format!("a switchover from {} is refused, for the reasons above", primary.pod);
     let rule = "without one, there are no writes while the primary restarts";
     Objection::new("primary", ObjectionKind::Permanent, measured, rule).allow(safety::DOWNTIME)
-}
-
-/// A command of this program for the database, with its namespace.
-fn own_command(situation: &Situation<'_>, subcommand: &str, name: &dyn std::fmt::Display, flags: &str) -> String {
-    kubectl(&format!("stateful {subcommand} {{}}{flags} -n {{}}"), &[name, &situation.workload.meta.namespace])
 }

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::{Restart, own_command};
+use super::Restart;
 use crate::analyze::report::{Head, PodState, Row};
 use crate::model::{ContainerSpec, Phase, Pod, PodName, Resource, STRATEGY_ANNOTATION, UpdateStrategy, Workload};
 use crate::phrase::{kubectl, list};
@@ -100,7 +100,7 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
         }
         if Some(revision) != target(restart, set) && !is_reverted(restart, set) {
             let measured = format!("was changed to revision {revision} by another user or controller");
-            let hint = format!("continue with `{}`", own_command(situation, "rollout", &set.database_name(), ""));
+            let hint = format!("continue with `{}`", situation.command("rollout", ""));
             return Some(
                 refuse("changed", ObjectionKind::Permanent, &measured, "pods get only the planned revision")?
                     .hint(hint),
@@ -122,7 +122,36 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
         }
         check_same_revision(situation, restart, set)
     };
-    situation.sets.iter().filter_map(of_set).chain(check_downgrade(situation, restart)).collect()
+    situation
+        .sets
+        .iter()
+        .filter_map(of_set)
+        .chain(check_downgrade(situation, restart))
+        .chain(check_canary(situation, restart))
+        .collect()
+}
+
+/// Refuses if a member has failed after another one started with the new revision. Replacing it would count as a repair, and spread the cause.
+fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
+    let pods = || situation.report.rows.iter().filter_map(|row| situation.pod(&row.pod));
+    let is_canary = |pod: &&Pod| {
+        restart.rolling.pods.iter().all(|planned| planned.name != pod.meta.name)
+            && pod.revision() == target(restart, situation.set_of(&pod.meta.name)).map(String::as_str)
+    };
+    let mut failed = pods().filter(|pod| {
+        restart.rolling.kind.is_rollout() && restart.is_pending(situation, &pod.name()) && !pod.is_ready()
+    });
+    let (failed, canary) = failed.find_map(|pod| {
+        let (created, failed_at) = (pod.meta.created?, pod.condition("Ready")?.since?);
+        let mut canaries = pods().filter(is_canary);
+        Some((pod, canaries.find(|one| one.meta.created.is_some_and(|at| created < at && at <= failed_at))?))
+    })?;
+    let measured = format!("{} has failed since {} started with the new revision", failed.meta.name, canary.meta.name);
+    let objection =
+        Objection::new("canary", ObjectionKind::Permanent, measured, "the new revision must not harm other members");
+    Some(
+        objection.hint(format!("read the log of {}; --to-revision goes back", failed.meta.name)).allow("failed-canary"),
+    )
 }
 
 /// A restart must not roll out a template, nor run beside a rollout of the controller.
@@ -142,7 +171,7 @@ fn check_same_revision(situation: &Situation<'_>, restart: &Restart, set: &Workl
             measured,
             "a restart does not change the revision of a pod",
         )
-        .hint(format!("apply it with `{}`", own_command(situation, "rollout", &set.database_name(), "")))
+        .hint(format!("apply it with `{}`", situation.command("rollout", "")))
     })
 }
 
@@ -229,7 +258,7 @@ pub(super) fn is_updated(situation: &Situation<'_>, set: &Workload) -> Verdict {
     }
     let is_outdated = |pod: &&Pod| pod.meta.deleting.is_none() && pod.revision() != Some(&set.status.update_revision);
     situation.snapshot.pods_of(&[set]).into_iter().find(is_outdated).map_or(Verdict::Holds, |pod| {
-        let (name, rollout) = (&pod.meta.name, own_command(situation, "rollout", &set.database_name(), ""));
+        let (name, rollout) = (&pod.meta.name, situation.command("rollout", ""));
         Verdict::broken(format!("{name} has an old revision, and would restart whatever its role is: run `{rollout}`"))
     })
 }

@@ -1,6 +1,6 @@
 //! Reasons not to restart a member now.
 
-use super::{Restart, database_objections, is_primary, member, own_command, rollout};
+use super::{Restart, database_objections, is_primary, member, rollout};
 use crate::analyze::report::{Blocker, PodState, Row, Safe};
 use crate::analyze::{broken_reason, is_for_primary};
 use crate::model::{Code, Known, PodName, Role, SyncState};
@@ -76,7 +76,7 @@ pub(super) fn recheck(
 /// Objects to each member that is not ready and in sync.
 pub(super) fn check_members(situation: &Situation<'_>, restart: &Restart, except: Option<&PodName>) -> Vec<Objection> {
     let rule = "all members must be ready and in sync first";
-    let status = own_command(situation, "status", &situation.workload.database_name(), "");
+    let status = situation.command("status", "");
     // A comparison of two members does not show which one is wrong.
     let mut causes = situation.report.causes().filter(|_| situation.has_manual_roles());
     if let Some(split) = causes.find(|cause| matches!(cause.code, Code::TwoPrimaries | Code::SeparateCluster)) {
@@ -146,11 +146,11 @@ pub(super) fn check_start_script(
         let measured = format!("{} may restart without its role, data or clients: {why}", row.pod);
         Objection::new("roleReset", ObjectionKind::Permanent, measured, KEEPS_DATA).allow("role-reset")
     };
-    // In a larger cluster, the other members show that the first new pod has not rejoined.
-    let is_small = situation.report.rows.iter().filter(|row| row.wanted).count() < 3;
-    if restart.rolling.changes_startup && (has_manual_roles || is_small) {
-        return Some(refuse("the new template may change a command, a mount, a port or the data directory"));
+    let was_primary = row.role.value().is_none() && restart.rolling.last_promoted.as_ref() == Some(&row.pod);
+    if has_manual_roles && was_primary && !may_be_primary {
+        return Some(refuse("it was promoted last, and may start as a second primary"));
     }
+
     // `SAFE` has the risks of replicas in another StatefulSet than the primary.
     let is_beside_primary = primaries().any(|primary| set.ordinal_of(primary.pod.as_str()).is_some());
     let has_other_role = if may_be_primary { has_moved(situation, row) } else { is_first && is_beside_primary };
@@ -165,6 +165,21 @@ pub(super) fn check_start_script(
             .then_some("its template may be that of the replicas")?
     };
     Some(refuse(why).hint(declare_hint(set)))
+}
+
+/// Also applies if the cluster repairs a member by itself: one that has resynced outside of its PVC looks healthy.
+pub(super) fn check_new_template(restart: &Restart) -> Option<Objection> {
+    let measured = "the new template may change a command, a volume, a port or the data directory";
+    let objection = Objection::new(
+        "roleReset",
+        ObjectionKind::Permanent,
+        measured,
+        "each member must keep its data, role and clients",
+    );
+    restart
+        .rolling
+        .changes_startup
+        .then(|| objection.hint("check the differences above, then override, first with --canary").allow("role-reset"))
 }
 
 /// `SAFE` has no other reason for a primary than its role.
@@ -201,7 +216,8 @@ fn to_objection(situation: &Situation<'_>, row: &Row, blocker: &Blocker) -> Opti
         "backup" => (Transient, "a restart would abort it", None),
         _ => (Transient, needs_others, None),
     };
-    Some(Objection { allow, ..Objection::new(blocker.code, kind, format!("{}: {}", row.pod, blocker.why), rule) })
+    let hint = (blocker.code == "clusters").then(|| "if a new template has split a member off: save its writes, run `kubectl rollout undo`, and delete only its pod".to_owned());
+    Some(Objection { hint, allow, ..Objection::new(blocker.code, kind, format!("{}: {}", row.pod, blocker.why), rule) })
 }
 
 /// The checks of a member that is neither ready nor responds. It may be the primary, or may have been.
@@ -209,7 +225,7 @@ fn check_unresponsive(situation: &Situation<'_>, row: &Row) -> Vec<Objection> {
     let mut found = Vec::new();
     let findings = &situation.report.findings;
     for finding in findings.iter().filter(|one| matches!(one.code, Code::FormerPrimary | Code::PrimaryRestartsEmpty)) {
-        let status = own_command(situation, "status", &situation.workload.database_name(), "");
+        let status = situation.command("status", "");
         let objection = Objection::new("formerPrimary", ObjectionKind::Permanent, &finding.message, &finding.why);
         found.push(objection.hint(format!("`{status}` shows what to do first")));
     }

@@ -46,7 +46,7 @@ pub(super) fn write_details(out: &mut String, report: &Report, sets: &[Report], 
             ("managed", report.head.owner.as_ref().map(owner).unwrap_or_default()),
         ]);
     }
-    lines.extend(report.first_problem().map(|_| ("safe", report.head.verdict.replacen(&report.head.alarm, "", 1))));
+    lines.extend(report.first_problem().map(|_| ("pods", report.head.verdict.replacen(&report.head.alarm, "", 1))));
     for (label, body) in lines.iter().filter(|(_, body)| !body.is_empty()) {
         let prefix = format!("{:INDENT$}", format!("  {label}"));
         Paragraph { prefix: &prefix, prefix_style: DIM, body, body_style: PLAIN, indent: INDENT }.write(out, screen);
@@ -217,6 +217,7 @@ fn rollout(report: &Report) -> String {
     let mut parts = Vec::new();
     if head.replicas > 0 {
         parts.push(match &head.rollout {
+            Rollout::Complete if head.ready < head.replicas => "up to date".to_owned(),
             Rollout::Complete => "complete".to_owned(),
             Rollout::InProgress { updated } => progress(updated),
             Rollout::Stuck { updated, pod } => format!("stuck at {pod}, {}", progress(updated)),

@@ -21,7 +21,12 @@ struct Note<'a> {
 impl<'a> Notes<'a> {
     /// Collects the reasons of all rows, in reading order.
     pub(super) fn of(report: &'a Report) -> Self {
-        let explained = report.findings.iter().filter_map(|finding| finding.subject.strip_prefix("pod/")).collect();
+        // A merged finding has only its first pod as the subject.
+        let of_pods = || report.findings.iter().filter_map(|one| Some((one.subject.strip_prefix("pod/")?, one)));
+        let merged = of_pods().filter_map(|(_, one)| one.message.strip_prefix("pods ")).flat_map(|names| {
+            names.split([' ', ',']).take_while(|word| ["", "and"].contains(word) || word.contains('-'))
+        });
+        let explained = of_pods().map(|(pod, _)| pod).chain(merged).collect();
         let mut gathered = Self { notes: Vec::new(), explained };
         for row in &report.rows {
             for note in gathered.state_note(row).into_iter().chain(blocker_notes(row)) {

@@ -225,6 +225,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
         "Released".clone_into(&mut volume.phase);
         volume.phase_since = Some(cluster.snapshot.taken_at - jiff::SignedDuration::from_hours(3));
         volume.meta.labels.insert(RETAINED_LABEL.to_owned(), "shop.db-2".to_owned());
+        volume.meta.labels.insert(crate::model::RETAINED_DATA_LABEL.to_owned(), "copy".to_owned());
         cluster.snapshot.volumes.push(volume);
     };
     let end = |cluster: &TestCluster, member: &str| {
@@ -234,11 +235,7 @@ fn cleanup_deletes_only_the_old_volumes_of_the_member() {
     let plan = end(&cluster(kept), "db-2").unwrap();
     assert_eq!(plan.steps.iter().map(|step| step.effect.to_string()).collect::<Vec<_>>(), ["delete pv/pv-old"]);
     assert!(matches!(plan.steps[0].undo, Undo::Impossible { .. }));
-    assert!(
-        plan.interim_notes[0].ends_with("its current volume may lack; it has been unused for 3h"),
-        "{:?}",
-        plan.notes
-    );
+    assert!(plan.interim_notes[0].ends_with("copy of the data of db-2; it has been unused for 3h"), "{:?}", plan.notes);
     let orphaned = cluster(|cluster| {
         kept(cluster);
         cluster.snapshot.nodes.retain(|node| node.meta.name != "node-1");
