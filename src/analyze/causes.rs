@@ -148,7 +148,7 @@ impl<'s, 'a> Causes<'s, 'a> {
 
     fn direct(&self, raw: &RawFinding) -> Explanation<'s> {
         if let Some((set, ordinal)) = self.database.ordinal_about(&raw.finding.subject) {
-            return self.of_ordinal(raw, set, ordinal);
+            return self.of_gated_pod(raw).or_else(|| self.of_ordinal(raw, set, ordinal));
         }
         let one = |cause: Option<&'s RawFinding>| cause.map(|cause| vec![cause]);
         let scaled_away = || self.any(&[Code::ScaledAway]);
@@ -185,6 +185,14 @@ impl<'s, 'a> Causes<'s, 'a> {
             }
             _ => None,
         }
+    }
+
+    /// The gate pod of an interrupted migration keeps its member unscheduled.
+    fn of_gated_pod(&self, raw: &RawFinding) -> Explanation<'s> {
+        (raw.finding.code == Code::PodPending && raw.finding.message.contains("existing pods anti-affinity"))
+            .then_some(())?;
+        let run = self.any(&[Code::RunLeftover, Code::UnfinishedRun])?;
+        ["migrat", "rebuild"].iter().any(|word| run.finding.message.contains(word)).then(|| vec![run])
     }
 
     /// Explains a finding about the pod, the PVC or the PV of an ordinal.

@@ -10,6 +10,9 @@ use crate::model::{
 };
 use crate::phrase::kubectl;
 
+const ABANDONED_COPY: &str = "is a copy from an abandoned migration";
+const KEEP_GATE: &str = "keep any pod whose name ends with -gate: it fences the evicted primary until its `rebuild`";
+
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let name = context.workload.meta.name.as_str();
     find_pods_behind_fence(context, findings);
@@ -60,7 +63,7 @@ pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut
             && topology.primaries().next().is_some()
             && context.ordinals.iter().any(|ordinal| !ordinal.is_running());
         find_copies(context, is_replaced, findings);
-        find_stale_volumes(context, findings);
+        find_stale_volumes(context, is_replaced, findings);
     }
 }
 
@@ -149,17 +152,14 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             continue;
         };
         let Some(run) = copy.meta.labels.get(HELPER_LABEL).filter(|run| runs.insert(*run)) else { continue };
-        findings.add(
-            RawFinding::new(
-                Severity::Warning,
-                Code::RunLeftover,
-                Kind::Claim,
-                copy.meta.name.as_str(),
-                "is a copy from an abandoned migration",
-            )
-            .why("the member cannot be migrated while the copy exists")
-            .next(context.command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, &run])),
-        );
+        let finding =
+            RawFinding::new(Severity::Warning, Code::RunLeftover, Kind::Claim, copy.meta.name.as_str(), ABANDONED_COPY)
+                .why("the member cannot be migrated while the copy exists");
+        findings.add(if is_replaced {
+            finding.option(format!("delete this PVC and its pod; {KEEP_GATE}"), None)
+        } else {
+            finding.next(context.command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, &run]))
+        });
     }
     for node in context.index.nodes() {
         for taint in node.taints.iter().filter(|taint| is_relocation_taint(context, taint)) {
@@ -179,7 +179,7 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
 }
 
 /// New PVs of abandoned migrations that no PVC uses. The command releases and keeps them, until `migrate --finish`.
-fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
+fn find_stale_volumes(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findings) {
     for ordinal in &context.ordinals {
         // Skip unbound PVCs: such a PVC may be about to be bound to the copy.
         let is_bound = |claim: &Claim| claim.phase == "Bound" && claim.meta.deleting.is_none();
@@ -196,20 +196,18 @@ fn find_stale_volumes(context: &SetContext<'_>, findings: &mut Findings) {
                     "metadata": {"labels": {HELPER_LABEL: null, RETAINED_LABEL: retained}},
                     "spec": {"claimRef": {"name": pvc.name, "uid": "released"}},
                 });
-                findings.add(
-                    RawFinding::new(
-                        Severity::Warning,
-                        Code::RunLeftover,
-                        Kind::Volume,
-                        name,
-                        "is a copy from an abandoned migration",
+                let release = kubectl(&format!("patch pv {{}} --type merge -p '{patch}'"), &[&name]);
+                let (pods, command) = if is_replaced {
+                    (KEEP_GATE, release)
+                } else {
+                    (
+                        "it also deletes the helper pods, which may keep the member Pending",
+                        format!("{release} && {delete_reader}"),
                     )
-                    .why(format!(
-                        "a new pvc/{} could get this outdated data; the command releases the PV, and deletes only the copy pods",
-                        pvc.name
-                    ))
-                    .next(kubectl(&format!("patch pv {{}} --type merge -p '{patch}'"), &[&name]) + " && " + &delete_reader),
-                );
+                };
+                let finding = RawFinding::new(Severity::Warning, Code::RunLeftover, Kind::Volume, name, ABANDONED_COPY);
+                let why = format!("a new pvc/{} could get its data, so the command releases the PV; {pods}", pvc.name);
+                findings.add(finding.why(why).next(command));
             }
         }
     }

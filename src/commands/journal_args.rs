@@ -108,6 +108,9 @@ pub(super) fn with_recovery_hints(
     // Neither an undo nor a run past its point of no return can be undone.
     let can_be_undone = run.is_some_and(|run| !run.is_closed() && run.irreversible_reason().is_none());
     let alternative = match run {
+        Some(run) if can_be_undone && run.is_restart_without_leftovers() => {
+            format!("or end it here with `{}`; nothing can be reverted", command("undo", workload, location))
+        }
         Some(run) if can_be_undone && run.has_started_point_of_no_return() => {
             format!("only if the point of no return has not taken effect, {}", undo_hint(workload, location))
         }

@@ -283,7 +283,7 @@ impl<'a> VotingGroup<'a> {
             Known::Value(Membership::Listed(_)) => self.several_leaders().map(|why| ("clusters", Known::Value(why))),
             Known::Value(Membership::Removed) => None,
             Known::Value(Membership::OtherCluster) => {
-                Some(("lastCopy", Known::Value("it is not in the cluster of the other members".to_owned())))
+                Some(("clusters", Known::Value("it is not in the cluster of the other members".to_owned())))
             }
         };
         let to_blocker = |report: &MemberReport<'_>| {

@@ -332,7 +332,10 @@ impl Journals<'_> {
                 let promoted = run.plan.point_of_no_return().is_none() || run.has_started_point_of_no_return();
                 (run, RunState::Abandoned { needs_fence: promoted || run.stale_primary_risk().is_some() })
             });
-            let latest = found.readable().rfind(|run| !matches!(run.plan.goal, Goal::Undo { .. }));
+            let latest = found.readable().rfind(|run| {
+                !matches!(run.plan.goal, Goal::Undo { .. } | Goal::Snapshot)
+                    && !matches!(run.status(), RunStatus::Undone { .. })
+            });
             let migration =
                 latest.filter(|run| run.status() == RunStatus::Abandoned && planner::restored_primary(run).is_some());
             let eviction = migration

@@ -17,6 +17,7 @@ pub const CURRENT_VOLUME: &str = "current-volume";
 /// The migration of a member and its volumes to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "independent fields of stored journals")]
 pub struct Relocation {
     /// The member.
     pub member: PodName,
@@ -47,6 +48,9 @@ pub struct Relocation {
     /// The PVCs of the members whose data replaces that of this member when it starts. If one is lost, the old volumes may have the only copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<ObjectRef>,
+    /// Whether the other members are not known to have all data of a member that is rebuilt.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_have_diverged: bool,
 }
 
 impl RunId {
@@ -213,7 +217,9 @@ impl Stage {
             Self::BlockNode if relocation.gated => {
                 format!("taint node/{source}, and create a pod that keeps {member} unscheduled")
             }
-            Self::UnblockNode if relocation.gated => "remove the taints and the gate pod".to_owned(),
+            Self::UnblockNode if relocation.gated => {
+                format!("remove the taints, and the pod that keeps {member} unscheduled")
+            }
             Self::Reserve if relocation.is_in_place() => format!("unmount the new {volume}"),
             Self::AwaitMember if relocation.gated => format!("wait for {member} to be ready"),
             Self::Finalize if relocation.gated => format!("keep the old {volume}, no longer in use"),

@@ -263,13 +263,14 @@ impl Run {
         })
     }
 
-    /// If it has rebuilt a member whose node was down, returns that member. Its role was unknown, and its old volume still has that role.
+    /// If it has rebuilt a member that was not seen in sync, or might restart with another role, returns that member. Its old volume may be a primary.
     #[must_use]
     pub fn rebuilt_with_unknown_role(&self) -> Option<&PodName> {
         let Goal::Migrate { pod, empty: true, .. } = &self.plan.goal else { return None };
-        let (swap, _) = self.plan.stage(Stage::Swap)?;
+        let (swap, relocation) = self.plan.stage(Stage::Swap)?;
         let was_running = self.plan.steps.iter().any(|step| matches!(step.effect, Effect::Evict { .. }));
-        (!was_running && self.progress(swap) != Progress::Waiting).then_some(pod)
+        let is_unknown = !was_running || relocation.may_have_diverged || self.plan.allows("role-reset");
+        (is_unknown && self.progress(swap) != Progress::Waiting).then_some(pod)
     }
 
     /// The steps that were started and that an undo would revert.

@@ -128,7 +128,7 @@ fn headline(plan: &Plan) -> String {
             format!("migrate {pod} and its volumes from {from} to {to}")
         }
         Goal::Migrate { pod, from, to: None, .. } => format!("migrate {pod} and its volumes off {from}"),
-        Goal::Finish { pod } => format!("clean up after the migration of {pod}"),
+        Goal::Finish { pod } => format!("clean up after the migration or rebuild of {pod}"),
         Goal::Restart { .. } | Goal::Resize(_) | Goal::Snapshot | Goal::Rollout { .. } => plan.goal.to_string(),
         Goal::Undo { of } => format!("undo run {of}"),
     };

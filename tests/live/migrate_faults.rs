@@ -85,7 +85,8 @@ impl<'n> Move<'n> {
     /// Proves that the member runs on the target.
     fn assert_on_target(&self) {
         self.runs_on(&self.target);
-        self.namespace.changes(&["migrate", self.member, "--finish", "--yes"]);
+        // Earlier faults may have left copies whose data is unknown.
+        self.namespace.changes(&["migrate", self.member, "--finish", "--yes", "--allow", "diverged"]);
     }
 
     /// Makes both nodes schedulable, as a person on call would.

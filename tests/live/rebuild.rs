@@ -193,8 +193,9 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
 
     drop(dead);
     source.backdate_readiness();
+    namespace.refuses(&["rebuild", "redis-2", "--finish"], &["may lack"]);
     let finished = eventually("a node that has been back for a while", || {
-        let result = namespace.stateful(&["migrate", "redis-2", "--finish", "--yes"]);
+        let result = namespace.stateful(&["migrate", "redis-2", "--finish", "--yes", "--allow", "diverged"]);
         if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
     print_screen(&finished.combined());

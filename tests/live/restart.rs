@@ -28,6 +28,12 @@ fn postgresql_is_restarted_and_updated_with_one_switchover_each() {
     let db = Database::start(POSTGRES, "restart");
     let namespace = &db.namespace;
     let _roles = namespace.restrict_to(&["promote", "restart"]);
+    let rename = |from, to| namespace.exec("db-2", &["sh", "-c", &format!("cd $PGDATA && mv {from} {to}")]).ok();
+    rename("standby.signal", "removed");
+    namespace.sql("db-1", "ALTER SYSTEM SET recovery_target = 'immediate'");
+    namespace.refuses(&["restart", "db"], &["no standby.signal", "has a recovery_target"]);
+    rename("removed", "standby.signal");
+    namespace.sql("db-1", "ALTER SYSTEM RESET recovery_target");
     let output = restart(namespace, "db", &["db"]);
     assert_eq!(output.matches("writes paused").count(), 1, "{output}");
     assert_eq!(db.assert_healthy("restart"), "db-1");

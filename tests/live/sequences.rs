@@ -112,7 +112,7 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     let uncordon = finding(&report, "volume-node-cordoned")["options"][1]["command"].as_str();
     run("sh", &["-c", uncordon.expect("the option to uncordon")]).ok();
     db.assert_healthy("migration abandoned before the swap, suggested commands");
-    db.run("migrate redis-2 --finish");
+    db.run("migrate redis-2 --finish --allow diverged");
     assert!(!codes(&db.report()).iter().any(|code| code.starts_with("volume-re")), "{}", short(&db.report()));
 }
 

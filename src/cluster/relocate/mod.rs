@@ -112,6 +112,7 @@ impl Cluster {
                 complete!(self.prepare(context));
                 self.validate_swap(context).await?;
                 if relocation.gated
+                    && self.inherited_gate(context).await?.is_none()
                     && let Some(why) = self.ensure_copy_pod(context, Side::Gate).await?
                 {
                     return Ok(StageProgress::Waiting(why));
@@ -128,6 +129,9 @@ impl Cluster {
             Stage::Swap => {
                 complete!(self.commit_copy(context));
                 complete!(self.rebind_claims(context, Direction::ToNew));
+                if let Some(gate) = self.inherited_gate(context).await? {
+                    self.force_delete_pod(context, &gate).await?;
+                }
                 self.open_gate(context).await?;
                 complete!(self.admit_member(context));
             }
@@ -139,7 +143,9 @@ impl Cluster {
             }
             Stage::Finalize => {
                 complete!(self.rebind_claims(context, Direction::ToNew));
-                let may_lack_data = context.plan.allows("diverged") || context.plan.allows("own-writes");
+                let may_lack_data = context.relocation.may_have_diverged
+                    || context.plan.allows("diverged")
+                    || context.plan.allows("own-writes");
                 let data = if may_lack_data { RetainedData::Unique } else { RetainedData::Superseded };
                 self.retain_old_volumes(context, data).await?;
                 self.finalize(context).await?;
@@ -147,6 +153,20 @@ impl Cluster {
             }
         }
         Ok(StageProgress::Done)
+    }
+
+    /// The gate pod of an abandoned migration, if the member is rebuilt. It may fence a former primary, so it stays until that has new volumes.
+    async fn inherited_gate(&self, context: &RelocationContext<'_>) -> Result<Option<Value>, ClusterError> {
+        if !context.relocation.empty {
+            return Ok(None);
+        }
+        let gate = self.read_optional(&context.pod_address(Some(&Side::Gate.pod(context.relocation)))).await?;
+        Ok(gate.filter(|pod| {
+            label(pod, HELPER_LABEL).is_some()
+                && !context.owns(pod)
+                && pod["status"]["phase"] == "Running"
+                && !is_terminating(pod)
+        }))
     }
 
     /// Deletes the pod that keeps the member unscheduled.

@@ -233,8 +233,16 @@ impl Cluster {
         side: Side,
     ) -> Result<(), ClusterError> {
         let Some(pod) = self.copy_pod(context, side).await? else { return Ok(()) };
-        let address = context.pod_address(Some(&side.pod(context.relocation)));
-        self.delete(&address, text(&pod, "/metadata/uid"), &json!({"gracePeriodSeconds": 0}), RequestMode::Apply).await
+        self.force_delete_pod(context, &pod).await
+    }
+
+    pub(super) async fn force_delete_pod(
+        &self,
+        context: &RelocationContext<'_>,
+        pod: &Value,
+    ) -> Result<(), ClusterError> {
+        let address = context.pod_address(Some(text(pod, "/metadata/name")));
+        self.delete(&address, text(pod, "/metadata/uid"), &json!({"gracePeriodSeconds": 0}), RequestMode::Apply).await
     }
 
     /// Deletes the writer and the PVCs with which the new volumes were created. Done when they no longer exist.

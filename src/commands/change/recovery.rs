@@ -79,6 +79,9 @@ impl Change<'_> {
         if volumes.clone().any(|word| word != CURRENT_VOLUME) {
             ui.warn("if the member uses another volume, it is evicted and restarts without the data on it; that volume is retained");
         }
+        if let Some(rolling) = &run.plan.part_of {
+            ui.status(&format!("the rest of the {} is shown after this run", rolling.kind.noun()));
+        }
         let consent = self.consent(&run.plan, "continue the run")?;
         self.confirm_words(consent, deletion_confirmations(remaining.map(|(_, step)| step)))?;
         // The confirmation may have taken an hour.
@@ -189,7 +192,7 @@ impl Change<'_> {
         if let Some(member) = run.rebuilt_with_unknown_role().filter(|_| !undo.allows(OLD_VOLUME)) {
             return refuse(
                 format!(
-                    "the role of {member} was unknown when it was rebuilt: on its old volume, it may start as a second primary"
+                    "{member} was no working replica when it was rebuilt: on its old volume, it may start as a second primary"
                 ),
                 Some("if it was a replica, override with --allow old-volume".to_owned()),
             );

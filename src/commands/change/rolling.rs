@@ -28,6 +28,13 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 /// The interval at which that is checked. It grows, because a probe may start a JVM.
 const WAIT_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(10);
 
+/// The note of every outline that restarts a member.
+const UNCHECKED_CONFIGURATION: &str = "new pods use the current variables, arguments, ConfigMaps and Secrets; a wrong role or data directory there is not detected in advance";
+
+/// The steps of each migration that concern other users, or cannot be undone.
+const MIGRATION_EFFECTS: &str =
+    "while a member is down, a taint keeps new pods off its node; after its restart, only another migration goes back";
+
 /// A rolling restart that is being planned or run.
 pub(in crate::commands) struct Rolling<'a> {
     pub(in crate::commands) change: &'a Change<'a>,
@@ -184,12 +191,11 @@ impl Rolling<'_> {
         let order = if situation.is_ready() { "" } else { "pods that are down are replaced first; then " };
         let notes = [
             (members > 1).then(|| format!("{order}one member is down at a time, and is in sync before the next")),
-            (members > 0 && kind.is_rollout()).then(|| "variables, arguments, scripts and images are not judged: one that changes a data directory or a role can lose data".to_owned()),
-situation.restart_note().filter(|_| members > 0 && kind != RestartKind::Migration),
-            (members > 0 && kind == RestartKind::Migration).then(|| "while a member is down, a taint keeps new pods off its node; after its restart, only another migration goes back".to_owned()),
-(members > 0 && kind == RestartKind::Expansion)
+            (members > 0).then(|| UNCHECKED_CONFIGURATION.to_owned()),
+            situation.restart_note().filter(|_| members > 0 && kind != RestartKind::Migration),
+            (members > 0 && kind == RestartKind::Migration).then(|| MIGRATION_EFFECTS.to_owned()),
+            (members > 0 && kind == RestartKind::Expansion)
                 .then(|| "the file systems have not grown while they are mounted".to_owned()),
-            (!kind.is_rollout() && storage.is_none()).then(|| "the template is not changed".to_owned()),
             (kind == RestartKind::Canary).then(|| "other pods keep their revision until the next `rollout`".to_owned()),
             (!self.restart.allowed.is_empty()).then(|| format!("overrides: {}", self.restart.allowed.join(", "))),
         ];
@@ -385,7 +391,8 @@ impl Change<'_> {
         let effect =
             if run.plan.goal == Goal::Resize(Resized::Volumes) { "PVC was changed" } else { "member was restarted" };
         let message = format!("{} failed, and no further {effect}: {why}", run.plan.goal);
-        Err(Failure::new(FailureKind::Stopped, message))
+        let status = kubectl("stateful status {} -n {}", &[&run.plan.workload.name, &run.plan.workload.namespace]);
+        Err(Failure::new(FailureKind::Stopped, message).hint(format!("first see what to repair with `{status}`")))
     }
 
     /// Ends an interrupted restart, or explains why a finished one cannot be undone.
@@ -409,7 +416,9 @@ impl Change<'_> {
         } else {
             "deleted pods are recreated, and no others restart"
         };
-        ui.status(&format!("run {} has nothing to revert: {state}", run.plan.id));
+        let ends = if self.applies_changes() { "is ended" } else { "would be ended" };
+        ui.status(&format!("run {} {ends}, and has nothing to revert: {state}", run.plan.id));
+        ui.hint("repeat its command to start again");
         back.inspect(|hint| ui.hint(hint));
         Ok(())
     }

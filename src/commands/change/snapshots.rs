@@ -52,9 +52,9 @@ impl Change<'_> {
                 r"{..kubectl-stateful\.io/restore}",
                 kubectl("create -f - -n {}", &[namespace])
             ),
-            "4. scale up with `kubectl scale`; members without a snapshot must be re-cloned".to_owned(),
+            "4. scale up with `kubectl scale`".to_owned(),
             format!(
-                "5. `{}` shows whether a Service must select another pod",
+                "5. `{}` shows whether a Service must select another pod; then `rebuild` the replicas, which may be ahead",
                 kubectl("stateful status {} -n {}", &[&plan.workload.name, namespace])
             ),
         ];

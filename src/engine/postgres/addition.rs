@@ -129,7 +129,7 @@ fn check_clones(launch_settings: &[String]) -> Option<Objection> {
         let measured = "nothing shows that the pod template clones the primary";
         let rule = "on an empty volume, the image runs `initdb` and starts a second primary";
         Objection::new("newCluster", ObjectionKind::Permanent, measured, rule)
-            .hint("scripts are not read: check that one runs `pg_basebackup` on an empty volume, then override")
+            .hint("run `pg_basebackup` in an init container if the volume is empty; a script that does so already is not read, and needs the override")
             .allow(SELF_JOIN)
     })
 }

@@ -20,8 +20,8 @@ mod tests;
 pub(super) use operations::OPERATIONS;
 
 use super::fingerprint::Recognition;
-use super::{Engine, Promoter, RemovalMethod, Resync};
-use crate::model::{ContainerName, Pod, ProbeOutput, Topology, Workload};
+use super::{Engine, ProbeAnswers, Promoter, RemovalMethod, Resync};
+use crate::model::{ContainerName, Pod, PodName, ProbeOutput, Topology, Workload};
 
 pub(super) use addition::addition;
 pub(super) use probe::probe;
@@ -48,6 +48,7 @@ pub(super) const ENGINE: Engine = Engine {
         judge: promotion::judge,
         measure_data_loss,
         repair: promotion::repair,
+        saved_as_primary,
         disconnect_clients: || Some(operations::DISCONNECT_CLIENTS.with(&[])),
         ..Promoter::new(promotion::promotion)
     }),
@@ -73,4 +74,13 @@ fn read(workload: &Workload, pods: &[&Pod], outputs: &[&ProbeOutput]) -> Topolog
     let mut topology = topology(&probed_pods);
     topology.findings.extend(findings::missing_slots(workload, &probed_pods));
     topology
+}
+
+/// Finds a standby whose files would end its recovery after a restart.
+fn saved_as_primary(answers: &ProbeAnswers<'_>, _: &Workload, pod: &PodName, _: &ContainerName) -> Option<String> {
+    let server = Server::read(answers.outputs, answers.pods.iter().find(|one| one.name() == *pod)?).ok()?;
+    if server.has_standby_signal == Some(false) {
+        return Some("its data directory has no standby.signal; create that file".to_owned());
+    }
+    server.has_recovery_target?.then(|| "its configuration has a recovery_target; remove that setting".to_owned())
 }

@@ -8,6 +8,16 @@ DO $$ BEGIN
     END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL;
 END $$;
+-- The files that decide the role of a standby after a restart.
+DO $$ BEGIN
+    IF pg_is_in_recovery() THEN
+        PERFORM set_config('kubectl_stateful.standby_signal', ((pg_stat_file('standby.signal', true)).size IS NOT NULL)::text, false);
+        PERFORM set_config('kubectl_stateful.recovery_target', (count(*) > 0)::text, false) FROM (
+            SELECT DISTINCT ON (lower(name)) setting FROM pg_file_settings WHERE name ~* '^recovery_target(_lsn|_name|_time|_xid)?$'
+            ORDER BY lower(name), seqno DESC) AS last WHERE setting <> '';
+    END IF;
+EXCEPTION WHEN insufficient_privilege THEN NULL;
+END $$;
 SELECT jsonb_build_object(
     'version', current_setting('server_version'),
     'user', current_user,
@@ -29,6 +39,8 @@ SELECT jsonb_build_object(
     'primary_host', (SELECT substring(' ' || setting FROM '.* host *= *''?([[:alnum:]._:-]+)')
         FROM pg_settings WHERE name = 'primary_conninfo'),
     'has_restore_command', (SELECT setting <> '' FROM pg_settings WHERE name = 'restore_command'),
+    'has_standby_signal', nullif(current_setting('kubectl_stateful.standby_signal', true), '')::boolean,
+    'has_recovery_target', nullif(current_setting('kubectl_stateful.recovery_target', true), '')::boolean,
     'replay_age_ms', CASE WHEN me.in_recovery THEN
         (extract(epoch FROM clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000)::bigint END,
     'wal_receiver', (SELECT to_jsonb(receiver) - 'conninfo' FROM pg_stat_wal_receiver AS receiver),

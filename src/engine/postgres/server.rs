@@ -46,6 +46,10 @@ pub(in crate::engine) struct Server {
     pub(super) primary_host: Option<String>,
     /// Whether `restore_command` is set. The command itself may contain a password.
     pub(super) has_restore_command: Option<bool>,
+    /// Whether a standby still has the file that makes it start as one. Only superusers can see that.
+    pub(super) has_standby_signal: Option<bool>,
+    /// Whether the configuration files of a standby end its recovery at a target. Only superusers can see that.
+    pub(super) has_recovery_target: Option<bool>,
     /// Age of the last replayed transaction, in milliseconds by the standby's clock.
     pub(super) replay_age_ms: Option<i64>,
     /// The WAL receiver; `None` if there is none.

@@ -137,7 +137,7 @@ fn a_pod_that_does_not_respond_is_unlisted_only_if_all_entries_have_other_pods()
 fn a_member_is_not_safe_to_stop_if_it_is_in_another_cluster_or_not_found_in_the_list() {
     let pods = pods("LfL");
     let topology = voting_group(&pods, "LfL", voting_members(2)).topology(&Workload::default(), Known::unknown(""));
-    assert_eq!(blockers_of(&topology, "db-2"), ["lastCopy: it is not in the cluster of the other members"]);
+    assert_eq!(blockers_of(&topology, "db-2"), ["clusters: it is not in the cluster of the other members"]);
     // The list has the addresses of load balancers.
     let elsewhere = (0..3).map(|at| voting_member(&format!("lb-{at}"))).collect();
     let mut group = voting_group(&pods, "Lff", elsewhere);

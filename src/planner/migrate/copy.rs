@@ -1,6 +1,6 @@
 //! Plans a copy: first while the member runs, then the last changes while it is down. Then its PVCs are bound to the new volumes.
 
-use super::rebuild::source_claims;
+use super::rebuild::{is_redundant, source_claims};
 use super::{
     MaintenanceSteps, MemberVolumes, Migrate, MoveSteps, START_TIMEOUT, Strategy, evict, reattach_notes, restart_notes,
     stays_cordoned_note,
@@ -107,6 +107,7 @@ pub(super) fn build_relocation(
         verify_all: request.copy.verify_all,
         empty,
         gated: member.needs_gate(),
+        may_have_diverged: empty && !is_redundant(situation, &member.row.pod),
         sources: sources.map(|claim| ObjectRef::of(&claim.meta)).collect(),
     }
 }

@@ -37,7 +37,7 @@ pub fn finish(
     now: Timestamp,
 ) -> Result<Plan, Refusal> {
     let refused =
-        |objections| Refusal { operation: format!("{}, migrate {member} --finish", situation.display()), objections };
+        |objections| Refusal { operation: format!("{}, --finish of {member}", situation.display()), objections };
     if let Some(gap) = situation.snapshot.gap(Resource::Volumes) {
         let measured = format!("PVs are unknown ({})", gap.why);
         return Err(refused(vec![Objection::new(

@@ -58,7 +58,7 @@ pub(super) fn objections(situation: &Situation<'_>, member: &MemberVolumes<'_>) 
 }
 
 /// The checks at the end of an undo. It does not wait for a member that did not work before, and accepts one that was promoted meanwhile.
-pub(super) fn healthy_after_undo(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
+fn healthy_after_undo(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Vec<Check> {
     let pod = &member.row.pod;
     if member.row.state != PodState::Ready {
         return Vec::new();

@@ -98,6 +98,12 @@ pub(in crate::planner) fn recheck(
             "the member must not start there again",
         )];
     }
+    let was_redundant = plan.stage(Stage::Swap).is_some_and(|(_, one)| one.empty && !one.may_have_diverged);
+    if was_redundant && member.row.role.value().is_none() {
+        let (measured, rule) =
+            (format!("{pod_name} no longer responds"), "the plan is for a member whose data can be compared");
+        return vec![Objection::new("diverged", ObjectionKind::Transient, measured, rule)];
+    }
     match (target::choose(situation, &member, to), to) {
         (Ok(Destination::Node(_)), None) => {
             let measured = format!("volumes of {pod_name} are now pinned to its node");

@@ -1,9 +1,9 @@
 //! Plans a rebuild: the member starts with empty volumes on its own node or another one, and resyncs from the other members.
 
 use super::copy::{API_STAGE_TIMEOUT, PREPARE_TIMEOUT, block_node_steps, build_relocation, stage_step, undo_by};
-use super::maintenance::healthy_after_undo;
 use super::out_of_service::{add_taint_step, current_primary, taint_notes};
 use super::{MemberVolumes, Migrate, MoveSteps, evict, restart_notes, stays_cordoned_note};
+use crate::analyze::report::PodState;
 use crate::engine::{Rebuild, RebuildRequest, Rejoin};
 use crate::model::{Claim, Code, Known, Needs, Node, PodName, Role, Severity};
 use crate::phrase::{kubectl, list};
@@ -123,6 +123,11 @@ fn check_own_data(situation: &Situation<'_>, member: &MemberVolumes<'_>) -> Opti
     Some(Objection::new("diverged", ObjectionKind::Permanent, why, HAS_COPY).hint(hint).allow("diverged"))
 }
 
+/// Whether a member is known to have only data of the others. One that is down or disconnected cannot be compared.
+pub(super) fn is_redundant(situation: &Situation<'_>, name: &PodName) -> bool {
+    crate::planner::restart::has_rejoined(situation, name) == Verdict::Holds
+}
+
 /// Fills the new volumes while the member still has its old ones, so that a failure does not affect it.
 fn clone_steps(relocation: &Relocation, clone: &Rejoin) -> [Step; 2] {
     let pod = helper::pod(&relocation.member, &relocation.target.node, &relocation.container, clone);
@@ -150,12 +155,10 @@ pub(super) fn plan_rebuild(
     if adds_taint {
         steps.push(add_taint_step(situation, member, Some(target.name())));
     } else if !node_off {
-        // An undo returns a broken member to that state.
-        let works = crate::planner::restart::has_rejoined(situation, &member.row.pod) == Verdict::Holds;
-        steps.extend(block_node_steps(
-            &relocation,
-            if works { healthy_after_undo(situation, member) } else { Vec::new() },
-        ));
+        // An undo does not wait for replication, which may be broken on the old volumes.
+        let ready =
+            (member.row.state == PodState::Ready).then_some(Check::Ready { ordinals: situation.workload.replicas });
+        steps.extend(block_node_steps(&relocation, Vec::from_iter(ready.filter(|_| !relocation.may_have_diverged))));
     }
     let first = steps.len();
     if !node_off {
@@ -252,7 +255,7 @@ fn notes(
     let (pod_name, set) = (&relocation.member, &situation.workload.meta.name);
     let volumes: Vec<String> = relocation.claims.iter().map(|one| format!("pv/{}", one.volume.name)).collect();
     let mut notes = vec![format!(
-        "the old data of {pod_name} stays on {} until `{}` deletes it; until then `{}` restores the old volumes",
+        "the old data of {pod_name} stays on {} until `{}` deletes it; until then, or the next change, `{}` restores the old volumes",
         list(&volumes),
         kubectl("stateful rebuild {} --finish -n {}", &[&pod_name, &situation.workload.meta.namespace]),
         kubectl("stateful undo {} -n {}", &[&set, &situation.workload.meta.namespace])
@@ -260,6 +263,11 @@ fn notes(
     notes.push(format!(
         "settings that only {pod_name} has on its volume, such as read-only mode or a replication delay, are not kept"
     ));
+    notes.extend(
+        relocation
+            .may_have_diverged
+            .then(|| format!("{pod_name} may have data that the others lack, or another role: --finish will need --allow diverged, and undo --allow old-volume")),
+    );
     if !is_cloned && situation.has_manual_roles() {
         notes.push(format!(
             "{pod_name} must start as a replica when its volumes are empty, which depends on its image and \

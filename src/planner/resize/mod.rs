@@ -218,7 +218,7 @@ pub fn storage_notes(situation: &Situation<'_>, kind: RestartKind, storage: &Sto
             volume
                 .class
                 .iter()
-                .map(|class| format!("if {class} has local volumes, they pin the members to their nodes")),
+                .map(|class| format!("if StorageClass {class} has local volumes, they pin the members to their nodes")),
         );
     }
     let values = |prefix: &String| {

@@ -112,8 +112,11 @@ impl Restart {
         let (mut ready, mut unready): (Vec<&Row>, Vec<&Row>) = rows.partition(|row| safety::works(situation, row));
         // A member that runs may still vote. With OrderedReady there is no choice: a pod is recreated only while all lower ones are ready.
         unready.sort_by_key(|row| {
-            situation.set_of(row.pod.as_str()).pod_management == PodManagement::Parallel
-                && member::is_running(situation, row)
+            let is_parallel = situation.set_of(row.pod.as_str()).pod_management == PodManagement::Parallel;
+            (
+                is_parallel && member::is_running(situation, row),
+                is_parallel && row.role.value().is_some_and(|role| *role != Role::Detached),
+            )
         });
         ready.reverse();
         ready.sort_by_key(|row| {
@@ -198,6 +201,7 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
         rollout::unheld(situation, restart).is_empty() || objection.kind == ObjectionKind::Permanent
     };
     objections.extend(unhealthy.into_iter().filter(|objection| needs_health && applies(objection)));
+    objections.extend(rollout::check_canary(situation, restart));
     objections.extend(safety::check_new_template(restart).filter(|_| !pending.is_empty()));
     for row in pending {
         let has_switchover = match switchover(situation, restart, row, is_healthy) {
@@ -206,7 +210,8 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
                 let is_lasting = restart.rolling.kind == RestartKind::Member
                     || refused.iter().any(|one| one.kind != ObjectionKind::Transient || one.allow.is_some());
                 if !is_lasting || !restart.allowed.iter().any(|word| word == safety::DOWNTIME) {
-                    objections.extend(refused.into_iter().chain(is_lasting.then(|| no_switchover(row))));
+                    let can_stay = is_lasting && situation.topology.primaries().count() <= 1;
+                    objections.extend(refused.into_iter().chain(can_stay.then(|| no_switchover(row))));
                     continue;
                 }
                 refused.retain(|one| one.allow == Some("role-reset") && safety::has_moved(situation, row));

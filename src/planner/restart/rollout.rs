@@ -99,11 +99,26 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
             return refuse("notObserved", ObjectionKind::Transient, measured, "the revision of new pods must be known");
         }
         if Some(revision) != target(restart, set) && !is_reverted(restart, set) {
-            let measured = format!("was changed to revision {revision} by another user or controller");
+            // A pod gets the template of the moment at which it is created.
+            let has_it: Vec<_> = rows_of(situation, set)
+                .filter(|row| row.revision.as_ref() == Some(revision))
+                .map(|row| &row.pod)
+                .collect();
+            let reached = if has_it.is_empty() {
+                String::new()
+            } else {
+                format!("; that revision has reached {}", list(&has_it))
+            };
+            let measured = format!("was changed to revision {revision} by another user or controller{reached}");
             let hint = format!("continue with `{}`", situation.command("rollout", ""));
             return Some(
-                refuse("changed", ObjectionKind::Permanent, &measured, "pods get only the planned revision")?
-                    .hint(hint),
+                refuse(
+                    "changed",
+                    ObjectionKind::Permanent,
+                    &measured,
+                    "pods are replaced only for the planned revision",
+                )?
+                .hint(hint),
             );
         }
         if let UpdateStrategy::Other(name) = &set.update {
@@ -122,33 +137,29 @@ pub(super) fn objections(situation: &Situation<'_>, restart: &Restart) -> Vec<Ob
         }
         check_same_revision(situation, restart, set)
     };
-    situation
-        .sets
-        .iter()
-        .filter_map(of_set)
-        .chain(check_downgrade(situation, restart))
-        .chain(check_canary(situation, restart))
-        .collect()
+    situation.sets.iter().filter_map(of_set).chain(check_downgrade(situation, restart)).collect()
 }
 
 /// Refuses if a member has failed after another one started with the new revision. Replacing it would count as a repair, and spread the cause.
-fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
+pub(super) fn check_canary(situation: &Situation<'_>, restart: &Restart) -> Option<Objection> {
+    // A switchover stops the old primary on purpose.
+    situation.engine.promoter.is_none().then_some(())?;
     let pods = || situation.report.rows.iter().filter_map(|row| situation.pod(&row.pod));
-    let is_canary = |pod: &&Pod| {
-        restart.rolling.pods.iter().all(|planned| planned.name != pod.meta.name)
-            && pod.revision() == target(restart, situation.set_of(&pod.meta.name)).map(String::as_str)
-    };
+    let is_canary =
+        |pod: &&Pod| pod.revision() == target(restart, situation.set_of(&pod.meta.name)).map(String::as_str);
     let mut failed = pods().filter(|pod| {
         restart.rolling.kind.is_rollout() && restart.is_pending(situation, &pod.name()) && !pod.is_ready()
     });
     let (failed, canary) = failed.find_map(|pod| {
+        // Without a probe, a container that was already crashing is ready for a moment at each start.
+        (pod.restarts() == 0 || pod.containers.iter().any(|one| one.readiness_probe)).then_some(())?;
         let (created, failed_at) = (pod.meta.created?, pod.condition("Ready")?.since?);
         let mut canaries = pods().filter(is_canary);
         Some((pod, canaries.find(|one| one.meta.created.is_some_and(|at| created < at && at <= failed_at))?))
     })?;
     let measured = format!("{} has failed since {} started with the new revision", failed.meta.name, canary.meta.name);
     let objection =
-        Objection::new("canary", ObjectionKind::Permanent, measured, "the new revision must not harm other members");
+        Objection::new("canary", ObjectionKind::Transient, measured, "the new revision must not harm other members");
     Some(
         objection.hint(format!("read the log of {}; --to-revision goes back", failed.meta.name)).allow("failed-canary"),
     )

@@ -210,6 +210,14 @@ fn to_objection(situation: &Situation<'_>, row: &Row, blocker: &Blocker) -> Opti
         }
         // The generic engine has no way to query a role.
         "roleUnknown" if situation.engine.name == "generic" => (Permanent, needs_others, Some("unknown-role")),
+        // A replica that rejects the password of the probe may need this restart.
+        "roleUnknown"
+            if row.role.value().is_none()
+                && situation.has_manual_roles()
+                && situation.topology.primaries().count() == 1 =>
+        {
+            (Transient, needs_others, Some("unknown-role"))
+        }
         "roleReset" => (Permanent, KEEPS_DATA, Some("role-reset")),
         "noClaim" => (Permanent, KEEPS_DATA, Some("ephemeral")),
         "claim" | "node" | "deleting" | "clusters" | "diverged" => (Permanent, KEEPS_DATA, None),

@@ -7,6 +7,7 @@ fn relocation() -> Relocation {
     Relocation {
         gated: false,
         sources: Vec::new(),
+        may_have_diverged: false,
         member: "db-2".into(),
         source: node("n1"),
         target: node("n2"),

@@ -109,7 +109,10 @@ fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
         }
         if server.is_writable {
             let measured = format!("{name} is writable: read_only is off");
-            objections.push(permanent_objection("writable", measured, "only the primary may be writable"));
+            objections.push(
+                permanent_objection("writable", measured, "only the primary may be writable")
+                    .hint(format!("run `SET GLOBAL read_only = ON` on {name}")),
+            );
         }
     }
     objections

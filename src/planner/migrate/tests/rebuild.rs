@@ -172,3 +172,17 @@ fn a_member_does_not_return_to_a_volume_on_a_dead_node() {
     let holds = |change: Change| judge(&checks, &plan, &cluster(change).snapshot) == Verdict::Holds;
     assert!(holds(|_| ()) && !holds(|cluster| cluster.node_down(2)));
 }
+
+#[test]
+fn the_old_volume_of_a_member_that_was_down_may_be_a_primary() {
+    let needs_override = |cluster: TestCluster| {
+        let (plan, at) = (plan_migration(&cluster), cluster.snapshot.taken_at);
+        let done = |step| JournalEntry { at, author: String::new(), event: JournalEvent::Done { step } };
+        Run { entries: (0..plan.steps.len()).map(done).collect(), plan }.rebuilt_with_unknown_role().is_some()
+    };
+    assert!(!needs_override(cluster(|_| ())));
+    assert!(needs_override(cluster(|cluster| {
+        cluster.not_ready(2);
+        cluster.member(2).role = Known::Unknown("no answer".to_owned());
+    })));
+}
