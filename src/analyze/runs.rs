@@ -11,7 +11,8 @@ use crate::model::{
 use crate::phrase::kubectl;
 
 const ABANDONED_COPY: &str = "is a copy from an abandoned migration";
-const KEEP_GATE: &str = "keep any pod whose name ends with -gate: it fences the evicted primary until its `rebuild`";
+const KEEP_GATE: &str =
+    "delete the pods *-source and *-target, but keep *-gate: it fences the evicted primary until its `rebuild`";
 
 pub(super) fn find(context: &SetContext<'_>, topology: &Topology, findings: &mut Findings) {
     let name = context.workload.meta.name.as_str();
@@ -156,7 +157,7 @@ fn find_copies(context: &SetContext<'_>, is_replaced: bool, findings: &mut Findi
             RawFinding::new(Severity::Warning, Code::RunLeftover, Kind::Claim, copy.meta.name.as_str(), ABANDONED_COPY)
                 .why("the member cannot be migrated while the copy exists");
         findings.add(if is_replaced {
-            finding.option(format!("delete this PVC and its pod; {KEEP_GATE}"), None)
+            finding.option(format!("delete this PVC; {KEEP_GATE}"), None)
         } else {
             finding.next(context.command("delete pods,pvc -l {}={}", &[&HELPER_LABEL, &run]))
         });

@@ -138,7 +138,14 @@ pub async fn resume(args: ResumeArgs, context: &Context) -> Result<(), Failure> 
                 .hint("repeat the `migrate` command for the remaining members"))
         }
         Some(rolling) => {
-            Box::pin(super::restart::resume(&change, (&run.plan, rolling), &allow, &mut journals, interrupt)).await
+            let resume = resume_hint(&journals.workload, journals.location);
+            let hint =
+                format!("the {} is only partly done; before any other change, you can {resume}", rolling.kind.noun());
+            let result =
+                Box::pin(super::restart::resume(&change, (&run.plan, rolling), &allow, &mut journals, interrupt)).await;
+            // A refusal has its own way out in its details.
+            let is_declined = |failure: &Failure| failure.kind == FailureKind::Refused && failure.details.is_empty();
+            result.map_err(|failure| if is_declined(&failure) { failure.hint(hint) } else { failure })
         }
         None if run.plan.goal == Goal::Snapshot && change.applies_changes() => {
             Err(Failure::new(FailureKind::Stopped, "the snapshots are ready, but the change itself has not started")
