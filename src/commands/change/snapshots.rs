@@ -43,7 +43,10 @@ impl Change<'_> {
             .map(|set| kubectl("scale statefulset {} --replicas 0 -n {}", &[&set.name, namespace]))
             .collect();
         let interim_notes = vec![
-            "if `undo` is not enough, return to the snapshots, with their roles and without later writes:".to_owned(),
+            format!(
+                "only if `{}` lists all as ready, you can return to the snapshots, with their roles and without later writes:",
+                select("get")
+            ),
             format!("1. `{}`", sets.join(" && ")),
             format!("2. delete {names}; a PV survives only with reclaim policy Retain"),
             format!(
