@@ -79,7 +79,8 @@ fn the_target_fails_before_the_member_starts(of: &Move<'_>) {
     drop((in_service, dead));
     assert_eq!(undo.end().code, 0);
     of.assert_on_source();
-    let finished = of.namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
+    of.namespace.refuses(&["migrate", "web-0", "--finish"], &["may lack"]);
+    let finished = of.namespace.changes(&["migrate", "web-0", "--finish", "--yes", "--allow", "diverged"]);
     assert!(finished.stderr.contains("it has been unused for"), "{finished:?}");
     proves(
         "48: the target fails before the member has started there: it returns to its old volumes, and the new ones are retained",
