@@ -207,11 +207,11 @@ fn swap_step(situation: &Situation<'_>, relocation: &Relocation, timeout: Timeou
     let why = match relocation.required_node().filter(|_| !relocation.is_in_place()) {
         Some(target) => {
             let (source, namespace) = (&relocation.source.node.name, &situation.workload.meta.namespace);
-            let back = kubectl(
+            let command = kubectl(
                 "uncordon {} && kubectl stateful migrate {} --to {} -n {}",
                 &[source, member, source, namespace],
             );
-            format!("new data exists only on {target}: migrate {member} back with `{back}`")
+            format!("new data exists only on {target}: migrate {member} back with `{command}`")
         }
         None => format!("new data exists only on the new volume: migrate {member} back with its old class and size"),
     };
