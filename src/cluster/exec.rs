@@ -1,5 +1,7 @@
 //! Runs commands in containers, with limits for time and output. Scripts are sent on the standard input (`model/script.rs`).
 
+mod shell;
+
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -10,14 +12,19 @@ use kube::api::{AttachParams, AttachedProcess};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{oneshot, watch};
 
+pub(super) use shell::IdleShells;
+
 use super::{Cluster, ClusterError, Stopwatch, Traffic};
-use crate::model::{Answer, Namespace, Outcome, PodName, Probe, Script};
+use crate::model::{Answer, ContainerName, Namespace, Outcome, PodName, Probe, Script};
 
 /// The maximum output of a command. Longer output is an error, because truncated output would be misread.
 const MAX_OUTPUT_BYTES: u64 = 4 * 1024 * 1024;
 
 /// The maximum length of a line of a streaming command.
 const MAX_LINE_BYTES: u64 = 1024 * 1024;
+
+/// Holds a whole script. With the client's default, it would be sent in messages of 1 KiB.
+const STDIN_BUFFER_BYTES: usize = 64 * 1024;
 
 /// Maximum time between two lines of a streaming command. After that, the connection counts as dropped.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,6 +38,14 @@ const MAX_READY_AGE: Duration = Duration::from_secs(10);
 /// Ends a command after a timeout if the image has `timeout` (old versions have other arguments, which the first call detects).
 const TIMEOUT_SCRIPT: &str =
     r#"limit=$1; shift; if timeout 1 true 2>/dev/null; then exec timeout "$limit" "$@"; fi; exec "$@""#;
+
+/// The messages with which the kubelet and containerd reject a command while its container restarts.
+const CONTAINER_STOPPED: [&str; 4] = [
+    "unable to upgrade connection: container not found",
+    "cannot exec in a stopped state",
+    "container is in CONTAINER_EXITED state",
+    "failed to load task: no running task found",
+];
 
 /// Why a command has no exit code.
 #[derive(Debug, thiserror::Error)]
@@ -58,8 +73,6 @@ impl Cluster {
     /// Runs a probe in a pod and returns its output, or a failure after `timeout`. The probe ends soon after that: nothing else would end it,
     /// and every probe of a server that hangs would leave one more process.
     pub(crate) async fn exec(&self, namespace: &Namespace, pod: &PodName, probe: &Probe, timeout: Duration) -> Answer {
-        let before = self.traffic.get();
-        self.traffic.set(Traffic { requests: before.requests + 1, ..before });
         let _pending = self.pending.register(pod.to_string());
         let run = async {
             let command = self.start_command(namespace, pod, probe, Some(timeout), false).await?;
@@ -170,17 +183,35 @@ impl Cluster {
         let script = Script::of(&probe.argv).map(|script| script.input(reads_stdin));
         let mut argv = if script.is_some() { Script::command() } else { probe.argv.clone() };
         if let Some(timeout) = timeout.filter(|_| argv.first().is_some_and(|program| program == "sh")) {
-            let seconds = (timeout.as_secs() + 1).to_string();
+            let seconds = seconds_in_container(timeout).to_string();
             argv.splice(0..0, ["sh", "-c", TIMEOUT_SCRIPT, "kubectl-stateful", &seconds].map(str::to_owned));
         }
-        let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace.as_str());
-        let has_input = reads_stdin || script.is_some();
-        let params =
-            AttachParams::default().container(probe.container.as_str()).stdin(has_input).stdout(true).stderr(true);
-        let process =
-            pods.exec(pod.as_str(), &argv, &params).await.map_err(|error| to_exec_error(&error, &self.server))?;
+        let process = self.attach(namespace, pod, &probe.container, &argv, reads_stdin || script.is_some()).await?;
         Ok(RunningCommand { process, script })
     }
+
+    async fn attach(
+        &self,
+        namespace: &Namespace,
+        pod: &PodName,
+        container: &ContainerName,
+        argv: &[String],
+        has_input: bool,
+    ) -> Result<AttachedProcess, ExecError> {
+        let before = self.traffic.get();
+        self.traffic.set(Traffic { requests: before.requests + 1, ..before });
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace.as_str());
+        let params = AttachParams::default()
+            .container(container.as_str())
+            .stdin(has_input)
+            .max_stdin_buf_size(STDIN_BUFFER_BYTES);
+        pods.exec(pod.as_str(), argv, &params).await.map_err(|error| to_exec_error(&error, &self.server))
+    }
+}
+
+/// The seconds after which a probe is ended in its container. The timeout on this machine comes first, because it has the better message.
+fn seconds_in_container(timeout: Duration) -> u64 {
+    timeout.as_secs() + 1
 }
 
 /// A running command, and the script that it reads first.
@@ -302,16 +333,28 @@ fn incomplete(error: &std::io::Error) -> ExecError {
 
 /// Reads a stream to its end, and passes each line to `on_line`.
 async fn read(stream: Option<impl AsyncRead + Unpin>, mut on_line: impl FnMut(&str)) -> Result<String, ExecError> {
-    let mut text = String::new();
-    if let Some(stream) = stream {
-        let mut stream = BufReader::new(stream.take(MAX_OUTPUT_BYTES + 1));
-        let mut line = Vec::new();
-        while stream.read_until(b'\n', &mut line).await.map_err(|error| incomplete(&error))? > 0 {
-            let decoded = String::from_utf8_lossy(&line);
-            on_line(decoded.trim_end());
-            text.push_str(&decoded);
-            line.clear();
+    let Some(stream) = stream else { return Ok(String::new()) };
+    read_lines(stream, |line| {
+        on_line(line);
+        false
+    })
+    .await
+}
+
+/// Reads a stream to its end, or up to and including the line that `is_last` accepts.
+async fn read_lines(
+    stream: impl AsyncRead + Unpin,
+    mut is_last: impl FnMut(&str) -> bool,
+) -> Result<String, ExecError> {
+    let mut stream = BufReader::new(stream.take(MAX_OUTPUT_BYTES + 1));
+    let (mut text, mut line) = (String::new(), Vec::new());
+    while stream.read_until(b'\n', &mut line).await.map_err(|error| incomplete(&error))? > 0 {
+        let decoded = String::from_utf8_lossy(&line);
+        text.push_str(&decoded);
+        if is_last(decoded.trim_end()) {
+            break;
         }
+        line.clear();
     }
     if text.len() as u64 > MAX_OUTPUT_BYTES {
         return Err(ExecError::Lost(format!("the output is larger than {} MiB", MAX_OUTPUT_BYTES >> 20)));
@@ -337,9 +380,8 @@ async fn exit_code(status: Option<impl Future<Output = Option<Status>>>) -> Resu
     code.ok_or_else(|| match &status.message {
         // The message of the container runtimes for a missing program.
         Some(why) if why.contains("not found in $PATH") => ExecError::Refused(why.clone()),
-        // The kubelet rejects the request while the container restarts.
-        Some(why) if why.contains("unable to upgrade connection: container not found") => {
-            ExecError::NotStarted(why.clone())
+        Some(why) if CONTAINER_STOPPED.iter().any(|message| why.contains(message)) => {
+            ExecError::NotStarted("its container does not run".to_owned())
         }
         Some(why) => ExecError::Lost(without_url(why)),
         None => ExecError::Lost("the command could not be started".to_owned()),

@@ -76,6 +76,7 @@ pub struct Cluster {
     timeout: Option<Duration>,
     traffic: Cell<Traffic>,
     pending: pending::PendingRequests,
+    idle_shells: exec::IdleShells,
 }
 
 /// The requests so far.
@@ -101,6 +102,7 @@ impl Cluster {
             timeout: (!args.request_timeout.is_zero()).then_some(args.request_timeout),
             traffic: Cell::default(),
             pending: pending::PendingRequests::default(),
+            idle_shells: exec::IdleShells::default(),
         })
     }
 
@@ -114,6 +116,7 @@ impl Cluster {
             timeout: Some(timeout),
             traffic: Cell::default(),
             pending: pending::PendingRequests::default(),
+            idle_shells: exec::IdleShells::default(),
         }
     }
 

@@ -12,8 +12,7 @@ use crate::analyze::{Criteria, group_by_links};
 use crate::cluster::{Cluster, ClusterError};
 use crate::engine;
 use crate::model::{
-    Answer, ContainerName, Gap, Namespace, NodeName, Pod, Probe, ProbeOutput, Resource, Snapshot, Uid, Workload,
-    parse_ordinal,
+    Answer, ContainerName, Gap, NodeName, Pod, Probe, ProbeOutput, Resource, Snapshot, Uid, Workload, parse_ordinal,
 };
 
 /// How many databases are queried concurrently. Each query holds a connection of the API server and of a kubelet.
@@ -135,7 +134,6 @@ fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&Workload, &Pod)> {
 
 /// A query to be sent.
 struct PendingProbe {
-    namespace: Namespace,
     pod: Pod,
     probe: Probe,
 }
@@ -148,7 +146,7 @@ pub(super) async fn probe_databases(cluster: &Cluster, request: &ReadRequest, sn
 async fn run_probes(cluster: &Cluster, request: &ReadRequest, queries: Vec<PendingProbe>) -> Snapshot {
     let mut snapshot = Snapshot::default();
     let timeout = match &request.probe {
-        Probing::Within(timeout) => *timeout,
+        Probing::Within(timeout) | Probing::Repeatedly(timeout) => *timeout,
         Probing::No(why) => {
             snapshot.record_gap(skipped_gap(Resource::Probes, why));
             return snapshot;
@@ -158,8 +156,12 @@ async fn run_probes(cluster: &Cluster, request: &ReadRequest, queries: Vec<Pendi
     let kept_bytes = Cell::new(0);
     snapshot.probes = stream::iter(queries)
         .map(async |query| {
-            let pod = query.pod.name();
-            let answer = shared_timeout.wait(cluster.exec(&query.namespace, &pod, &query.probe, timeout)).await;
+            let PendingProbe { pod, probe } = &query;
+            let answer = if let Probing::Repeatedly(_) = request.probe {
+                shared_timeout.wait(cluster.exec_repeatedly(pod, probe, timeout)).await
+            } else {
+                shared_timeout.wait(cluster.exec(&pod.meta.namespace, &pod.name(), probe, timeout)).await
+            };
             output(&query, within_budget(answer.unwrap_or_else(Answer::Failed), &kept_bytes))
         })
         .buffer_unordered(MAX_CONCURRENT_PROBES)
@@ -195,7 +197,7 @@ fn describe_targets(queries: &[PendingProbe], nodes: &BTreeSet<NodeName>) -> Str
 
 fn output(query: &PendingProbe, answer: Answer) -> ProbeOutput {
     ProbeOutput {
-        namespace: query.namespace.clone(),
+        namespace: query.pod.meta.namespace.clone(),
         pod: query.pod.name(),
         pod_uid: query.pod.meta.uid.clone(),
         id: query.probe.id.to_owned(),
@@ -216,11 +218,9 @@ fn pending_probes(snapshot: &Snapshot, request: &ReadRequest) -> Vec<PendingProb
         let Some(container) = engine::container(engine, set, pod, requested).filter(running) else {
             continue;
         };
-        queries.extend(engine.probes(set, pod, &container).into_iter().map(|probe| PendingProbe {
-            namespace: pod.meta.namespace.clone(),
-            pod: pod.clone(),
-            probe,
-        }));
+        queries.extend(
+            engine.probes(set, pod, &container).into_iter().map(|probe| PendingProbe { pod: pod.clone(), probe }),
+        );
     }
     // Lower ordinals first: if all members of one system hang, the others are still queried in time.
     queries.sort_by_key(|query| ordinal(&query.pod));

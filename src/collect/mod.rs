@@ -75,6 +75,8 @@ impl ReadRequest {
 pub enum Probing {
     /// Yes, with this timeout for each query.
     Within(Duration),
+    /// Like `Within`, and again soon: the connections to the containers stay open.
+    Repeatedly(Duration),
     /// No, with the reason: "not queried (--no-probe)".
     No(String),
 }

@@ -83,7 +83,7 @@ impl PlanInput {
             hooks: true,
             names: vec![self.name.clone()],
             labels: None,
-            probe: Probing::Within(self.probe_timeout),
+            probe: Probing::Repeatedly(self.probe_timeout),
             usage: true,
             attachments: self.attachments,
             container: self.container.clone(),

@@ -58,7 +58,7 @@ impl<'a> LiveCluster<'a> {
                 .map(|set| set.name.clone())
                 .collect(),
             labels: None,
-            probe: Probing::Within(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration)),
+            probe: Probing::Repeatedly(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration)),
             usage: true,
             attachments: reads.attachments,
             container: self.plan.container.clone(),

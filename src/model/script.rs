@@ -5,10 +5,15 @@ use super::Answer;
 /// `$0` of the scripts of this program. It distinguishes them from commands of users, which have only an exit code.
 const NAME: &str = "kubectl-stateful";
 
-/// Runs the script that comes on the standard input, up to a line with `$0`. `read` consumes no byte after that line, so the script can read
+/// Reads the script that comes on the standard input, up to a line with `$0`. `read` consumes no byte after that line, so the script can read
 /// the rest. A script that was cut off does not run.
 const LOADER: &str = r#"script= line=; while IFS= read -r line && [ "$line" != "$0" ]; do script="$script$line
-"; done; [ "$line" = "$0" ] || exit; eval "$script""#;
+"; done; [ "$line" = "$0" ] || exit"#;
+
+/// Runs the script, and again for each line with a timeout. Without a working `timeout`, it could wait forever, so it ends after the first time.
+const REPEATER: &str = r#"limit=$2; timeout 1 true 2>/dev/null || limit=; while :; do
+script=$script ${limit:+timeout $limit} sh -c 'eval "unset script; $script"' "$0"; echo "$1$?"; echo "$1" >&2
+limit=$(timeout "$3" sh -c 'read -r limit && echo "$limit"' 2>/dev/null) || exit 0; done"#;
 
 /// A script in a command: `sh -c TEXT kubectl-stateful ARGUMENT...`.
 ///
@@ -41,7 +46,17 @@ impl<'a> Script<'a> {
     /// The command that runs any script from its standard input.
     #[must_use]
     pub fn command() -> Vec<String> {
-        Self::argv(LOADER, &[])
+        Self::argv(&format!(r#"{LOADER}; eval "$script""#), &[])
+    }
+
+    /// Like [`Self::command`], but it runs the script again for each further line of its input, which has the next timeout in seconds. Each
+    /// time, both streams end with `delimiter`, and the standard output then has the exit code. It ends after `idle_seconds` without input.
+    #[must_use]
+    pub fn repeating_command(delimiter: &str, timeout_seconds: u64, idle_seconds: u64) -> Vec<String> {
+        Self::argv(
+            &format!("{LOADER}; {REPEATER}"),
+            &[delimiter, &timeout_seconds.to_string(), &idle_seconds.to_string()],
+        )
     }
 
     /// The start of its standard input. `keep_stdin_open` means that more follows, which the script reads.

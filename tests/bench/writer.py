@@ -85,14 +85,24 @@ def redis_sentinel(host):
     return Connection(host, 26379, decode_responses=True)
 
 
+def retry(connect):
+    """A Service may still lead to a pod that was just replaced."""
+    for _ in range(20):
+        try:
+            return connect()
+        except Exception:  # each driver has errors of its own
+            time.sleep(0.5)
+    return connect()
+
+
 def main():
     connect = lambda: {"postgres": postgres, "mysql": mysql, "redis": redis, "sentinel": sentinel}[sys.argv[1]](sys.argv[2])
-    connect().reset()
+    retry(connect).reset()
     numbers, acknowledged, ended = itertools.count(), {}, threading.Event()
     started = threading.Barrier(CONNECTIONS + 1)
 
     def write(index):
-        connection = connect()
+        connection = retry(connect)
         started.wait()
         time.sleep(PAUSE * index / CONNECTIONS)
         while not ended.wait(PAUSE):
@@ -113,7 +123,7 @@ def main():
     end = time.time()
     for thread in threads:
         thread.join()
-    lost = len(acknowledged.keys() - connect().numbers())
+    lost = len(acknowledged.keys() - retry(connect).numbers())
     # With the end, an outage that lasts until then counts.
     json.dump({"times": sorted(acknowledged.values()) + [end], "lost": lost}, sys.stdout)
 

@@ -142,3 +142,41 @@ async fn a_command_that_is_not_started_or_loses_its_connection_ends_at_once() {
         assert!(format!("{outcome:?}").contains(expected), "{outcome:?}");
     }
 }
+
+/// Each shell answers twice with the number of its connection. Then the first ends with its container, and the others hang.
+async fn serve_shells(listener: TcpListener) {
+    for number in 1.. {
+        let (mut socket, path) = accept(listener.accept().await.unwrap().0).await;
+        let delimiter =
+            form_urlencoded::parse(path.as_bytes()).find(|(_, word)| word.starts_with("end-")).unwrap().1.into_owned();
+        tokio::spawn(async move {
+            for (round, request) in ["\nkubectl-stateful\n", "\n"].into_iter().enumerate() {
+                read_until(&mut socket, request).await;
+                print(&mut socket, STDERR, &format!("{delimiter}\n")).await;
+                print(&mut socket, STDOUT, &format!("shell {number}{delimiter}{round}\n")).await;
+            }
+            if number == 1 {
+                print(&mut socket, STATUS, r#"{"status":"Success"}"#).await;
+            }
+            read_until(&mut socket, "never").await;
+        });
+    }
+}
+
+#[tokio::test]
+async fn a_shell_is_used_again_unless_it_has_ended_or_hung_or_its_pod_was_replaced() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let cluster = cluster_at(listener.local_addr().unwrap());
+    tokio::spawn(serve_shells(listener));
+    let probe = Probe { id: "state", container: "main".into(), argv: Script::argv("true", &[]) };
+    let mut pod = crate::model::Pod::default();
+    (pod.meta.namespace, pod.meta.name) = ("shop".into(), "db-0".into());
+    let from =
+        |shell: u8, exit_code| Answer::Ended { exit_code, stdout: format!("shell {shell}"), stderr: String::new() };
+    let hung = Answer::Failed("no response within 2s".to_owned());
+    for expected in [from(1, 0), from(1, 1), from(2, 0), from(2, 1), hung, from(3, 0)] {
+        assert_eq!(cluster.exec_repeatedly(&pod, &probe, Duration::from_secs(2)).await, expected);
+    }
+    pod.meta.uid = "new".into();
+    assert_eq!(cluster.exec_repeatedly(&pod, &probe, Duration::from_secs(2)).await, from(4, 0));
+}

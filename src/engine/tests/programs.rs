@@ -9,16 +9,16 @@ use std::process::{Command, Stdio};
 use crate::engine::script::change_argv;
 use crate::model::{Answer, Outcome, Script};
 
-/// The shells of common images. Those that are not installed are skipped.
-const SHELLS: [&[&str]; 3] = [&["sh"], &["bash", "--posix"], &["busybox", "sh"]];
+/// The shells of common images, if they are installed.
+fn shells() -> impl Iterator<Item = &'static [&'static str]> {
+    let all: [&[&str]; 3] = [&["sh"], &["bash", "--posix"], &["busybox", "sh"]];
+    all.into_iter().filter(|shell| ["/bin", "/usr/bin"].iter().any(|path| Path::new(path).join(shell[0]).exists()))
+}
 
 /// Runs a command with these programs, which are shell scripts, and returns its result. All of them print a warning first.
 #[track_caller]
 pub(in crate::engine) fn run(argv: &[String], programs: &[(&str, &str)]) -> Outcome {
-    let is_installed =
-        |shell: &&&[&str]| ["/bin", "/usr/bin"].iter().any(|path| Path::new(path).join(shell[0]).exists());
-    let outcomes: Vec<Outcome> =
-        SHELLS.iter().filter(is_installed).map(|shell| run_in(shell, argv, programs)).collect();
+    let outcomes: Vec<Outcome> = shells().map(|shell| run_in(shell, argv, programs)).collect();
     let kind = std::mem::discriminant::<Outcome>;
     assert!(outcomes.iter().all(|outcome| kind(outcome) == kind(&outcomes[0])), "the shells differ: {outcomes:?}");
     outcomes[0].clone()
@@ -92,5 +92,25 @@ fn no_script_reports_the_output_of_a_program_without_its_exit_code() {
                 assert_eq!(wrong, None, "{}", entry.display());
             }
         }
+    }
+}
+
+#[test]
+fn a_repeated_script_runs_once_for_each_request_and_its_shell_ends_when_idle() {
+    let argv = Script::argv(
+        r#"printf %s "$1${seen-}"; seen=yes; cat; [ ! -e ran ] || exec sleep 60; : >ran; exit 3"#,
+        &["it's"],
+    );
+    for shell in shells() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = Command::new(shell[0]);
+        command.args(&shell[1..]).args(&Script::repeating_command("|", 60, 1)[1..]).current_dir(&directory);
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut stays_open = process.stdin.take().unwrap();
+        stays_open.write_all((Script::of(&argv).unwrap().input(false) + "1\n").as_bytes()).unwrap();
+        let output = process.wait_with_output().unwrap();
+        // BusyBox reports the signal instead of the timeout.
+        assert_eq!(String::from_utf8_lossy(&output.stdout).replace("143", "124"), "it's|3\nit's|124\n", "{shell:?}");
+        assert!(output.status.success(), "PostgreSQL as process 1 may take another exit code for a crash");
     }
 }

@@ -1,0 +1,140 @@
+//! Shells that repeat a probe on request. A run probes its members again and again, and a new exec takes longer than most probes: it needs new
+//! connections to the API server and to the kubelet, and a process of the container runtime.
+
+use std::cell::RefCell;
+use std::hash::{BuildHasher, RandomState};
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{LocalBoxFuture, try_join};
+use kube::api::AttachedProcess;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+
+use super::{ExecError, exit_code, read_lines, seconds_in_container, with_timeout};
+use crate::cluster::{Cluster, Stopwatch};
+use crate::model::{Answer, Pod, Probe, Script, Uid};
+
+/// How long a shell waits for the next request. It must end by itself, because this machine may vanish without closing the connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How many shells are kept. Each holds a connection of the API server and of a kubelet.
+const MAX_IDLE_SHELLS: usize = 32;
+
+/// The shells that have answered their last request completely.
+#[derive(Default)]
+pub(in crate::cluster) struct IdleShells(RefCell<Vec<(Stopwatch, Shell)>>);
+
+impl IdleShells {
+    fn take(&self, pod: &Uid, probe: &Probe) -> Option<Shell> {
+        let mut shells = self.0.borrow_mut();
+        // After a suspend, this machine may be in another network.
+        shells.retain(|(idle, _)| idle.elapsed() < IDLE_TIMEOUT && !idle.was_suspended());
+        let index = shells.iter().position(|(_, shell)| shell.pod == *pod && shell.probe == *probe)?;
+        Some(shells.swap_remove(index).1)
+    }
+
+    fn keep(&self, shell: Shell) {
+        let mut shells = self.0.borrow_mut();
+        if shells.len() < MAX_IDLE_SHELLS {
+            shells.push((Stopwatch::start(), shell));
+        }
+    }
+}
+
+/// A running [`Script::repeating_command`].
+struct Shell {
+    pod: Uid,
+    probe: Probe,
+    /// Ends each answer. It is random, so that no name in a database can contain it.
+    delimiter: String,
+    stdin: Box<dyn AsyncWrite + Unpin>,
+    stdout: Box<dyn AsyncRead + Unpin>,
+    stderr: Box<dyn AsyncRead + Unpin>,
+    exit_code: LocalBoxFuture<'static, Result<i32, ExecError>>,
+    /// Closes the connection when it is dropped.
+    _process: AttachedProcess,
+}
+
+impl Shell {
+    /// Sends a request. Returns the answer of the probe and this shell, or only the shell's own answer if it has ended.
+    async fn request(mut self, request: &str) -> Result<(Answer, Option<Self>), ExecError> {
+        let is_last = |line: &str| line.contains(&self.delimiter);
+        let (mut exited, mut is_sent) = (None, false);
+        let (stdout, stderr) = {
+            let mut write = pin!(self.stdin.write_all(request.as_bytes()));
+            let mut output =
+                pin!(try_join(read_lines(&mut self.stdout, is_last), read_lines(&mut self.stderr, is_last)));
+            // If the connection is lost, no stream ends, and only the exit code has the reason.
+            loop {
+                tokio::select! {
+                    _ = &mut write, if !is_sent => is_sent = true,
+                    code = &mut self.exit_code, if exited.is_none() => exited = Some(code?),
+                    output = &mut output => break output?,
+                }
+            }
+        };
+        if let Some(answer) = delimited_answer(&stdout, &stderr, &self.delimiter) {
+            return Ok((answer, Some(self).filter(|_| exited.is_none())));
+        }
+        let exit_code = match exited {
+            Some(code) => code,
+            None => self.exit_code.await?,
+        };
+        Ok((Answer::Ended { exit_code, stdout, stderr }, None))
+    }
+}
+
+fn delimited_answer(stdout: &str, stderr: &str, delimiter: &str) -> Option<Answer> {
+    let ((stdout, exit_code), (stderr, _)) = (stdout.split_once(delimiter)?, stderr.split_once(delimiter)?);
+    Some(Answer::Ended {
+        exit_code: exit_code.trim_end().parse().ok()?,
+        stdout: stdout.to_owned(),
+        stderr: stderr.to_owned(),
+    })
+}
+
+impl Cluster {
+    /// Like [`Self::exec`], for a probe that will be repeated soon: its shell keeps running in the container. Every call runs the probe again.
+    pub(crate) async fn exec_repeatedly(&self, pod: &Pod, probe: &Probe, timeout: Duration) -> Answer {
+        let Some(script) = Script::of(&probe.argv) else {
+            return self.exec(&pod.meta.namespace, &pod.name(), probe, timeout).await;
+        };
+        let _pending = self.pending.register(pod.meta.name.clone());
+        let run = async {
+            // A shell ends with its container, which may run again by now.
+            if let Some(shell) = self.idle_shells.take(&pod.meta.uid, probe)
+                && let Ok(answered @ (_, Some(_))) =
+                    shell.request(&format!("{}\n", seconds_in_container(timeout))).await
+            {
+                return Ok(answered);
+            }
+            self.start_shell(pod, probe, timeout).await?.request(&script.input(false)).await
+        };
+        let (answer, shell) =
+            with_timeout(timeout, run).await.unwrap_or_else(|error| (Answer::Failed(error.to_string()), None));
+        if let Some(shell) = shell {
+            self.idle_shells.keep(shell);
+        }
+        answer
+    }
+
+    async fn start_shell(&self, pod: &Pod, probe: &Probe, timeout: Duration) -> Result<Shell, ExecError> {
+        let delimiter = format!("end-{:016x}:", RandomState::new().hash_one(()));
+        let argv = Script::repeating_command(&delimiter, seconds_in_container(timeout), IDLE_TIMEOUT.as_secs());
+        let mut process = self.attach(&pod.meta.namespace, &pod.name(), &probe.container, &argv, true).await?;
+        let (Some(stdin), Some(stdout), Some(stderr)) = (process.stdin(), process.stdout(), process.stderr()) else {
+            return Err(ExecError::Lost("the command has no standard streams".to_owned()));
+        };
+        Ok(Shell {
+            pod: pod.meta.uid.clone(),
+            probe: probe.clone(),
+            delimiter,
+            stdin: Box::new(stdin),
+            stdout: Box::new(stdout),
+            stderr: Box::new(stderr),
+            exit_code: exit_code(process.take_status()).boxed_local(),
+            _process: process,
+        })
+    }
+}
