@@ -80,6 +80,8 @@ enum WaitForRestart {
 const OVERRIDES: &[&str] = &[
     "archive",
     "clients",
+    "diverged",
+    "durability",
     "empty-primary",
     "errant",
     "events",

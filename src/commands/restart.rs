@@ -98,6 +98,7 @@ pub(super) const OVERRIDES: &[&str] = &[
     "clients",
     "downgrade",
     "downtime",
+    "durability",
     "empty-primary",
     "ephemeral",
     "errant",

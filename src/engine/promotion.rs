@@ -189,6 +189,14 @@ impl FailedPrimary {
         }
     }
 
+    /// Refuses a failover with a member that cannot replicate from the candidate. The override leaves it out.
+    pub(super) fn diverged_replica(name: &str, evidence: &str) -> Objection {
+        let rule = "it may have data that the candidate does not have, and cannot replicate from it";
+        Objection::new("diverged", ObjectionKind::Permanent, format!("{name} {evidence}"), rule)
+            .hint(format!("leave {name} out, and rebuild it afterwards"))
+            .allow("diverged")
+    }
+
     /// Refuses a failover while a replica is connected to the failed primary. `timeout` names the setting after which a dead connection ends.
     pub(super) fn still_connected(&self, replica: &str, timeout: &str) -> Objection {
         let (pod, node) = (&self.pod, &self.node.name);
@@ -252,8 +260,10 @@ pub struct PromotionRequest<'a> {
     pub old_primary: OldPrimary,
     /// The other replicas.
     pub siblings: Vec<MemberServer>,
-    /// The replicas that a failover leaves out, because they do not respond.
+    /// The replicas that a failover leaves out, because they do not respond or have diverged.
     pub unreachable: Vec<PodName>,
+    /// Whether a failover may discard more than it has measured.
+    pub accepts_any_loss: bool,
     /// The maximum lag of the candidate, in bytes.
     pub max_lag_bytes: u64,
     /// The requested order of the steps.

@@ -313,17 +313,17 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         let are_read_anyway = RequiredReads::of(requires).runs_probes();
         loop {
             let checks_all = self.is_stale() || are_read_anyway || invariants.is_empty();
-            let roles = self.roles_check(first);
-            let checks = [requires, if checks_all { &invariants } else { &[] }, roles.as_slice()].concat();
+            let overdue = self.overdue_checks(first);
+            let checks = [requires, if checks_all { &invariants } else { &[] }, &overdue].concat();
             if self.wait_until(last, &checks, applied_when).await? == Applied::Yes {
                 return Ok(Applied::Yes);
             }
             self.stop_if_interrupted(first)?;
             self.stop_if_data_loss_is_outdated(last)?;
-            if roles.is_some() {
+            if !overdue.is_empty() {
                 self.roles_checked = Some(Stopwatch::start());
             }
-            if self.is_stale() && !checks_all || self.roles_check(first).is_some() {
+            if self.is_stale() && !checks_all || !self.overdue_checks(first).is_empty() {
                 continue;
             }
             self.last_attempt = Some(Stopwatch::start());
@@ -352,10 +352,10 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
         self.last_attempt.is_none_or(|stopwatch| stopwatch.elapsed() > MAX_CHECK_AGE || stopwatch.was_suspended())
     }
 
-    /// The check of all roles, if a person has had the time to promote a member.
-    fn roles_check(&self, index: usize) -> Option<Check> {
+    /// The checks of all roles and of the candidate, if a person has had the time to change them.
+    fn overdue_checks(&self, index: usize) -> Vec<Check> {
         let is_due = self.roles_checked.is_none_or(|stopwatch| stopwatch.elapsed() > ROLES_KNOWN_FOR.unsigned_abs());
-        planner::roles_known(self.plan, index).filter(|_| is_due)
+        if is_due { planner::invariants_after_absence(self.plan, index) } else { Vec::new() }
     }
 
     /// Sends the effect until it is applied or refused.

@@ -205,6 +205,11 @@ pub enum Check {
         /// The pod.
         pod: PodName,
     },
+    /// A switchover that has started needs no more overrides than its plan has.
+    NoNewRisks {
+        /// The candidate.
+        pod: PodName,
+    },
     /// It is safe to migrate this member to another node. Evaluates all safety checks again.
     SafeToMove {
         /// The pod.
@@ -378,7 +383,7 @@ impl std::fmt::Display for Check {
             Self::Labelled { pod, key, value: Some(value) } => write!(f, "{} has label {key}={value}", pod.name),
             Self::Labelled { pod, key, value: None } => write!(f, "{} has no label {key}", pod.name),
             Self::Annotated { key, .. } => write!(f, "the StatefulSet has annotation {key}"),
-            Self::SafeToPromote { pod } => write!(f, "{pod} is safe to promote"),
+            Self::SafeToPromote { pod } | Self::NoNewRisks { pod } => write!(f, "{pod} is safe to promote"),
             Self::SafeToMove { pod, to: Some(to) } => write!(f, "{pod} is safe to migrate to {to}"),
             Self::SafeToMove { pod, to: None } => write!(f, "{pod} is safe to migrate to another node"),
             Self::Reattached { pod, from, to, volumes } => {

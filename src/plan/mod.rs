@@ -399,7 +399,7 @@ impl Plan {
     pub fn is_equivalent(&self, other: &Self) -> bool {
         let same = |one: &Self| {
             let mut steps = one.steps.clone();
-            for check in steps.iter_mut().flat_map(|step| &mut step.requires) {
+            for check in steps.iter_mut().flat_map(|step| step.requires.iter_mut().chain(&mut step.ensures)) {
                 if let Check::Engine(check) = check {
                     check.params.remove(EngineCheck::MINIMUM);
                 }

@@ -78,7 +78,9 @@ impl Check {
             Self::SafeToRemove { .. } | Self::SafeToAdd { .. } | Self::SafeToPromote { .. } => {
                 RequiredReads { everything: true, ..nothing }
             }
-            Self::DataLossAtMost { .. } => RequiredReads { everything: true, data_loss: true, ..nothing },
+            Self::DataLossAtMost { .. } | Self::NoNewRisks { .. } => {
+                RequiredReads { everything: true, data_loss: true, ..nothing }
+            }
             // The decision to start a member elsewhere depends on the state of its node and its attachments.
             Self::SafeToMove { .. } | Self::NodeUnreachable { .. } => {
                 RequiredReads { everything: true, attachments: true, ..nothing }

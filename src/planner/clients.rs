@@ -94,8 +94,11 @@ pub(super) fn plan_routing(situation: &Situation<'_>, from: Option<&Pod>, to: &M
     let selectorless: Vec<&Service> = services.iter().filter(has_no_selector).copied().collect();
     let mut redirected = Vec::new();
     if let (Some(from), Some(candidate)) = (from, candidate) {
-        for service in services.iter().filter(|service| routes_writes_to(situation, service, from)) {
-            clients.steps.extend(update_selector_step(service, from, candidate));
+        for service in services
+            .iter()
+            .filter(|service| routes_writes_to(situation, service, from) || routes_writes_to_member(situation, service))
+        {
+            clients.steps.extend(update_selector_step(service, candidate));
             clients.objections.extend(check_other_labels(service, candidate));
             clients.objections.extend(gitops::check_service_owner(service));
             routes.push(format!("service/{}", service.meta.name));
@@ -153,6 +156,12 @@ fn routes_writes_to(situation: &Situation<'_>, service: &Service, primary: &Pod)
         && (is_for_writes(service) || !all.filter_map(|one| one.selector.get(POD_NAME_LABEL)).any(is_sibling))
 }
 
+/// Whether a Service for writes selects any member by its name: `kubectl apply` or an abandoned run may have left it at a replica.
+fn routes_writes_to_member(situation: &Situation<'_>, service: &Service) -> bool {
+    let is_member = |pod: &String| situation.set_of(pod).ordinal_of(pod).is_some();
+    is_for_writes(service) && !situation.is_sharded() && service.selector.get(POD_NAME_LABEL).is_some_and(is_member)
+}
+
 /// Every new pod has the labels of its template, whatever its role is.
 fn check_fixed_label(situation: &Situation<'_>, service: &Service, from: &Pod, to: &Pod) -> Option<Objection> {
     let template = &situation.set_of(&from.meta.name).template.labels;
@@ -197,7 +206,7 @@ pub(super) fn repair_routing(
                 && service.selector.get(POD_NAME_LABEL) == Some(&from.meta.name)
         };
         for service in situation.snapshot.services.iter().filter(is_misrouted) {
-            clients.steps.extend(update_selector_step(service, from, to));
+            clients.steps.extend(update_selector_step(service, to));
             clients.objections.extend(check_other_labels(service, to));
             clients.objections.extend(gitops::check_service_owner(service));
         }
@@ -401,11 +410,12 @@ fn replace_endpoint_step(snapshot: &Snapshot, service: &Service, from: &Pod, to:
     Some((list, routing_step(&effect)?))
 }
 
-fn update_selector_step(service: &Service, from: &Pod, to: &Pod) -> Option<Step> {
+/// `None` if the Service selects that pod already.
+fn update_selector_step(service: &Service, to: &Pod) -> Option<Step> {
     routing_step(&Effect::SetServiceSelector {
         service: ObjectRef::of(&service.meta),
         key: POD_NAME_LABEL.to_owned(),
-        from: from.meta.name.clone(),
+        from: service.selector.get(POD_NAME_LABEL).filter(|from| **from != to.meta.name)?.clone(),
         to: to.meta.name.clone(),
     })
 }

@@ -275,6 +275,13 @@ fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin
     steps
 }
 
+/// A note if the failed primary may still serve clients, although it does not respond to probes.
+pub(super) fn still_running_note(failed: &FailedPrimary) -> Option<String> {
+    failed.server.as_ref().map(|_| {
+        format!("the container of {} still runs: what clients commit there until it stops is not counted", failed.pod)
+    })
+}
+
 /// A note on the pods that cannot be scheduled on the node of the failed primary.
 pub(super) fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
     let (node, pod) = (&failed.node.name, &failed.pod);
@@ -286,8 +293,8 @@ pub(super) fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Op
     }
     (!situation.has_failover_manager()).then(|| {
         format!(
-            "while {pod} is fenced, no other pod can be scheduled on node/{node} either; do not delete the node: it would register \
-             again without the fence, and {pod} would start as a second primary"
+            "while {pod} is fenced, no other pod can be scheduled on node/{node} either; do not delete the node or tolerate \
+             its taint: {pod} would start as a second primary"
         )
     })
 }

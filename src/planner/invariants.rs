@@ -87,10 +87,21 @@ pub const UNKNOWN_ROLE: &str = "unknown-role";
 /// The override of `resume --allow unknown-role`. It is not stored, and differs from the override with which a plan was made.
 pub const ROLES_CONFIRMED: &str = "roles-confirmed";
 
-/// The additional invariant once a person may have promoted a member: the step at `index` leads to a writable member, so an unknown role
-/// counts as a primary. Until then, a member that fails must not prolong the pause of writes.
+/// The additional invariants of the step at `index` once a person has had the time to promote a member, or to change the database.
 #[must_use]
-pub fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
+pub fn invariants_after_absence(plan: &Plan, index: usize) -> Vec<Check> {
+    let mut checks = Vec::from_iter(roles_known(plan, index));
+    if let (Goal::Promote { to, .. }, Some(pause)) = (&plan.goal, plan.write_pause)
+        && index <= plan.point_of_no_return().unwrap_or(pause.last)
+    {
+        checks.push(Check::NoNewRisks { pod: to.clone() });
+    }
+    checks
+}
+
+/// If the step at `index` leads to a writable member, an unknown role counts as a primary. This is not checked while one step follows the
+/// other: a member that fails must not prolong the pause of writes.
+fn roles_known(plan: &Plan, index: usize) -> Option<Check> {
     if plan.allows(ROLES_CONFIRMED) {
         return None;
     }

@@ -107,6 +107,7 @@ fn judge_check(check: &Check, plan: &Plan, situation: &Situation<'_>) -> Verdict
         Check::Annotated { key, value } => is_annotated(situation, key, value),
         Check::DataLossAtMost { pod, transactions } => failover::is_loss_at_most(situation, plan, pod, *transactions),
         Check::SafeToPromote { pod } => judge_objections(&promote::recheck(situation, pod, plan)),
+        Check::NoNewRisks { pod } => judge_objections(&promote::new_risks(situation, pod, plan)),
         Check::SafeToMove { pod, to } => judge_objections(&migrate::recheck(situation, pod, to.as_ref(), plan)),
         Check::Reattached { pod, from, to, volumes } => {
             migrate::is_reattached(situation, pod, from, to.as_ref(), volumes)

@@ -36,7 +36,7 @@ mod situation;
 mod undo;
 mod verified;
 
-pub use invariants::{ROLES_CONFIRMED, UNKNOWN_ROLE, invariants, roles_known};
+pub use invariants::{ROLES_CONFIRMED, UNKNOWN_ROLE, invariants, invariants_after_absence};
 pub use judge::{current_pod, data_loss_probe, judge, possible_other_primary, writable_replica};
 pub use migrate::{Migrate, Strategy, finish, migrate, migration_state};
 pub use promote::{AcceptedLoss, Candidate, Promote, candidates, measure_data_loss, promote, promoted_set, repair};
@@ -66,6 +66,10 @@ pub const ALLOWED: &[(&str, &str)] = &[
     ("diverged", "data that exists only on this member, or on its old volume, is lost"),
     ("downgrade", "the previous image may be unable to read data that the new one has written"),
     ("downtime", "clients wait while the primary or the only member is down"),
+    (
+        "durability",
+        "the new master may evict keys, or lose them at a restart, and the other members then lose them too",
+    ),
     ("ephemeral", "data that is only in memory, or on no PVC, is lost"),
     ("errant", "transactions that exist only on a replica spread to the other members, or stop their replication"),
     ("events", "scheduled events do not run on the new primary, and may still run on the old one"),

@@ -199,6 +199,13 @@ pub(super) fn recheck(situation: &Situation<'_>, to: &PodName, plan: &Plan) -> V
     }
 }
 
+/// The risks that the user would have to accept for a switchover that has already started. Its own steps cause other objections.
+pub(super) fn new_risks(situation: &Situation<'_>, to: &PodName, plan: &Plan) -> Vec<Objection> {
+    let mut objections = recheck(situation, to, plan);
+    objections.retain(|objection| objection.allow.is_some());
+    objections
+}
+
 /// Gets the steps of the engine, and those that redirect clients.
 pub(super) fn plan_parts(situation: &Situation<'_>, to: &PodName, request: &Promote) -> Result<PlanParts, Objection> {
     let mut engine_request = promotion_request(situation, to, request)?;
@@ -234,7 +241,14 @@ fn promotion_request<'a>(
     };
     let candidate = member_server(situation, to)?;
     let from = old_primary.name();
-    let unreachable = request.failover.map(|_| failover::unreachable_replicas(situation, &from)).unwrap_or_default();
+    let mut unreachable = Vec::new();
+    if request.failover.is_some() {
+        unreachable = failover::unreachable_replicas(situation, &from);
+        let is_allowed = situation.has_manual_roles() && request.allowed.iter().any(|word| word == "diverged");
+        let diverged =
+            situation.report.rows.iter().map(|row| &row.pod).filter(|pod| *pod != to && situation.is_left_behind(pod));
+        unreachable.extend(diverged.filter(|_| is_allowed).cloned());
+    }
     let others = situation.report.rows.iter().filter(|row| row.pod != *to && row.pod != from && row.wanted);
     let others = others.filter(|row| !unreachable.contains(&row.pod));
     let siblings = others.map(|row| member_server(situation, &row.pod)).collect::<Result<_, _>>()?;
@@ -250,6 +264,7 @@ fn promotion_request<'a>(
         siblings,
         max_lag_bytes: situation.max_lag_bytes,
         path: request.path,
+        accepts_any_loss: request.failover == Some(AcceptedLoss::Any),
         unreachable,
         restart_is_safe: is_safe_restart_recorded(situation, &from),
         replace_pod: restart_backoff

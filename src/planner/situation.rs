@@ -260,11 +260,20 @@ impl<'a> Situation<'a> {
         self.with_answers_except(&[], read)
     }
 
-    /// Like [`Self::with_answers`], without those of the `optional` members that do not respond.
+    /// Whether a member has not followed an earlier promotion: it is detached, or a replica on an older timeline.
+    pub(super) fn is_left_behind(&self, pod: &PodName) -> bool {
+        let newest = self.topology.members.iter().filter_map(|member| member.timeline).max();
+        self.topology.member(pod).is_some_and(|member| {
+            member.role == Known::Value(Role::Detached)
+                || member.role == Known::Value(Role::Replica) && member.timeline < newest
+        })
+    }
+
+    /// Like [`Self::with_answers`], without those of the `optional` members that do not respond or were left behind.
     pub(super) fn with_answers_except<T>(&self, optional: &[PodName], read: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
-        let responds = |pod: &PodName| self.topology.member(pod).is_some_and(|member| member.role.value().is_some());
+        let takes_part = |pod: &PodName| self.topology.has_role(pod) && !self.is_left_behind(pod);
         let mut pods = self.snapshot.pods_of(&self.statefulsets().collect::<Vec<_>>());
-        pods.retain(|pod| !optional.contains(&pod.name()) || responds(&pod.name()));
+        pods.retain(|pod| !optional.contains(&pod.name()) || takes_part(&pod.name()));
         let answers = |output: &&ProbeOutput| pods.iter().any(|pod| pod.meta.uid == output.pod_uid);
         let outputs: Vec<&ProbeOutput> = self.snapshot.probes.iter().filter(answers).collect();
         read(&ProbeAnswers { pods: &pods, outputs: &outputs, topology: &self.topology })

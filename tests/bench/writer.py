@@ -1,4 +1,4 @@
-"""Writes over 20 connections until its standard input ends, like an application with a connection pool.
+"""Writes over 20 connections, or $CLIENTS, until its standard input ends, like an application with a connection pool.
 
     writer.py postgres|mysql|redis|sentinel ADDRESS
 
@@ -8,11 +8,12 @@ are missing, as JSON.
 
 import itertools
 import json
+import os
 import sys
 import threading
 import time
 
-CONNECTIONS = 20
+CONNECTIONS = int(os.environ.get("CLIENTS", 20))
 # Seconds between two writes of a connection, and before it reconnects after an error.
 PAUSE = 0.02
 PASSWORD = "not-a-secret"

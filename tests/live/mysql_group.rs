@@ -2,7 +2,7 @@
 
 use crate::failover::{freeze, thaw};
 use crate::mysql::{GROUP, has_primary, switches_over};
-use crate::support::{Namespace, codes, eventually, proves, row, short};
+use crate::support::{Namespace, Running, codes, eventually, proves, row, short};
 
 /// Returns the number of online members, as one of them reports it.
 fn online(namespace: &Namespace, pod: &str) -> String {
@@ -17,8 +17,36 @@ fn online(namespace: &Namespace, pod: &str) -> String {
 fn group_replication_keeps_every_write_and_replaces_a_failed_primary() {
     let namespace = GROUP.start("all");
     switches_over(GROUP, &namespace);
+    an_undo_waits_for_a_running_election(&namespace);
     a_member_is_removed_and_added_again(&namespace);
     the_group_replaces_its_primary(&namespace);
+}
+
+/// An open transaction delays the election, which continues without the client that has requested it.
+fn an_undo_waits_for_a_running_election(namespace: &Namespace) {
+    let running = |statement: &str, pod: &str| {
+        GROUP.sql(
+            namespace,
+            pod,
+            &format!("SELECT count(*) FROM information_schema.processlist WHERE INFO LIKE '{statement}%'"),
+        )
+    };
+    let wait_for = |count: &str, statement: &str, pod: &str| {
+        eventually(statement, || Some(running(statement, pod)).filter(|found| found != count).map_or(Ok(()), Err))
+    };
+    GROUP.sql(namespace, "gr-1", "CREATE DATABASE slow; CREATE TABLE slow.t (n INT PRIMARY KEY)");
+    std::thread::scope(|scope| {
+        scope.spawn(|| GROUP.try_sql(namespace, "gr-1", "BEGIN; INSERT INTO slow.t VALUES (1); DO SLEEP(15); COMMIT"));
+        wait_for("1", "DO SLEEP", "gr-1");
+        let promote = Running::begin_until(namespace, &["promote", "gr", "--to", "0", "--yes"], "primary of the group");
+        wait_for("1", "SELECT group_replication_set", "gr-0");
+        promote.signal("-KILL");
+        promote.end();
+        namespace.changes(&["undo", "gr", "--yes", "--take-over"]);
+    });
+    wait_for("0", "SELECT group_replication_set", "gr-0");
+    assert_eq!(GROUP.sql(namespace, "gr-1", "SELECT @@read_only"), "0");
+    proves("after the undo of a switchover that was killed during the election, the old primary accepts writes");
 }
 
 fn a_member_is_removed_and_added_again(namespace: &Namespace) {

@@ -187,6 +187,47 @@ fn a_redis_master_is_not_restarted_with_older_data_than_its_replicas() {
 }
 
 #[test]
+fn a_resumed_switchover_does_not_empty_new_unlogged_tables() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[]));
+    scene.run_with_fault(&["promote", "db", "--to", "1", "--yes"], 5, Fault::Killed(When::BeforeChange));
+    scene.exec(|_, call| {
+        if call.argv[2].contains("relpersistence") { prints("shop.cart\nend") } else { postgres_answer(call, &[]) }
+    });
+    let output = scene.run(&["resume", "db", "--yes", "--timeout", "20s"]).expect_exit(5);
+    assert!(output.contains("db-0 has unlogged tables: shop.cart"), "{output:?}");
+}
+
+#[test]
+fn a_failover_redirects_a_service_that_was_left_at_a_replica() {
+    let scene = postgres();
+    scene.patch("services/db-rw", json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}));
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let plan = scene.run(&["promote", "db", "--failover", "--to", "1", "--dry-run"]).expect_exit(0);
+    assert!(plan.contains("point service/db-rw to db-1"), "{plan:?}");
+}
+
+#[test]
+fn a_failover_can_leave_out_a_standby_that_has_diverged() {
+    const FAILOVER: [&str; 6] = ["promote", "db", "--failover", "--to", "1", "--dry-run"];
+    let scene = postgres();
+    scene.exec(|_, call| {
+        let answer = postgres_answer(call, &[0])?;
+        let Ok(mut state) = serde_json::from_str::<Value>(&answer.stdout) else { return Some(answer) };
+        match call.ordinal() {
+            1 => state["wal_file"] = json!("000000090000000000000005"),
+            2 => (state["receive_lsn"], state["replay_lsn"]) = (json!("0/9000000"), json!("0/9000000")),
+            _ => {}
+        }
+        prints(state.to_string())
+    });
+    let refused = scene.run(&FAILOVER).expect_exit(4);
+    assert!(refused.contains("db-2 has WAL of an older timeline"), "{refused:?}");
+    let plan = scene.run(&[&FAILOVER[..], &["--allow", "diverged"]].concat()).expect_exit(0);
+    assert!(plan.contains("db-2 is left out") && !plan.contains("make db-2 replicate"), "{plan:?}");
+}
+
+#[test]
 fn a_failover_warns_of_ordinary_acts_that_would_stop_writes() {
     let scene = postgres();
     scene.exec(|_, call| postgres_answer(call, &[0]));

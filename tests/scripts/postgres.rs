@@ -291,6 +291,18 @@ fn failover_counts_unreplicated_transactions_and_rewinds_the_old_primary() {
     assert_eq!(rows(&set, 0), "100");
 }
 
+#[test]
+fn commits_after_the_measurement_are_not_discarded() {
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    set.pods[0].sh("kill -CONT $(cat /server)");
+    sql(&set, 0, "INSERT INTO written VALUES (204)");
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    let refusal = set.rejoin(0, &rejoin).unwrap_err();
+    assert!(refusal.contains("4 UNREPLICATED TRANSACTIONS instead of the announced 3"), "{refusal}");
+}
+
 /// After a clean shutdown, `pg_rewind` has nothing to do and copies no configuration.
 #[test]
 fn old_recovery_target_does_not_promote_a_rejoined_primary() {

@@ -153,6 +153,7 @@ impl StatefulSet {
             path,
             unreachable: Vec::new(),
             restart_is_safe: true,
+            accepts_any_loss: false,
             verify_host: Some(self.fixture.host(to)),
             restart_backoff: Known::Value(0),
             replace_pod: None,

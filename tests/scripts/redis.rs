@@ -132,11 +132,65 @@ fn sentinels_get_no_request_before_the_candidate_has_caught_up() {
     assert_eq!(redis_cli(&set, 1, "CLIENT KILL TYPE master"), "1");
     assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
     assert!(set.unmet(&promotion.promote[0].requires).contains("node-0 accepts writes"));
-    set.run_steps(&promotion.fence);
+    assert_eq!(fence_once(&set, &promotion), Err(Outcome::Again("only 1 of its replicas have caught up".to_owned())));
     assert!(redis_cli(&set, 0, "INCR d").starts_with("NOREPLICAS"));
     assert!(set.unmet(&promotion.promote[0].requires).contains("node-1 has not caught up"));
     set.undo(promotion.fence.iter());
     assert_eq!(redis_cli(&set, 0, "INCR d"), "5");
+}
+
+#[test]
+fn the_fencing_waits_for_the_last_write_but_not_for_later_messages() {
+    let set = start_with_data(&WITH_SENTINEL);
+    let promotion = set.plan_switchover(0, 1, SwitchoverPath::Auto);
+    set.pods[1].sh("kill -STOP $(cat /server)");
+    assert_eq!(redis_cli(&set, 0, "SET d 4"), "OK");
+    assert!(matches!(fence_once(&set, &promotion), Err(Outcome::Again(_))));
+    set.pods[1].sh("kill -CONT $(cat /server)");
+    set.run_steps(&promotion.fence);
+    assert_eq!(redis_cli(&set, 1, "GET d"), "4");
+    // The replica responds, but does not apply the next message.
+    assert_eq!(redis_cli(&set, 1, "CLIENT PAUSE 60000 WRITE"), "OK");
+    assert_eq!(redis_cli(&set, 0, "PUBLISH news 1"), "0");
+    assert_eq!(set.unmet(&promotion.promote[0].requires), "[]");
+}
+
+fn fence_once(set: &StatefulSet, promotion: &kubectl_stateful::engine::Promotion) -> Result<String, Outcome> {
+    let Effect::Command { operation, .. } = &promotion.fence[0].effect else { panic!("{:?}", promotion.fence) };
+    result(&argv(operation), set.pods[0].run(&argv(operation), ""))
+}
+
+#[test]
+fn a_candidate_that_would_evict_keys_or_persists_less_is_refused() {
+    let set = start_with_data(&REDIS);
+    for (settings, expected) in [
+        ("maxmemory 100kb", "of data"),
+        ("maxmemory 1gb", "less than on redis-0"),
+        ("maxmemory 0 appendonly no", "appendonly is off on redis-1"),
+    ] {
+        assert_eq!(redis_cli(&set, 1, &format!("CONFIG SET {settings}")), "OK");
+        let refusal = set.refusal("durability");
+        assert!(refusal.contains(expected), "{refusal}");
+    }
+}
+
+#[test]
+fn no_replica_resyncs_from_a_new_master_that_has_restarted_with_an_old_snapshot() {
+    let mut set = start_with_data(&REDIS);
+    for (ordinal, command) in
+        [(1, "CONFIG SET appendonly no"), (2, "CONFIG SET appendonly no"), (1, "SAVE"), (0, "SET d 4")]
+    {
+        assert_eq!(redis_cli(&set, ordinal, command), "OK");
+    }
+    crate::set::eventually("the write", || {
+        Some(redis_cli(&set, 1, "GET d")).filter(|value| value != "4").map_or(Ok(()), Err)
+    });
+    fail_master(&set);
+    let promotion = set.plan_failover(0, 1);
+    set.run_steps(&promotion.promote);
+    set.restart(1);
+    set.wait_for_role(1, kubectl_stateful::model::Role::Primary);
+    assert!(set.unmet(&promotion.promote[0].ensures).contains("redis-1 has restarted"));
 }
 
 /// The candidate ignores the sentinel, and could obey it at any time.

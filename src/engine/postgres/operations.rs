@@ -56,8 +56,8 @@ operations! {
         => |args| script(include_str!("promotion/clean-up-standby.sh"), args);
     VERIFY_WRITE = "postgres.verify-write" (Host, Number) => |args| script(include_str!("promotion/verify-write.sh"), args);
     CONNINFO = "postgres.conninfo" (Host, Number, Word) => |args| script(include_str!("promotion/conninfo.sh"), args);
-    REJOIN = "postgres.rejoin" (Path, Host, Number, Optional(&Word))
-        => |args| helper_script(include_str!("promotion/rejoin.sh"), args);
+    REJOIN = "postgres.rejoin" (Path, Host, Number, Optional(&Word)) [Text, Number]
+        => |args| helper_script(concat!(include_str!("promotion/wal.sh"), include_str!("promotion/rejoin.sh")), args);
     CLONE = "postgres.clone" (Path, Host, Number, Optional(&Word)) => |args| helper_script(include_str!("clone.sh"), args);
 }
 
@@ -65,7 +65,8 @@ operations! {
 fn helper_script(text: &str, args: &[&str]) -> Vec<String> {
     let parts =
         [SERVER, include_str!("promotion/connect-helper.sh"), text, include_str!("promotion/finish-standby.sh")];
-    change_argv(&parts.concat(), &[args, &[HELPER_INPUT]].concat())
+    let (common, own) = args.split_at(4);
+    change_argv(&parts.concat(), &[common, &[HELPER_INPUT], own].concat())
 }
 
 fn script(text: &str, args: &[&str]) -> Vec<String> {

@@ -31,19 +31,26 @@ chown_to_server() { chown "$(stat -c %u:%g "$dir/PG_VERSION")" "$1"; }
 # Saves the value that ALTER SYSTEM had set for $1, if any, unless it is saved already.
 save_setting() {
   if [ -e "$dir/kubectl-stateful.$1" ]; then return; fi
-  sql -c "SELECT '=' || setting FROM pg_file_settings WHERE name = '$1' AND sourcefile LIKE '%/postgresql.auto.conf'
-    ORDER BY seqno DESC LIMIT 1" >"$dir/kubectl-stateful.$1.new"
+  # Most are not in the file, and then need no session.
+  if [ "$(grep -ci "$1" "$dir/postgresql.auto.conf")" != 0 ]; then
+    sql -c "SELECT '=' || setting FROM pg_file_settings WHERE name = '$1' AND sourcefile LIKE '%/postgresql.auto.conf'
+      ORDER BY seqno DESC LIMIT 1"
+  fi >"$dir/kubectl-stateful.$1.new"
   chown_to_server "$dir/kubectl-stateful.$1.new"
   mv "$dir/kubectl-stateful.$1.new" "$dir/kubectl-stateful.$1"
 }
-# Sets $1 to the value $2.
-set_setting() {
-  NAME=$1 VALUE=$2 secret_sql <<'END'
-\set name `printf %s "$NAME"`
-\set value `printf %s "$VALUE"`
-ALTER SYSTEM SET :name = :'value';
-END
-}
+# Changes settings in one session; names and values alternate.
+set_settings() (
+  statements=
+  while [ "$#" -gt 1 ]; do
+    export "VALUE_$1=$2"
+    statements="$statements\\set value \`printf %s \"\$VALUE_$1\"\`
+ALTER SYSTEM SET $1 = :'value';
+"
+    shift 2
+  done
+  printf %s "$statements" | secret_sql
+)
 # Prints the connection string $1 with the parameters of $2 instead of those of the same name. Appending them would exceed the
 # WAL receiver's limit of 1023 bytes after a dozen switchovers.
 rewrite_conninfo() {
@@ -67,7 +74,7 @@ END
 restore_setting() {
   if [ ! -e "$dir/kubectl-stateful.$1" ]; then return; fi
   saved=$(cat "$dir/kubectl-stateful.$1")
-  if [ -n "$saved" ]; then set_setting "$1" "${saved#=}"; else sql -c "ALTER SYSTEM RESET $1"; fi
+  if [ -n "$saved" ]; then set_settings "$1" "${saved#=}"; else sql -c "ALTER SYSTEM RESET $1"; fi
   rm -f "$dir/kubectl-stateful.$1"
 }
 discard_saved_setting() { rm -f "$dir/kubectl-stateful.$1"; }

@@ -26,7 +26,7 @@ operations! {
     CLUSTER_FAILOVER_FORCE = "redis.cluster-failover-force" ()
         => |_| server(include_str!("promotion/cluster-failover.sh"), &["FORCE"]);
     SET_PRIORITY = "redis.set-priority" (Number) => |args| server(include_str!("promotion/set-priority.sh"), args);
-    FENCE = "redis.fence" (Number) => |args| server(include_str!("promotion/fence.sh"), args);
+    FENCE = "redis.fence" (Number) [Number] => |args| server(include_str!("promotion/fence.sh"), args);
     UNFENCE = "redis.unfence" (Number) => |args| server(include_str!("promotion/unfence.sh"), args);
     DEMOTE_AND_UNFENCE = "redis.demote-and-unfence" (Number, Host, Number) => |args| server(include_str!("promotion/unfence.sh"), args);
     SENTINEL_FAILOVER = "redis.sentinel-failover" (Text) => |args| sentinel(include_str!("promotion/sentinel-failover.sh"), args);

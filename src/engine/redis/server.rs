@@ -45,6 +45,10 @@ pub(super) struct Server {
     pub(super) persists: Known<bool>,
     /// Whether it is known to append every write to a file (`appendonly`).
     pub(super) has_aof: bool,
+    /// `maxmemory` in bytes, if it has a limit. A replica ignores it.
+    pub(super) memory_limit: Option<u64>,
+    /// The bytes that count towards that limit.
+    pub(super) memory_used: Option<u64>,
     /// The last failed operation of persistence.
     pub(super) failed_to_write: Option<&'static str>,
     /// Number of client connections.
@@ -122,6 +126,7 @@ impl Server {
     fn of(parts: &BTreeMap<&str, &str>) -> Result<Self, String> {
         let info = |name: &str| Info::read(parts.get(name).copied().unwrap_or_default());
         let (server, replication, persistence) = (info("server"), info("replication"), info("persistence"));
+        let memory = info("memory");
         let mode = server.text("redis_mode").or_else(|| server.text("server_mode"));
         let in_cluster = match mode {
             Some("standalone") => false,
@@ -159,6 +164,10 @@ impl Server {
             min_replicas: setting(parts, "min-replicas", |value| value.parse().ok()),
             persists: persists(parts),
             has_aof: setting(parts, "appendonly", |value| Some(value == "yes")) == Known::Value(true),
+            memory_limit: memory.number("maxmemory").filter(|limit| *limit > 0),
+            memory_used: memory
+                .number::<u64>("used_memory")
+                .map(|used| used.saturating_sub(memory.number("mem_not_counted_for_evict").unwrap_or_default())),
             failed_to_write: failed_to_write(&persistence),
             clients: number(parts, "clients"),
             is_monitored: number::<u32>(parts, "sentinels").value().is_some_and(|sentinels| *sentinels > 0),

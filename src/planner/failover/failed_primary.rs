@@ -154,6 +154,12 @@ fn selects_only_members(situation: &Situation<'_>, service: &Service) -> bool {
 
 /// The note on a replica that a failover leaves out.
 pub(in crate::planner) fn unreachable_note(situation: &Situation<'_>, replica: &PodName, to: &PodName) -> String {
+    if situation.is_left_behind(replica) {
+        return format!(
+            "{replica} is left out, and may have data that {to} lacks: save it, then run `{}`",
+            kubectl("stateful rebuild {} -n {}", &[replica, &situation.workload.meta.namespace])
+        );
+    }
     let set = &situation.workload.meta;
     format!(
         "{replica} cannot be reached, and may have data that {to} lacks; when it is back and this run has ended, `{}` makes it replicate from {to}, \

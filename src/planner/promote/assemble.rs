@@ -45,6 +45,7 @@ pub(super) fn assemble_plan(
     steps.extend(promotion.promote.into_iter().chain(clients.steps));
     if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
         step.requires.extend(failover::promotion_preconditions(situation, failed_primary, siblings));
+        interim_notes.extend(failover::still_running_note(failed_primary));
         interim_notes.extend(failover::node_note(situation, failed_primary));
         interim_notes.extend(failover::ordered_ready_note(situation, failed_primary, to));
     }

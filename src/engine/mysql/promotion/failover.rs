@@ -119,7 +119,7 @@ impl<'a> Failover<'a> {
         let mut objections = eligibility::check_gtids(self.members());
         objections.extend(self.rejoin_objection());
         objections.extend(self.check_replication(answers));
-        if objections.iter().all(|objection| objection.allow.is_some()) {
+        if objections.iter().all(|objection| objection.allow.is_some() && objection.code != "diverged") {
             objections.extend(self.check_most_advanced());
         }
         objections.extend(eligibility::check_promotable(self.request, &self.candidate, &self.siblings));
@@ -171,6 +171,10 @@ impl<'a> Failover<'a> {
                     format!("{name} is writable: read_only is off"),
                     "only the primary may be writable",
                 ));
+            }
+            if server.channels.is_empty() && name != self.candidate_name() {
+                objections.push(FailedPrimary::diverged_replica(name, "replicates from no server"));
+                continue;
             }
             let [channel] = server.channels.as_slice() else {
                 let measured = format!("{name} has {} sources", server.channels.len());

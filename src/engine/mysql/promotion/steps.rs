@@ -348,7 +348,7 @@ pub(super) fn group_switchover(switchover: &Switchover<'_>) -> Promotion {
         let description = format!("make {} the primary of the group", name(member));
         member.command(description, operations::SET_GROUP_PRIMARY.with(&[uuid]))
     };
-    let undo = Undo::by(set_primary(from, old), AppliedWhen::Observed(is_primary(from)), vec![is_primary(from)]);
+    let undo = Undo::by(set_primary(from, old), AppliedWhen::Idempotent, vec![is_primary(from)]);
     let promote = step(
         set_primary(to, new),
         AppliedWhen::Observed(is_primary(to)),

@@ -37,6 +37,7 @@ fn promotion_with_siblings(siblings: &[&str], outputs: &[ProbeOutput], old_prima
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
+        accepts_any_loss: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,

@@ -59,6 +59,7 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], to: &str, old_pr
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
+        accepts_any_loss: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,

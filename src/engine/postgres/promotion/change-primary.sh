@@ -5,9 +5,7 @@ if [ -z "$conninfo" ]; then failed "primary_conninfo cannot be changed: it is a 
 # The server would log the new value with its password. A password file is no alternative: fsGroup makes it readable for the group, and
 # libpq then ignores it.
 save_setting log_min_messages
-set_setting log_min_messages fatal
-set_setting primary_conninfo "$conninfo"
-set_setting primary_slot_name "$3"
+set_settings log_min_messages fatal primary_conninfo "$conninfo" primary_slot_name "$3"
 reload
 restore_setting log_min_messages
 reload

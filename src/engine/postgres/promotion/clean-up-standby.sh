@@ -4,11 +4,9 @@ restore_setting log_min_messages
 restore_setting synchronous_standby_names
 discard_saved_setting primary_conninfo
 discard_saved_setting primary_slot_name
-reload
-for slot in "$@"; do
-  sql -c "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '$slot' AND NOT active"
-  # A standby that has just changed its upstream may still be connected.
-  remaining=$(sql -c "SELECT 1 FROM pg_replication_slots WHERE slot_name = '$slot'")
-  if [ -n "$remaining" ]; then again "slot $slot is still active"; fi
-done
+# A standby that has just changed its upstream may still be connected.
+obsolete="FROM pg_replication_slots WHERE slot_name = ANY (string_to_array('$*', ' '))"
+remaining=$(sql -o /dev/null -c 'SELECT pg_reload_conf()' -c "SELECT pg_drop_replication_slot(slot_name) $obsolete AND NOT active" \
+  -c '\o' -c "SELECT slot_name $obsolete LIMIT 1")
+if [ -n "$remaining" ]; then again "slot $remaining is still active"; fi
 ok

@@ -26,11 +26,10 @@ CONNINFO="$conninfo replication=true" connect <<'END' || failed
 IDENTIFY_SYSTEM;
 END
 for name in primary_conninfo primary_slot_name default_transaction_read_only; do save_setting "$name"; done
-set_setting primary_conninfo "$conninfo"
-set_setting primary_slot_name "$4"
+set_settings primary_conninfo "$conninfo" primary_slot_name "$4"
 # If the container's startup removes standby.signal after the switchover, this keeps clients from writing to a second primary,
 # unless they override it. It takes effect with the restart.
-if [ "$5" = fast ]; then set_setting default_transaction_read_only on; fi
+if [ "$5" = fast ]; then set_settings default_transaction_read_only on; fi
 : >"$dir/standby.signal"
 chown_to_server "$dir/standby.signal"
 sync "$dir/standby.signal" 2>/dev/null || sync

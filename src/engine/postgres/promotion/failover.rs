@@ -55,7 +55,8 @@ pub(super) fn measure_data_loss(
 ) -> Option<Probe> {
     let candidate = server_state(answers, &candidate.pod.name).ok()?;
     let (wal_end, timeline) = (candidate.wal_end()?.to_string(), candidate.timeline()?.to_string());
-    let argv = probe_argv(include_str!("measure-data-loss.sh"), &[&wal_end, &timeline]);
+    let argv =
+        probe_argv(concat!(include_str!("wal.sh"), include_str!("measure-data-loss.sh")), &[&wal_end, &timeline]);
     Some(Probe { id: DATA_LOSS_PROBE, container: member.container.clone(), argv })
 }
 
@@ -152,7 +153,7 @@ impl<'a> Failover<'a> {
         receiving.map(|(name, _)| self.failed_primary.still_connected(name, "wal_receiver_timeout")).collect()
     }
 
-    /// A standby does not start if `max_connections` or a similar setting is lower than on its primary.
+    /// A standby needs the history of its primary, and does not start with a lower `max_connections` or similar setting.
     fn check_can_replicate(&self, other: &str, server: &Server) -> Vec<Objection> {
         let number =
             |server: &Server, read: eligibility::Setting| read(server).and_then(|value| value.parse::<i64>().ok());
@@ -173,7 +174,9 @@ impl<'a> Failover<'a> {
             let measured = format!("system identifiers of {other} and {} do not match", self.candidate_name());
             permanent_objection("systemIdentifier", measured, "all members must be copies of the same primary")
         });
-        too_low.chain(differs).collect()
+        let has_diverged = server.timeline() < self.candidate.timeline() && server.wal_end() > self.candidate.wal_end();
+        let diverged = has_diverged.then(|| FailedPrimary::diverged_replica(other, "has WAL of an older timeline"));
+        too_low.chain(differs).chain(diverged).collect()
     }
 
     /// Whether the standbys use replication slots.
@@ -223,6 +226,11 @@ impl<'a> Failover<'a> {
         });
         let clear_sync_standbys = self.blocks_commits().then(|| steps::set_synchronous_standby_names(to, ""));
         let mut rejoin = rejoin(from, to, &self.candidate, &address, &self.slot(from));
+        if let (Some(wal_end), Known::Value(commits), false) =
+            (self.candidate.wal_end(), &loss.transactions, self.request.accepts_any_loss)
+        {
+            rejoin.operation.arguments.extend([wal_end.to_string(), commits.to_string()]);
+        }
         rejoin.rejoined_when.extend(self.request.unreachable.is_empty().then(|| steps::all_stream_from(&to.pod.name)));
         Promotion {
             summary: describe_data_loss(from, &to.pod.name, &loss),
@@ -337,10 +345,10 @@ pub(super) fn ready_to_promote(check: &EngineCheck, candidate: &Server, answers:
             Ok(server) if streams_from_non_candidate(&server, pod) => {
                 return Verdict::not_yet(format!("{name} still reports a connection to {from}"));
             }
-            Ok(server) if server.wal_end().is_none() => {
+            Ok(server) if server.wal_end().and(server.timeline()).is_none() => {
                 return Verdict::unknown(format!("WAL position of {name} is unknown"));
             }
-            Ok(server) if server.wal_end() > Some(wal_end) => {
+            Ok(server) if (server.timeline(), server.wal_end()) > (candidate.timeline(), Some(wal_end)) => {
                 return Verdict::broken(format!("{name} has more WAL than {pod}: promote {name} instead"));
             }
             Ok(_) => {}

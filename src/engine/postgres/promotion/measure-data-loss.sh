@@ -35,26 +35,12 @@ if [ -z "$dir" ]; then
   dir=${PGDATA:?data directory unknown}
   bin=$(dirname "$(command -v postgres)")
 fi
-# Read the timeline from the WAL file names: pg_control is updated only at the next checkpoint.
-newest=$(find "$dir/pg_wal/" -name '[0-9A-F]*' | sed -n 's/.*\/\([0-9A-F]\{24\}\)$/\1/p' | sort | tail -n 1)
-timeline=$((0x$(printf %.8s "${newest:?no WAL found}")))
+find_timeline
 if [ "$timeline" != "$2" ]; then
   printf '{"from":"%s","end":null,"commits":0,"said":"it is on timeline %s, the candidate on %s"}\n' "$1" "$timeline" "$2"
   exit
 fi
-# pg_waldump always ends with an error: the message contains the end-of-WAL LSN.
-dump() {
-  "$bin/pg_waldump" -p "$dir/pg_wal" -t "$timeline" -s "$@" 2>&1 |
-    sed -n -e 's/.*rmgr: Transaction .*desc: COMMIT.*/commit/p' -e 's/^pg_waldump: *\(error\|fatal\): */message /p' -e 's/^pg_waldump: FATAL: */message /p'
-}
-log=$(dump "$1") || true
-# Unless segments are named, it reads their size from the header of any one, and a preallocated segment has none.
-case $log in *'WAL segment size'*)
-  size=$(wc -c <"$dir/pg_wal/$newest")
-  log=$(dump "$1" "$(printf %08X "$timeline" "0x${1%/*}" $((0x${1#*/} / size)))" "$newest") || true
-  ;;
-esac
-commits=$(printf '%s\n' "$log" | grep -c '^commit$' || true)
+count_commits "$1"
 message=$(printf '%s\n' "$log" | sed -n 's/^message //p' | tail -n 1 | tr -d '"\\')
 end=$(printf '%s\n' "$message" | sed -n 's/.* at \([0-9A-F]*\/[0-9A-F]*\).*/\1/p')
 case "$message" in *'could not find a valid record after'*) end=$1 ;; esac

@@ -1,7 +1,7 @@
 # Runs in a helper pod: rewinds (pg_rewind) or re-clones (pg_basebackup) a failed primary. The old data
 # is deleted only after the base backup completes.
 # $1 data directory, $2 host and $3 port of the primary, $4 slot name on the new primary or empty,
-# $5 the file that will have the primary_conninfo.
+# $5 the file that will have the primary_conninfo. If the data loss is limited: $6 the end of the replicated WAL, $7 the announced commits after it.
 control_data() { as_owner pg_controldata -D "$dir" | sed -n "s/^$1: *//p"; }
 # A primary that started on an empty volume is another database, and the old data may be the only copy. An unreadable control file is
 # re-cloned.
@@ -55,6 +55,16 @@ if [ -e "$copy" ] || [ -e "$installing" ]; then
   clone "$@"
   method=re-cloned
 elif [ ! -e "$converted" ]; then
+  # The failed primary may have committed more between the measurement and the end of its pod.
+  if [ -n "${7-}" ]; then
+    bin=$(dirname "$(command -v pg_rewind)")
+    find_timeline
+    count_commits "$6"
+    if [ "$commits" -gt "$7" ]; then
+      failed "the old primary has $commits UNREPLICATED TRANSACTIONS instead of the announced $7, so its volume is unchanged: save them," \
+        "then abandon this run with \`undo --abandon\`, and discard them with \`promote --to ${2%%.*}\`"
+    fi
+  fi
   if rewind; then
     method=rewound
   else

@@ -1,5 +1,5 @@
 # Sets synchronous_standby_names to $1 on a standby; it takes effect with the promotion.
 save_setting synchronous_standby_names
-set_setting synchronous_standby_names "$1"
+set_settings synchronous_standby_names "$1"
 reload
 ok

@@ -95,6 +95,7 @@ impl Scene {
             path,
             unreachable: Vec::new(),
             restart_is_safe: false,
+            accepts_any_loss: false,
             verify_host: Some("db-rw".to_owned()),
             restart_backoff,
             replace_pod: None,

@@ -26,10 +26,15 @@ pub(super) fn is_fenced(member: &MemberServer) -> Check {
     Check::Engine(EngineCheck::new("fenced", &[("pod", pod)], format!("{pod} refuses writes")))
 }
 
-/// Builds the check that all other members are replicas with all data of a fenced master.
-pub(super) fn all_caught_up(master: &MemberServer) -> Check {
+/// Builds the check that all other members are replicas with all data of a fenced master. The fencing waits for `servers`.
+pub(super) fn all_caught_up<'s>(master: &MemberServer, servers: impl Iterator<Item = &'s Server>) -> Check {
+    let processes = servers.filter_map(|server| server.run_id.as_deref()).collect::<Vec<_>>().join(" ");
     let pod = &master.pod.name;
-    Check::Engine(EngineCheck::new("all-caught-up", &[("pod", pod)], format!("all replicas have the data of {pod}")))
+    Check::Engine(EngineCheck::new(
+        "all-caught-up",
+        &[("pod", pod), ("processes", &processes)],
+        format!("all replicas have the data of {pod}"),
+    ))
 }
 
 /// Builds the check that a member replicates from another one.
@@ -54,8 +59,13 @@ pub(super) fn is_most_advanced(member: &MemberServer, from: &str) -> Check {
 /// Builds the check that a candidate has not restarted without its data: its replicas would resync from it.
 pub(super) fn has_data(member: &MemberServer, server: &Server) -> Check {
     let pod = member.pod.name.as_str();
-    let params =
-        [("pod", pod), ("id", &server.replication_id), ("process", server.run_id.as_deref().unwrap_or_default())];
+    let offset = server.offset.to_string();
+    let params = [
+        ("pod", pod),
+        ("id", &server.replication_id),
+        (EngineCheck::MINIMUM, &offset),
+        ("process", server.run_id.as_deref().unwrap_or_default()),
+    ];
     Check::Engine(EngineCheck::new(EngineCheck::HAS_DATA, &params, format!("{pod} has its data")))
 }
 
@@ -224,12 +234,21 @@ fn judge_fenced(_: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) ->
     }
 }
 
-/// The messages of sentinels increase the offset of a fenced master, so this may hold only at the next read.
-fn judge_all_caught_up(_: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+/// Messages and expiring keys still increase the offset of a fenced master, so the offsets may never be equal. They are needed only for
+/// a replica that has restarted or lost its connection: all others have acknowledged the last write in `fence.sh`.
+fn judge_all_caught_up(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
+    let is_same_process =
+        |server: &Server| check.param("processes").split(' ').any(|id| Some(id) == server.run_id.as_deref());
+    let has_acknowledged = |master: &Server, replica: &Server| {
+        is_same_process(master)
+            && is_same_process(replica)
+            && replica.upstream.as_ref().is_some_and(|upstream| upstream.is_up && probed.is_host(&upstream.host))
+    };
     let compare = |other: &ProbedPod<'_>| match probed.server().zip(other.server()) {
         None => Verdict::unknown(format!("{} does not respond", other.name())),
         Some(_) if other.is_master() => Verdict::broken(format!("{} is a master", other.name())),
         Some((master, replica)) if replica.comparable_offset(master) >= Some(master.offset) => Verdict::Holds,
+        Some((master, replica)) if has_acknowledged(master, replica) => Verdict::Holds,
         Some(_) => Verdict::not_yet(format!("{} has not caught up", other.name())),
     };
     probed_pods.iter().filter(|other| other.name() != probed.name()).map(compare).fold(Verdict::Holds, Verdict::and)
@@ -256,15 +275,20 @@ fn judge_replicates_from(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pod
     }
 }
 
-/// A restart changes the run ID and the replication ID. Only an AOF then has recent data.
-fn judge_has_data(check: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) -> Verdict {
+/// A restart changes the run ID and the replication ID. An RDB file keeps the old ID, but it may be older than the data of the others.
+fn judge_has_data(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Verdict {
     let Some(server) = probed.server() else { return Verdict::unknown(format!("{} does not respond", probed.name())) };
-    let mut ids = std::iter::once(&server.replication_id).chain(server.previous_history.iter().map(|(id, _)| id));
+    let id = check.param("id");
+    let offsets = probed_pods
+        .iter()
+        .filter_map(ProbedPod::server)
+        .filter(|other| other.replication_id == id)
+        .map(|other| other.offset);
+    let newest = offsets.chain(check.param(EngineCheck::MINIMUM).parse().ok()).max();
+    let has_history = server.replication_id == id
+        || server.previous_history.as_ref().is_some_and(|(previous, end)| previous == id && Some(*end) > newest);
     let is_same_process = server.run_id.as_deref() == Some(check.param("process"));
-    if is_same_process
-        || ids.any(|id| id == check.param("id"))
-        || server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0)
-    {
+    if is_same_process || has_history || server.has_aof && server.keys.value().is_some_and(|keys| *keys > 0) {
         return Verdict::Holds;
     }
     Verdict::broken(format!("{} has restarted, and may have lost data that other members still have", probed.name()))

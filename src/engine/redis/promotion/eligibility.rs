@@ -3,8 +3,9 @@
 use super::Switchover;
 use crate::engine::MemberServer;
 use crate::engine::redis::server::{ConnectedReplica, Server};
+use crate::engine::redis::topology::ProbedPod;
 use crate::model::{ContainerName, Known, Workload};
-use crate::phrase::{agree, count, few};
+use crate::phrase::{agree, bytes, count, few};
 use crate::plan::{Objection, ObjectionKind};
 
 /// The `FAILOVER` command exists since 6.2.0. Scripts obey `min-replicas-to-write`, the fence with Sentinel, since 6.2.7.
@@ -166,6 +167,43 @@ pub(super) fn check_min_replicas(name: &str, candidate: &Server, followers: usiz
             vec![unknown("minReplicas", format!("min-replicas-to-write of {name} is unknown ({why})"))]
         }
     }
+}
+
+/// The new master must keep its data as well as the others do: they replicate its evictions, and resync if it restarts empty.
+pub(super) fn check_durability(name: &str, probed_pods: &[ProbedPod<'_>]) -> Vec<Objection> {
+    let Some(candidate) = probed_pods.iter().find(|probed| probed.name() == name).and_then(ProbedPod::server) else {
+        return Vec::new();
+    };
+    let copies = probed_pods.iter().filter_map(|probed| Some((probed.name(), probed.server()?)));
+    let mut copies = copies.filter(|(_, server)| server.replication_id == candidate.replication_id);
+    let memory = candidate.memory_limit.and_then(|limit| {
+        let larger = copies
+            .clone()
+            .find(|(_, server)| server.upstream.is_none() && server.memory_limit.is_none_or(|other| other > limit));
+        // The replica of a full cache is always a little above the limit.
+        let used = candidate.memory_used.filter(|used| *used > limit.saturating_add(limit / 10));
+        let than = used
+            .map(|used| format!("its {} of data", bytes(used)))
+            .or(larger.map(|(master, _)| format!("on {master}")))?;
+        Some((
+            format!("maxmemory of {name} is {}, less than {than}", bytes(limit)),
+            "as the master, it would evict keys or refuse writes",
+        ))
+    });
+    let level = |server: &Server| (server.has_aof, server.persists == Known::Value(true));
+    let persistence = copies.find(|(_, server)| level(server) > level(candidate)).map(|(other, server)| {
+        let setting = if server.has_aof { "appendonly" } else { "save" };
+        (
+            format!("{setting} is off on {name}, but not on {other}"),
+            "after a restart of the new master, all members would resync to older data",
+        )
+    });
+    let refuse = |(measured, rule)| {
+        permanent_objection("durability", measured, rule)
+            .hint(format!("change it on {name} with `CONFIG SET`"))
+            .allow("durability")
+    };
+    memory.into_iter().chain(persistence).map(refuse).collect()
 }
 
 fn check_image(switchover: &Switchover<'_>) -> Vec<Objection> {

@@ -1,7 +1,20 @@
 # Makes this master refuse writes, by requiring $2 replicas. CLIENT PAUSE would expire, and make the sentinels consider it down.
+# Then waits until its replicas, at least $3, have acknowledged the last write.
 case $(cli CONFIG GET min-replicas-max-lag | tail -n 1) in
   [1-9]*) ;;
   *) failed "min-replicas-max-lag is 0 or unknown, so writes cannot be stopped" ;;
 esac
 expect_ok CONFIG SET min-replicas-to-write "$2"
-ok
+fenced_at=$(replication_info | sed -n 's/^master_repl_offset://p')
+if [ -z "$fenced_at" ]; then again "its offset is unknown"; fi
+# A replica acknowledges once a second, unless a client waits for its own command. If this is not permitted, the pause is only longer.
+printf 'PUBLISH kubectl-stateful fenced\nWAIT %s 1000\n' "${3:-0}" | cli >/dev/null || true
+for _ in 1 2 3 4 5 6 7 8; do
+  replicas=0 behind=0
+  for offset in $(replication_info | sed -n 's/^slave[0-9]*:.*,offset=\([0-9]*\).*/\1/p'); do
+    replicas=$((replicas + 1)) behind=$((behind + (offset < fenced_at)))
+  done
+  if [ "$replicas" -ge "${3:-0}" ] && [ "$behind" = 0 ]; then ok; fi
+  sleep 0.2
+done
+again "only $((replicas - behind)) of its replicas have caught up"

@@ -51,13 +51,16 @@ pub(super) fn promotion(answers: &ProbeAnswers<'_>, request: &PromotionRequest<'
         let hint = "run `SENTINEL FAILOVER` on one of them; it can lose the last writes";
         return Promotion::none(measured, "they would choose another master, and writes would be lost", Some(hint));
     }
-    if let OldPrimary::Failed(failed) = &request.old_primary {
-        return failover::promotion(answers, request, failed);
-    }
-    match Switchover::new(answers, request) {
-        Ok(switchover) => switchover.promotion(),
-        Err(objection) => Promotion { objections: vec![objection], ..Promotion::default() },
-    }
+    let mut promotion = if let OldPrimary::Failed(failed) = &request.old_primary {
+        failover::promotion(answers, request, failed)
+    } else {
+        match Switchover::new(answers, request) {
+            Ok(switchover) => switchover.promotion(),
+            Err(objection) => Promotion { objections: vec![objection], ..Promotion::default() },
+        }
+    };
+    promotion.objections.extend(eligibility::check_durability(&request.candidate.pod.name, &probed_pods));
+    promotion
 }
 
 /// Whether Sentinel or Redis Cluster demotes a master that returns after a failover.

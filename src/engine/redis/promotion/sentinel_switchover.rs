@@ -68,7 +68,7 @@ pub(super) fn promotion(switchover: &Switchover<'_>) -> Promotion {
         ),
         notes: vec!["clients that use Sentinel get the address of the new master from it".to_owned()],
         before: vec![raise_priority(from, to, priority)],
-        fence: vec![Step { requires: vec![is_not_being_replaced(from)], ..fence(from, &min_replicas) }],
+        fence: vec![Step { requires: vec![is_not_being_replaced(from)], ..fence(switchover, &min_replicas) }],
         promote: vec![switch_master(switchover, &sentinel)],
         redirect: Redirect::AfterPromotion,
         after: vec![
@@ -198,15 +198,17 @@ fn raise_priority(from: &MemberServer, to: &MemberServer, priority: u32) -> Step
     }
 }
 
-/// Makes the master refuse writes.
-fn fence(from: &MemberServer, min_replicas: &str) -> Step {
+/// Makes the master refuse writes, and waits until all replicas have the last one.
+fn fence(switchover: &Switchover<'_>, min_replicas: &str) -> Step {
+    let (from, replicas) = (switchover.from, switchover.siblings.len() + 1);
     let name = &from.pod.name;
     let description = format!("make {name} refuse writes (min-replicas-to-write {FENCE_REPLICAS})");
     let revert = from.command(
         format!("restore min-replicas-to-write {min_replicas} on {name}"),
         operations::UNFENCE.with(&[min_replicas]),
     );
-    let effect = from.command(description, operations::FENCE.with(&[&FENCE_REPLICAS.to_string()]));
+    let effect =
+        from.command(description, operations::FENCE.with(&[&FENCE_REPLICAS.to_string(), &replicas.to_string()]));
     step(
         effect,
         AppliedWhen::Idempotent,
@@ -232,7 +234,11 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
         Undo::PointOfNoReturn { by: Box::new(reversal), why: format!("promote {} to switch back", from.pod.name) };
     let (effect, promoted) = (Effect::Command { pod, container, description, operation }, is_promoted(to, from));
     Step {
-        requires: vec![is_fenced(from), all_caught_up(from), no_failover],
+        requires: vec![
+            is_fenced(from),
+            all_caught_up(from, eligibility::members(switchover).map(|(_, server)| server)),
+            no_failover,
+        ],
         // A sentinel that has aborted its failover does not adopt a late promotion.
         ensures: vec![promoted.clone(), sentinel_reports_master(to, sentinel.pod)],
         ..Step::observed(effect, promoted, undo, STEP_TIMEOUT)

@@ -42,6 +42,7 @@ fn plan_promotion(workload: &Workload, outputs: &[ProbeOutput], from: (&str, Old
         path: SwitchoverPath::Auto,
         unreachable: Vec::new(),
         restart_is_safe: false,
+        accepts_any_loss: false,
         verify_host: None,
         restart_backoff: Known::Value(0),
         replace_pod: None,
