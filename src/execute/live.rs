@@ -14,7 +14,7 @@ use crate::collect::{self, Keep, Probing, ReadRequest};
 use crate::engine;
 use crate::model::{AddressList, ContainerName, Known, Outcome, Pod, PodName, Probe, Script, Snapshot, fence_taint};
 use crate::plan::{
-    Effect, EndpointTarget, HELPER_INPUT, HelperPod, Measure, ObjectRef, Operation, Plan, Process, Relocation,
+    Effect, EndpointTarget, Goal, HELPER_INPUT, HelperPod, Measure, ObjectRef, Operation, Plan, Process, Relocation,
     RequiredReads, Stage, Timeout,
 };
 use crate::planner;
@@ -59,7 +59,8 @@ impl<'a> LiveCluster<'a> {
                 .collect(),
             labels: None,
             probe: Probing::Repeatedly(self.plan.probe_timeout.map_or(PROBE_TIMEOUT, Timeout::duration)),
-            usage: true,
+            // No check of these plans depends on it.
+            usage: !matches!(self.plan.goal, Goal::Promote { .. } | Goal::Restart { .. }),
             attachments: reads.attachments,
             container: self.plan.container.clone(),
             engine: Some(self.plan.engine.clone()),

@@ -382,7 +382,7 @@ impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {
                     wait.set_reason(why, None);
                     unknown_outcomes = 0;
                     // A drain can take hours, and each attempt may start a JVM.
-                    let backoff = (started.elapsed() / 5).max(attempt.elapsed()).clamp(2 * FIRST_PAUSE, MAX_BACKOFF);
+                    let backoff = (started.elapsed() / 5).max(attempt.elapsed()).clamp(FIRST_PAUSE, MAX_BACKOFF);
                     // A command in a container is more expensive than a request to the API server.
                     let shortest =
                         if matches!(step.effect, Effect::Relocate { .. }) { Duration::ZERO } else { FIRST_PAUSE };

@@ -112,7 +112,8 @@ fn timeout_of_an_unresponsive_replica_leaves_the_master_in_place() {
 
 fn fail_master(set: &StatefulSet) {
     set.disconnect(0);
-    set.pods[0].sh("kill -STOP $(cat /server)");
+    // A stopped process would make every probe wait for its timeout.
+    set.pods[0].sh("REDISCLI_AUTH=$REDIS_PASSWORD redis-cli CONFIG SET port 0");
     set.wait_until_disconnected(1);
 }
 

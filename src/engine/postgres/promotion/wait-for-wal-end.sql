@@ -34,10 +34,10 @@ BEGIN
     is_shutdown_checkpoint := length(bytes) = 34 AND start >= lsn_before_shutdown - '0/0'::pg_lsn
       AND substr(bytes, 1, 4) = set_byte('\x00000000', 0, {record}) AND substr(bytes, 17, 2) = '\x0000'
       AND (SELECT bool_and(get_byte(bytes, 26 + place) = (start >> 8 * place) & 255) FROM generate_series(0, 7) AS place);
+    EXIT WHEN is_shutdown_checkpoint;
     IF is_streaming THEN
       why := 'the old primary still streams WAL';
     ELSE
-      EXIT WHEN is_shutdown_checkpoint;
       EXECUTE 'CHECKPOINT';
       SELECT checkpoint_lsn, redo_lsn INTO last_checkpoint, redo FROM pg_control_checkpoint();
       checkpoint_offset := last_checkpoint - '0/0'::pg_lsn;
