@@ -275,15 +275,23 @@ fn prepare_and_unfence(situation: &Situation<'_>, failed: &FailedPrimary, rejoin
     steps
 }
 
+/// The notes that apply until a failover has finished.
+pub(super) fn interim_notes(situation: &Situation<'_>, failed: &FailedPrimary, to: &PodName) -> Vec<String> {
+    [still_running_note(failed), node_note(situation, failed), ordered_ready_note(situation, to)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
 /// A note if the failed primary may still serve clients, although it does not respond to probes.
-pub(super) fn still_running_note(failed: &FailedPrimary) -> Option<String> {
+fn still_running_note(failed: &FailedPrimary) -> Option<String> {
     failed.server.as_ref().map(|_| {
         format!("the container of {} still runs: what clients commit there until it stops is not counted", failed.pod)
     })
 }
 
 /// A note on the pods that cannot be scheduled on the node of the failed primary.
-pub(super) fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
+fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<String> {
     let (node, pod) = (&failed.node.name, &failed.pod);
     if is_cordoned(situation, failed) {
         return Some(format!(
@@ -299,14 +307,32 @@ pub(super) fn node_note(situation: &Situation<'_>, failed: &FailedPrimary) -> Op
     })
 }
 
-/// A note if the new primary would not be recreated while the failed one is fenced.
-pub(super) fn ordered_ready_note(situation: &Situation<'_>, failed: &FailedPrimary, to: &PodName) -> Option<String> {
-    let (set, from) = (situation.workload, &failed.pod);
-    let waits = set.pod_management == PodManagement::OrderedReady
-        && set.ordinal_of(from.as_str()) < set.ordinal_of(to.as_str());
-    waits.then(|| {
+/// The first of the members that are `down` for which the controller waits before it creates the pod of `member`.
+fn awaited_member<'p>(
+    situation: &Situation<'_>,
+    member: &PodName,
+    down: impl IntoIterator<Item = &'p PodName>,
+) -> Option<&'p PodName> {
+    let set = situation.set_of(member.as_str());
+    let ordinal = set.ordinal_of(member.as_str()).filter(|_| set.pod_management == PodManagement::OrderedReady)?;
+    down.into_iter().find(|other| set.ordinal_of(other.as_str()).is_some_and(|other| other < ordinal))
+}
+
+/// A note if the new primary would not be recreated while other members are down.
+fn ordered_ready_note(situation: &Situation<'_>, to: &PodName) -> Option<String> {
+    awaited_member(situation, to, &unresponsive(situation)).map(|from| {
         format!("do not delete pod/{to} before {from} has rejoined: with OrderedReady, it is not recreated until then")
     })
+}
+
+/// A note if the failed primary cannot rejoin in this run, because its pod waits for a member that an earlier failover has fenced.
+pub(super) fn postponed_rejoin_note(situation: &Situation<'_>, failed: &FailedPrimary, to: &PodName) -> Option<String> {
+    let mut fenced = unresponsive(situation);
+    fenced.retain(|pod| locate_failed_primary(situation, pod).is_ok_and(|other| is_fenced(situation, &other)));
+    let (from, set) = (&failed.pod, &situation.workload.meta);
+    let first = awaited_member(situation, from, &fenced)?;
+    let repair = kubectl("stateful promote {} --to {} -n {}", &[&set.name, to, &set.namespace]);
+    Some(format!("{from} stays fenced, because {first} must rejoin first (OrderedReady): run `{repair}` once for each"))
 }
 
 #[cfg(test)]

@@ -209,6 +209,15 @@ fn unsuitable_candidates_are_refused(namespace: &Namespace) {
     let to = |pod: &'static str| ["promote", "pat", "--to", pod];
     let pod: &'static str = ["pat-0", "pat-1", "pat-2"].into_iter().find(|pod| *pod == second).expect("a member");
     let patronictl = |words: &[&str]| patronictl(namespace, &first, words);
+    let senders = freeze(namespace, &first, |_, line| line.contains("walsender"));
+    let stalled = eventually("a switchover that starts", || {
+        let result = namespace.stateful(&[&to(pod)[..], &["--yes"]].concat());
+        if result.code == 4 { Err(result.stderr) } else { Ok(result) }
+    });
+    thaw(&senders);
+    assert!(stalled.code == 5 && stalled.stderr.contains("has not confirmed the latest WAL"), "{stalled:?}");
+    proves("a candidate whose connection hangs is not promoted");
+
     patronictl(&["pause", "--wait"]);
     // A paused Patroni does not resume paused replay.
     sql(namespace, &second, "SELECT pg_wal_replay_pause()");

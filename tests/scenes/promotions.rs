@@ -228,6 +228,20 @@ fn a_failover_can_leave_out_a_standby_that_has_diverged() {
 }
 
 #[test]
+fn a_second_failover_does_not_wait_for_a_pod_that_the_first_one_blocks() {
+    let scene = postgres();
+    let key = kubectl_stateful::model::fence_taint(&"shop".into(), &"db-0".into());
+    scene.patch("nodes/node-1", json!({"spec": {"taints": [{"key": key, "value": "db-0", "effect": "NoSchedule"}]}}));
+    scene.patch("services/db-rw", json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}));
+    scene.exec(|_, call| postgres_answer(call, &[0, 2]));
+    let plan = scene.run(&["promote", "db", "--failover", "--allow", "unreachable", "--dry-run"]).expect_exit(0);
+    assert!(
+        plan.contains("db-2 stays fenced, because db-0 must rejoin first") && !plan.contains("unfence"),
+        "{plan:?}"
+    );
+}
+
+#[test]
 fn a_failover_warns_of_ordinary_acts_that_would_stop_writes() {
     let scene = postgres();
     scene.exec(|_, call| postgres_answer(call, &[0]));

@@ -415,3 +415,14 @@ fn a_changed_command_needs_an_override_in_any_cluster() {
     scene.run(&["rollout", "q", "--dry-run", "--allow", "unknown-role"]).expect_exit(4);
     scene.run(&["rollout", "q", "--dry-run", "--allow", "unknown-role,role-reset"]).expect_exit(0);
 }
+
+#[test]
+fn a_redis_master_without_replicas_needs_more_than_a_downtime() {
+    let scene = Scene::new("redis", "redis:7", 1);
+    let state = recorded("redis/7.0.15/healthy-redis-0.txt");
+    scene.exec(move |_, _| {
+        prints(state.split_inclusive('\n').filter(|line| !line.contains("state=online")).collect::<String>())
+    });
+    let refused = scene.run(&["restart", "redis", "--allow", "downtime", "--dry-run"]).expect_exit(4);
+    assert!(refused.contains("redis-0 has no replica, and starts empty"), "{refused:?}");
+}

@@ -153,7 +153,11 @@ fn the_fencing_waits_for_the_last_write_but_not_for_later_messages() {
     // The replica responds, but does not apply the next message.
     assert_eq!(redis_cli(&set, 1, "CLIENT PAUSE 60000 WRITE"), "OK");
     assert_eq!(redis_cli(&set, 0, "PUBLISH news 1"), "0");
+    assert!(set.unmet(&promotion.promote[0].requires).contains("replica-priority of node-1 is 100"));
+    set.apply(&promotion.before[0].effect).unwrap();
     assert_eq!(set.unmet(&promotion.promote[0].requires), "[]");
+    assert_eq!(redis_cli(&set, 0, "CONFIG SET min-replicas-max-lag 0"), "OK");
+    assert!(set.unmet(&promotion.promote[0].requires).contains("node-0 accepts writes"));
 }
 
 fn fence_once(set: &StatefulSet, promotion: &kubectl_stateful::engine::Promotion) -> Result<String, Outcome> {

@@ -275,7 +275,13 @@ impl Change<'_> {
         self.consent(&run.plan, "abandon the remaining steps")?;
         close(run, JournalEvent::Abandoned, journals).await?;
         ui.status(&format!("run {} is abandoned: its remaining steps will not run", run.plan.id));
-        run.changes().for_each(|step| ui.status(&format!("  still in effect: {}", step.effect)));
+        if let Goal::Undo { .. } = run.plan.goal {
+            let remaining =
+                run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
+            remaining.for_each(|(_, step)| ui.status(&format!("  not done: {}", step.effect)));
+        } else {
+            run.changes().for_each(|step| ui.status(&format!("  still in effect: {}", step.effect)));
+        }
         let workload = &journals.workload;
         let found = journals.runs().await.map_err(|error| journal_failure(&error))?;
         if let Some(original) = found.unfinished() {

@@ -45,9 +45,7 @@ pub(super) fn assemble_plan(
     steps.extend(promotion.promote.into_iter().chain(clients.steps));
     if let (Some(failed_primary), Some(step)) = (failed_primary, steps.get_mut(promote_index)) {
         step.requires.extend(failover::promotion_preconditions(situation, failed_primary, siblings));
-        interim_notes.extend(failover::still_running_note(failed_primary));
-        interim_notes.extend(failover::node_note(situation, failed_primary));
-        interim_notes.extend(failover::ordered_ready_note(situation, failed_primary, to));
+        interim_notes.extend(failover::interim_notes(situation, failed_primary, to));
     }
     if let (Some(failed_primary), Some(rejoined_when)) = (failed_primary, promotion.rejoins_when) {
         let is_promoted = steps.get(promote_index).and_then(|step| step.applied_when.check()).cloned();
@@ -63,7 +61,9 @@ pub(super) fn assemble_plan(
     }
     steps.extend(promotion.verify_write);
     let goal_reached_index = steps.len();
-    if let Some(failed) = failed_primary {
+    if let Some(note) = failed_primary.and_then(|failed| failover::postponed_rejoin_note(situation, failed, to)) {
+        notes.push(note);
+    } else if let Some(failed) = failed_primary {
         steps.extend(failover::rejoin(situation, failed, promotion.rejoin, promotion.demote_on_return));
         steps.extend(if failed.node_ready || steps.len() > goal_reached_index { rerouting } else { Vec::new() });
     }

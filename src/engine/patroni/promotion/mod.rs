@@ -6,8 +6,8 @@
 //! after    all other members stream from the new leader
 //! ```
 //!
-//! Patroni shuts down PostgreSQL on the leader, and releases the leader key when the candidate has all WAL. None of that is
-//! done here, and Patroni cannot cancel it.
+//! Patroni shuts down PostgreSQL on the leader, and releases the leader key. None of that is done here, and Patroni cannot
+//! cancel it.
 //!
 //! `failover` is for a leader that does not respond and that Patroni does not replace automatically.
 
@@ -90,8 +90,8 @@ impl<'a> Switchover<'a> {
         let (from, to) = (&self.from.pod.name, &self.request.candidate.pod.name);
         Promotion {
             summary: format!(
-                "no data loss; writes pause for a few seconds: Patroni shuts down PostgreSQL on {from}, and promotes {to} \
-                 once it has all WAL"
+                "no data loss unless {to} loses its connection meanwhile; writes pause for a few seconds: Patroni shuts down \
+                 PostgreSQL on {from}, and promotes {to}"
             ),
             notes: vec!["Patroni updates its Services and pod labels itself".to_owned()],
             before: vec![steps::test_api_access(self.from)],

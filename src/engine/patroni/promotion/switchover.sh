@@ -1,6 +1,7 @@
 # Requests a switchover from $1, which runs here, to $2, with the request body $3. The request is sent once. The leader in the DCS
 # decides the result: after status 503 the switchover may continue, and 412 may refer to one that was requested before.
 if [ "$(read_leader)" = "$2" ]; then ok; fi
+require_streaming "$2"
 response=$(post /switchover "$3")
 status=$(printf '%s\n' "$response" | tail -n 1)
 check_authorized "$status"

@@ -221,6 +221,12 @@ impl<'a> Failover<'a> {
                 to.pod.name
             ));
         }
+        if self.candidate.settings.synchronous_standby_names.as_deref().is_none_or(str::is_empty) {
+            notes.push(format!(
+                "commits on {} wait for no standby: if those on {from} did, set synchronous_standby_names",
+                to.pod.name
+            ));
+        }
         let retention_note = self.uses_slots().then(|| {
             format!("{} retains WAL for {} in the meantime: watch the free disk space", to.pod.name, list(&absent))
         });

@@ -79,6 +79,16 @@ pub(super) fn has_highest_offset(member: &MemberServer, discarded: &[&str]) -> C
     ))
 }
 
+/// Builds the check that a replica still has a priority, which a restart may reset.
+pub(super) fn has_priority(member: &MemberServer, priority: &str) -> Check {
+    let pod = &member.pod.name;
+    Check::Engine(EngineCheck::new(
+        "priority",
+        &[("pod", pod), ("priority", priority)],
+        format!("{pod} has replica-priority {priority}"),
+    ))
+}
+
 /// Builds the check that all sentinels would promote a member first.
 pub(super) fn sentinels_prefer(member: &MemberServer, priority: &str) -> Check {
     let pod = &member.pod.name;
@@ -132,6 +142,7 @@ pub(in crate::engine::redis) fn judge(check: &EngineCheck, answers: &ProbeAnswer
         "is-master" => judge_master,
         "promoted" => judge_promoted,
         "fenced" => judge_fenced,
+        "priority" => judge_priority,
         "all-caught-up" => judge_all_caught_up,
         "replicates-from" => judge_replicates_from,
         EngineCheck::HAS_DATA => judge_has_data,
@@ -189,6 +200,17 @@ fn is_preferred(check: &EngineCheck, probed: &ProbedPod<'_>, monitored: &Monitor
     }
 }
 
+fn judge_priority(check: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) -> Verdict {
+    let other =
+        probed.server().and_then(|server| server.priority).filter(|own| own.to_string() != check.param("priority"));
+    other.map_or(Verdict::Holds, |own| {
+        Verdict::broken(format!(
+            "replica-priority of {} is {own} again: the sentinels may promote another replica",
+            probed.name()
+        ))
+    })
+}
+
 fn reports_master(probed: &ProbedPod<'_>, monitored: &MonitoredMaster) -> Result<(), String> {
     if monitored.failover_in_progress {
         return Err(format!("is running a failover of {}", monitored.name));
@@ -221,14 +243,13 @@ fn judge_promoted(check: &EngineCheck, probed: &ProbedPod<'_>, probed_pods: &[Pr
     }
 }
 
-/// A restart ends the fence.
+/// A restart ends the fence, and so does `min-replicas-max-lag 0`: the server then no longer counts its good replicas.
 fn judge_fenced(_: &EngineCheck, probed: &ProbedPod<'_>, _: &[ProbedPod<'_>]) -> Verdict {
-    match probed.server().filter(|_| probed.is_master()).map(|server| &server.min_replicas) {
-        None | Some(Known::Value(FENCE_REPLICAS)) => Verdict::Holds,
-        Some(Known::Value(_)) => {
-            Verdict::broken(format!("{} accepts writes again: it may have restarted", probed.name()))
-        }
-        Some(Known::Unknown(why)) => {
+    let Some(master) = probed.server().filter(|_| probed.is_master()) else { return Verdict::Holds };
+    match &master.min_replicas {
+        Known::Value(FENCE_REPLICAS) if master.good_replicas.is_some() => Verdict::Holds,
+        Known::Value(_) => Verdict::broken(format!("{} accepts writes again: it may have restarted", probed.name())),
+        Known::Unknown(why) => {
             Verdict::unknown(format!("min-replicas-to-write of {} is unknown ({why})", probed.name()))
         }
     }

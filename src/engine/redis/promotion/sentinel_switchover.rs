@@ -5,7 +5,7 @@
 
 use super::Switchover;
 use super::check::{
-    all_caught_up, has_data, is_fenced, is_master, is_not_being_replaced, is_promoted, replicates_from,
+    all_caught_up, has_data, has_priority, is_fenced, is_master, is_not_being_replaced, is_promoted, replicates_from,
     sentinel_reports_master, sentinels_prefer, sentinels_report_master,
 };
 use super::eligibility::{self, permanent_objection, transient_objection};
@@ -236,6 +236,7 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
     Step {
         requires: vec![
             is_fenced(from),
+            has_priority(to, HIGHEST_PRIORITY),
             all_caught_up(from, eligibility::members(switchover).map(|(_, server)| server)),
             no_failover,
         ],
