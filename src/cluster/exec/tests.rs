@@ -155,6 +155,7 @@ async fn serve_shells(listener: TcpListener) {
                 print(&mut socket, STDERR, &format!("{delimiter}\n")).await;
                 print(&mut socket, STDOUT, &format!("shell {number}{delimiter}{round}\n")).await;
             }
+            read_until(&mut socket, "\n").await;
             if number == 1 {
                 print(&mut socket, STATUS, r#"{"status":"Success"}"#).await;
             }
