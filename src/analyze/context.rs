@@ -7,7 +7,8 @@ use super::index::Index;
 use super::report::PodState;
 use super::state;
 use crate::model::{
-    Claim, ClaimName, ClaimTemplate, Node, Pdb, Pod, PodName, Resource, Service, Volume, VolumeUsage, Workload,
+    Claim, ClaimName, ClaimTemplate, Node, Pdb, Pod, PodName, Resource, RunState, Service, Volume, VolumeUsage,
+    Workload,
 };
 
 /// Maximum number of listed ordinals without a pod: `replicas` can be any number.
@@ -154,6 +155,15 @@ impl<'a> SetContext<'a> {
     /// Whether a run of this program is known to be unfinished.
     pub(super) fn has_run(&self) -> bool {
         self.index.runs().is_some_and(|runs| runs.iter().any(|run| run.workload == self.workload.meta.uid))
+    }
+
+    /// Whether a process is changing it now.
+    pub(super) fn has_active_run(&self) -> bool {
+        self.index
+            .runs()
+            .into_iter()
+            .flatten()
+            .any(|run| run.workload == self.workload.meta.uid && run.state == RunState::Running)
     }
 
     pub(super) fn ordinal_of(&self, pod: &PodName) -> Option<&OrdinalContext<'a>> {

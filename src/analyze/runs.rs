@@ -90,7 +90,9 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
         let key = fence_taint(&context.workload.meta.namespace, &ordinal.name);
         context.index.nodes().flat_map(|node| &node.taints).any(|taint| taint.key == key)
     };
-    for missing in context.desired_ordinals().filter(|one| one.pod.is_none() && one.foreign.is_none()) {
+    for missing in
+        context.desired_ordinals().filter(|one| one.pod.is_none() && one.foreign.is_none() && !is_fenced(one))
+    {
         let mut blocking =
             context.ordinals.iter().filter(|one| one.ordinal < missing.ordinal && one.pod.is_some() && !one.is_ready());
         let Some(OrdinalContext { name: fenced, .. }) = blocking.find(is_fenced) else { return };

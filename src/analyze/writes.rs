@@ -45,6 +45,8 @@ pub(super) fn find(
             find_former_primary(database, context, engine, topology, primary)
                 .or_else(|| find_unrouted(context, primary)),
         );
+    } else if let Some(primary) = primary.filter(|_| !context.has_active_run()) {
+        findings.add_optional(find_unrouted(context, primary));
     }
     let mut services = BTreeSet::new();
     for ordinal in replicas(context, topology) {
@@ -177,7 +179,10 @@ fn replicas<'s, 'a>(
     context: &'s SetContext<'a>,
     topology: &'s Topology,
 ) -> impl Iterator<Item = &'s OrdinalContext<'a>> {
-    let members = topology.members.iter().filter(|member| member.role.value() == Some(&Role::Replica));
+    let members = topology.members.iter().filter(|member| match member.role.value() {
+        Some(Role::Detached) => topology.primaries().next().is_some(),
+        role => role == Some(&Role::Replica),
+    });
     members.filter_map(|member| context.ordinal_of(&member.pod)).filter(|ordinal| ordinal.pod.is_some())
 }
 

@@ -134,7 +134,11 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
         let next = batch.as_ref().map_or(index, |batch| *batch.end()) + 1;
         let outcome = match (batch, run.progress(index)) {
             (Some(batch), _) => execution.run_batch(batch).await.map(|()| Next::Following),
-            (None, Progress::Done) if !is_repeating && Some(index) != outdated_copy => Ok(Next::Following),
+            (None, Progress::Done)
+                if !is_repeating && Some(index) != outdated_copy && !is_pending_redirect(run, step) =>
+            {
+                Ok(Next::Following)
+            }
             (None, progress) => execution.run_step(index, step, &progress).await,
         };
         match outcome {
@@ -151,6 +155,13 @@ pub async fn execute<T: ExecutionTarget, J: Journal>(
 fn outdated_live_copy(run: &Run) -> Option<usize> {
     let is_evicted = run.progress(run.plan.write_pause?.first) != Progress::Waiting;
     run.plan.stage(Stage::Copy).map(|(step, _)| step).filter(|_| !is_evicted)
+}
+
+/// Whether a step redirects clients, and the plan repeats it only once a node is back. `kubectl apply` may revert it long before that.
+fn is_pending_redirect(run: &Run, step: &Step) -> bool {
+    let mut later = run.plan.steps.iter().enumerate().skip(run.plan.can_wait_from.unwrap_or(usize::MAX));
+    step.effect.redirects_clients()
+        && later.any(|(index, other)| other == step && run.progress(index) == Progress::Waiting)
 }
 
 /// The batch that starts at this step. `None` if any of its steps has started: they then resume one by one.

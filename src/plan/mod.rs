@@ -283,10 +283,10 @@ pub struct Plan {
     /// In a failover: since when the failed primary or its node is not ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_at: Option<Timestamp>,
-    /// In a failover: the replicas that did not respond. The checks of the engine leave them out until they do.
+    /// In a failover: the replicas that did not respond, or had diverged. The checks of the engine leave them out while that lasts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<PodName>,
-    /// The first step that may wait for a node that is down: the earlier steps achieve the goal.
+    /// The first step that may wait for a node that is down: the earlier steps achieve the goal. It is the number of steps if none has to wait.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub can_wait_from: Option<usize>,
     /// The PVCs of the members. They identify a member whose pod was replaced.

@@ -45,6 +45,10 @@ fn is_fenced(situation: &Situation<'_>, failed: &FailedPrimary) -> bool {
     node.flat_map(|node| &node.taints).any(|taint| taint.key == key)
 }
 
+fn is_member_fenced(situation: &Situation<'_>, member: &PodName) -> bool {
+    locate_failed_primary(situation, member).is_ok_and(|failed| is_fenced(situation, &failed))
+}
+
 /// The pod of the failed primary, if it may be running.
 fn scheduled_pod(situation: &Situation<'_>, failed: &FailedPrimary) -> Option<ObjectRef> {
     situation.pod(&failed.pod).filter(|pod| pod.node.is_some()).map(|pod| ObjectRef::of(&pod.meta))
@@ -328,7 +332,7 @@ fn ordered_ready_note(situation: &Situation<'_>, to: &PodName) -> Option<String>
 /// A note if the failed primary cannot rejoin in this run, because its pod waits for a member that an earlier failover has fenced.
 pub(super) fn postponed_rejoin_note(situation: &Situation<'_>, failed: &FailedPrimary, to: &PodName) -> Option<String> {
     let mut fenced = unresponsive(situation);
-    fenced.retain(|pod| locate_failed_primary(situation, pod).is_ok_and(|other| is_fenced(situation, &other)));
+    fenced.retain(|pod| is_member_fenced(situation, pod));
     let (from, set) = (&failed.pod, &situation.workload.meta);
     let first = awaited_member(situation, from, &fenced)?;
     let repair = kubectl("stateful promote {} --to {} -n {}", &[&set.name, to, &set.namespace]);

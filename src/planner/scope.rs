@@ -17,7 +17,7 @@ pub fn validate(plan: &Plan) -> Result<(), String> {
     let pause =
         plan.write_pause.iter().flat_map(|pause| [pause.first, pause.end(), pause.batch_from.unwrap_or_default()]);
     require(
-        pause.chain(plan.can_wait_from).all(|step| step < plan.steps.len()),
+        pause.max().is_none_or(|step| step < plan.steps.len()) && plan.can_wait_from <= Some(plan.steps.len()),
         "it refers to a step that does not exist",
     )?;
     require(engine::by_name(&plan.engine).is_some(), "its engine is unknown")?;

@@ -186,6 +186,12 @@ fn a_primary_whose_node_fails_rejoins_as_a_standby() {
     assert!(undo.code == 4 && undo.stderr.contains("undo --abandon"), "{undo:?}");
     proves("the node of the primary fails: writes resume on db-1, and the run waits for the node");
 
+    namespace.patch("service/db-rw", r#"{"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-0"}}}"#);
+    namespace.until_found("db", "writes-unrouted");
+    namespace.changes(&["resume", "db", "--yes"]);
+    assert_eq!(service_target(&namespace), "db-1");
+    proves("a selector that is reverted meanwhile is reported, and `resume` corrects it");
+
     drop(dead);
     namespace.until_unscheduled("db-0");
     writer.until_more();

@@ -34,6 +34,10 @@ pub(crate) fn postgres_answer(call: &Call, unresponsive: &[usize]) -> Option<Ans
     prints(state.to_string())
 }
 
+pub(crate) fn set_not_ready(scene: &Scene, node: &str) {
+    scene.patch(&format!("nodes/{node}"), json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}));
+}
+
 /// Kills a command when it reports a text.
 fn kill_at(scene: &Scene, args: &[&str], text: &str) {
     let running = scene.start(args);
@@ -232,9 +236,12 @@ fn a_second_failover_does_not_wait_for_a_pod_that_the_first_one_blocks() {
     let scene = postgres();
     let key = kubectl_stateful::model::fence_taint(&"shop".into(), &"db-0".into());
     scene.patch("nodes/node-1", json!({"spec": {"taints": [{"key": key, "value": "db-0", "effect": "NoSchedule"}]}}));
-    scene.patch("services/db-rw", json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}));
+    set_not_ready(&scene, "node-3");
     scene.exec(|_, call| postgres_answer(call, &[0, 2]));
-    let plan = scene.run(&["promote", "db", "--failover", "--allow", "unreachable", "--dry-run"]).expect_exit(0);
+    // The Service selects db-0, as after `kubectl apply`.
+    let plan = scene
+        .run(&["promote", "db", "--failover", "--expected-primary", "2", "--allow", "unreachable", "--dry-run"])
+        .expect_exit(0);
     assert!(
         plan.contains("db-2 stays fenced, because db-0 must rejoin first") && !plan.contains("unfence"),
         "{plan:?}"

@@ -83,6 +83,25 @@ fn a_pod_is_not_deleted_once_the_sentinels_have_made_it_the_master_again() {
 }
 
 #[test]
+fn a_failover_finishes_while_the_node_of_the_master_is_down() {
+    let (scene, servers) = failed_master(true);
+    crate::promotions::set_not_ready(&scene, "node-1");
+    scene.run(&[&FAILOVER[..], &["--allow", "node-off"]].concat()).expect_exit(0);
+    assert!(servers.lock().unwrap().was_triggered);
+}
+
+#[test]
+fn an_old_master_that_responds_after_the_promotion_is_still_stopped() {
+    let (scene, _) = killed_when(|_, servers| servers.was_triggered);
+    scene.exec(|_, call| {
+        let master = usize::from(call.ordinal() != 0 || call.args() == ["sentinel"]);
+        prints(Servers { master: Some(master), ..Servers::default() }.state(call))
+    });
+    scene.run(&["resume", "node", "--yes", "--timeout", "5s"]).expect_exit(5);
+    assert_eq!(crate::restart::replaced(&scene), ["node-0"]);
+}
+
+#[test]
 fn an_undo_does_not_send_clients_to_the_old_master_once_the_sentinels_have_replaced_it() {
     let (scene, servers) = killed_when(|scene, _| !scene.changes().is_empty());
     scene.run(&["undo", "node", "--dry-run", "--allow", "unknown-role"]).expect_exit(0);

@@ -235,7 +235,7 @@ impl Change<'_> {
     ) -> Result<(), Failure> {
         if undo.steps.is_empty() {
             close(run, JournalEvent::Undone { by: undo.id }, journals).await?;
-            self.context.ui.status(&format!("run {} changed nothing, so there is nothing to undo", run.plan.id));
+            self.context.ui.status(&format!("run {} is ended, and has nothing to undo", run.plan.id));
             return Ok(());
         }
         let journal = journals.open(undo.clone(), Some(run)).await.map_err(|error| journal_failure(&error))?;

@@ -67,10 +67,13 @@ pub(super) fn unresponsive(situation: &Situation<'_>) -> Vec<PodName> {
 /// Finds the primary among several members that do not respond: the user, a Service, a role label or the journal must name it, and
 /// nothing may name another one. The source of a replica is not enough, because that may be a replica too.
 fn identify_primary<'p>(situation: &Situation<'_>, members: &'p [PodName], request: &Promote) -> Option<&'p PodName> {
+    let named = request.expected.as_ref().or(request.last_promoted.as_ref());
     let is_named = |member: &&PodName| {
+        // `kubectl apply` may have pointed the Service to the primary of an earlier failover again.
+        let was_replaced = named.is_some() && super::is_member_fenced(situation, member);
         let mut labels = situation.pod(member).into_iter().flat_map(|pod| &pod.meta.labels);
-        request.expected.as_ref().or(request.last_promoted.as_ref()) == Some(member)
-            || no_writes_routed(situation, member) != Verdict::Holds
+        named == Some(member)
+            || no_writes_routed(situation, member) != Verdict::Holds && !was_replaced
             || labels.any(|(key, value)| is_primary_label(key, value))
     };
     let is_source = |member: &PodName| {

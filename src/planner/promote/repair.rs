@@ -76,16 +76,27 @@ pub fn repair(
             guard(step, to);
         }
     }
-    let summary = if let Some(FailedPrimary { pod, .. }) = &fenced {
+    let summary = summary(situation, to, fenced.as_ref());
+    let goal = Goal::Promote { from: None, to: to.clone(), failover: false };
+    let confirmations = fenced.iter().map(failover::data_loss_confirmation).collect();
+    Ok(Some(Plan {
+        summary,
+        notes: promotion.notes,
+        confirmations,
+        can_wait_from,
+        steps,
+        ..situation.plan(id, now, goal, &request.allowed)
+    }))
+}
+
+fn summary(situation: &Situation<'_>, to: &PodName, fenced: Option<&FailedPrimary>) -> String {
+    if let Some(FailedPrimary { pod, .. }) = fenced {
         format!("{to} stays the primary, and the fenced {pod} rejoins as a replica: its unreplicated data is lost")
     } else if situation.is_primary(to) {
         format!("{to} stays the primary; writes do not pause")
     } else {
         format!("no data loss: no member is the primary, and {to} has the data of all members")
-    };
-    let goal = Goal::Promote { from: None, to: to.clone(), failover: false };
-    let confirmations = fenced.iter().map(failover::data_loss_confirmation).collect();
-    Ok(Some(Plan { summary, confirmations, can_wait_from, steps, ..situation.plan(id, now, goal, &request.allowed) }))
+    }
 }
 
 /// A repair runs only while its primary has that role, and is not reverted.

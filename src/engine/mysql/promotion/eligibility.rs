@@ -100,11 +100,10 @@ fn check_replication(switchover: &Switchover<'_>) -> Vec<Objection> {
             [_] => {}
             channels => {
                 let measured = format!("{name} has {} sources", channels.len());
-                objections.push(permanent_objection(
-                    "source",
-                    measured,
-                    "the primary must be the only source of every replica",
-                ));
+                objections.push(
+                    permanent_objection("source", measured, "the primary must be the only source of every replica")
+                        .hint(format!("{}; a member that has diverged needs `rebuild`", switchover.from.repair_hint())),
+                );
             }
         }
         if server.is_writable {

@@ -60,6 +60,11 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
                     .extend(check_no_errant_transactions(member, server, &primary).filter(|_| primary.is_writable));
                 repair.after.push(steps::replicate_from(member, to, &primary));
             }
+            ([], _) if primary.is_writable && server.difference(&primary).is_some_and(|own| !own.is_empty()) => {
+                repair.notes.push(format!(
+                    "{replica} stays detached until its `rebuild`: it has transactions that {name} does not have"
+                ));
+            }
             // An abandoned switchover may have left clients and the read-only default there.
             ([], Some((other, _))) => {
                 repair.after.extend([steps::attach(member, other, to, &primary), steps::disconnect_clients(member)]);

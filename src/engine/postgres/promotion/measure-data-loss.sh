@@ -32,7 +32,7 @@ if [ -z "$dir" ]; then
   done
 fi
 if [ -z "$dir" ]; then
-  dir=${PGDATA:?data directory unknown}
+  dir=${PGDATA:-${PATRONI_POSTGRESQL_DATA_DIR:?data directory unknown}}
   bin=$(dirname "$(command -v postgres)")
 fi
 find_timeline

@@ -15,9 +15,9 @@ pub(super) fn is_master(member: &MemberServer) -> Check {
 }
 
 /// Builds the check that a member is a master, and that only the old master `from` may be one too.
-pub(super) fn is_promoted(member: &MemberServer, from: &MemberServer) -> Check {
+pub(super) fn is_promoted(member: &MemberServer, from: &str) -> Check {
     let pod = &member.pod.name;
-    Check::Engine(EngineCheck::new("promoted", &[("pod", pod), ("from", &from.pod.name)], format!("{pod} is promoted")))
+    Check::Engine(EngineCheck::new("promoted", &[("pod", pod), ("from", from)], format!("{pod} is promoted")))
 }
 
 /// Builds the check that an old master refuses writes, or is a replica.

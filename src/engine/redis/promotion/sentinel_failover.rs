@@ -3,7 +3,7 @@
 //! `SENTINEL FAILOVER` needs no agreement. The sentinel makes the old master a replica as soon as that responds. So its pod is
 //! deleted only after the promotion, and may start again immediately.
 
-use super::check::{pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master};
+use super::check::{is_promoted, pod_replicates_from, replicates_from, sentinel_prefers, sentinel_reports_master};
 use super::eligibility::{permanent_objection, transient_objection};
 use super::failover::Failover;
 use super::failover_command::step;
@@ -49,6 +49,10 @@ pub(super) fn promotion(failover: &Failover<'_>) -> Promotion {
                 failover.failed_primary.pod
             ),
         ],
+        interim_notes: vec![format!(
+            "{} is stopped only after the promotion: if it responds again before that, it is a second master",
+            failover.failed_primary.pod
+        )],
         before: vec![raise_priority(to, priority, name)],
         promote: vec![trigger_failover(failover, &sentinel)],
         after: vec![restore_priority(failover, priority, name)],
@@ -122,7 +126,13 @@ fn trigger_failover(failover: &Failover<'_>, sentinel: &Sentinel<'_>) -> Step {
         format!("make the sentinel of {} promote {} (SENTINEL FAILOVER)", sentinel.probed.name(), to.pod.name);
     let Process { pod, container, operation } = sentinel.process.clone();
     let effect = Effect::Command { pod, container, description, operation };
-    failover.promote(effect, STEP_TIMEOUT)
+    // If the old master responds again by then, the next step must still delete its pod.
+    let promoted = is_promoted(to, failover.failed_primary.pod.as_str());
+    Step {
+        applied_when: AppliedWhen::Observed(promoted.clone()),
+        ensures: vec![promoted],
+        ..failover.promote(effect, STEP_TIMEOUT)
+    }
 }
 
 /// Restores the priority of the new master. The sentinel must report it, and all others must replicate from it.

@@ -232,7 +232,8 @@ fn switch_master(switchover: &Switchover<'_>, sentinel: &Sentinel<'_>) -> Step {
     };
     let undo =
         Undo::PointOfNoReturn { by: Box::new(reversal), why: format!("promote {} to switch back", from.pod.name) };
-    let (effect, promoted) = (Effect::Command { pod, container, description, operation }, is_promoted(to, from));
+    let (effect, promoted) =
+        (Effect::Command { pod, container, description, operation }, is_promoted(to, &from.pod.name));
     Step {
         requires: vec![
             is_fenced(from),
@@ -255,7 +256,7 @@ fn demote(switchover: &Switchover<'_>, arguments: [&str; 3]) -> Step {
     );
     let effect = from.command(description, operations::DEMOTE_AND_UNFENCE.with(&arguments));
     let undo = Undo::NotNeeded { why: "replicas always replicate from the current master".to_owned() };
-    let requires = vec![is_fenced(from), is_promoted(to, from), has_data(to, &switchover.candidate)];
+    let requires = vec![is_fenced(from), is_promoted(to, &from.pod.name), has_data(to, &switchover.candidate)];
     Step { requires, ..step(effect, AppliedWhen::Idempotent, vec![is_master(to)], undo, STEP_TIMEOUT) }
 }
 
