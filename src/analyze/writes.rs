@@ -59,7 +59,12 @@ pub(super) fn find(
             .collect();
         for service in &misrouted {
             if services.insert(&service.meta.name) {
-                findings.add(misrouted_finding(context, ordinal, service, primary));
+                let why = if engine == "mariadb" {
+                    "its clients cannot write, except privileged users, whose writes do not reach the primary"
+                } else {
+                    "its clients cannot write"
+                };
+                findings.add(misrouted_finding(context, ordinal, service, primary).why(why));
             }
         }
         let label = labels.iter().find(|(key, value)| is_primary_label(key, value));
@@ -194,8 +199,7 @@ fn misrouted_finding(
 ) -> RawFinding {
     let name = service.meta.name.as_str();
     let predicate = format!("sends writes to {}, which is a replica", ordinal.name);
-    let finding = RawFinding::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate)
-        .why("its clients cannot write");
+    let finding = RawFinding::new(Severity::Critical, Code::WritesToReplica, Kind::Service, name, predicate);
     match primary {
         Some(primary) if service.selector.contains_key(POD_NAME_LABEL) => {
             finding.next(select(context, service, primary))

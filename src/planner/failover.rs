@@ -31,9 +31,9 @@ const NODE_RETURN_TIMEOUT: Timeout = Timeout::seconds(10);
 /// Grace period, in seconds, of a server that does not respond.
 const GRACE_SECONDS: u32 = 1;
 
-/// Finds a failed primary that an abandoned failover has left fenced. Its pod has stopped, or waits for a node that is down to confirm it.
-pub(super) fn find_fenced(situation: &Situation<'_>) -> Option<FailedPrimary> {
-    unresponsive(situation).iter().filter_map(|pod| locate_failed_primary(situation, pod).ok()).find(|failed| {
+/// The failed primaries that earlier failovers have left fenced. Each pod has stopped, or waits for a node that is down to confirm it.
+pub(super) fn fenced_members(situation: &Situation<'_>) -> impl Iterator<Item = FailedPrimary> {
+    unresponsive(situation).into_iter().filter_map(|pod| locate_failed_primary(situation, &pod).ok()).filter(|failed| {
         let pod = situation.pod(&failed.pod).filter(|pod| pod.node.is_some());
         is_fenced(situation, failed) && pod.is_none_or(|pod| pod.meta.deleting.is_some() && !failed.node_ready)
     })

@@ -83,7 +83,10 @@ impl Candidate {
 pub fn promoted_set<'a>(situation: &Situation<'a>, request: &Promote) -> &'a Workload {
     let member = match request.failover {
         Some(_) => failover::find_failed_primary(situation, request).ok().map(|failed| failed.pod),
-        None => failover::find_fenced(situation).map(|fenced| fenced.pod).or_else(|| single_primary(situation).ok()),
+        None => failover::fenced_members(situation)
+            .next()
+            .map(|fenced| fenced.pod)
+            .or_else(|| single_primary(situation).ok()),
     };
     member.map_or(situation.workload, |member| situation.set_of(member.as_str()))
 }

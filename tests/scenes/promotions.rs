@@ -38,6 +38,14 @@ pub(crate) fn set_not_ready(scene: &Scene, node: &str) {
     scene.patch(&format!("nodes/{node}"), json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}));
 }
 
+fn fence(scene: &Scene, member: &str, node: &str) {
+    let key = kubectl_stateful::model::fence_taint(&"shop".into(), &member.into());
+    scene.patch(
+        &format!("nodes/{node}"),
+        json!({"spec": {"taints": [{"key": key, "value": member, "effect": "NoSchedule"}]}}),
+    );
+}
+
 /// Kills a command when it reports a text.
 fn kill_at(scene: &Scene, args: &[&str], text: &str) {
     let running = scene.start(args);
@@ -234,8 +242,7 @@ fn a_failover_can_leave_out_a_standby_that_has_diverged() {
 #[test]
 fn a_second_failover_does_not_wait_for_a_pod_that_the_first_one_blocks() {
     let scene = postgres();
-    let key = kubectl_stateful::model::fence_taint(&"shop".into(), &"db-0".into());
-    scene.patch("nodes/node-1", json!({"spec": {"taints": [{"key": key, "value": "db-0", "effect": "NoSchedule"}]}}));
+    fence(&scene, "db-0", "node-1");
     set_not_ready(&scene, "node-3");
     scene.exec(|_, call| postgres_answer(call, &[0, 2]));
     // The Service selects db-0, as after `kubectl apply`.
@@ -246,6 +253,20 @@ fn a_second_failover_does_not_wait_for_a_pod_that_the_first_one_blocks() {
         plan.contains("db-2 stays fenced, because db-0 must rejoin first") && !plan.contains("unfence"),
         "{plan:?}"
     );
+}
+
+#[test]
+fn a_selector_is_repaired_while_two_members_are_fenced() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    for (member, node) in [("redis-0", "node-1"), ("redis-2", "node-3")] {
+        fence(&scene, member, node);
+        set_not_ready(&scene, node);
+        add_finalizer(&scene, member);
+        scene.patch(&format!("pods/{member}"), json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}));
+    }
+    scene.exec(|_, call| if call.ordinal() == 1 { prints(redis_state(call, &[1])) } else { fails("no response") });
+    let plan = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]).expect_exit(0);
+    assert!(plan.contains("point service/redis-rw to redis-1"), "{plan:?}");
 }
 
 #[test]

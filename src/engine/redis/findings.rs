@@ -81,7 +81,11 @@ fn min_replicas_unmet(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
     let required = server.min_replicas.value().copied().filter(|required| *required > 0)?;
     let good = server.good_replicas.filter(|good| *good < required)?;
     let predicate = format!("has {good} of {required} required replicas (min-replicas-to-write)");
-    let why = "all writes are refused (NOREPLICAS) until enough replicas respond in time";
+    let why = if required == super::promotion::FENCE_REPLICAS {
+        "a switchover has set this limit to refuse all writes: `resume` or `undo` ends it"
+    } else {
+        "all writes are refused (NOREPLICAS) until enough replicas respond in time"
+    };
     Some(pod_finding(Severity::Critical, Code::MinReplicasUnmet, probed, &predicate, why))
 }
 

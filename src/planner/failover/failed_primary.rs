@@ -101,7 +101,7 @@ pub(in crate::planner) fn check_unreachable(situation: &Situation<'_>, failed: &
     (!replicas.is_empty()).then(|| {
         let names = list(&replicas);
         let measured = format!("besides the primary {failed}, {names} cannot be reached");
-        let rule = "an unreachable replica may have newer data than the candidate; it is not fenced";
+        let rule = "an unreachable replica may have newer data than the candidate; this run does not fence it";
         Objection::new("unreachable", ObjectionKind::Unknown, measured, rule)
             .hint(format!("bring {names} back, or make sure that {names} cannot start as a primary"))
             .allow("unreachable")

@@ -28,7 +28,7 @@ pub fn repair(
     now: Timestamp,
 ) -> Result<Option<Plan>, Refusal> {
     let Ok(primary) = member_server(situation, to) else { return Ok(None) };
-    let fenced = failover::find_fenced(situation).filter(|_| situation.is_primary(to));
+    let fenced = failover::fenced_members(situation).next().filter(|_| situation.is_primary(to));
     let promotion = engine_steps(situation, &primary, fenced.as_ref(), abandoned.is_some());
     let Some(promotion) = promotion.or_else(|| common_steps(situation, &primary, fenced.as_ref(), abandoned)) else {
         return Ok(None);
@@ -111,12 +111,15 @@ fn other_members<'s>(situation: &'s Situation<'_>, primary: &PodName) -> impl It
     situation.report.rows.iter().filter(move |row| row.wanted && row.pod != *primary).map(|row| &row.pod)
 }
 
-/// The members that cannot respond before `fenced` has rejoined: itself, and those whose pods are not created (`OrderedReady`) or not
+/// The members that cannot respond before `fenced` has rejoined: all fenced ones, and those whose pods are not created (`OrderedReady`) or not
 /// scheduled (its taint).
 fn blocked_members(situation: &Situation<'_>, fenced: Option<&FailedPrimary>) -> Vec<PodName> {
-    let Some(fenced) = fenced else { return Vec::new() };
+    if fenced.is_none() {
+        return Vec::new();
+    }
+    let fenced: Vec<PodName> = failover::fenced_members(situation).map(|member| member.pod).collect();
     let members = situation.report.rows.iter().map(|row| &row.pod);
-    members.filter(|pod| **pod == fenced.pod || situation.node_of(pod).is_none()).cloned().collect()
+    members.filter(|pod| fenced.contains(pod) || situation.node_of(pod).is_none()).cloned().collect()
 }
 
 /// Refuses if one of the blocked members was promoted by the abandoned run: its data is still that of a primary.

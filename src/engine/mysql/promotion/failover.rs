@@ -272,7 +272,7 @@ impl<'a> Failover<'a> {
             summary: describe_data_loss(from, name, &loss),
             notes: [rejoin_note]
                 .into_iter()
-                .chain(semi_sync_note)
+                .chain(semi_sync_note) .chain(self.candidate.is_mariadb().then(|| format!("read_only does not apply to privileged users: if they reach {from} again, {name} does not get their writes")))
                 .chain(self.candidate.events.iter().map(|events| {
                     format!("enable the scheduled events on {name} afterwards, and disable them on {from}: {events}")
                 }))

@@ -3,7 +3,8 @@
 use super::check::{check, has_all_transactions};
 use super::eligibility::{check_filters, check_gtids, check_no_errant_transactions, permanent_objection, source_of};
 use super::{failover, read_pods, server_state, steps};
-use crate::engine::{ProbeAnswers, Promotion, RepairRequest};
+use crate::engine::mysql::server::Server;
+use crate::engine::{FailedPrimary, MemberServer, ProbeAnswers, Promotion, Rejoin, RepairRequest};
 use crate::plan::{Step, Verdict};
 
 /// Returns the steps that are missing; `None` if a member does not respond, and for Group Replication.
@@ -72,17 +73,18 @@ pub(in crate::engine::mysql) fn repair(answers: &ProbeAnswers<'_>, request: &Rep
             (channels, _) => repair.objections.push(refuse(format!("{replica} has {} sources", channels.len()))),
         }
     }
-    repair.rejoin = request.fenced.map(|fenced| {
-        // Without another replica, the failover has saved the credentials on the new primary.
-        let credentials =
-            with_credentials.map_or_else(|| steps::saved_credentials(to), |(other, _)| steps::credentials(other));
-        let replicate = steps::rejoin(fenced, credentials, to, &primary);
-        let after =
-            [replicate].into_iter().chain(with_credentials.is_none().then(|| steps::delete_saved_credentials(to)));
-        failover::rejoin(fenced.pod.as_str(), to, &primary, after.collect())
-    });
+    repair.rejoin =
+        request.fenced.map(|fenced| rejoin(fenced, to, &primary, with_credentials.map(|(other, _)| *other)));
     if !repair.promote.is_empty() || !repair.after.is_empty() || repair.rejoin.is_some() {
         repair.objections.extend(check_gtids(all()));
     }
     Some(repair)
+}
+
+/// Lets a fenced member rejoin with the credentials of `replica`. Without one, the failover has saved them on the new primary.
+fn rejoin(fenced: &FailedPrimary, to: &MemberServer, primary: &Server, replica: Option<&MemberServer>) -> Rejoin {
+    let credentials = replica.map_or_else(|| steps::saved_credentials(to), steps::credentials);
+    let replicate = steps::rejoin(fenced, credentials, to, primary);
+    let after = [replicate].into_iter().chain(replica.is_none().then(|| steps::delete_saved_credentials(to)));
+    failover::rejoin(fenced.pod.as_str(), to, primary, after.collect())
 }

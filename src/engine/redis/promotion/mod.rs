@@ -31,6 +31,7 @@ use crate::plan::{Check, Objection};
 
 pub(super) use check::judge;
 pub(super) use repair::repair;
+pub(super) use sentinel_switchover::FENCE_REPLICAS;
 
 /// The members of a switchover, with their servers.
 struct Switchover<'a> {

@@ -28,7 +28,7 @@ pub(super) const STEP_TIMEOUT: Timeout = Timeout::seconds(120);
 pub(super) const HIGHEST_PRIORITY: &str = "1";
 
 /// The value of `min-replicas-to-write` that fences a master; also in `unfence.sh`.
-pub(super) const FENCE_REPLICAS: u32 = 10_000;
+pub(in crate::engine::redis) const FENCE_REPLICAS: u32 = 10_000;
 
 /// A sentinel that monitors the master.
 struct Sentinel<'c> {
