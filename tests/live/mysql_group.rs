@@ -32,7 +32,7 @@ fn an_undo_waits_for_a_running_election(namespace: &Namespace) {
         )
     };
     let wait_for = |count: &str, statement: &str, pod: &str| {
-        eventually(statement, || Some(running(statement, pod)).filter(|found| found != count).map_or(Ok(()), Err))
+        eventually(statement, || Some(running(statement, pod)).filter(|found| found != count).map_or(Ok(()), Err));
     };
     GROUP.sql(namespace, "gr-1", "CREATE DATABASE slow; CREATE TABLE slow.t (n INT PRIMARY KEY)");
     std::thread::scope(|scope| {
