@@ -303,6 +303,20 @@ fn commits_after_the_measurement_are_not_discarded() {
     assert!(refusal.contains("4 UNREPLICATED TRANSACTIONS instead of the announced 3"), "{refusal}");
 }
 
+#[test]
+fn commits_whose_wal_was_recycled_after_the_measurement_are_not_discarded() {
+    let mut set = start_with_data();
+    fail_primary(&set, 0);
+    let promotion = set.plan_failover(0, 1);
+    set.pods[0].sh("kill -CONT $(cat /server)");
+    let segment = sql(&set, 0, "SELECT pg_walfile_name(pg_switch_wal())");
+    sql(&set, 0, "INSERT INTO written VALUES (204); CHECKPOINT");
+    set.pods[0].sh(&format!("rm -f $PGDATA/pg_wal/{segment}"));
+    let rejoin = set.run_failover(0, &promotion).unwrap();
+    let refusal = set.rejoin(0, &rejoin).unwrap_err();
+    assert!(refusal.contains("may have more UNREPLICATED TRANSACTIONS than the announced 3"), "{refusal}");
+}
+
 /// After a clean shutdown, `pg_rewind` has nothing to do and copies no configuration.
 #[test]
 fn old_recovery_target_does_not_promote_a_rejoined_primary() {

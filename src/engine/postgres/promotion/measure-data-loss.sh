@@ -41,7 +41,4 @@ if [ "$timeline" != "$2" ]; then
   exit
 fi
 count_commits "$1"
-message=$(printf '%s\n' "$log" | sed -n 's/^message //p' | tail -n 1 | tr -d '"\\')
-end=$(printf '%s\n' "$message" | sed -n 's/.* at \([0-9A-F]*\/[0-9A-F]*\).*/\1/p')
-case "$message" in *'could not find a valid record after'*) end=$1 ;; esac
 printf '{"from":"%s","end":%s,"commits":%s,"said":"%s"}\n' "$1" "$(if [ -n "$end" ]; then printf '"%s"' "$end"; else printf null; fi)" "$commits" "$message"

@@ -60,9 +60,11 @@ elif [ ! -e "$converted" ]; then
     bin=$(dirname "$(command -v pg_rewind)")
     find_timeline
     count_commits "$6"
+    way_out="save them, then abandon this run with \`undo --abandon\`, and discard them with \`promote --to ${2%%.*}\`"
     if [ "$commits" -gt "$7" ]; then
-      failed "the old primary has $commits UNREPLICATED TRANSACTIONS instead of the announced $7, so its volume is unchanged: save them," \
-        "then abandon this run with \`undo --abandon\`, and discard them with \`promote --to ${2%%.*}\`"
+      failed "the old primary has $commits UNREPLICATED TRANSACTIONS instead of the announced $7, so its volume is unchanged: $way_out"
+    elif [ -z "$end" ]; then
+      failed "the old primary may have more UNREPLICATED TRANSACTIONS than the announced $7 ($message), so its volume is unchanged: $way_out"
     fi
   fi
   if rewind; then
