@@ -290,7 +290,7 @@ impl<'s, 'a> Causes<'s, 'a> {
     /// The finding that the evidence of another one points to. A volume without any free space needs no evidence.
     fn suspect(&self, raw: &RawFinding, ordinal: &OrdinalContext<'_>) -> Option<&'s RawFinding> {
         let mut usages = ordinal.claims.iter().filter_map(|pvc| pvc.usage);
-        let is_full = usages.any(|usage| usage.used_bytes >= usage.capacity_bytes - usage.capacity_bytes / 100);
+        let is_full = usages.any(|usage| usage.used_bytes >= usage.usable_bytes() - usage.usable_bytes() / 100);
         match raw.suspect.or(is_full.then_some(Code::VolumeFull))? {
             Code::VolumeFull => self.storage(ordinal, &[Code::VolumeFull]),
             Code::ServiceMissing => self.any(&[Code::ServiceMissing, Code::ServiceSelectsNothing]),

@@ -342,7 +342,7 @@ pub struct RowClaim {
     pub size_bytes: Option<u64>,
     /// Used bytes.
     pub used_bytes: Known<u64>,
-    /// Size of the file system in bytes. Differs from the PVC's size for directories on a node's disk.
+    /// Size of the file system in bytes, without reserved blocks. Differs from the PVC's size for directories on a node's disk.
     pub file_system_bytes: Option<u64>,
     /// Its StorageClass.
     pub class: Option<String>,

@@ -2,7 +2,7 @@ use super::context::{ClaimContext, OrdinalContext, SetContext};
 use super::report::{Row, RowClaim};
 use super::safety::SafetyCheck;
 use super::services;
-use crate::model::{Known, Resource, Topology};
+use crate::model::{Known, Resource, Topology, VolumeUsage};
 
 pub(super) fn row(
     context: &SetContext<'_>,
@@ -51,7 +51,7 @@ pub(super) fn claim(context: &SetContext<'_>, pvc: &ClaimContext<'_>) -> RowClai
         volume: claim.volume.clone(),
         size_bytes: claim.capacity_bytes.or(claim.requested_bytes),
         used_bytes: pvc.usage.map_or_else(|| Known::unknown(unused()), |usage| Known::Value(usage.used_bytes)),
-        file_system_bytes: pvc.usage.map(|usage| usage.capacity_bytes),
+        file_system_bytes: pvc.usage.map(VolumeUsage::usable_bytes),
         class: claim.class.clone(),
         access_modes: short_modes(&claim.access_modes),
         reclaim_policy: pvc.volume.map(|volume| volume.reclaim_policy.clone()),

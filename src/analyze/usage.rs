@@ -31,7 +31,7 @@ fn is_node_disk(pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> bool {
 }
 
 fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &VolumeUsage) -> Option<RawFinding> {
-    let bytes = percent(usage.used_bytes, usage.capacity_bytes)?;
+    let bytes = percent(usage.used_bytes, usage.usable_bytes())?;
     let inodes = usage.used_inodes.zip(usage.inodes).and_then(|(used, all)| percent(used, all)).unwrap_or(0);
     if bytes.max(inodes) < FULL_PERCENT && usage.seconds_until_full.is_none_or(|time| time > FULL_SOON_SECONDS) {
         return None;
@@ -42,8 +42,8 @@ fn check_usage(ordinal: &OrdinalContext<'_>, pvc: &ClaimContext<'_>, usage: &Vol
             .seconds_until_full
             .map(|time| format!(", full in {} at this rate", phrase::duration(time)))
             .unwrap_or_default();
-        let (used, all) = (phrase::bytes(usage.used_bytes), phrase::bytes(usage.capacity_bytes));
-        format!("{} full ({used} of {all}{until})", phrase::percent(usage.used_bytes, usage.capacity_bytes)?)
+        let (used, all) = (phrase::bytes(usage.used_bytes), phrase::bytes(usage.usable_bytes()));
+        format!("{} full ({used} of {all}{until})", phrase::percent(usage.used_bytes, usage.usable_bytes())?)
     } else {
         format!("nearly out of inodes ({inodes}% used; {bytes}% of its bytes used)")
     };

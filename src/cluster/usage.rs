@@ -32,6 +32,7 @@ struct VolumeStats {
     pvc_ref: Option<Reference>,
     used_bytes: Option<u64>,
     capacity_bytes: Option<u64>,
+    available_bytes: Option<u64>,
     inodes_used: Option<u64>,
     inodes: Option<u64>,
 }
@@ -56,18 +57,36 @@ impl Cluster {
 fn usage_of(pod: PodStats) -> Vec<VolumeUsage> {
     let PodStats { pod_ref, volume } = pod;
     let one = |stats: VolumeStats| {
-        let claim = stats.pvc_ref?;
+        let (claim, used_bytes, capacity_bytes) = (stats.pvc_ref?, stats.used_bytes?, stats.capacity_bytes?);
+        let free = capacity_bytes.saturating_sub(used_bytes);
         Some(VolumeUsage {
             seconds_until_full: None,
             namespace: claim.namespace.into(),
             pod: pod_ref.name.as_str().into(),
             claim: claim.name.into(),
-            used_bytes: stats.used_bytes?,
-            capacity_bytes: stats.capacity_bytes?,
+            used_bytes,
+            capacity_bytes,
+            reserved_bytes: stats.available_bytes.map(|available| free.saturating_sub(available)),
             used_inodes: stats.inodes_used,
             inodes: stats.inodes,
             at: stats.time,
         })
     };
     volume.into_iter().filter_map(one).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn blocks_that_are_reserved_for_root_are_not_usable() {
+        for (available, usable) in [(Some(0), 95), (Some(5), 100), (None, 100)] {
+            let volume = json!({"pvcRef": {}, "usedBytes": 95, "capacityBytes": 100, "availableBytes": available});
+            let pod = serde_json::from_value(json!({"volume": [volume]})).expect("valid statistics");
+            assert_eq!(usage_of(pod)[0].usable_bytes(), usable);
+        }
+    }
 }

@@ -314,6 +314,9 @@ pub struct VolumeUsage {
     pub used_bytes: u64,
     /// The size of the file system, in bytes.
     pub capacity_bytes: u64,
+    /// The free space that a database cannot use, in bytes: by default, ext4 reserves 5% for root.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reserved_bytes: Option<u64>,
     /// The used inodes; `None` if the file system does not count them.
     pub used_inodes: Option<u64>,
     /// The total number of inodes; `None` if the file system does not count them.
@@ -326,11 +329,17 @@ pub struct VolumeUsage {
 }
 
 impl VolumeUsage {
+    /// The usage at which writes fail, in bytes. `df` uses the same base for its percentage.
+    #[must_use]
+    pub fn usable_bytes(&self) -> u64 {
+        self.capacity_bytes.saturating_sub(self.reserved_bytes.unwrap_or(0))
+    }
+
     /// The seconds until it is full, at the rate since an earlier measurement; `None` if it has not grown.
     #[must_use]
     pub fn extrapolate(&self, earlier: &Self) -> Option<u64> {
         let seconds = u64::try_from(self.at?.duration_since(earlier.at?).as_secs()).ok().filter(|time| *time > 0)?;
-        let free = self.capacity_bytes.saturating_sub(self.used_bytes);
+        let free = self.usable_bytes().saturating_sub(self.used_bytes);
         free.saturating_mul(seconds).checked_div(self.used_bytes.checked_sub(earlier.used_bytes)?)
     }
 }

@@ -12,6 +12,7 @@ fn usage(used_percent: u64, used_inodes_percent: u64, capacity: u64) -> VolumeUs
         claim: "data-db-1".into(),
         used_bytes: capacity * used_percent / 100,
         capacity_bytes: capacity,
+        reserved_bytes: None,
         used_inodes: Some(used_inodes_percent),
         inodes: Some(100),
         at: ago(30),
