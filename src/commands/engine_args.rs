@@ -34,6 +34,7 @@ impl EngineArgs {
             probe_timeout: self.probe_timeout,
             container,
             attachments: false,
+            usage: true,
         }
     }
 

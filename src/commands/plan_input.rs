@@ -47,6 +47,7 @@ pub(super) fn to_timeout(time: Duration) -> Timeout {
 }
 
 /// The input for planning a change: one StatefulSet with all related objects.
+#[derive(Clone)]
 pub(super) struct PlanInput {
     /// The name of the StatefulSet.
     pub(super) name: WorkloadName,
@@ -58,6 +59,8 @@ pub(super) struct PlanInput {
     pub(super) container: Option<String>,
     /// Whether VolumeAttachments are read, too.
     pub(super) attachments: bool,
+    /// Whether the kubelets are queried for the usage of volumes.
+    pub(super) usage: bool,
 }
 
 impl PlanInput {
@@ -84,7 +87,7 @@ impl PlanInput {
             names: vec![self.name.clone()],
             labels: None,
             probe: Probing::Repeatedly(self.probe_timeout),
-            usage: true,
+            usage: self.usage,
             attachments: self.attachments,
             container: self.container.clone(),
             engine: criteria.engine.clone(),

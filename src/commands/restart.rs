@@ -230,8 +230,14 @@ pub(super) async fn resume(
     if plan.statefulsets().all(|set| set.name != name) {
         return Err(Failure::new(FailureKind::Refused, format!("run {} refers to another database", plan.id)));
     }
-    let input =
-        &PlanInput { name, namespace: None, probe_timeout, container: plan.container.clone(), attachments: false };
+    let input = &PlanInput {
+        name,
+        namespace: None,
+        probe_timeout,
+        container: plan.container.clone(),
+        attachments: false,
+        usage: true,
+    };
     let criteria = &Criteria { max_lag_bytes: plan.max_lag_bytes, engine: Some(plan.engine.clone()) };
     let allowed = plan.overrides.iter().chain(further_overrides).filter(|word| *word != UNVERIFIED).cloned().collect();
     let restart = Restart { rolling: rolling.clone(), allowed };

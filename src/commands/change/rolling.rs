@@ -253,11 +253,12 @@ impl Rolling<'_> {
         let started = Instant::now();
         let limit = started + self.restart.rolling.step_timeout.map_or(WAIT_TIMEOUT, Timeout::duration);
         let limit = deadline.map_or(limit, |deadline| deadline.min(limit));
+        let input = PlanInput { usage: self.restart.rolling.storage.is_some(), ..self.input.clone() };
         let mut reported = String::new();
         let (snapshot, action) = loop {
             let snapshot = match current.take() {
                 Some(snapshot) => snapshot,
-                None => self.unless_interrupted(self.input.read(context, cluster, self.criteria)).await??,
+                None => self.unless_interrupted(input.read(context, cluster, self.criteria)).await??,
             };
             let actions = self.actions(&snapshot)?;
             // Only the expansion shows whether the driver needs restarts.
