@@ -100,6 +100,7 @@ impl Checker<'_> {
         let situation = self.situation(self.set)?;
         let (id, now) = (RunId(String::new()), self.snapshot.taken_at);
         let promoted = |request: &Promote| self.situation(&planner::promoted_set(&situation, request).meta.uid);
+        let last_promoted = self.snapshot.last_promoted.get(self.set).cloned();
         let of_member = |pod: &PodName| self.situation(&situation.set_of(pod.as_str()).meta.uid);
         match proposal {
             Proposal::Migrate(pod, strategy) => {
@@ -117,7 +118,7 @@ impl Checker<'_> {
                 Some(objections.into_iter().filter(|one| one.kind != ObjectionKind::Transient).collect())
             }
             Proposal::Repair(primary) => {
-                let request = Promote { allowed, ..Promote::default() };
+                let request = Promote { last_promoted, allowed, ..Promote::default() };
                 let situation = promoted(&request)?;
                 let members =
                     situation.statefulsets().flat_map(|set| set.ordinals().map(|ordinal| set.pod_name(ordinal)));
@@ -153,7 +154,8 @@ impl Checker<'_> {
             }
             // The plan itself needs the data loss, which only the command measures.
             Proposal::Failover => {
-                let request = Promote { failover: Some(AcceptedLoss::Confirm), allowed, ..Promote::default() };
+                let request =
+                    Promote { failover: Some(AcceptedLoss::Confirm), last_promoted, allowed, ..Promote::default() };
                 match planner::candidates(&promoted(&request)?, &request) {
                     Ok(candidates) => candidates.into_iter().next().map(|best| best.objections),
                     Err(refusal) => Some(refusal.objections),

@@ -107,7 +107,7 @@ fn find_pods_behind_fence(context: &SetContext<'_>, findings: &mut Findings) {
     }
 }
 
-/// Failed primaries whose failover was abandoned before they rejoined.
+/// Failed primaries whose failover has ended before they rejoined.
 fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool, findings: &mut Findings) {
     let responds = |pod: &PodName| topology.member(pod).is_some_and(|one| one.role.value().is_some());
     for node in context.index.nodes() {
@@ -119,7 +119,7 @@ fn find_fences(context: &SetContext<'_>, topology: &Topology, needs_fence: bool,
                 continue;
             }
             let node = node.meta.name.as_str();
-            let predicate = format!("accepts no pods: an abandoned failover has fenced {pod}");
+            let predicate = format!("accepts no pods: a failover has fenced {pod}");
             let finding = RawFinding::new(Severity::Warning, Code::RunLeftover, Kind::Node, node, predicate);
             let others_respond = context.ordinals.iter().all(|other| other.name == *pod || responds(&other.name));
             let risk = format!(

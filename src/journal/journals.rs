@@ -319,8 +319,7 @@ impl Journals<'_> {
     }
 
     /// The run that blocks other changes, or else the abandoned ones that have changed a role.
-    async fn unfinished_runs(&self, snapshot: &Snapshot) -> Result<Vec<UnfinishedRun>, JournalError> {
-        let found = self.runs().await?;
+    async fn unfinished_runs(&self, found: &StoredRuns, snapshot: &Snapshot) -> Vec<UnfinishedRun> {
         let describe = |set: &WorkloadRef, summary, changes, state| UnfinishedRun {
             workload: self.others.iter().find(|other| other.name == set.name).unwrap_or(&self.workload).uid.clone(),
             summary,
@@ -342,21 +341,21 @@ impl Journals<'_> {
                 .filter(|run| matches!(run.plan.goal, Goal::Migrate { .. }))
                 .map(|run| (run, RunState::PrimaryEvicted));
             let abandoned = promotion.into_iter().chain(eviction);
-            return Ok(abandoned
+            return abandoned
                 .map(|(run, state)| {
                     describe(&run.plan.workload, format!("{} was abandoned", run.plan.goal), Vec::new(), state)
                 })
-                .collect());
+                .collect();
         };
         let run = match &stored.run {
             Ok(run) => run,
             Err(error) => {
-                return Ok(vec![describe(
+                return vec![describe(
                     &stored.workload,
                     format!("{}: {error}", stored.id),
                     vec!["unknown".to_owned()],
                     RunState::NeedsResume,
-                )]);
+                )];
             }
         };
         let state = if run.status() == RunStatus::Open && self.lock_conflict(stored).await.is_some() {
@@ -366,12 +365,12 @@ impl Journals<'_> {
         } else {
             planner::migration_state(run, snapshot).unwrap_or(RunState::NeedsResume)
         };
-        let changes = run.changes().map(|step| step.effect.to_string()).collect();
-        Ok(Vec::from_iter(run.unfinished_summary().map(|summary| describe(&stored.workload, summary, changes, state))))
+        let changes = run.lasting_effects().iter().map(ToString::to_string).collect();
+        Vec::from_iter(run.unfinished_summary().map(|summary| describe(&stored.workload, summary, changes, state)))
     }
 }
 
-/// Adds the unfinished runs of each database in a snapshot, with one request for each.
+/// Adds the unfinished runs and the last promoted member of each database in a snapshot, with one request for each.
 pub async fn read_unfinished(
     cluster: &Cluster,
     namespace: Option<&Namespace>,
@@ -391,9 +390,13 @@ pub async fn read_unfinished(
             now,
             take_over: false,
         };
-        let why = match journals.unfinished_runs(snapshot).await {
+        let why = match journals.runs().await {
             Ok(found) => {
-                runs.extend(found);
+                runs.extend(journals.unfinished_runs(&found, snapshot).await);
+                let sets = journals.others.iter().chain([&journals.workload]);
+                snapshot
+                    .last_promoted
+                    .extend(sets.filter_map(|set| Some((set.uid.clone(), found.last_promoted()?.clone()))));
                 continue;
             }
             Err(JournalError::Cluster(error)) => error.to_string(),

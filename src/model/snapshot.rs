@@ -1,5 +1,6 @@
 //! All data that was read at one moment, from a cluster or from a file.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use jiff::Timestamp;
@@ -55,6 +56,8 @@ pub struct Snapshot {
     pub probes: Vec<ProbeOutput>,
     /// Runs of this program that did not end; `None` if the journals were not read.
     pub runs: Option<Vec<UnfinishedRun>>,
+    /// For each StatefulSet, the member of its database that was promoted last, according to the journals.
+    pub last_promoted: BTreeMap<Uid, PodName>,
     /// Resources that could not be read completely, at most one entry for each.
     pub gaps: Vec<Gap>,
 }
@@ -149,6 +152,7 @@ impl Snapshot {
             usage: copy(&self.usage, |usage| is_own(&usage.namespace, usage.pod.as_str())),
             probes: copy(&self.probes, |output| is_own(&output.namespace, output.pod.as_str())),
             runs: self.runs.clone(),
+            last_promoted: self.last_promoted.clone(),
             gaps: self.gaps.clone(),
             pods,
             ..Self::default()
@@ -205,6 +209,7 @@ impl Snapshot {
             usage,
             probes,
             runs,
+            last_promoted,
             gaps,
         } = other;
         self.workloads.extend(workloads);
@@ -226,6 +231,7 @@ impl Snapshot {
         self.usage.extend(usage);
         self.probes.extend(probes);
         self.runs = self.runs.take().or(runs);
+        self.last_promoted.extend(last_promoted);
         for gap in gaps {
             self.record_gap(gap);
         }

@@ -280,6 +280,22 @@ impl Run {
         started.map(|(_, step)| step).filter(|step| matches!(step.undo, Undo::Reverse(_)))
     }
 
+    /// The effects of `changes`, without those that the run itself has reverted, such as a fence and its removal.
+    #[must_use]
+    pub fn lasting_effects(&self) -> Vec<&Effect> {
+        let mut effects: Vec<&Effect> = Vec::new();
+        for (index, step) in self.plan.steps.iter().enumerate() {
+            let Undo::Reverse(reversal) = &step.undo else { continue };
+            let reverted = effects.iter().position(|effect| **effect == reversal.effect);
+            match (self.progress(index), reverted) {
+                (Progress::Done, Some(reverted)) => _ = effects.remove(reverted),
+                (Progress::Waiting, _) | (_, Some(_)) => {}
+                (_, None) => effects.push(&step.effect),
+            }
+        }
+        effects
+    }
+
     /// Whether it is a run of a rolling restart that has left nothing to revert. A new pod ends the drain of its member.
     #[must_use]
     pub fn is_restart_without_leftovers(&self) -> bool {

@@ -363,7 +363,7 @@ fn is_primary(situation: &Situation<'_>, pod: &PodName) -> Verdict {
         return Verdict::Holds;
     }
     match situation.topology.member(pod).and_then(|member| member.role.value()) {
-        Some(role) => Verdict::broken(format!("{pod} is no longer the primary: it is a {}", role.word())),
+        Some(role) => Verdict::broken(format!("{pod} is no longer the primary: its role is {}", role.word())),
         None => Verdict::unknown(format!("the role of {pod} is unknown")),
     }
 }

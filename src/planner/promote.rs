@@ -467,7 +467,7 @@ fn not_a_replica(situation: &Situation<'_>, name: &PodName) -> Objection {
     let role = situation.report.rows.iter().find(|row| row.pod == *name).map(|row| &row.role);
     let measured = match role {
         None => format!("the StatefulSet has no pod {name}"),
-        Some(Known::Value(role)) => format!("{name} is a {}", role.word()),
+        Some(Known::Value(role)) => format!("{name} has the role {}", role.word()),
         Some(Known::Unknown(why)) => format!("role of {name} unknown ({why})"),
     };
     Objection::new("noReplica", ObjectionKind::Permanent, measured, "only a replica can be promoted")

@@ -438,3 +438,20 @@ async fn a_suspended_undo_does_not_restore_the_primary_while_another_role_is_unk
     assert_eq!(world.writer.violation, None, "{end:?}");
     assert!(format!("{end:?}").contains("the role of db-2 is unknown"), "{end:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_fence_is_in_effect_until_its_removal_is_done() {
+    let (cluster, command) = (FakeCluster::default(), Command::Failover(Selector));
+    prepare(&cluster, command, Act::Freeze).await;
+    let plan = plan(&cluster, command);
+    assert_eq!(start(&cluster, &plan).await, End::Done);
+    let fences = |run: &Run| -> Vec<bool> {
+        let fenced = |effect: &Effect| if let Effect::Fence { fenced, .. } = effect { Some(*fenced) } else { None };
+        run.lasting_effects().into_iter().filter_map(fenced).collect()
+    };
+    let mut run = stored_run(&cluster, &plan);
+    assert!(fences(&run).is_empty());
+    let step = plan.steps.iter().position(|step| matches!(step.effect, Effect::Fence { fenced: false, .. })).unwrap();
+    run.entries.retain(|entry| entry.event != JournalEvent::Done { step });
+    assert_eq!(fences(&run), [true]);
+}

@@ -61,6 +61,7 @@ mod databases;
 mod deletion;
 mod elasticsearch;
 mod etcd;
+mod failovers;
 mod installations;
 mod interruptions;
 mod kafka;

@@ -38,7 +38,7 @@ pub(crate) fn set_not_ready(scene: &Scene, node: &str) {
     scene.patch(&format!("nodes/{node}"), json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}));
 }
 
-fn fence(scene: &Scene, member: &str, node: &str) {
+pub(crate) fn fence(scene: &Scene, member: &str, node: &str) {
     let key = kubectl_stateful::model::fence_taint(&"shop".into(), &member.into());
     scene.patch(
         &format!("nodes/{node}"),
@@ -211,77 +211,6 @@ fn a_resumed_switchover_does_not_empty_new_unlogged_tables() {
 }
 
 #[test]
-fn a_failover_redirects_a_service_that_was_left_at_a_replica() {
-    let scene = postgres();
-    scene.patch("services/db-rw", json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}));
-    scene.exec(|_, call| postgres_answer(call, &[0]));
-    let plan = scene.run(&["promote", "db", "--failover", "--to", "1", "--dry-run"]).expect_exit(0);
-    assert!(plan.contains("point service/db-rw to db-1"), "{plan:?}");
-}
-
-#[test]
-fn a_failover_can_leave_out_a_standby_that_has_diverged() {
-    const FAILOVER: [&str; 6] = ["promote", "db", "--failover", "--to", "1", "--dry-run"];
-    let scene = postgres();
-    scene.exec(|_, call| {
-        let answer = postgres_answer(call, &[0])?;
-        let Ok(mut state) = serde_json::from_str::<Value>(&answer.stdout) else { return Some(answer) };
-        match call.ordinal() {
-            1 => state["wal_file"] = json!("000000090000000000000005"),
-            2 => (state["receive_lsn"], state["replay_lsn"]) = (json!("0/9000000"), json!("0/9000000")),
-            _ => {}
-        }
-        prints(state.to_string())
-    });
-    let refused = scene.run(&FAILOVER).expect_exit(4);
-    assert!(refused.contains("db-2 has WAL of an older timeline"), "{refused:?}");
-    let plan = scene.run(&[&FAILOVER[..], &["--allow", "diverged"]].concat()).expect_exit(0);
-    assert!(plan.contains("db-2 is left out") && !plan.contains("make db-2 replicate"), "{plan:?}");
-}
-
-#[test]
-fn a_second_failover_does_not_wait_for_a_pod_that_the_first_one_blocks() {
-    let scene = postgres();
-    fence(&scene, "db-0", "node-1");
-    set_not_ready(&scene, "node-3");
-    scene.exec(|_, call| postgres_answer(call, &[0, 2]));
-    // The Service selects db-0, as after `kubectl apply`.
-    let plan = scene
-        .run(&["promote", "db", "--failover", "--expected-primary", "2", "--allow", "unreachable", "--dry-run"])
-        .expect_exit(0);
-    assert!(
-        plan.contains("db-2 stays fenced, because db-0 must rejoin first") && !plan.contains("unfence"),
-        "{plan:?}"
-    );
-}
-
-#[test]
-fn a_selector_is_repaired_while_two_members_are_fenced() {
-    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
-    for (member, node) in [("redis-0", "node-1"), ("redis-2", "node-3")] {
-        fence(&scene, member, node);
-        set_not_ready(&scene, node);
-        add_finalizer(&scene, member);
-        scene.patch(&format!("pods/{member}"), json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}));
-    }
-    scene.exec(|_, call| if call.ordinal() == 1 { prints(redis_state(call, &[1])) } else { fails("no response") });
-    let plan = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]).expect_exit(0);
-    assert!(plan.contains("point service/redis-rw to redis-1"), "{plan:?}");
-}
-
-#[test]
-fn a_failover_warns_of_ordinary_acts_that_would_stop_writes() {
-    let scene = postgres();
-    scene.exec(|_, call| postgres_answer(call, &[0]));
-    let plan = scene.run(&["promote", "db", "--failover", "--to", "1", "--dry-run"]).expect_exit(0);
-    for note in
-        ["if service/db-rw has a manifest, select db-1 there", "do not delete pod/db-1 before db-0 has rejoined"]
-    {
-        assert!(plan.contains(note), "{plan:?}");
-    }
-}
-
-#[test]
 fn a_service_without_selector_gets_the_address_of_a_recreated_candidate() {
     let scene = postgres();
     scene.add("services", json!({"metadata": {"name": "direct"}, "spec": {"clusterIP": "10.96.0.9"}}));
@@ -358,7 +287,7 @@ fn a_fenced_member_does_not_resync_from_a_primary_that_may_have_started_empty() 
 }
 
 /// A failover of Redis that was killed when it reported `text`, after the promotion. The servers report `from` as `to`.
-fn killed_after_promotion((from, to): (&'static str, &'static str), text: &str) -> Scene {
+pub(crate) fn killed_after_promotion((from, to): (&'static str, &'static str), text: &str) -> Scene {
     let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
     let mut is_promoted = false;
     scene.exec(move |_, call| {

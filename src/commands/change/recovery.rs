@@ -280,7 +280,9 @@ impl Change<'_> {
                 run.plan.steps.iter().enumerate().filter(|(index, _)| run.progress(*index) != Progress::Done);
             remaining.for_each(|(_, step)| ui.status(&format!("  not done: {}", step.effect)));
         } else {
-            run.changes().for_each(|step| ui.status(&format!("  still in effect: {}", step.effect)));
+            for effect in run.lasting_effects() {
+                ui.status(&format!("  still in effect: {effect}"));
+            }
         }
         let workload = &journals.workload;
         let found = journals.runs().await.map_err(|error| journal_failure(&error))?;

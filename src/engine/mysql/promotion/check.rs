@@ -47,7 +47,7 @@ fn is_primary(check: &EngineCheck, server: &Server, probed_pods: &[ProbedPod<'_>
     match role {
         Role::Primary => Verdict::Holds,
         other @ (Role::Replica | Role::StandbyLeader | Role::Peer | Role::Detached) => {
-            Verdict::not_yet(format!("{} is a {}", check.param("pod"), other.word()))
+            Verdict::not_yet(format!("{} has the role {}", check.param("pod"), other.word()))
         }
     }
 }

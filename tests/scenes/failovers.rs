@@ -1,0 +1,93 @@
+//! The plans of failovers and of their repairs.
+
+use serde_json::{Value, json};
+
+use crate::exec::{fails, prints};
+use crate::interruptions::add_finalizer;
+use crate::postgres::{on_three_nodes, postgres};
+use crate::promotions::{fence, killed_after_promotion, postgres_answer, redis_state, set_not_ready};
+
+#[test]
+fn a_failover_redirects_a_service_that_was_left_at_a_replica() {
+    let scene = postgres();
+    scene.patch("services/db-rw", json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-2"}}}));
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let plan = scene.run(&["promote", "db", "--failover", "--to", "1", "--dry-run"]).expect_exit(0);
+    assert!(plan.contains("point service/db-rw to db-1"), "{plan:?}");
+}
+
+#[test]
+fn a_failover_can_leave_out_a_standby_that_has_diverged() {
+    const FAILOVER: [&str; 6] = ["promote", "db", "--failover", "--to", "1", "--dry-run"];
+    let scene = postgres();
+    scene.exec(|_, call| {
+        let answer = postgres_answer(call, &[0])?;
+        let Ok(mut state) = serde_json::from_str::<Value>(&answer.stdout) else { return Some(answer) };
+        match call.ordinal() {
+            1 => state["wal_file"] = json!("000000090000000000000005"),
+            2 => (state["receive_lsn"], state["replay_lsn"]) = (json!("0/9000000"), json!("0/9000000")),
+            _ => {}
+        }
+        prints(state.to_string())
+    });
+    let refused = scene.run(&FAILOVER).expect_exit(4);
+    assert!(refused.contains("db-2 has WAL of an older timeline"), "{refused:?}");
+    let plan = scene.run(&[&FAILOVER[..], &["--allow", "diverged"]].concat()).expect_exit(0);
+    assert!(plan.contains("db-2 is left out") && !plan.contains("make db-2 replicate"), "{plan:?}");
+}
+
+#[test]
+fn a_second_failover_does_not_wait_for_a_pod_that_the_first_one_blocks() {
+    let scene = postgres();
+    fence(&scene, "db-0", "node-1");
+    set_not_ready(&scene, "node-3");
+    scene.exec(|_, call| postgres_answer(call, &[0, 2]));
+    // The Service selects db-0, as after `kubectl apply`.
+    let plan = scene
+        .run(&["promote", "db", "--failover", "--expected-primary", "2", "--allow", "unreachable", "--dry-run"])
+        .expect_exit(0);
+    assert!(
+        plan.contains("db-2 stays fenced, because db-0 must rejoin first") && !plan.contains("unfence"),
+        "{plan:?}"
+    );
+}
+
+#[test]
+fn a_selector_is_repaired_while_two_members_are_fenced() {
+    let scene = on_three_nodes(include_str!("../cluster/workloads/redis.yaml"));
+    for (member, node) in [("redis-0", "node-1"), ("redis-2", "node-3")] {
+        fence(&scene, member, node);
+        set_not_ready(&scene, node);
+        add_finalizer(&scene, member);
+        scene.patch(&format!("pods/{member}"), json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}));
+    }
+    scene.exec(|_, call| if call.ordinal() == 1 { prints(redis_state(call, &[1])) } else { fails("no response") });
+    let plan = scene.run(&["promote", "redis", "--to", "1", "--dry-run"]).expect_exit(0);
+    assert!(plan.contains("point service/redis-rw to redis-1"), "{plan:?}");
+}
+
+#[test]
+fn a_failover_warns_of_ordinary_acts_that_would_stop_writes() {
+    let scene = postgres();
+    scene.exec(|_, call| postgres_answer(call, &[0]));
+    let plan = scene.run(&["promote", "db", "--failover", "--to", "1", "--dry-run"]).expect_exit(0);
+    for note in
+        ["if service/db-rw has a manifest, select db-1 there", "do not delete pod/db-1 before db-0 has rejoined"]
+    {
+        assert!(plan.contains(note), "{plan:?}");
+    }
+}
+
+#[test]
+fn status_suggests_a_failover_from_the_member_that_was_promoted_last() {
+    let scene = killed_after_promotion(("status:up", "status:down"), "redis-2 does not replicate from redis-1 yet");
+    scene.run(&["undo", "redis", "--abandon", "--yes"]).expect_exit(0);
+    scene.patch("services/redis-rw", json!({"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "redis-0"}}}));
+    set_not_ready(&scene, "node-2");
+    scene.exec(|_, call| match call.ordinal() {
+        2 => prints(redis_state(call, &[1]).replace("status:up", "status:down")),
+        _ => fails("no response"),
+    });
+    let findings = scene.status("redis")["findings"].to_string();
+    assert!(findings.contains("besides the primary redis-1, redis-0 cannot be reached"), "{findings}");
+}
