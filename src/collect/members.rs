@@ -127,7 +127,7 @@ async fn read_usage(cluster: &Cluster, request: &ReadRequest, nodes: BTreeSet<No
 }
 
 /// The pods of the selected StatefulSets, each with its StatefulSet.
-fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&Workload, &Pod)> {
+pub(crate) fn members(snapshot: &Snapshot) -> impl Iterator<Item = (&Workload, &Pod)> {
     let sets: std::collections::BTreeMap<_, _> = snapshot.workloads.iter().map(|set| (&set.meta.uid, set)).collect();
     snapshot.pods.iter().filter_map(move |pod| Some((*sets.get(&pod.meta.controller()?.uid)?, pod)))
 }

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 pub use data_loss::measure_data_loss;
 pub use diagnostics::{Diagnostics, read_diagnostics};
+pub(crate) use members::members;
 use members::probe_databases;
 pub use members::probe_members;
 use migration::{read_attachments, read_unreachable_nodes};

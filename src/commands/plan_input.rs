@@ -10,12 +10,14 @@ use super::journal_args::resume_hint;
 use super::namespace_args::parse_single_name;
 use crate::analyze::Criteria;
 use crate::cluster::{Cluster, Scope};
-use crate::collect::{Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_statefulsets};
+use crate::collect::{
+    Collected, Keep, Probing, ReadRequest, probe_members, read_cluster, read_part, read_statefulsets,
+};
 use crate::failure::{Failure, FailureKind};
 use crate::journal::{JournalLocation, unfinished_recreations};
 use crate::model::{DATABASE_ANNOTATION, Namespace, PodName, Snapshot, Workload, WorkloadName};
 use crate::phrase::{kubectl, list};
-use crate::plan::{Timeout, WorkloadRef};
+use crate::plan::{RequiredReads, Timeout, WorkloadRef};
 use crate::planner::Situation;
 
 /// The flags of every command that makes a plan.
@@ -81,7 +83,32 @@ impl PlanInput {
         cluster: &Cluster,
         criteria: &Criteria,
     ) -> Result<Collected, Failure> {
-        let request = ReadRequest {
+        let request = self.request(context, cluster, criteria)?;
+        let progress = context.ui.progress("reading objects from the API server");
+        let report_progress = |message: &str| progress.set(message);
+        let now = (context.now)();
+        let mut collected = read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await?;
+        probe_members(cluster, &request, &mut collected, &report_progress).await;
+        drop(progress);
+        Ok(collected)
+    }
+
+    /// Reads only the StatefulSets of an earlier snapshot and their pods.
+    pub(super) async fn read_pods(
+        &self,
+        context: &Context,
+        cluster: &Cluster,
+        criteria: &Criteria,
+        earlier: &Snapshot,
+    ) -> Result<Snapshot, Failure> {
+        let names = earlier.workloads.iter().map(Workload::name).collect();
+        let request = ReadRequest { names, ..self.request(context, cluster, criteria)? };
+        let reads = RequiredReads { pods: true, ..RequiredReads::default() };
+        Ok(read_part(cluster, &request, reads, (context.now)()).await?)
+    }
+
+    fn request(&self, context: &Context, cluster: &Cluster, criteria: &Criteria) -> Result<ReadRequest, Failure> {
+        Ok(ReadRequest {
             scope: self.namespace.clone().map_or_else(|| context.one_namespace(cluster), |own| Ok(Scope::One(own)))?,
             hooks: true,
             names: vec![self.name.clone()],
@@ -91,14 +118,7 @@ impl PlanInput {
             attachments: self.attachments,
             container: self.container.clone(),
             engine: criteria.engine.clone(),
-        };
-        let progress = context.ui.progress("reading objects from the API server");
-        let report_progress = |message: &str| progress.set(message);
-        let now = (context.now)();
-        let mut collected = read_cluster(cluster, &request, Keep::Nothing, now, &report_progress).await?;
-        probe_members(cluster, &request, &mut collected, &report_progress).await;
-        drop(progress);
-        Ok(collected)
+        })
     }
 
     /// Analyses the StatefulSet.

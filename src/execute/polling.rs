@@ -21,9 +21,9 @@ const MAX_READ_AGE: Duration = Duration::from_secs(60);
 /// The shortest interval for polling while writes are paused.
 const MIN_DOWNTIME_INTERVAL: Duration = Duration::from_millis(30);
 
-/// An interval that is short at first, when most waits end. It prolongs a wait by 2.5% on average.
+/// An interval that is short at first, when most waits end. It prolongs a wait by 1% on average.
 fn poll_interval(wait: &Wait, shortest: Duration) -> Duration {
-    (wait.elapsed() / 20).clamp(shortest, MAX_PAUSE)
+    (wait.elapsed() / 50).clamp(shortest, MAX_PAUSE)
 }
 
 impl<T: ExecutionTarget, J: Journal> Execution<'_, T, J> {

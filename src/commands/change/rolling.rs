@@ -9,6 +9,7 @@ use super::recovery::close;
 use super::report::BRIEF_WAIT;
 use super::{Change, ChangeArgs, run_id};
 use crate::analyze::Criteria;
+use crate::collect::members;
 use crate::commands::journal_args::{journal_failure, resume_hint};
 use crate::commands::plan_input::PlanInput;
 use crate::commands::promote::plan_promotion;
@@ -27,6 +28,9 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The interval at which that is checked. It grows, because a probe may start a JVM.
 const WAIT_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(10);
+
+/// The shortest interval at which the readiness of pods is checked in between.
+const MIN_READY_INTERVAL: Duration = Duration::from_millis(125);
 
 /// The note of every outline that restarts a member.
 const UNCHECKED_CONFIGURATION: &str = "new pods use the current variables, arguments, ConfigMaps and Secrets; a wrong role or data directory there is not detected in advance";
@@ -287,7 +291,7 @@ impl Rolling<'_> {
             }
             let _progress = context.ui.progress(&reason);
             let pause = (started.elapsed() / 5).clamp(*WAIT_INTERVAL.start(), *WAIT_INTERVAL.end());
-            self.unless_interrupted(tokio::time::sleep(pause)).await?;
+            self.unless_interrupted(self.pause_until_ready(&snapshot, pause)).await??;
         };
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             return Err(Failure::new(FailureKind::Stopped, "the run exceeded --timeout"));
@@ -301,6 +305,23 @@ impl Rolling<'_> {
             self.change.check_permissions(&plan, journals).await?;
         }
         Ok(Ok(plan))
+    }
+
+    /// Pauses, but no longer than until another pod is ready. Unlike a probe, that is cheap to poll.
+    async fn pause_until_ready(&self, earlier: &Snapshot, pause: Duration) -> Result<(), Failure> {
+        let Change { context, cluster, .. } = *self.change;
+        let ready = |snapshot: &Snapshot| members(snapshot).filter(|(_, pod)| pod.is_ready()).count();
+        let end = Instant::now() + pause;
+        if self.input.situation(earlier, self.criteria)?.is_ready() {
+            tokio::time::sleep_until(end).await;
+            return Ok(());
+        }
+        while Instant::now() < end
+            && ready(&self.input.read_pods(context, cluster, self.criteria, earlier).await?) <= ready(earlier)
+        {
+            tokio::time::sleep((pause / 10).max(MIN_READY_INTERVAL)).await;
+        }
+        Ok(())
     }
 
     async fn unless_interrupted<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
