@@ -42,6 +42,8 @@ pub struct Workload {
     pub pod_management: PodManagement,
     /// `spec.updateStrategy`.
     pub update: UpdateStrategy,
+    /// `spec.minReadySeconds`: how long a pod must be ready before a rollout continues.
+    pub min_ready_seconds: u32,
     /// What happens to the PVCs when the StatefulSet is deleted.
     pub when_deleted: ClaimPolicy,
     /// What happens to the PVCs of removed ordinals on a scale-down.
@@ -320,6 +322,8 @@ pub struct WorkloadStatus {
     pub replicas: u32,
     /// The number of ready pods.
     pub ready: u32,
+    /// The number of pods that have been ready for `minReadySeconds`.
+    pub available: u32,
     /// The number of pods with the current revision.
     pub current: u32,
     /// The number of pods with the update revision.

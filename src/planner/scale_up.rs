@@ -303,6 +303,9 @@ fn has_caught_up(replica: &Member, max_lag_bytes: u64) -> Verdict {
     if replica.receiving == Some(Known::Value(false)) {
         return Verdict::not_yet(format!("{pod} receives no changes"));
     }
+    if replica.replay_paused {
+        return Verdict::not_yet(format!("{pod} has replay paused"));
+    }
     match (&lag.bytes, lag.delay_ms.value()) {
         (Known::Unknown(_), _) if lag.is_short_delay() => Verdict::Holds,
         (Known::Value(lag), _) if *lag > max_lag_bytes => Verdict::not_yet(format!("{pod} is {} behind", bytes(*lag))),

@@ -37,6 +37,8 @@ struct Spec {
     pod_management_policy: String,
     #[prost(message, optional, tag = "7")]
     update_strategy: Option<Strategy>,
+    #[prost(int32, tag = "9")]
+    min_ready_seconds: i32,
     #[prost(message, optional, tag = "10")]
     persistent_volume_claim_retention_policy: Option<Retention>,
     #[prost(message, optional, tag = "11")]
@@ -104,6 +106,8 @@ struct Status {
     current_revision: String,
     #[prost(string, tag = "7")]
     update_revision: String,
+    #[prost(int32, tag = "11")]
+    available_replicas: i32,
 }
 
 impl Object for StatefulSet {
@@ -137,6 +141,7 @@ impl From<StatefulSet> for model::Workload {
                 _ => PodManagement::OrderedReady,
             },
             update: update(spec.update_strategy.unwrap_or_default()),
+            min_ready_seconds: count(spec.min_ready_seconds),
             when_deleted: policy(&retention.when_deleted),
             when_scaled: policy(&retention.when_scaled),
             template: template(pods.metadata, pods.spec),
@@ -152,6 +157,7 @@ impl From<Status> for model::WorkloadStatus {
             observed_generation: raw.observed_generation,
             replicas: count(raw.replicas),
             ready: count(raw.ready_replicas),
+            available: count(raw.available_replicas),
             current: count(raw.current_replicas),
             updated: count(raw.updated_replicas),
             current_revision: raw.current_revision,

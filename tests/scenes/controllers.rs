@@ -164,9 +164,15 @@ impl Cluster {
         let count = |is: &dyn Fn(&Value) -> bool| {
             pods.iter().filter_map(|pod| self.find(&format!("pods/{pod}"))).filter(|pod| is(pod)).count()
         };
+        // Time does not pass, so a pod with a new revision never reaches `minReadySeconds`.
+        let is_available = |pod: &Value| {
+            is_ready(pod)
+                && (set["spec"]["minReadySeconds"].is_null()
+                    || pod["metadata"]["labels"][REVISION] == set["status"]["currentRevision"])
+        };
         let status = json!({
             "observedGeneration": set["metadata"]["generation"], "replicas": pods.len(), "readyReplicas": count(&is_ready),
-            "availableReplicas": count(&is_ready), "updateRevision": revision,
+            "availableReplicas": count(&is_available), "updateRevision": revision,
             "currentReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == set["status"]["currentRevision"]),
             "updatedReplicas": count(&|pod| pod["metadata"]["labels"][REVISION] == *revision),
         });

@@ -426,3 +426,23 @@ fn a_redis_master_without_replicas_needs_more_than_a_downtime() {
     let refused = scene.run(&["restart", "redis", "--allow", "downtime", "--dry-run"]).expect_exit(4);
     assert!(refused.contains("redis-0 has no replica, and starts empty"), "{refused:?}");
 }
+
+#[test]
+fn a_rollout_waits_for_min_ready_seconds() {
+    let scene = changed_template();
+    scene.patch("statefulsets/q", json!({"spec": {"minReadySeconds": 1}}));
+    let output = scene.run(&[&ROLLOUT[..], &["--step-timeout", "3s"]].concat()).expect_exit(5);
+    assert!(output.contains("has been ready for less than 1 s"), "{output:?}");
+    assert_eq!(replaced(&scene), ["q-2"]);
+}
+
+#[test]
+fn a_replica_with_paused_replay_is_not_in_sync() {
+    let scene = postgres_with(|pod, server| {
+        if pod == "db-2" {
+            server["replay_paused"] = json!(true);
+        }
+    });
+    let output = scene.run(&["restart", "db", "--dry-run"]).expect_exit(4);
+    assert!(output.contains("db-2 has replay paused") && output.contains("in sync first"), "{output:?}");
+}

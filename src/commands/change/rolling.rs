@@ -23,7 +23,7 @@ use crate::planner::{self, Action, Refusal, Restart};
 
 use crate::view::{self, restart::Outline};
 
-/// How long the next action may wait for the other members.
+/// How long the next action may wait for the other members, in addition to `minReadySeconds`.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The interval at which that is checked. It grows, because a probe may start a JVM.
@@ -255,8 +255,7 @@ impl Rolling<'_> {
     ) -> Result<Result<Plan, Snapshot>, Failure> {
         let Change { context, cluster, .. } = *self.change;
         let started = Instant::now();
-        let limit = started + self.restart.rolling.step_timeout.map_or(WAIT_TIMEOUT, Timeout::duration);
-        let limit = deadline.map_or(limit, |deadline| deadline.min(limit));
+        let timeout = self.restart.rolling.step_timeout.map_or(WAIT_TIMEOUT, Timeout::duration);
         let input = PlanInput { usage: self.restart.rolling.storage.is_some(), ..self.input.clone() };
         let mut reported = String::new();
         let (snapshot, action) = loop {
@@ -279,6 +278,8 @@ impl Rolling<'_> {
                 Ok(None) => return Ok(Err(snapshot)),
                 Err(refusal) => refusal,
             };
+            let limit = started + timeout + Duration::from_secs(min_ready_seconds(&snapshot));
+            let limit = deadline.map_or(limit, |deadline| deadline.min(limit));
             if Instant::now() >= limit || refusal.objections.iter().any(|one| one.kind == ObjectionKind::Permanent) {
                 return Err(self.change.refusal_failure(&refusal));
             }
@@ -377,6 +378,11 @@ impl Rolling<'_> {
         let result = format!("{name}: {command} took {}; {}", phrase::duration(took.as_secs()), self.state(snapshot)?);
         self.change.report_completed(&result, &self.storage_notes(snapshot)?)
     }
+}
+
+/// The highest `minReadySeconds` of the database.
+fn min_ready_seconds(snapshot: &Snapshot) -> u64 {
+    snapshot.workloads.iter().map(|set| set.min_ready_seconds.into()).max().unwrap_or(0)
 }
 
 /// The failure if the cluster needs an action that the user has not confirmed.

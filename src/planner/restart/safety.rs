@@ -3,7 +3,7 @@
 use super::{Restart, database_objections, is_primary, member, rollout};
 use crate::analyze::report::{Blocker, PodState, Row, Safe};
 use crate::analyze::{broken_reason, is_for_primary};
-use crate::model::{Code, Known, PodName, Role, SyncState};
+use crate::model::{Code, Known, PodName, Role, SyncState, Workload};
 use crate::plan::{ObjectRef, Objection, ObjectionKind, PlannedState, RestartKind, Verdict};
 use crate::planner::Situation;
 use crate::planner::objections::{check_persistence, check_restart, without_overridden};
@@ -102,7 +102,23 @@ pub(super) fn check_members(situation: &Situation<'_>, restart: &Restart, except
             .unwrap_or_else(|| format!("wait, or find the cause with `{status}`"));
         Some(Objection::new("memberDown", kind, why, rule).hint(hint))
     };
-    situation.report.rows.iter().filter(|row| row.wanted && Some(&row.pod) != except).filter_map(check).collect()
+    let members = situation.report.rows.iter().filter(|row| row.wanted && Some(&row.pod) != except);
+    members
+        .filter_map(check)
+        .chain(situation.statefulsets().filter_map(|set| check_available(situation, set)))
+        .collect()
+}
+
+/// Objects while a pod has been ready for less than `minReadySeconds`. It uses the count of the controller, because clocks may differ.
+fn check_available(situation: &Situation<'_>, set: &Workload) -> Option<Objection> {
+    let pods = set.ordinals().filter_map(|ordinal| situation.pod(&set.pod_name(ordinal)));
+    let (name, seconds) = (&set.meta.name, set.min_ready_seconds);
+    (seconds > 0 && pods.filter(|pod| pod.is_ready()).count() > set.status.available as usize).then(|| {
+        let measured =
+            format!("a pod of statefulset/{name} has been ready for less than {seconds} s (minReadySeconds)");
+        Objection::new("minReadySeconds", ObjectionKind::Transient, measured, "a new pod may still fail")
+            .hint("wait, then run the command again")
+    })
 }
 
 /// The reasons against stopping a member. `is_demoted_first` leaves out those that apply only to a primary.

@@ -86,6 +86,7 @@ impl World {
                 observed_generation: Some(1),
                 replicas,
                 ready: self.members(|_| true).len().try_into().unwrap(),
+                available: self.members(|_| true).len().try_into().unwrap(),
                 current: replicas,
                 updated: replicas,
                 current_revision: "one".to_owned(),
