@@ -446,3 +446,11 @@ fn a_replica_with_paused_replay_is_not_in_sync() {
     let output = scene.run(&["restart", "db", "--dry-run"]).expect_exit(4);
     assert!(output.contains("db-2 has replay paused") && output.contains("in sync first"), "{output:?}");
 }
+
+#[test]
+fn a_pdb_also_protects_a_primary_that_restarts_during_its_switchover() {
+    let scene = postgres_with(|_, _| ());
+    scene.run(&["restart", "db-0", "--dry-run"]).expect_exit(0);
+    scene.patch("poddisruptionbudgets/db", json!({"spec": {"maxUnavailable": 0}}));
+    assert!(scene.run(&["restart", "db-0", "--dry-run"]).expect_exit(4).contains("pdb/db allows no disruption"));
+}

@@ -13,6 +13,8 @@ pub(super) struct MonitoredMaster {
     pub(super) name: String,
     /// The master's address.
     pub(super) master: Address,
+    /// Whether the master has ever answered this sentinel. A new sentinel that cannot log in is flagged only after `down-after-milliseconds`.
+    has_reached_master: bool,
     /// Number of sentinels that must agree that the master is down.
     pub(super) quorum: u32,
     /// Whether a failover is running.
@@ -50,6 +52,7 @@ pub(super) fn read(outputs: &[&ProbeOutput], pod: &Pod) -> Option<Result<Vec<Mon
             Some(MonitoredMaster {
                 name: name.to_owned(),
                 master: record.address()?,
+                has_reached_master: record.text("runid") != Some(""),
                 quorum: record.text("quorum")?.parse().ok()?,
                 failover_in_progress: record.text("flags")?.split(',').any(|flag| flag.starts_with("failover")),
                 replicas: addresses(part("replicas", name)?)?,
@@ -76,8 +79,10 @@ impl MonitoredMaster {
     pub(super) fn voters(&self, own: &ProbedPod<'_>, probed_pods: &[ProbedPod<'_>]) -> Part {
         let vote = |address: &Address| {
             let probed = probed_pods.iter().find(|probed| probed.is_host(&address.host));
-            let responds = probed.is_none_or(|probed| matches!(probed.sentinel, Some(Ok(_))));
-            PartCopy::new(None, address.is_up && responds)
+            let is_cut_off = |one: &Self| one.name == self.name && !one.has_reached_master;
+            let works =
+                probed.is_none_or(|probed| matches!(&probed.sentinel, Some(Ok(all)) if !all.iter().any(is_cut_off)));
+            PartCopy::new(None, address.is_up && works)
         };
         Part::voters("sentinel", self.others.iter().map(vote).chain([PartCopy::new(Some(own.pod.name()), true)]))
     }

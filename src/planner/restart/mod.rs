@@ -231,6 +231,8 @@ fn pod_actions(situation: &Situation<'_>, restart: &Restart) -> Result<Vec<Actio
         // Until the earlier members are back, other reasons say nothing about the time of this restart.
         let is_certain = |one: &Objection| {
             one.kind == ObjectionKind::Permanent || !has_switchover && (is_next || is_healthy && !is_repair)
+            // A switchover may replace the pod without an eviction.
+            || one.code == "pdb" && has_switchover && actions.len() == 1
         };
         objections.extend(found.into_iter().filter(is_certain));
         let as_primary = is_primary(situation, row) && !has_switchover && !steps_down;
