@@ -210,6 +210,9 @@
 - codes: [sentinel-quorum]
   options:
     - bring the sentinels back; if some no longer exist, run `SENTINEL RESET` on one sentinel at a time
+- codes: [sentinel-disconnected]
+  options:
+    - compare the sentinel's `auth-pass` and TLS settings with those of the master, then check DNS and NetworkPolicies
 - codes: [sentinel-wrong-master]
   options:
     - wait for a failover to end; otherwise point the sentinel to the master with `SENTINEL REMOVE` and `MONITOR`

@@ -325,6 +325,8 @@ codes! {
     SentinelQuorum = "sentinel-quorum";
     /// A sentinel monitors another primary.
     SentinelWrongMaster = "sentinel-wrong-master";
+    /// A sentinel cannot reach a primary that responds.
+    SentinelDisconnected = "sentinel-disconnected";
     /// Hash slots of the cluster are not served.
     SlotsUnserved = "slots-unserved";
     /// A Service or label routes writes to a replica.

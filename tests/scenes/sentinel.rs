@@ -202,3 +202,15 @@ fn a_new_sentinel_counts_only_once_it_has_reached_the_master() {
     restart("1").expect_exit(0);
     assert!(restart("").expect_exit(4).contains("1 of 3 sentinels would remain"));
 }
+
+#[test]
+fn a_sentinel_that_cannot_reach_the_master_is_reported() {
+    let scene =
+        healthy(
+            |call, state| {
+                if call.pod == "node-2" { state.replace("flags\nmaster\n", "flags\ns_down,master\n") } else { state }
+            },
+        );
+    let output = scene.run(&["status", "node", "--check"]).expect_exit(8);
+    assert!(output.contains("node-2 has a sentinel that reports node-0 as down, although it responds"), "{output:?}");
+}

@@ -30,7 +30,7 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 const WAIT_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(10);
 
 /// The shortest interval at which the readiness of pods is checked in between.
-const MIN_READY_INTERVAL: Duration = Duration::from_millis(125);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(125);
 
 /// The note of every outline that restarts a member.
 const UNCHECKED_CONFIGURATION: &str = "new pods use the current variables, arguments, ConfigMaps and Secrets; a wrong role or data directory there is not detected in advance";
@@ -320,7 +320,7 @@ impl Rolling<'_> {
         while Instant::now() < end
             && ready(&self.input.read_pods(context, cluster, self.criteria, earlier).await?) <= ready(earlier)
         {
-            tokio::time::sleep((pause / 10).max(MIN_READY_INTERVAL)).await;
+            tokio::time::sleep((pause / 10).max(MIN_POLL_INTERVAL)).await;
         }
         Ok(())
     }

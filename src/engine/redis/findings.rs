@@ -101,7 +101,7 @@ fn persistence_failed(probed: &ProbedPod<'_>, server: &Server) -> Option<Finding
     ))
 }
 
-/// Sentinels that cannot run a failover, or that report another master.
+/// Sentinels that cannot run a failover, report another master, or cannot reach it.
 fn sentinel_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<Finding> {
     let mut found = Vec::new();
     let monitored = probed_pods.iter().filter_map(|probed| Some((probed, probed.sentinel.as_ref()?.as_ref().ok()?)));
@@ -111,14 +111,16 @@ fn sentinel_findings(workload: &Workload, probed_pods: &[ProbedPod<'_>]) -> Vec<
         if let Known::Value(Some(why)) = &one.failover_blocked {
             blocked = blocked.or(Some(why));
         }
-        let elsewhere = |master: &&ProbedPod<'_>| !master.is_host(&one.master.host);
-        if let [master] = masters.as_slice()
-            && elsewhere(master)
-        {
+        let [master] = masters.as_slice() else { continue };
+        if !master.is_host(&one.master.host) {
             let predicate = format!("has a sentinel that reports {} as the master of {}", one.master.host, one.name);
             let why =
                 format!("the master is {}: clients that use this sentinel connect to the wrong server", master.name());
             found.push(pod_finding(Severity::Warning, Code::SentinelWrongMaster, probed, &predicate, &why));
+        } else if !one.master.is_up {
+            let predicate = format!("has a sentinel that reports {} as down, although it responds", master.name());
+            let why = "it votes for a failover now, and may be unable to complete one";
+            found.push(pod_finding(Severity::Warning, Code::SentinelDisconnected, probed, &predicate, why));
         }
     }
     found.extend(blocked.map(|why| {

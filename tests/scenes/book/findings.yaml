@@ -141,3 +141,10 @@ throttle-left:
 exclusion-left:
   case: elasticsearch-half-upgraded
   answers: {'"transient":{}': '"transient":{"cluster.routing.allocation.exclude._name":"es-2"}'}
+
+sentinel-disconnected:
+  case: redis-two-sets-two-masters
+  objects:
+    Pod/cache-redis-master-0: null
+  answers:
+    "flags\nmaster\n": "flags\ns_down,master\n"
