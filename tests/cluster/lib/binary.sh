@@ -46,13 +46,15 @@ fetch_programs() { # MODULE DIR
 }
 
 compile_programs() { # MODULE DIR
-  local go expected='a minute'
+  local go expected='5 minutes' flags=-dwarf=false
   go=$(go_command)
   [ "$1" != core ] || expected='10 minutes'
+  # The storage programs are mostly idle, and compile faster without optimization. But if `core` is compiled, they reuse its packages.
+  if [ "$1" = storage ] && command -v micromamba >/dev/null; then flags+=' -N -l'; fi
   say "building $1: about $expected on 2 cores the first time, seconds when Go has compiled it before"
   # The compiler is many short processes: without garbage collection they take a seventh less time, where memory allows.
   (cd "$HERE/modules/$1" && GOWORK=off CGO_ENABLED=0 GOGC=off GOMEMLIMIT=1GiB GOFLAGS='-mod=readonly -buildvcs=false' \
-    "$go" build -v -ldflags="$GO_LDFLAGS" -o "$2/" tool 2>&1) | build_progress
+    "$go" build -v -gcflags="all=$flags" -ldflags="$GO_LDFLAGS" -o "$2/" tool 2>&1) | build_progress
   [ "$1" != core ] || mv "$2/server" "$2/etcd" # Go names a program after the last part of its path
 }
 

@@ -73,17 +73,17 @@ kill_groups() { # GROUP-DIR...
 }
 
 # With cgroup v1, containers have groups in every hierarchy; an empty group may be busy for a moment.
-groups_remove() {
+groups_remove() { # GROUP
   local end=$((SECONDS + 10)) dir left
   while :; do
     left=
     for dir in $(hierarchies); do
-      [ -d "$dir/kubectl-stateful/$NAME" ] || continue
-      find "$dir/kubectl-stateful/$NAME" -depth -type d -exec rmdir {} + 2>/dev/null || left=$dir
+      [ -d "$dir/kubectl-stateful/$1" ] || continue
+      find "$dir/kubectl-stateful/$1" -depth -type d -exec rmdir {} + 2>/dev/null || left=$dir
       rmdir "$dir/kubectl-stateful" 2>/dev/null || true
     done
     [ -n "$left" ] || return 0
-    ((SECONDS < end)) || die "cannot remove $left/kubectl-stateful/$NAME within 10s"
+    ((SECONDS < end)) || die "cannot remove $left/kubectl-stateful/$1 within 10s"
     sleep 0.1
   done
 }

@@ -44,7 +44,11 @@ zone() { local zones=(a b c); echo "${zones[($1 - 1) % 3]}"; }
 
 # The containers continue, as on a node without network connection; it is NotReady after 10 s.
 node_stop() { kill_groups "$GROUPS_DIR/node-$1/kubelet" "$GROUPS_DIR/node-$1/kube-proxy"; }
-node_kill() { kill_groups "$GROUPS_DIR/node-$1"; }
+# Control groups do not survive a power loss. The next kubelet would wait 6 s for the container of each one.
+node_kill() {
+  kill_groups "$GROUPS_DIR/node-$1"
+  groups_remove "$NAME/node-$1/pods"
+}
 
 # The namespaces of the node are those of its containerd.
 node_pid() { # N

@@ -5,7 +5,7 @@
 down() {
   local bridge link netns
   kill_groups "$GROUPS_DIR"
-  groups_remove
+  groups_remove "$NAME"
   # Deletes the links first: otherwise the kernel removes them only some time after their namespace or bridge.
   for bridge in $(bridges "$NAME"); do
     for link in $(ip -o link show master "$bridge" | sed -E 's/^[0-9]+: ([^:@]+).*/\1/'); do ip link del "$link"; done

@@ -24,7 +24,7 @@ initialize() { # SERVER ARGUMENT...
     exit 1
   fi
   case $1 in
-  mysqld) "$@" --initialize-insecure --skip-log-bin ;;
+  mysqld) cp -r /var/lib/mysql-template/. "$DATADIR" ;;
   mariadbd) mariadb-install-db --user=mysql --datadir="$DATADIR" --auth-root-authentication-method=normal --skip-test-db --force ;;
   esac
   # Without a network listener no client meets the half-made database; without a binary log all begin with no history.
