@@ -8,10 +8,10 @@ use crate::support::{Namespace, Node, Running, VolumeWatch, eventually, proves, 
 /// The StatefulSet of `migrate_plain`. Its members do not stop while one file exists, and are not ready on the node that another file names.
 fn set() -> String {
     let ends = "'trap exit TERM; while";
-    let lingers =
-        "'end() { while [ -e /data/lingers ]; do date >>/data/dates; usleep 2000; done; exit; }; trap end TERM; while";
+    let lingers = "'end() { while [ -e /data/lingers ]; do date >>/data/dates; usleep 2000; done; exit; }; trap end TERM; \
+         test -e /data/not-on-$NODE || httpd -p 8080; while";
     let ready = "env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-          readinessProbe: {exec: {command: [sh, -c, 'test ! -e /data/not-on-$NODE']}, periodSeconds: 1}
+          readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 1}
           securityContext: {allow";
     let changes = [
         (ends, lingers),
@@ -110,7 +110,7 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     );
 }
 
-/// Row 19: the pod is force-deleted while its server still runs.
+/// Rows 19 and 22: the pod is force-deleted while its server still runs.
 fn the_pod_is_force_deleted(of: &Move<'_>) {
     of.exec("touch /data/lingers");
     let begun = of.begin("pod/web-0 is terminating", &[]);
@@ -121,7 +121,7 @@ fn the_pod_is_force_deleted(of: &Move<'_>) {
     assert!(output.contains(writes) && output.contains("all steps were undone"), "{output}");
     of.assert_on_source();
     of.exec("rm /data/lingers");
-    proves("19: a server that still writes after its pod was force-deleted is detected, and no PVC is rebound");
+    proves("19, 22: a server that still writes after its pod was force-deleted is detected, and no PVC is rebound");
 }
 
 /// Row 30: the member does not start on the target.

@@ -139,19 +139,18 @@ fn uncordoned(namespace: &Namespace) -> Vec<Node> {
 }
 
 #[test]
-fn changes_by_other_users_during_a_copy_do_not_interrupt_the_member() {
-    let namespace = Namespace::new("fault-copy");
+fn changes_by_other_users_lose_no_data() {
+    let namespace = Namespace::new("fault-users");
     begin(&namespace);
     let nodes = uncordoned(&namespace);
     let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
     let volume_watch = VolumeWatch::begin(&namespace);
     the_reclaim_policy_cannot_change(&Move::of(&namespace));
-    a_copy_pod_is_deleted(&Move::of(&namespace));
-    the_new_claim_is_deleted(&Move::of(&namespace));
-    the_member_is_replaced(&Move::of(&namespace));
-    the_pdb_allows_no_eviction(&Move::of(&namespace));
+    objects_are_deleted_during_the_copy(&Move::of(&namespace));
+    the_client_is_killed(&Move::of(&namespace));
     assert_data_complete(&namespace);
     proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
+    the_namespace_is_deleted(&Move::of(&namespace));
 }
 
 /// Row 4: an admission policy denies changes of the reclaim policy.
@@ -194,10 +193,12 @@ spec: {{policyName: {name}, validationActions: [Deny]}}
     );
 }
 
-/// Rows 2 and 13: a second user migrates the same member, and a copy pod is deleted.
-fn a_copy_pod_is_deleted(of: &Move<'_>) {
+/// Rows 2, 7, 10 and 13 in one run. The scenes have one deletion at a time.
+fn objects_are_deleted_during_the_copy(of: &Move<'_>) {
     let begun = of.begin("pass 1: ", &[SLOW_COPY]);
-    of.kubectl(&["delete", "pod", "kubectl-stateful-db-2-source", "--grace-period=1", "--wait=false"]);
+    of.kubectl(&["delete", "pod/db-2", "pvc/kubectl-stateful-data-db-2", "--wait=false"]);
+    let [reader, writer] = ["kubectl-stateful-db-2-source", "kubectl-stateful-db-2-target"];
+    of.kubectl(&["delete", "pod", writer, reader, "--grace-period=1", "--wait=false"]);
     let second = of.namespace.stateful(&["migrate", "db-2", "--to", &of.target.name, "--yes"]);
     assert_eq!(second.code, 6, "{second:?}");
     print_screen(&second.combined());
@@ -205,58 +206,7 @@ fn a_copy_pod_is_deleted(of: &Move<'_>) {
     let ended = begun.end();
     assert_eq!(ended.code, 0, "{ended:?}");
     of.assert_on_target();
-    proves("13: a deleted copy pod is created again, and the copy continues");
-}
-
-/// Row 7: another user deletes the PVC of the new volume.
-fn the_new_claim_is_deleted(of: &Move<'_>) {
-    let begun = of.begin("pass 1: ", &[SLOW_COPY]);
-    of.kubectl(&["delete", "pvc", "kubectl-stateful-data-db-2", "--wait=false"]);
-    of.kubectl(&["delete", "pod", "kubectl-stateful-db-2-target", "--grace-period=1", "--wait=false"]);
-    let ended = begun.end();
-    assert_eq!(ended.code, 0, "{ended:?}");
-    of.assert_on_target();
-    proves("7: if the PVC of the new volume is deleted, the volume gets another one, and the copy continues");
-}
-
-/// Row 10: the member's pod is replaced during the copy.
-fn the_member_is_replaced(of: &Move<'_>) {
-    let begun = of.begin("pass 1: ", &[SLOW_COPY]);
-    of.kubectl(&["delete", "pod", "db-2", "--wait=false"]);
-    let ended = begun.end();
-    assert_eq!(ended.code, 0, "{ended:?}");
-    of.assert_on_target();
-    proves("10: a member whose pod was recreated with the same volumes during the copy is migrated");
-}
-
-/// Rows 14 and 16: the PDB no longer allows an eviction.
-fn the_pdb_allows_no_eviction(of: &Move<'_>) {
-    let begun = of.begin("pass 1: ", &[SLOW_COPY, "--evict-timeout", "5s"]);
-    of.namespace.patch("poddisruptionbudget/db", r#"{"spec": {"maxUnavailable": 0}}"#);
-    let ended = begun.end();
-    of.namespace.patch("poddisruptionbudget/db", r#"{"spec": {"maxUnavailable": 1}}"#);
-    let output = ended.combined();
-    assert!(
-        ended.code == 5 && output.contains("pdb/db allows no disruption") && output.contains("all steps were undone"),
-        "{output}"
-    );
-    of.assert_on_source();
-    proves("14, 16: if the PDB no longer allows the eviction, all steps are undone");
-}
-
-#[test]
-fn changes_by_other_users_while_a_member_is_down_lose_no_data() {
-    let namespace = Namespace::new("fault-outage");
-    begin(&namespace);
-    let nodes = uncordoned(&namespace);
-    let _uncordoned: Vec<_> = nodes.iter().map(Node::uncordoned_at_end).collect();
-    let volume_watch = VolumeWatch::begin(&namespace);
-    the_client_is_killed(&Move::of(&namespace));
-    the_taint_is_removed(&Move::of(&namespace));
-    another_pod_writes(&Move::of(&namespace));
-    assert_data_complete(&namespace);
-    proves(format!("the data was safe in all {} states of volumes and pods", volume_watch.assert_never_at_risk()));
-    the_namespace_is_deleted(&Move::of(&namespace));
+    proves("7, 10, 13: the copy continues after the member's pod, both copy pods and the new PVC were deleted");
 }
 
 /// Row 20: the client is killed.
@@ -276,54 +226,6 @@ fn the_client_is_killed(of: &Move<'_>) {
     assert_eq!(resumed.code, 0, "{resumed:?}");
     of.assert_on_target();
     proves("20: after the client was killed, the member is pending until `resume`, even if its pod is deleted");
-}
-
-/// Rows 5 and 27: another user removes taint and cordon, so the member starts on its old node.
-fn the_taint_is_removed(of: &Move<'_>) {
-    of.killed_while_down();
-    of.remove_taints_and_cordons();
-    of.namespace.until_ready("db", 3);
-    let resumed = of.recover("resume");
-    assert_eq!(resumed.code, 5, "{resumed:?}");
-    assert!(
-        resumed.stderr.contains("may have written data there") && resumed.stderr.contains("all steps were undone"),
-        "{resumed:?}"
-    );
-    of.assert_on_source();
-    proves("5, 27: if the member has started on its old node, its PVC is not rebound, because it may have new data");
-}
-
-/// Row 22: another pod writes to the directory of the volume.
-fn another_pod_writes(of: &Move<'_>) {
-    let volume = of.namespace.volume_of("data-db-2");
-    let path = run("kubectl", &["get", "pv", &volume, "-o", "jsonpath={.spec.local.path}{.spec.hostPath.path}"]).ok();
-    let node = &of.source.name;
-    of.namespace.apply(&format!(
-        "
-apiVersion: v1
-kind: Pod
-metadata: {{name: scribe}}
-spec:
-  nodeName: {node}
-  terminationGracePeriodSeconds: 0
-  containers:
-    - name: main
-      image: docker.io/library/busybox:1
-      imagePullPolicy: Never
-      command: [sh, -c, 'while true; do date >>/volume/scribbled; usleep 2000; done']
-      volumeMounts: [{{name: volume, mountPath: /volume}}]
-  volumes: [{{name: volume, hostPath: {{path: {path}}}}}]
-"
-    ));
-    of.kubectl(&["wait", "--for=condition=Ready", "pod/scribe", "--timeout=60s"]);
-    let ended = of.begin("6/12 evict pod/db-2", &[]).end();
-    assert_eq!(ended.code, 5, "{ended:?}");
-    let output = ended.combined();
-    let writes = "something still writes to the volume";
-    assert!(output.contains(writes) && output.contains("all steps were undone"), "{output}");
-    of.kubectl(&["delete", "pod", "scribe", "--grace-period=0", "--force"]);
-    of.assert_on_source();
-    proves("22: if something writes to the volume after its pod has ended, no PVC is rebound");
 }
 
 /// Row 29: another user deletes the namespace.

@@ -7,7 +7,7 @@ use crate::mysql_semi_sync;
 use crate::rebuild::rebuild;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, CommandResult, Namespace, codes, finding, proves, row, rows, short, there_and_back, workload,
+    BackgroundLoops, CommandResult, Namespace, codes, finding, in_turns, proves, row, rows, short, workload,
 };
 
 /// The differences between MySQL and MariaDB.
@@ -291,8 +291,7 @@ const TRIES: &str = "DELIMITER //
       INSERT INTO tried VALUES (); SELECT began, 0;
     END //";
 
-/// Switches the primary there and back while clients write and test writes check which members are writable. Then the second member becomes the
-/// primary.
+/// Makes the second member the primary, while clients write and test writes check which members are writable.
 pub(crate) fn switches_over(family: Family, namespace: &Namespace) {
     let (set, [first, second, third]) = (family.set, [0, 1, 2].map(|at| family.pod(at)));
     family.sql(
@@ -313,7 +312,7 @@ pub(crate) fn switches_over(family: Family, namespace: &Namespace) {
     }
     loops.until_written(20);
 
-    let turns = there_and_back(&first, &second, 2);
+    let turns = in_turns(&first, &second, 1);
     for (from, to) in &turns {
         let done = namespace.changes(&["promote", set, "--to", to, "--expected-primary", from, "--yes"]);
         assert!(done.stderr.contains("no data loss"), "{done:?}");
@@ -326,13 +325,12 @@ pub(crate) fn switches_over(family: Family, namespace: &Namespace) {
         });
     }
     let read = |pod: &str| {
-        namespace.until(set, "all members up to date", |report| has_primary(report, &first));
+        namespace.until(set, "all members up to date", |report| has_primary(report, &second));
         family.sql(namespace, pod, "SELECT n FROM shop.written")
     };
     let safe = loops.end_without_loss(&second, &[&first, &second, &third], &read);
     proves(format!("{} switchovers of {}: {safe}", turns.len(), family.manifest));
 
-    namespace.changes(&["promote", set, "--to", &second, "--yes"]);
     namespace.recreate(&[&first]);
     namespace.until(set, "the old primary is back as a replica", |report| {
         report["head"]["ready"] == 3 && has_primary(report, &second)

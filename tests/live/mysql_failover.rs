@@ -10,10 +10,8 @@ use crate::support::{
 };
 
 #[test]
-fn a_mysql_primary_whose_node_fails_rejoins_and_one_with_unreplicated_transactions_does_not() {
-    let fixture = Fixture { family: MYSQL, namespace: Namespace::new("my-over") };
-    node_of_the_primary_fails(&fixture);
-    second_primary_has_unreplicated_transactions(&fixture);
+fn a_mysql_primary_whose_node_fails_rejoins_as_a_replica() {
+    node_of_the_primary_fails(&Fixture { family: MYSQL, namespace: Namespace::new("my-over") });
 }
 
 #[test]
@@ -199,14 +197,10 @@ impl Fixture {
             second
         );
         node.assert_schedulable();
-        // MySQL has super_read_only, which implies read_only.
-        let read_only = if self.family.server == "mysqld" { "super_read_only" } else { "read_only" };
-        let old = &format!("SELECT @@GLOBAL.{read_only}; SELECT COUNT(*) FROM shop.written");
+        let old = "SELECT @@GLOBAL.read_only; SELECT COUNT(*) FROM shop.written";
         assert_eq!(self.sql(first, old), "1\n21", "the unreplicated rows still exist");
-        if self.family.server == "mariadbd" {
-            let kept = self.namespace.exec_in(second, self.family.container, &["cat", "/var/lib/mysql/.my.cnf"]).ok();
-            assert!(!kept.contains("read_only"), "{second} would be read-only after a restart: {kept}");
-        }
+        let kept = self.namespace.exec_in(second, self.family.container, &["cat", "/var/lib/mysql/.my.cnf"]).ok();
+        assert!(!kept.contains("read_only"), "{second} would be read-only after a restart: {kept}");
         let errant = self.namespace.until_found(set, "errant-transactions");
         print_screen(&errant["findings"].to_string());
         let message = finding(&errant, "errant-transactions")["message"].to_string();

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::mysql::{Family, MARIADB, MYSQL, has_primary};
-use crate::support::{Namespace, codes, proves, short, there_and_back};
+use crate::support::{Namespace, codes, in_turns, proves, short};
 
 /// Timeout of a commit without acknowledgement, in seconds: longer than any wait in this test.
 const TIMEOUT_S: u64 = 600;
@@ -80,7 +80,7 @@ fn stays_semi_synchronous(family: Family, namespace: &Namespace, words: &SemiSyn
     namespace.screen(set);
     family.sql(namespace, &first, "CREATE DATABASE semi; CREATE TABLE semi.kept (n INT PRIMARY KEY)");
 
-    let turns = there_and_back(&first, &second, 2);
+    let turns = in_turns(&first, &second, 2);
     for (number, (_, to)) in turns.iter().enumerate() {
         let done = namespace.changes(&["promote", set, "--to", to, "--yes"]);
         assert!(done.combined().contains(&format!("commits on {to} wait for 1 of 2 replicas")), "{done:?}");

@@ -7,7 +7,7 @@ use crate::migrate::a_primary_is_migrated;
 use crate::patroni_failover::the_leader_fails_while_patroni_is_paused;
 use crate::restart::restart;
 use crate::support::{
-    BackgroundLoops, Namespace, Running, codes, eventually, finding, proves, row, rows, short, there_and_back, workload,
+    BackgroundLoops, Namespace, Running, codes, eventually, finding, in_turns, proves, row, rows, short, workload,
 };
 
 fn runs(report: &Value) -> bool {
@@ -115,7 +115,7 @@ fn watch<'a>(namespace: &'a Namespace, pod: &'a str) -> BackgroundLoops<'a> {
     let loops = BackgroundLoops { namespace, pod, container: "patroni" };
     let psql = "PGPASSWORD=$PATRONI_SUPERUSER_PASSWORD PGCONNECT_TIMEOUT=1 psql -U postgres -XAtq";
     loops.write(&format!("{psql} -h pat"), "INSERT INTO written VALUES ($n) RETURNING n;");
-    loops.try_writes_of_postgres(["pat-0", "pat-1", "pat-2"], psql, "pat-members", 0.05);
+    loops.try_writes_of_postgres(["pat-0", "pat-1", "pat-2"], psql, "pat-members", 0.2);
     loops.until_written(20);
     loops
 }
@@ -156,7 +156,7 @@ fn switches_over(namespace: &Namespace) {
 
     let dry = namespace.changes(&["promote", "pat", "--to", &first, "--dry-run", "-o", "json"]);
     assert!(!dry.stdout.contains("not-a-secret") && dry.stdout.contains("run a Patroni switchover"), "{dry:?}");
-    let turns = there_and_back(&second, &first, 2);
+    let turns = in_turns(&second, &first, 1);
     // The first one begins with a checkpoint that takes longer than Patroni waits to respond.
     let checkpointer = freeze(namespace, &second, |_, line| line.contains("checkpointer"));
     std::thread::spawn(move || {
@@ -170,10 +170,10 @@ fn switches_over(namespace: &Namespace) {
         wait_for_primary(namespace, to);
         loops.until_written(20);
     }
-    let safe = loops.end_without_loss(&second, &[&second], &|pod| sql(namespace, pod, "SELECT n FROM written"));
+    let safe = loops.end_without_loss(&second, &[&first], &|pod| sql(namespace, pod, "SELECT n FROM written"));
     proves(format!("{} switchovers between {first} and {second}: {safe}", turns.len()));
     let undo = namespace.stateful(&["undo", "pat", "--yes"]);
-    assert!(undo.code == 4 && undo.stderr.contains(&format!("promote pat --to {first}")), "{undo:?}");
+    assert!(undo.code == 4 && undo.stderr.contains(&format!("promote pat --to {second}")), "{undo:?}");
     proves("a completed switchover cannot be undone, only reverted by another one");
 }
 

@@ -12,7 +12,7 @@ use crate::permissions::CHANGE;
 use crate::postgres::{Session, start, start_from, streams};
 use crate::promote_request;
 use crate::support::{
-    BackgroundLoops, Namespace, Running, command, eventually, print_screen, proves, row, rows, there_and_back, workload,
+    BackgroundLoops, Namespace, Running, command, eventually, in_turns, print_screen, proves, row, rows, workload,
 };
 
 /// Writes numbers through a Service and directly to every member, from inside a running pod, and records which ones were
@@ -240,7 +240,7 @@ fn switchovers_of_postgresql_15_lose_no_write_and_have_one_primary_at_a_time() {
     let version = report["head"]["version"]["value"].as_str().unwrap_or_default();
     assert!(version.starts_with("15."), "{version}");
     let loops = watch(&namespace, 0.05);
-    let turns = there_and_back("db-0", "db-1", 2);
+    let turns = in_turns("db-0", "db-1", 2);
     for (from, to) in turns.iter().copied() {
         namespace.changes(&["promote", "db", "--to", to, "--expected-primary", from, "--yes"]);
         assert_eq!(service_target(&namespace), to);

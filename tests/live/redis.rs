@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::migrate::a_primary_is_migrated;
 use crate::support::{
-    BackgroundLoops, Namespace, Running, codes, command, finding, proves, row, rows, short, there_and_back, workload,
+    BackgroundLoops, Namespace, Running, codes, command, finding, in_turns, proves, row, rows, short, workload,
 };
 
 /// Runs a command on the server of a pod, and returns its output without the last line break.
@@ -185,7 +185,7 @@ fn switches_over(namespace: &Namespace) {
     wait_for_primary("redis-1");
     proves("killed during the switchover: resume ends with redis-1 as the only master");
 
-    let turns = there_and_back("redis-1", "redis-0", 2);
+    let turns = in_turns("redis-1", "redis-0", 1);
     for (from, to) in turns.iter().copied() {
         let done = namespace.changes(&["promote", "redis", "--to", to, "--expected-primary", from, "--yes"]);
         assert!(!done.combined().contains("not-a-secret"), "{done:?}");
@@ -194,7 +194,6 @@ fn switches_over(namespace: &Namespace) {
     let safe = loops.end_without_loss("redis-1", &members, &|pod| WRITERS.read(namespace, pod));
     proves(format!("{} switchovers between redis-0 and redis-1: {safe}", turns.len()));
 
-    namespace.changes(&["promote", "redis", "--to", "0", "--yes"]);
     for restarted in ["redis-1", "redis-0"] {
         namespace.recreate(&[restarted]);
         namespace.until("redis", "the same master after a restart", healthy("redis"));

@@ -54,22 +54,18 @@ fn switches_over(namespace: &Namespace, report: &Value) {
             row(report, replica)["share"] == share && rows(report).iter().filter(|row| follows(row)).count() == 3
         });
     };
-    for (from, to) in [("shard-0", second), (second, "shard-0")] {
-        namespace.changes(&["promote", "shard", "--to", to, "--expected-primary", from, "--yes"]);
-        loops.until_written(20);
-        until_follows(from, to);
-    }
-    namespace.changes(&["promote", "shard", "--to", second, "--yes"]);
+    namespace.changes(&["promote", "shard", "--to", second, "--expected-primary", "shard-0", "--yes"]);
+    loops.until_written(20);
+    until_follows("shard-0", second);
     namespace.changes(&["undo", "shard", "--yes"]);
+    loops.until_written(20);
     until_follows(second, "shard-0");
     let safe = loops.end_without_loss(second, &["shard-0"], &|pod| WRITERS.read(namespace, pod));
-    proves(format!("shard-0 -> {second} -> shard-0, and again with undo: {safe}"));
+    proves(format!("shard-0 -> {second}, and back with undo: {safe}"));
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
-    for key in 0..30 {
-        valkey(namespace, "shard-0", &["-c", "SET", &format!("key{key}"), "value"]);
-    }
+    namespace.exec("shard-0", &["sh", "-c", "seq -f 'SET key%g value' 30 | valkey-cli -c"]).ok();
     let keys = || ["shard-0", "shard-1", "shard-2"].map(|pod| valkey(namespace, pod, &["DBSIZE"]));
     let before = keys();
     namespace.refuses(&["scale-down", "shard", "--replicas", "5"], &["would have no replica"]);

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::redis::{WRITERS, has_master, redis_cli};
 use crate::restart::restart;
-use crate::support::{Namespace, Running, codes, eventually, proves, there_and_back, with_read_set, workload};
+use crate::support::{Namespace, Running, codes, eventually, finding, in_turns, proves, with_read_set, workload};
 
 /// Returns a field of the master, as the sentinel of a pod reports it.
 fn sentinel(namespace: &Namespace, pod: &str, field: &str) -> String {
@@ -31,6 +31,9 @@ fn switchovers_and_scale_down_with_sentinel_lose_no_data() {
     a_replica_is_removed_and_added_again(&namespace);
     switches_over(&namespace);
     restart(&namespace, "node", &["node"]);
+    let password = ["redis-cli", "-p", "26379", "SENTINEL", "SET", "mymaster", "auth-pass", "wrong"];
+    namespace.exec_in("node-read-1", "sentinel", &password).ok();
+    proves(&finding(&namespace.until_found("node", "sentinel-disconnected"), "sentinel-disconnected")["message"]);
 }
 
 fn a_replica_is_removed_and_added_again(namespace: &Namespace) {
@@ -80,7 +83,7 @@ fn switches_over(namespace: &Namespace) {
     let members = ["node-0", "node-read-0", "node-read-1"];
     let master = "-h $(redis-cli -h node-read-1.node -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster 2>/dev/null | head -n 1)";
     let loops = WRITERS.begin(namespace, "node-0", master, &members);
-    let turns = there_and_back("node-0", "node-read-0", 2);
+    let turns = in_turns("node-0", "node-read-0", 2);
     for (from, to) in turns.iter().copied() {
         let done = namespace.changes(&["promote", "node", "--to", to, "--expected-primary", from, "--yes"]);
         assert!(!done.combined().contains("not-a-secret"), "{done:?}");

@@ -93,18 +93,6 @@ fn interrupted_runs_of_redis_have_a_way_out() {
     manifest_is_applied_during_a_switchover(&db);
     member_returns_after_a_switchover(&db, 0);
 
-    db.kill_at("migrate redis-2", "evict pod");
-    db.kubectl("delete pod redis-2");
-    db.run("resume redis");
-    db.assert_healthy("migration killed at the eviction, the pod is deleted, resume");
-
-    db.kubectl(UNCORDON);
-    db.kill_at("migrate redis-2", "copy data-redis-2");
-    db.kubectl("delete pod redis-2");
-    db.run("resume redis");
-    db.assert_healthy("migration killed during the copy, the pod is recreated, resume");
-
-    db.kubectl(UNCORDON);
     db.kill_at("migrate redis-2", "unmount the new volume: done");
     db.run("undo redis --abandon");
     assert_eq!(db.follow_suggestions(&["run-leftover"]), 2, "taints and PV");

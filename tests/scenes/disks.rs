@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     /// Answers the commands of a migration.
-    fn run_command(&mut self, call: &Call) -> Option<Answer> {
+    pub(crate) fn run_command(&mut self, call: &Call) -> Option<Answer> {
         let argv: Vec<&str> = call.argv.iter().map(String::as_str).collect();
         let request: Value = serde_json::from_str(&call.stdin).unwrap_or_default();
         let root = request["root"].as_str().unwrap_or_default();

@@ -67,6 +67,7 @@ mod interruptions;
 mod kafka;
 mod migrate;
 mod migrate_interference;
+mod migrate_other_users;
 mod mongodb;
 mod mysql;
 mod nats;

@@ -11,11 +11,11 @@ use crate::scheduler::local_volume;
 
 const UNDO: [&str; 4] = ["undo", "db", "--yes", "--take-over"];
 
-const RESUME: [&str; 4] = ["resume", "db", "--yes", "--take-over"];
+pub(crate) const RESUME: [&str; 4] = ["resume", "db", "--yes", "--take-over"];
 
-const POD: &str = "pods/db-0";
+pub(crate) const POD: &str = "pods/db-0";
 
-const WRITER: &str = "pods/kubectl-stateful-db-0-target";
+pub(crate) const WRITER: &str = "pods/kubectl-stateful-db-0-target";
 
 fn scene() -> Scene {
     scheduled_scene(&["data"])
@@ -42,7 +42,7 @@ fn volume(scene: &Scene) -> String {
 
 /// Asserts that the member runs on a node with all its writes.
 #[track_caller]
-fn assert_runs_on(scene: &Scene, node: &str, output: &Output) {
+pub(crate) fn assert_runs_on(scene: &Scene, node: &str, output: &Output) {
     assert_eq!(scene.object(POD)["spec"]["nodeName"], node, "{output:?}");
     scene.cluster(|cluster| {
         let volumes = cluster.mounted_volumes().expect("a running member");
@@ -59,7 +59,7 @@ fn retained(scene: &Scene) -> Output {
     plan
 }
 
-fn remove_taints_and_cordons(scene: &Scene) {
+pub(crate) fn remove_taints_and_cordons(scene: &Scene) {
     for node in ["nodes/node-1", "nodes/node-4"] {
         scene.patch(node, json!({"spec": {"taints": null, "unschedulable": null}}));
     }

@@ -1,7 +1,7 @@
 //! MySQL and MariaDB: switchover, failover, rejoin of a failed primary.
 
 use kubectl_stateful::engine::SwitchoverPath;
-use kubectl_stateful::model::{Known, Outcome};
+use kubectl_stateful::model::{Code, Known, Outcome};
 use kubectl_stateful::plan::{Effect, Undo};
 
 use super::node::COMMAND_TIMEOUT_SECONDS;
@@ -407,7 +407,13 @@ fn failover_with_data_loss(fixture: &'static Fixture) {
     let rejoin = set.run_failover(0, &promotion).unwrap();
     set.rejoin(0, &rejoin).unwrap();
     set.wait_for_checks(&rejoin.rejoined_when);
-    assert_eq!(rows(&set, 0), "5");
+    let findings = set.with_answers(|answers| answers.topology.findings.clone());
+    assert!(findings.iter().any(|finding| finding.code == Code::ErrantTransactions), "{findings:?}");
+    let read_only = if fixture.engine == "mysql" { "SELECT @@super_read_only" } else { "SELECT @@read_only" };
+    assert_eq!(sql(&set, 0, read_only), "1");
+    set.restart(0);
+    assert_eq!(eventually("the restart", || try_sql(&set, 0, read_only)), "1");
+    assert_eq!([0, 1, 2].map(|ordinal| rows(&set, ordinal)), ["5", "3", "3"]);
 }
 
 #[test]

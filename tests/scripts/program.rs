@@ -56,7 +56,7 @@ impl StatefulSet {
     }
 
     /// Runs the probes and parses their output with the engine.
-    fn with_answers<T>(&self, make: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
+    pub(crate) fn with_answers<T>(&self, make: impl FnOnce(&ProbeAnswers<'_>) -> T) -> T {
         self.read(&self.run_probes(), make)
     }
 

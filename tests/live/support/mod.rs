@@ -31,7 +31,7 @@ pub(crate) use faulty_client::FaultyClient;
 pub(crate) use proxy::{Fault, KubectlProxy, Proxy};
 pub(crate) use read_set::with_read_set;
 pub(crate) use report::{codes, finding, row, rows, short, suggestion};
-pub(crate) use switchovers::there_and_back;
+pub(crate) use switchovers::in_turns;
 pub(crate) use volume_watch::VolumeWatch;
 
 /// Timeout of every wait, also on a busy machine.

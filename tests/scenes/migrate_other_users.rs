@@ -1,0 +1,94 @@
+//! What other users do during a migration, one change at a time. The numbers are those of docs/migrate-faults.md.
+
+use serde_json::json;
+
+use crate::cluster::Cluster;
+use crate::disks::{MIGRATE, scheduled_scene};
+use crate::exec::fails;
+use crate::migrate::{POD, RESUME, WRITER, assert_runs_on, remove_taints_and_cordons};
+use crate::scene::Scene;
+
+const READER: &str = "pods/kubectl-stateful-db-0-source";
+
+/// Changes the cluster during the first pass, which ends if it loses a pod.
+fn during_the_copy(change: impl FnOnce(&mut Cluster) + Send + 'static) -> Scene {
+    let scene = scheduled_scene(&["data"]);
+    let mut change = Some(change);
+    scene.exec(move |cluster, call| {
+        if let Some(change) = change.take_if(|_| call.argv.ends_with(&["send".to_owned()])) {
+            change(cluster);
+            if cluster.find(READER).and(cluster.find(WRITER)).is_none() {
+                return fails("terminated");
+            }
+        }
+        cluster.run_command(call)
+    });
+    scene
+}
+
+#[track_caller]
+fn assert_no_leftovers(scene: &Scene) {
+    assert_eq!(scene.names("pods"), ["db-0", "db-1", "db-2"]);
+    assert_eq!(scene.names("persistentvolumeclaims"), ["data-db-0", "data-db-1", "data-db-2"]);
+    assert!(scene.object("nodes/node-1")["spec"]["taints"][0].is_null());
+}
+
+fn is_pending(cluster: &Cluster) -> bool {
+    cluster.find(POD).is_some_and(|pod| pod["spec"]["nodeName"].is_null())
+}
+
+/// Rows 7, 10 and 13.
+#[test]
+fn a_copy_continues_after_a_pod_or_the_new_pvc_was_deleted() {
+    for deleted in [&[POD][..], &[READER], &[WRITER, "persistentvolumeclaims/kubectl-stateful-data-db-0"]] {
+        let (sender, has_deleted) = std::sync::mpsc::channel();
+        let scene = during_the_copy(move |cluster| {
+            for object in deleted {
+                cluster.remove(object);
+            }
+            sender.send(()).unwrap();
+        });
+        assert_runs_on(&scene, "node-4", &scene.run(&MIGRATE).expect_exit(0));
+        has_deleted.try_recv().unwrap();
+        assert_no_leftovers(&scene);
+    }
+}
+
+/// Rows 10 and 20.
+#[test]
+fn a_killed_migration_is_resumed_after_the_pod_was_deleted() {
+    let is_copying = |cluster: &Cluster| cluster.find(READER).and(cluster.find(WRITER)).is_some();
+    let is_before_eviction = |cluster: &Cluster| cluster.all("nodes")[0]["spec"]["taints"][0].is_object();
+    for is_due in [is_copying, is_before_eviction, is_pending] {
+        let scene = scheduled_scene(&["data"]);
+        scene.kill_when(&MIGRATE, is_due);
+        scene.cluster(|cluster| cluster.remove(POD));
+        assert_runs_on(&scene, "node-4", &scene.run(&RESUME).expect_exit(0));
+        assert_no_leftovers(&scene);
+    }
+}
+
+/// Rows 14 and 16.
+#[test]
+fn a_migration_is_undone_if_the_pdb_no_longer_allows_the_eviction() {
+    let scene =
+        during_the_copy(|cluster| cluster.change("poddisruptionbudgets/db", json!({"spec": {"maxUnavailable": 0}})));
+    let spec = json!({"selector": scene.object("statefulsets/db")["spec"]["selector"], "maxUnavailable": 1});
+    scene.add("poddisruptionbudgets", json!({"metadata": {"name": "db"}, "spec": spec}));
+    let output = scene.run(&[&MIGRATE[..], &["--evict-timeout", "1s"]].concat()).expect_exit(5);
+    assert!(output.contains("pdb/db allows no disruption") && output.contains("all steps were undone"), "{output:?}");
+    assert_runs_on(&scene, "node-1", &output);
+    assert_no_leftovers(&scene);
+}
+
+/// Rows 5 and 27.
+#[test]
+fn a_member_that_has_started_on_its_old_node_keeps_its_volume() {
+    let scene = scheduled_scene(&["data"]);
+    scene.kill_when(&MIGRATE, |cluster| cluster.disks.final_passes > 0);
+    remove_taints_and_cordons(&scene);
+    let output = scene.run(&RESUME).expect_exit(5);
+    assert!(output.contains("may have written data there") && output.contains("all steps were undone"), "{output:?}");
+    assert_runs_on(&scene, "node-1", &output);
+    assert_no_leftovers(&scene);
+}
