@@ -43,7 +43,7 @@ spec:
         - {name: CASSANDRA_RING_DELAY_MS, value: "3000"}
         - {name: MAX_HEAP_SIZE, value: 384m}
         # By default, an idle node wakes up every 2 ms to read the clock.
-        - {name: JVM_EXTRA_OPTS, value: "-XX:TieredStopAtLevel=1 -XX:CompileThresholdScaling=8 -XX:-UsePerfData -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote -Dcassandra.approximate_time_precision_ms=100"}
+        - {name: JVM_EXTRA_OPTS, value: "-XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote -Dcassandra.approximate_time_precision_ms=100"}
         ports: [{name: internode, containerPort: 7000}, {name: jmx, containerPort: 7199}, {name: cql, containerPort: 9042}]
         # The native transport starts last, when the node has joined, and stops first, when it shuts down.
         readinessProbe:

@@ -13,7 +13,7 @@ data:
     kafka-controller-1.kafka-controller:9093,kafka-controller-2.kafka-controller:9093"
   # A new pod has a new address. The resident JVM of the tools has a security manager, and would cache the old one forever.
   JDK_JAVA_OPTIONS: -Dsun.net.inetaddr.ttl=1
-  KAFKA_HEAP_OPTS: -Xmx256m -XX:TieredStopAtLevel=1 -XX:CompileThresholdScaling=8 -XX:-UsePerfData -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote
+  KAFKA_HEAP_OPTS: -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote
   KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
   KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
   KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS: "3"

@@ -40,7 +40,7 @@ spec:
         - {name: network.host, value: 0.0.0.0}
         - {name: network.publish_host, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
         - {name: discovery.seed_hosts, value: os-master}
-        - {name: OPENSEARCH_JAVA_OPTS, value: -Xms256m -Xmx320m -XX:TieredStopAtLevel=1 -XX:CompileThresholdScaling=8 -XX:-UsePerfData -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote}
+        - {name: OPENSEARCH_JAVA_OPTS, value: -Xms256m -Xmx320m -XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote}
         ports: [{name: http, containerPort: 9200}, {name: transport, containerPort: 9300}]
         # A node without an elected master is not ready.
         readinessProbe:
@@ -89,7 +89,7 @@ spec:
         - {name: network.host, value: 0.0.0.0}
         - {name: network.publish_host, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
         - {name: discovery.seed_hosts, value: os-master}
-        - {name: OPENSEARCH_JAVA_OPTS, value: -Xms256m -Xmx320m -XX:TieredStopAtLevel=1 -XX:CompileThresholdScaling=8 -XX:-UsePerfData -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote}
+        - {name: OPENSEARCH_JAVA_OPTS, value: -Xms256m -Xmx320m -XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote}
         ports: [{name: http, containerPort: 9200}, {name: transport, containerPort: 9300}]
         # A node without an elected master is not ready.
         readinessProbe:

@@ -40,7 +40,7 @@ spec:
         # The server ID is the ordinal plus 1. A server that is elected before its DNS name exists may never connect to the others.
         command: [bash, -c, 'until getent hosts $HOSTNAME.zk; do sleep 1; done; ZOO_MY_ID=$((${HOSTNAME##*-} + 1)) exec docker-entrypoint.sh']
         env:
-        - {name: JVMFLAGS, value: -Xmx96m -XX:TieredStopAtLevel=1 -XX:CompileThresholdScaling=8 -XX:-UsePerfData -Dsun.net.inetaddr.negative.ttl=0}
+        - {name: JVMFLAGS, value: -Xmx96m -XX:TieredStopAtLevel=1 -Dsun.net.inetaddr.negative.ttl=0}
         - name: ZOO_SERVERS
           value: server.1=zk-0.zk:2888:3888;2181 server.2=zk-1.zk:2888:3888;2181 server.3=zk-2.zk:2888:3888;2181
         # Allows reconfiguration without authentication, for tests only.
