@@ -105,6 +105,8 @@ fn remove_server(
         )
     });
     let unlisted = membership_check("unlisted", pod, member);
+    // A removed leader keeps its role for a moment, and looks like the leader of another ensemble.
+    let not_leader = EngineCheck::new("not-leader", &[("pod", name)], format!("{name} is not the leader"));
     Step {
         when: When::Always,
         requires: vec![Check::SafeToRemove { pod: pod.name() }],
@@ -113,22 +115,27 @@ fn remove_server(
             REMOVE_SERVER.with(&[&member.id]),
         ),
         applied_when: AppliedWhen::Observed(unlisted.clone()),
-        ensures: vec![unlisted],
+        ensures: vec![unlisted, Check::Engine(not_leader)],
         undo: reversal
             .unwrap_or_else(|| Undo::Impossible { why: "its address for the other servers is unknown".to_owned() }),
         timeout: TIMEOUT,
     }
 }
 
-/// Evaluates whether the others list a server. All must report it: a new configuration does not reach them at the same time.
+/// Evaluates whether a server still reports that it leads, or whether the others list it. All must report the list: a new configuration
+/// does not reach them at the same time.
 pub(super) fn judge(check: &EngineCheck, answers: &ProbeAnswers<'_>) -> Verdict {
     let (name, id) = (check.param("pod"), check.param("id"));
+    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let should_be_listed = match check.code.as_str() {
+        "not-leader" if voting_group(&probed_pods).is_leader(name) => {
+            return Verdict::not_yet(format!("{name} has not stepped down yet"));
+        }
+        "not-leader" => return Verdict::Holds,
         "listed" => true,
         "unlisted" => false,
         other => return Verdict::broken(format!("ZooKeeper has no check named {other}")),
     };
-    let probed_pods = ProbedPod::all(answers.pods, answers.outputs);
     let others: Vec<_> = probed_pods.iter().filter(|probed| probed.pod.meta.name != name).collect();
     if others.is_empty() {
         return Verdict::unknown("no pod was queried");

@@ -5,7 +5,7 @@ use crate::engine::tests::{
 };
 use crate::engine::{ProbeAnswers, Removal, recognise};
 use crate::model::{Answer, Code, ContainerSpec, Known, ProbeOutput, Role, Severity, Topology, Workload};
-use crate::plan::{Effect, EngineCheck, Undo, Verdict};
+use crate::plan::{Check, Effect, EngineCheck, Undo, Verdict};
 
 const THREE: [&str; 3] = ["zk-0", "zk-1", "zk-2"];
 
@@ -120,6 +120,7 @@ fn a_server_is_removed_and_added_again_by_reconfiguration() {
     let add = "reconfig -add server.3=127.0.0.1:33942:33952:participant;127.0.0.1:33962";
     assert_eq!(command(&reversal.effect), ("zk-0".to_owned(), add.to_owned()));
     assert_eq!(removal.stale_volume_reason, None);
+    assert!(matches!(&step.ensures[1], Check::Engine(check) if check.code == "not-leader"));
     // The server was removed before; only its pod remains.
     let removal = plan_removal("removed");
     assert_eq!((objection_texts(&removal), removal.before.len()), (vec![], 0));
@@ -153,6 +154,9 @@ fn a_server_is_removed_only_when_every_other_server_reports_it() {
     assert_eq!(judge(&answers("removed", &THREE), "unlisted"), Verdict::Holds);
     assert_eq!(judge(&answers("healthy", &THREE), "unlisted"), Verdict::not_yet("zk-0 still lists zk-2"));
     assert_eq!(judge(&answers("healthy", &THREE), "listed"), Verdict::Holds);
+    assert_eq!(judge(&answers("removed", &THREE), "not-leader"), Verdict::Holds);
+    let handover = [answers("removed", &THREE[..2]), answers("healthy", &["zk-2"])].concat();
+    assert_eq!(judge(&handover, "not-leader"), Verdict::not_yet("zk-2 has not stepped down yet"));
     let unresponsive = Verdict::unknown("zk-1 does not report its server list (not queried)");
     assert_eq!(judge(&answers("removed", &["zk-0"]), "unlisted"), unresponsive);
 }
