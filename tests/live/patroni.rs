@@ -115,7 +115,7 @@ fn watch<'a>(namespace: &'a Namespace, pod: &'a str) -> BackgroundLoops<'a> {
     let loops = BackgroundLoops { namespace, pod, container: "patroni" };
     let psql = "PGPASSWORD=$PATRONI_SUPERUSER_PASSWORD PGCONNECT_TIMEOUT=1 psql -U postgres -XAtq";
     loops.write(&format!("{psql} -h pat"), "INSERT INTO written VALUES ($n) RETURNING n;");
-    loops.try_writes_of_postgres(["pat-0", "pat-1", "pat-2"], psql, "pat-members", 0.2);
+    loops.try_writes_of_postgres(["pat-0", "pat-1", "pat-2"], psql, "pat-members", 0.05);
     loops.until_written(20);
     loops
 }

@@ -1,6 +1,6 @@
 //! What other users do during a migration, one change at a time. The numbers are those of docs/migrate-faults.md.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::disks::{MIGRATE, scheduled_scene};
@@ -31,6 +31,8 @@ fn assert_no_leftovers(scene: &Scene) {
     assert_eq!(scene.names("pods"), ["db-0", "db-1", "db-2"]);
     assert_eq!(scene.names("persistentvolumeclaims"), ["data-db-0", "data-db-1", "data-db-2"]);
     assert!(scene.object("nodes/node-1")["spec"]["taints"][0].is_null());
+    let belongs_to_run = |volume: &Value| volume["metadata"]["labels"]["kubectl-stateful.io/run"].is_string();
+    assert_eq!(scene.cluster(|cluster| cluster.names("persistentvolumes", belongs_to_run)), [""; 0]);
 }
 
 fn is_pending(cluster: &Cluster) -> bool {
