@@ -23,15 +23,12 @@ initialize() { # SERVER ARGUMENT...
     echo "neither MYSQL_ROOT_PASSWORD nor MARIADB_ROOT_PASSWORD is set: no password, no database" >&2
     exit 1
   fi
-  case $1 in
-  mysqld) cp -r /var/lib/mysql-template/. "$DATADIR" ;;
-  mariadbd) mariadb-install-db --user=mysql --datadir="$DATADIR" --auth-root-authentication-method=normal --skip-test-db --force ;;
-  esac
+  cp -r /var/lib/mysql-template/. "$DATADIR"
   # Without a network listener no client meets the half-made database; without a binary log all begin with no history.
   "$@" --skip-networking --skip-log-bin --skip-slave-start --read-only=OFF --loose-super-read-only=OFF \
     --loose-wsrep-on=OFF &
   server=$!
-  until mysql -u root -e 'SELECT 1' >/dev/null 2>&1; do kill -0 "$server" && sleep 0.2; done
+  until mysql -u root -e 'SELECT 1' >/dev/null 2>&1; do kill -0 "$server" && sleep 0.5; done
   password=${password//\\/\\\\}
   password=${password//\'/\\\'}
   mysql -u root <<SQL
