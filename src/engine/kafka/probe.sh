@@ -5,9 +5,9 @@ else
   if [ "$roles" = controller ]; then
     printf '# roles\ncontroller\n'
   else
+    directories=$(setting log.dirs)
     # Prints the topics that have a partition on this broker's volumes.
     stored_topics() {
-      directories=$(setting log.dirs)
       printf '%s\n' "${directories:-$(setting log.dir)}" | tr -d ' ' | tr ',' '\n' | while read -r directory; do
         for log in "$directory"/*-[0-9]*/partition.metadata; do printf '%s\n' "${log#"$directory"/}"; done
       done | sed -n 's|-[0-9][0-9]*/partition.metadata$||p' | sort -u
@@ -18,8 +18,9 @@ else
     printf '# stored\n%s\n' "$(printf '%s\n' "$before" "$(stored_topics)" | sort | uniq -d)"
   fi
   # The start command may have changed the variables, so the ID on the volume comes first.
+  first_directory=$(list_entry log.dirs '\(.*\)')
   on_volume() {
-    sed -n "s/^$1=//p" "$(list_entry log.dirs '\(.*\)')/meta.properties" /bitnami/kafka/data/meta.properties \
+    sed -n "s/^$1=//p" "$first_directory/meta.properties" /bitnami/kafka/data/meta.properties \
       /var/lib/kafka/data/meta.properties /tmp/kraft-combined-logs/meta.properties 2>/dev/null | head -n 1
   }
   id=$(on_volume node.id) cluster=$(on_volume cluster.id)

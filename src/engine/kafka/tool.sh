@@ -3,15 +3,15 @@ PATH=$PATH:/opt/kafka/bin:/opt/bitnami/kafka/bin
 # The server uses the JMX port already: a tool with the same settings would not start.
 unset JMX_PORT KAFKA_JMX_OPTS KAFKA_OPTS
 export KAFKA_HEAP_OPTS=-Xmx128m
-started_with=$(cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | sed -n '/^kafka\.Kafka$/{n;p;}' | head -n 1)
+started_with=$(cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' '\n' | sed -n '/^kafka\.Kafka$/{n;p;q;}')
 for server_config in "$started_with" /opt/kafka/config/server.properties /opt/bitnami/kafka/config/server.properties \
   /etc/kafka/kafka.properties /dev/null; do
   if [ -r "$server_config" ]; then break; fi
 done
-# Certificates in the file continue over several lines.
-setting() { sed -e :a -e '/\\$/{$!N;s/\\\n *//;ta' -e '}' "$server_config" | sed -n "s/^$1 *= *//p" | tail -n 1; }
+# Prints the last value of a setting. Certificates in the file continue over several lines.
+setting() { sed -n -e :a -e '/\\$/{$!N;s/\\\n *//;ta' -e '}' -e "/^$1 *=/h" -e '${x;s/^[^=]*= *//p;}' "$server_config"; }
 # Prints the first part of a list setting $1 that the group of the pattern $2 matches.
-list_entry() { setting "$1" | tr -d ' ' | tr ',' '\n' | sed -n "s|^$2\$|\\1|p" | head -n 1; }
+list_entry() { setting "$1" | tr ',' '\n' | sed -n "s/ //g;\\|^$2\$|{s|^$2\$|\\1|p;q;}"; }
 roles=$(setting process.roles)
 if [ "$roles" = controller ]; then
   listener=$(list_entry controller.listener.names '\(.*\)')
