@@ -18,7 +18,7 @@ class Api:
     """Uses the credentials of a kubeconfig from the cluster script."""
 
     def __init__(self, config):
-        cluster, user = config["clusters"][0]["cluster"], config["users"][0]["user"]
+        cluster, user = config["clusters"][0]["cluster"], next(one["user"] for one in config["users"] if one["name"] == "certificate")
         self.address = urllib.parse.urlsplit(cluster["server"]).netloc
         self.tls = ssl.create_default_context(cadata=base64.b64decode(cluster["certificate-authority-data"]).decode())
         with tempfile.NamedTemporaryFile("wb") as pem:

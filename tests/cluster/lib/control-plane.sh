@@ -9,6 +9,8 @@ control_plane_start() {
 api_start() {
   local pki=$STATE/pki
   [ -f "$pki/done" ] || certificates
+  # A client certificate would be verified again for each request.
+  [ -f "$pki/tokens.csv" ] || (umask 077 && echo "$(openssl rand -hex 32),admin,admin,system:masters" >"$pki/tokens.csv")
   kubeconfig_write "$(kubeconfig_path)"
   if ! ip link show "$BRIDGE" >/dev/null 2>&1; then
     ip link add "$BRIDGE" type bridge
@@ -24,7 +26,7 @@ api_start() {
     --bind-address="$HOST" --advertise-address="$HOST" --secure-port=6443 \
     --tls-cert-file="$pki/apiserver.crt" --tls-private-key-file="$pki/apiserver.key" --client-ca-file="$pki/ca.crt" --cert-dir="$pki" \
     --service-account-key-file="$pki/sa.pub" --service-account-signing-key-file="$pki/sa.key" --service-account-issuer=https://kubernetes.default.svc \
-    --service-cluster-ip-range="$SERVICES" --authorization-mode=Node,RBAC --allow-privileged=true \
+    --service-cluster-ip-range="$SERVICES" --token-auth-file="$pki/tokens.csv" --authorization-mode=Node,RBAC --allow-privileged=true \
     --kubelet-client-certificate="$pki/admin.crt" --kubelet-client-key="$pki/admin.key" --kubelet-preferred-address-types=InternalIP \
     --enable-priority-and-fairness=false --max-requests-inflight=4000 --max-mutating-requests-inflight=2000
   wait_for 180 "the API server to be ready" control-plane/apiserver api /readyz
@@ -76,7 +78,7 @@ certificate() { # NAME SUBJECT
       -extfile <(echo "subjectAltName=DNS:localhost,DNS:kubernetes.default.svc,IP:$HOST,IP:$SERVICE_API") 2>/dev/null
 }
 
-# The file contains all certificates, because nodes cannot read the directories of the host.
+# The file contains all credentials, because nodes cannot read the directories of the host.
 kubeconfig_write() { # FILE
   local pki=$STATE/pki
   cat >"$1" <<Y
@@ -85,7 +87,9 @@ kind: Config
 current-context: $NAME
 contexts: [{name: $NAME, context: {cluster: $NAME, user: admin}}]
 clusters: [{name: $NAME, cluster: {server: "https://$HOST:6443", certificate-authority-data: $(base64 -w 0 "$pki/ca.crt")}}]
-users: [{name: admin, user: {client-certificate-data: $(base64 -w 0 "$pki/admin.crt"), client-key-data: $(base64 -w 0 "$pki/admin.key")}}]
+users:
+- {name: certificate, user: {client-certificate-data: $(base64 -w 0 "$pki/admin.crt"), client-key-data: $(base64 -w 0 "$pki/admin.key")}}
+- {name: admin, user: {token: "$(cut -d , -f 1 "$pki/tokens.csv")"}}
 Y
 }
 

@@ -154,8 +154,8 @@ Y
   cat >"$dir/proxy.yaml" <<Y
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
-mode: nftables
-nftables: {syncPeriod: 1h}
+mode: iptables # one process per change; nftables needs three
+iptables: {syncPeriod: 1h}
 hostnameOverride: node-$n
 clientConnection: {kubeconfig: /var/lib/node/kubeconfig}
 clusterCIDR: $PODS

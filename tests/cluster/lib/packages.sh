@@ -3,6 +3,7 @@
 
 # command=package
 NEEDED=(containerd=containerd crun=crun /usr/lib/cni/bridge=containernetworking-plugins busybox=busybox-static ip=iproute2 nft=nftables
+  iptables=iptables
   conntrack=conntrack curl=curl openssl=openssl python3=python3 mmdebstrap=mmdebstrap nsenter=util-linux flock=util-linux sysctl=procps
   mkfs.xfs=xfsprogs)
 # For images with a pom.xml: their servers run on Java.
