@@ -9,7 +9,7 @@ use crate::postgres::{start, streams};
 use crate::promote::{Writer, assert_nothing_lost, wait_for_primary};
 use crate::support::{
     Case, CommandResult, FAULTS, Fault, FaultyClient, KubectlProxy, Namespace, Node, Running, VolumeWatch, cases,
-    eventually, finding, print_screen, proves, row, rows, run,
+    eventually, field, finding, print_screen, proves, row, rows, volume_state,
 };
 
 /// Number of faults to inject, unless `KUBECTL_STATEFUL_CASES` is set.
@@ -39,7 +39,7 @@ pub(crate) fn node_of(report: &Value, pod: &str) -> String {
 
 /// Names another node.
 pub(crate) fn other_node(source: &str) -> String {
-    let nodes = run("kubectl", &["get", "nodes", "-l", "type!=kwok", "-o", "jsonpath={.items[*].metadata.name}"]).ok();
+    let nodes = field("node?labelSelector=type!=kwok", "{.items[*].metadata.name}");
     nodes.split_whitespace().find(|node| *node != source).expect("another node").to_owned()
 }
 
@@ -101,15 +101,12 @@ fn listing(namespace: &Namespace, pod: &str) -> String {
 
 /// Proves that no temporary object of a migration remains.
 pub(crate) fn assert_no_leftovers(namespace: &Namespace, node: &str) {
-    let names = namespace.kubectl(&["get", "pods,persistentvolumeclaims", "-o", "name"]).ok();
-    let ours: Vec<&str> = names.lines().filter(|name| name.contains("kubectl-stateful")).collect();
-    assert!(ours.is_empty(), "no copy pod or temporary PVC remains: {ours:?}");
-    let taints = run("kubectl", &["get", "node", node, "-o", "jsonpath={.spec.taints[*].key}"]).ok();
+    let names = ["pod", "pvc"].map(|kind| namespace.field(kind, "{.items[*].metadata.name}")).join(" ");
+    assert!(!names.contains("kubectl-stateful"), "no copy pod or temporary PVC remains: {names}");
+    let taints = Node::new(node).field("{.spec.taints[*].key}");
     assert!(!taints.contains("kubectl-stateful"), "{taints}");
-    let names = "jsonpath={range .items[*]}{.spec.claimRef.namespace} {.metadata.name}{'\\n'}{end}";
-    let marked = run("kubectl", &["get", "pv", "-l", "kubectl-stateful.io/run", "-o", names]).ok();
-    let marked: Vec<&str> = marked.lines().filter(|line| line.starts_with(&format!("{} ", namespace.name))).collect();
-    assert!(marked.is_empty(), "no volume belongs to a run: {marked:?}");
+    let marked = field("pv?labelSelector=kubectl-stateful.io/run", "{.items[*].spec.claimRef.namespace}");
+    assert!(!marked.split(' ').any(|name| name == namespace.name), "no volume belongs to a run");
 }
 
 fn uids(namespace: &Namespace) -> Vec<String> {
@@ -144,7 +141,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
 
     create_edge_case_files(&namespace, "db-2");
     let (before, others_before) = (listing(&namespace, "db-2"), uids(&namespace));
-    let generation = namespace.field("sts/db", "{.metadata.generation}");
+    let generation = namespace.field("statefulset/db", "{.metadata.generation}");
     let old_volume = namespace.volume_of("data-db-2");
     let writer = Writer::begin(&namespace, "db-1");
     let done = namespace.changes(&["migrate", "db-2", "--to", &target, "--yes"]);
@@ -160,7 +157,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
     });
     assert_eq!(listing(&namespace, "db-2"), before, "the same files on the volume");
     assert_eq!(uids(&namespace), others_before, "no other pod was replaced");
-    assert_eq!(namespace.field("sts/db", "{.metadata.generation}"), generation, "the StatefulSet is unchanged");
+    assert_eq!(namespace.field("statefulset/db", "{.metadata.generation}"), generation, "the StatefulSet is unchanged");
     let there = || -> BTreeSet<u64> {
         namespace.sql("db-2", "SELECT n FROM written").lines().filter_map(|line| line.trim().parse().ok()).collect()
     };
@@ -169,14 +166,8 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
         if missing == 0 { Ok(()) } else { Err(format!("{missing} missing")) }
     });
     assert_no_leftovers(&namespace, &source.name);
-    let volume = |path: &str| run("kubectl", &["get", "pv", &old_volume, "-o", path]).ok();
-    assert_eq!(volume("jsonpath={.status.phase} {.spec.persistentVolumeReclaimPolicy}"), "Released Retain");
-    let new_volume = namespace.volume_of("data-db-2");
-    let new = run(
-        "kubectl",
-        &["get", "pv", &new_volume, "-o", "jsonpath={.status.phase} {.spec.persistentVolumeReclaimPolicy}"],
-    )
-    .ok();
+    assert_eq!(volume_state(&old_volume), "Released Retain");
+    let new = volume_state(&namespace.volume_of("data-db-2"));
     assert_eq!(new, "Bound Delete", "the new volume has the reclaim policy of the old one");
     let next = finding(&report, "volume-retained")["next"].as_str().unwrap_or_default().to_owned();
     assert!(next.contains("migrate db-2 --finish"), "{next}");
@@ -190,7 +181,7 @@ fn a_replica_is_migrated_with_its_volume_while_clients_write() {
 
     let removed = namespace.changes(&["migrate", "db-2", "--finish", "--yes"]);
     assert!(removed.stdout.contains("cleanup after the migration of db-2 done"), "{removed:?}");
-    let gone = run("kubectl", &["get", "pv", &old_volume, "--ignore-not-found", "-o", "name"]).ok();
+    let gone = volume_state(&old_volume);
     assert_eq!(gone, "", "the old volume is deleted");
     assert_eq!(namespace.sql("db-2", "SELECT count(*) > 0 FROM written").trim(), "t");
     proves("--finish deletes only the old volume");

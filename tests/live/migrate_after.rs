@@ -3,7 +3,7 @@
 use crate::migrate::{node_of, other_node, require_mover};
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
-use crate::support::{Namespace, Node, Running, VolumeWatch, eventually, proves, run};
+use crate::support::{Namespace, Node, Running, VolumeWatch, eventually, proves, run, volume_state};
 
 /// The StatefulSet of `migrate_plain`. Its members do not stop while one file exists, and are not ready on the node that another file names.
 fn set() -> String {
@@ -44,14 +44,8 @@ impl Move<'_> {
 
     /// Names the node of the member; empty if it is pending or does not exist.
     pub(crate) fn current_node(&self) -> String {
-        self.namespace.kubectl(&["get", "pod", self.member, "-o", "jsonpath={.spec.nodeName}"]).stdout
+        self.namespace.try_field(&format!("pod/{}", self.member), "{.spec.nodeName}").unwrap_or_default()
     }
-}
-
-/// Returns phase and reclaim policy of a volume.
-fn kept(volume: &str) -> String {
-    let path = "jsonpath={.status.phase} {.spec.persistentVolumeReclaimPolicy}";
-    run("kubectl", &["get", "pv", volume, "--ignore-not-found", "-o", path]).ok()
 }
 
 /// Starts a StatefulSet with a file on both volumes of the member to migrate; returns the nodes of all members.
@@ -93,7 +87,7 @@ fn one_of_two_claims_is_not_rebound(of: &Move<'_>) {
     begun.signal("-INT");
     assert_ne!(begun.end().code, 0);
     eventually("the other PVC has its new volume", || {
-        let volume = of.namespace.kubectl(&["get", "pvc", "data-web-0", "-o", "jsonpath={.spec.volumeName}"]).stdout;
+        let volume = of.namespace.try_field("pvc/data-web-0", "{.spec.volumeName}").unwrap_or_default();
         if volume == before[0] { Err(volume) } else { Ok(()) }
     });
     assert_eq!(of.current_node(), "", "with volumes on two nodes, the pod cannot be scheduled");
@@ -154,7 +148,7 @@ fn the_target_fails_afterwards(of: &Move<'_>) {
     let dead = of.target.kill();
     of.target.until_down();
     of.namespace.refuses(&["migrate", "web-0", "--finish"], &["web-0 is not ready"]);
-    assert_eq!(before.each_ref().map(|volume| kept(volume)), ["Released Retain"; 2]);
+    assert_eq!(before.each_ref().map(|volume| volume_state(volume)), ["Released Retain"; 2]);
     drop(dead);
     of.runs_on(&of.target);
     proves("31: while the target is down, the old volumes are kept, and --finish is refused");
@@ -163,7 +157,7 @@ fn the_target_fails_afterwards(of: &Move<'_>) {
     run("kubectl", &["delete", "node", &of.source.name]).ok();
     let finished = of.namespace.changes(&["migrate", "web-0", "--finish", "--yes"]);
     assert!(finished.stderr.contains(&format!("node/{} no longer exists", of.source.name)), "{finished:?}");
-    assert_eq!(before.each_ref().map(|volume| kept(volume)), [""; 2]);
+    assert_eq!(before.each_ref().map(|volume| volume_state(volume)), [""; 2]);
     drop(gone);
     of.namespace.until_ready("web", 3);
     proves("34: old volumes on a node that no longer exists are deleted from the API");

@@ -92,7 +92,7 @@ impl<'n> Move<'n> {
     /// Makes both nodes schedulable, as a person on call would.
     pub(crate) fn remove_taints_and_cordons(&self) {
         for node in [&self.source, &self.target] {
-            let taints = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.taints[*].key}"]).ok();
+            let taints = node.field("{.spec.taints[*].key}");
             for key in taints.split_whitespace().filter(|key| key.contains("kubectl-stateful")) {
                 run("kubectl", &["taint", "node", &node.name, &format!("{key}-")]).ok();
             }
@@ -213,14 +213,12 @@ fn objects_are_deleted_during_the_copy(of: &Move<'_>) {
 fn the_client_is_killed(of: &Move<'_>) {
     of.killed_while_down();
     let claim = || of.namespace.field("pvc/data-db-2", "{.metadata.uid} {.spec.volumeName}");
-    let before = eventually("a pending pod", || {
-        let pod = of.namespace.kubectl(&["get", "pod", "db-2", "-o", "jsonpath={.status.phase}"]);
-        if pod.stdout == "Pending" { Ok(claim()) } else { Err(pod.combined()) }
-    });
+    of.namespace.until_field("pod/db-2", "{.status.phase}", "Pending");
+    let before = claim();
     sleep(OBSERVED);
     of.kubectl(&["delete", "pod", "db-2", "--wait=true"]);
     sleep(OBSERVED);
-    assert_eq!(of.namespace.kubectl(&["get", "pod", "db-2", "-o", "jsonpath={.spec.nodeName}"]).stdout, "");
+    assert_eq!(of.namespace.try_field("pod/db-2", "{.spec.nodeName}").unwrap_or_default(), "");
     assert_eq!(claim(), before);
     let resumed = of.recover("resume");
     assert_eq!(resumed.code, 0, "{resumed:?}");
@@ -269,11 +267,8 @@ fn node_failures_while_a_member_is_down_lose_no_data() {
 fn the_target_fails(of: &Move<'_>) {
     let begun = of.begin("pod/db-2 is terminating", &[]);
     let dead = of.target.kill();
-    eventually("db-2 runs on its old volume", || {
-        let path = "jsonpath={.spec.nodeName} {.status.containerStatuses[0].ready}{.metadata.deletionTimestamp}";
-        let output = of.namespace.kubectl(&["get", "pod", "db-2", "-o", path]).combined();
-        if output == format!("{} true", of.source.name) { Ok(()) } else { Err(output) }
-    });
+    let state = "{.spec.nodeName} {.status.containerStatuses[0].ready}{.metadata.deletionTimestamp}";
+    of.namespace.until_field("pod/db-2", state, &format!("{} true", of.source.name));
     drop(dead);
     let ended = begun.end();
     assert_eq!(ended.code, 5, "{ended:?}");

@@ -55,8 +55,7 @@ impl Case<'_> {
         let delete =
             |objects: &[&str]| self.of.kubectl(&[&["delete", "--wait=false", "--ignore-not-found"], objects].concat());
         let policy = || {
-            let volume =
-                self.of.namespace.kubectl(&["get", "pvc", "data-web-0", "-o", "jsonpath={.spec.volumeName}"]).stdout;
+            let volume = self.of.namespace.try_field("pvc/data-web-0", "{.spec.volumeName}").unwrap_or_default();
             self.of
                 .namespace
                 .kubectl(&["get", "pv", &volume, "-o", "jsonpath={.spec.persistentVolumeReclaimPolicy}"])

@@ -5,11 +5,7 @@ use crate::migrate::{other_node, require_mover};
 use crate::migrate_after::of;
 use crate::migrate_faults::Move;
 use crate::migrate_plain::SET;
-use crate::support::{ClusterObject, Namespace, Node, Running, eventually, proves, run};
-
-fn field(object: &str, path: &str) -> String {
-    run("kubectl", &["get", object, "-o", &format!("jsonpath={path}")]).ok()
-}
+use crate::support::{ClusterObject, Namespace, Node, Running, eventually, field, proves, run};
 
 #[test]
 fn the_place_of_the_member_is_held_and_it_can_return_from_a_failed_target() {

@@ -1,7 +1,7 @@
 //! `migrate` of a StatefulSet of an unknown engine, in a namespace with the restricted Pod Security Standard.
 
 use crate::migrate::{node_of, other_node, require_mover};
-use crate::support::{Namespace, Node, Running, VolumeWatch, eventually, proves, run};
+use crate::support::{Namespace, Node, Running, VolumeWatch, proves, run};
 
 /// Number of migrations after the first one, unless `KUBECTL_STATEFUL_MOVES` is set.
 const MOVES: usize = 1;
@@ -75,15 +75,11 @@ fn stays_down(namespace: &Namespace, target: &str) {
     begun.signal("-KILL");
     begun.end();
     namespace.patch("pod/web-0", r#"{"metadata":{"finalizers":null}}"#);
-    let uids = |pod: &str| namespace.kubectl(&["get", "pod", pod, "-o", "jsonpath={.metadata.uid}"]).stdout;
+    let uids = |pod: &str| namespace.try_field(&format!("pod/{pod}"), "{.metadata.uid}").unwrap_or_default();
     let before = uids("web-1");
-    namespace.kubectl(&["delete", "pod", "web-1", "--wait=true"]).ok();
-    eventually("web-1 ready again", || {
-        let ready = namespace.kubectl(&["wait", "--for=condition=Ready", "pod/web-1", "--timeout=5s"]);
-        if ready.code == 0 { Ok(()) } else { Err(ready.combined()) }
-    });
+    namespace.recreate(&["web-1"]);
     assert_ne!(uids("web-1"), before);
-    assert_eq!(namespace.kubectl(&["get", "pod", "web-0", "-o", "jsonpath={.spec.nodeName}"]).stdout, "");
+    assert_eq!(namespace.try_field("pod/web-0", "{.spec.nodeName}").unwrap_or_default(), "");
     namespace.changes(&["resume", "web", "--yes", "--take-over"]);
     proves("in a StatefulSet that starts its pods in parallel, one member stays down while another one is replaced");
 }

@@ -193,7 +193,7 @@ impl Fixture {
         }
         assert_eq!(
             self.namespace
-                .field(&format!("service/{set}-rw"), "{.spec.selector.statefulset\\.kubernetes\\.io/pod-name}"),
+                .field(&format!("service/{set}-rw"), "{.spec.selector['statefulset.kubernetes.io/pod-name']}"),
             second
         );
         node.assert_schedulable();

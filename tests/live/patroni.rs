@@ -124,14 +124,8 @@ fn watch<'a>(namespace: &'a Namespace, pod: &'a str) -> BackgroundLoops<'a> {
 pub(crate) fn wait_for_primary(namespace: &Namespace, to: &str) {
     namespace.until("pat", &format!("{to} leads, the others stream"), |report| runs(report) && leader(report) == to);
     // Patroni sets them in its next loop.
-    eventually("role labels that match", || {
-        let labels = namespace.field("pods", "{range .items[*]}{.metadata.name}={.metadata.labels.role} {end}");
-        if labels.contains(&format!("{to}=primary")) && labels.matches("=replica").count() == 2 {
-            Ok(())
-        } else {
-            Err(labels)
-        }
-    });
+    let roles = ["pat-0", "pat-1", "pat-2"].map(|pod| if pod == to { "primary" } else { "replica" });
+    namespace.until_field("pod", "{.items[*].metadata.labels.role}", &roles.join(" "));
 }
 
 /// Kills two switchovers, and completes others, while clients write.

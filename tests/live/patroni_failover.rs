@@ -55,8 +55,7 @@ pub(crate) fn the_leader_fails_while_patroni_is_paused(namespace: &Namespace) {
     sql(namespace, &second, "INSERT INTO counted VALUES (200)");
     let numbers = |pod: &str| sql(namespace, pod, "SELECT count(*), max(n) FROM counted");
     assert_eq!(numbers(&second).trim(), "101|200");
-    let labels = namespace.field("pods", "{range .items[*]}{.metadata.name}={.metadata.labels.role} {end}");
-    assert!(labels.contains(&format!("{second}=primary")), "{labels}");
+    assert_eq!(namespace.field(&format!("pod/{second}"), "{.metadata.labels.role}"), "primary");
     eventually("Patroni on the old leader runs, and its PostgreSQL is stopped", || {
         let list = patronictl(&second, &["list", "-f", "tsv"]);
         let own = list.lines().find(|line| line.contains(&first)).unwrap_or_default().to_owned();

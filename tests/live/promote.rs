@@ -120,7 +120,7 @@ pub(crate) fn wait_for_primary(namespace: &Namespace, primary: &str) -> Value {
 }
 
 pub(crate) fn service_target(namespace: &Namespace) -> String {
-    namespace.field("service/db-rw", "{.spec.selector.statefulset\\.kubernetes\\.io/pod-name}")
+    namespace.field("service/db-rw", "{.spec.selector['statefulset.kubernetes.io/pod-name']}")
 }
 
 /// Services with manually managed addresses, as Endpoints and as an EndpointSlice; both point to db-0.

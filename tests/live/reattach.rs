@@ -84,7 +84,7 @@ fn a_replica_is_migrated_while_clients_write(namespace: &Namespace) {
     ));
 
     let undone = namespace.changes(&["undo", "db", "--yes"]);
-    let cordoned = run("kubectl", &["get", "node", &source.name, "-o", "jsonpath={.spec.unschedulable}"]).ok();
+    let cordoned = source.field("{.spec.unschedulable}");
     assert_eq!(cordoned, "", "{undone:?}");
     let report = namespace.until_ready("db", 3);
     assert_ne!(node_of(&report, "db-2"), source.name);

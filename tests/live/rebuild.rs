@@ -4,7 +4,9 @@ use serde_json::Value;
 
 use crate::migrate::node_of;
 use crate::redis::{healthy, redis_cli};
-use crate::support::{Namespace, Node, Running, eventually, finding, print_screen, proves, row, run, workload};
+use crate::support::{
+    Namespace, Node, Running, eventually, finding, print_screen, proves, row, volume_state, workload,
+};
 
 /// Number of keys on the master.
 const KEYS: &str = "1000";
@@ -16,9 +18,9 @@ pub(crate) fn rebuild(namespace: &Namespace, pod: &str, flags: &[&str]) {
     let old = namespace.volume_of(&claim);
     let done = namespace.changes(&[&["rebuild", pod, "--yes"], flags].concat());
     assert_ne!(namespace.volume_of(&claim), old);
-    assert_eq!(state_of(&old), "Released Retain");
+    assert_eq!(volume_state(&old), "Released Retain");
     namespace.changes(&[&["rebuild", pod, "--finish", "--yes"], flags].concat());
-    assert_eq!(state_of(&old), "");
+    assert_eq!(volume_state(&old), "");
     proves(done.stdout.trim());
 }
 
@@ -31,17 +33,11 @@ fn start(namespace: &Namespace) -> Value {
     })
 }
 
-/// Returns phase and reclaim policy of a volume; empty if it does not exist.
-fn state_of(volume: &str) -> String {
-    let path = "jsonpath={.status.phase} {.spec.persistentVolumeReclaimPolicy}";
-    run("kubectl", &["get", "pv", volume, "--ignore-not-found", "-o", path]).ok()
-}
-
 /// Proves that no temporary pod, PVC or taint remains.
 fn assert_no_leftovers(namespace: &Namespace, node: &Node) {
-    let pods = namespace.kubectl(&["get", "pods", "-o", "name"]).ok();
-    assert_eq!((pods.lines().count(), namespace.claims().len()), (3, 3), "{pods}");
-    let taints = run("kubectl", &["get", "node", &node.name, "-o", "jsonpath={.spec.taints[*].key}"]).ok();
+    let pods = namespace.field("pod", "{.items[*].metadata.name}");
+    assert_eq!((pods.split(' ').count(), namespace.claims().len()), (3, 3), "{pods}");
+    let taints = node.field("{.spec.taints[*].key}");
     assert!(!taints.contains("kubectl-stateful"), "{taints}");
 }
 
@@ -53,7 +49,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     let _uncordoned = source.uncordoned_at_end();
     namespace.refuses(&["migrate", "redis-0", "--strategy", "rebuild"], &["redis-0 is the master"]);
     let old = namespace.volume_of("data-redis-2");
-    let policy = state_of(&old);
+    let policy = volume_state(&old);
     let rebuild = ["migrate", "redis-2", "--strategy", "rebuild", "--yes"];
     let done = namespace.changes(&rebuild);
     assert!(done.stdout.contains(&format!("rebuild redis-2 {} -> ", source.name)), "{done:?}");
@@ -62,7 +58,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     assert_eq!(redis_cli(&namespace, "redis-2", "DBSIZE"), KEYS, "it has all keys");
     let new = namespace.volume_of("data-redis-2");
     assert_ne!(new, old);
-    assert_eq!((state_of(&old), state_of(&new)), ("Released Retain".to_owned(), policy.clone()));
+    assert_eq!((volume_state(&old), volume_state(&new)), ("Released Retain".to_owned(), policy.clone()));
     assert!(finding(&report, "volume-retained")["message"].as_str().is_some_and(|words| words.contains(&old)));
     assert_no_leftovers(&namespace, &source);
     proves(format!("redis-2 resynced from its master, and {old} is kept: {}", done.stdout.trim()));
@@ -73,7 +69,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     assert_eq!((node_of(&report, "redis-2"), namespace.volume_of("data-redis-2")), (source.name.clone(), old.clone()));
     assert_eq!(redis_cli(&namespace, "redis-2", "GET later"), "yes", "it has the new key");
     assert_eq!(
-        (state_of(&old), state_of(&new)),
+        (volume_state(&old), volume_state(&new)),
         (policy, "Released Retain".to_owned()),
         "redis-2 has used the new volume"
     );
@@ -91,7 +87,7 @@ fn a_replica_is_rebuilt_on_another_node_and_can_return_to_its_old_volume() {
     assert!(refused.code == 4 && refused.stderr.contains("redis-2 is the primary"), "{refused:?}");
     proves("a rebuild is not undone if the member has become the primary");
     namespace.changes(&["migrate", "redis-2", "--finish", "--yes", "--allow", "diverged"]);
-    assert_eq!(state_of(&old), "");
+    assert_eq!(volume_state(&old), "");
     let refused = namespace.stateful(&back);
     assert!(refused.code == 4 && refused.stderr.contains(&format!("pv/{old} was deleted")), "{refused:?}");
     proves("a rebuild cannot be undone after the old volume was deleted");
@@ -183,7 +179,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
     let report = namespace.until("redis", "redis-2 replicates on another node", healthy("redis"));
     assert_ne!(node_of(&report, "redis-2"), source.name);
     assert_eq!(
-        (redis_cli(&namespace, "redis-2", "DBSIZE").as_str(), state_of(&old).as_str()),
+        (redis_cli(&namespace, "redis-2", "DBSIZE").as_str(), volume_state(&old).as_str()),
         (KEYS, "Released Retain")
     );
     proves("a replica whose node is off was rebuilt on another one, and its old volume is kept");
@@ -199,7 +195,7 @@ fn a_replica_whose_node_is_off_is_rebuilt_on_another_node() {
         if result.code == 0 { Ok(result) } else { Err(result.combined()) }
     });
     print_screen(&finished.combined());
-    assert_eq!(state_of(&old), "");
+    assert_eq!(volume_state(&old), "");
     namespace.until("redis", "all replicas up to date", healthy("redis"));
     assert_no_leftovers(&namespace, &source);
     proves("the node is in service again, and the old volume is deleted");

@@ -83,7 +83,7 @@ fn an_unresponsive_redis_master_rejoins_as_a_replica() {
     assert!(!done.combined().contains("not-a-secret"), "{done:?}");
     wait_for_master(&namespace, "both replicate from redis-1");
     assert_eq!(
-        namespace.field("service/redis-rw", "{.spec.selector.statefulset\\.kubernetes\\.io/pod-name}"),
+        namespace.field("service/redis-rw", "{.spec.selector['statefulset.kubernetes.io/pod-name']}"),
         "redis-1"
     );
     node.assert_schedulable();

@@ -26,7 +26,7 @@ fn a_helm_release_is_expanded_shrunk_and_rebuilt_without_losing_a_write() {
     let namespace = &db.namespace;
     let _roles = namespace.restrict_to(&["resize", "promote", "restart", "copy", "copy-cluster"]);
     let revision = || namespace.field("statefulset/db", "{.status.updateRevision}");
-    let pods = || namespace.field("pods", "{.items[*].metadata.uid} {..restartCount}");
+    let pods = || namespace.field("pod", "{.items[*].metadata.uid} {..restartCount}");
     let before = (pods(), revision());
 
     let output = db.run("resize db --size 10Gi").combined();
@@ -42,13 +42,13 @@ fn a_helm_release_is_expanded_shrunk_and_rebuilt_without_losing_a_write() {
     db.run("resize db --cpu 100m --memory 128Mi");
     helm_upgrade(namespace, &format!("{},{resources}", values("10Gi", "network-sized"))).ok();
     assert_eq!(namespace.field("pod/db-0", "{.status.containerStatuses[0].resources.requests.memory}"), "128Mi");
-    assert_eq!(namespace.field("pod/db-0", "{.metadata.labels.controller-revision-hash}"), revision());
+    assert_eq!(namespace.field("pod/db-0", "{.metadata.labels['controller-revision-hash']}"), revision());
     assert_eq!((db.assert_healthy("resize").as_str(), pods()), ("db-0", before.0));
 
     let output = db.run("migrate db --storage-class local-path --size 2Gi").combined();
     assert_eq!(output.matches("writes paused").count(), 1, "{output}");
-    let volumes = namespace.field("pvc", "{range .items[*]}{.spec.storageClassName} {.status.capacity.storage};{end}");
-    assert_eq!(volumes, "local-path 2Gi;".repeat(3));
+    let volumes = namespace.field("pvc", "{.items[*].spec.storageClassName} {.items[*].status.capacity.storage}");
+    assert_eq!(volumes, "local-path local-path local-path 2Gi 2Gi 2Gi");
     db.run("migrate db --finish");
     // With an empty volume, the start-up script of this member would run initdb.
     rebuild(namespace, "db-0", &[]);
@@ -99,10 +99,10 @@ fn a_resize_survives_admission_control_and_its_snapshots_can_be_restored() {
 
     let resize = "resize q --size 2Gi --snapshot --restart-after 1s --allow unknown-role,downtime --yes";
     let stopped = namespace.stateful(&resize.split(' ').collect::<Vec<_>>());
-    assert!(stopped.code == 5 && namespace.field("statefulsets", "{.items[*].kind}").is_empty(), "{stopped:?}");
+    assert!(stopped.code == 5 && namespace.field("statefulset", "{.items[*].metadata.name}").is_empty(), "{stopped:?}");
     assert_eq!(["q-0", "q-1"].map(|pod| gibibytes(&namespace, pod, "/data")), [2; 2]);
     assert!(namespace.stateful(&["status", "q"]).combined().contains("stateful resume q"));
-    let orphans = namespace.field("pods", "{.items[*].metadata.uid}");
+    let orphans = namespace.field("pod", "{.items[*].metadata.uid}");
     drop(binding);
     eventually("a StatefulSet", || {
         let result = namespace.stateful(&["resume", "q", "--yes"]);

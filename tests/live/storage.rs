@@ -7,6 +7,8 @@ fn a_terminating_claim_is_reported_with_the_command_that_keeps_its_data() {
     let namespace = Namespace::new("terminating");
     namespace.apply(&plain_set("q", 1, ""));
     let report = namespace.until_ready("q", 1);
+    // All other tests log in with a token.
+    assert_eq!(namespace.report("q", &["--user", "certificate"])["head"]["ready"], 1);
     let volume = row(&report, "q-0")["claims"][0]["volume"].as_str().expect("a volume").to_owned();
     namespace.exec("q-0", &["sh", "-c", "echo precious > /data/file"]).ok();
     namespace.kubectl(&["delete", "pvc", "data-q-0", "--wait=false"]).ok();

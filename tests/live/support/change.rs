@@ -129,12 +129,6 @@ impl Drop for Running {
 }
 
 impl Namespace {
-    /// Reads one field of an object: `{.spec.replicas}`.
-    #[track_caller]
-    pub(crate) fn field(&self, object: &str, path: &str) -> String {
-        self.kubectl(&["get", object, "-o", &format!("jsonpath={path}")]).ok()
-    }
-
     /// Names the PV of a PVC.
     #[track_caller]
     pub(crate) fn volume_of(&self, claim: &str) -> String {

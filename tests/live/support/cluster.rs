@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Instant;
 
-use super::{eventually, run};
+use super::{READY, eventually, field, run};
 
 /// The label of all objects of a test run; its value is the process ID.
 const RUN_LABEL: &str = "kubectl-stateful-live";
@@ -112,16 +112,25 @@ impl Node {
     /// Proves that no taint keeps pods off the node. A cordon has a taint, too.
     #[track_caller]
     pub(crate) fn assert_schedulable(&self) {
-        assert_eq!(run("kubectl", &["get", "node", &self.name, "-o", "jsonpath={.spec.taints}"]).ok(), "");
+        assert_eq!(self.field("{.spec.taints}"), "");
     }
 
     /// Waits until the node is `NotReady`.
     pub(crate) fn until_down(&self) {
-        let path = "jsonpath={.status.conditions[?(@.type==\"Ready\")].status}";
-        eventually("a node that is NotReady", || {
-            let ready = run("kubectl", &["get", "node", &self.name, "-o", path]).ok();
-            if ready == "Unknown" { Ok(()) } else { Err(ready) }
+        self.until_ready_is("Unknown");
+    }
+
+    fn until_ready_is(&self, status: &str) {
+        eventually(&format!("{} with Ready={status}", self.name), || {
+            let ready = self.field(READY);
+            if ready == status { Ok(()) } else { Err(ready) }
         });
+    }
+
+    /// Reads fields, like [`field`].
+    #[track_caller]
+    pub(crate) fn field(&self, template: &str) -> String {
+        field(&format!("node/{}", self.name), template)
     }
 
     /// Moves the last heartbeat of a failed node into the past, so that the node counts as off at once.
@@ -150,11 +159,7 @@ impl Node {
 
     fn start(&self) {
         script(&["node", "start", &self.number]);
-        eventually("the node is ready again", || {
-            let node = format!("node/{}", self.name);
-            let ready = run("kubectl", &["wait", "--for=condition=Ready", &node, "--timeout=5s"]);
-            if ready.code == 0 { Ok(()) } else { Err(ready.stderr) }
-        });
+        self.until_ready_is("True");
     }
 }
 

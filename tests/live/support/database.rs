@@ -223,7 +223,7 @@ impl Database {
     pub(crate) fn assert_healthy(&self, after: &str) -> String {
         let Engine { set, client, read, .. } = self.engine;
         let primary = self.wait_for_primary();
-        let selector = r"{.spec.selector.statefulset\.kubernetes\.io/pod-name}";
+        let selector = "{.spec.selector['statefulset.kubernetes.io/pod-name']}";
         assert_eq!(self.namespace.field(&format!("service/{set}-rw"), selector), primary, "{after}");
         self.client().until_written(1);
         assert_eq!(find_split_brain(&self.client().seen()), None, "{after}");

@@ -1,11 +1,11 @@
 //! Shared by the live tests: namespaces, kubectl, the program, and waiting with a timeout.
 
+mod api;
 mod background;
 mod cases;
 mod change;
 mod cluster;
 mod database;
-mod exec;
 mod faulty_client;
 mod proxy;
 mod read_set;
@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+pub(crate) use api::{field, volume_state};
 pub(crate) use background::{BackgroundLoops, find_split_brain};
 pub(crate) use cases::{Case, FAULTS, cases};
 pub(crate) use change::Running;
@@ -48,6 +49,9 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// The start of the first test of this process.
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// The template for the status of the Ready condition of a pod or a node.
+pub(crate) const READY: &str = "{.status.conditions[?@.type=='Ready'].status}";
 
 /// Maximum characters of output in a failure message.
 const MAX_OUTPUT_CHARS: usize = 2000;
@@ -194,29 +198,35 @@ impl Namespace {
     /// Waits until the StatefulSet has this number of ready pods, without probes.
     #[track_caller]
     pub(crate) fn wait_for_ready_pods(&self, set: &str, members: u32) {
-        let ready = format!("--for=jsonpath={{.status.readyReplicas}}={members}");
-        let timeout = format!("--timeout={}s", 2 * WAIT_TIMEOUT.as_secs());
-        self.kubectl(&["wait", &format!("statefulset/{set}"), &ready, &timeout]).ok();
+        let set = format!("statefulset/{set}");
+        // Unlike a loop, kubectl needs CPU time only to start.
+        if self.field(&set, "{.status.readyReplicas}") != members.to_string() {
+            let ready = format!("--for=jsonpath={{.status.readyReplicas}}={members}");
+            self.kubectl(&["wait", &set, &ready, &format!("--timeout={}s", 2 * WAIT_TIMEOUT.as_secs())]).ok();
+        }
     }
 
     /// Deletes pods, and waits until the StatefulSet has replaced them.
     #[track_caller]
     pub(crate) fn recreate(&self, pods: &[&str]) {
         self.kubectl(&[&["delete", "pod"], pods].concat()).ok();
-        let timeout = format!("--timeout={}s", WAIT_TIMEOUT.as_secs());
         for pod in pods {
-            for condition in ["--for=create", "--for=condition=Ready"] {
-                self.kubectl(&["wait", &format!("pod/{pod}"), condition, &timeout]).ok();
-            }
+            self.until_field(&format!("pod/{pod}"), READY, "True");
         }
     }
 
     /// Waits until a pod has been replaced by one without a node. In between, there is none.
     #[track_caller]
     pub(crate) fn until_unscheduled(&self, pod: &str) {
-        eventually(&format!("an unscheduled {pod}"), || {
-            let found = self.kubectl(&["get", "pod", pod, "-o", "jsonpath={.status.phase}{.spec.nodeName}"]);
-            if found.stdout == "Pending" { Ok(()) } else { Err(found.combined()) }
+        self.until_field(&format!("pod/{pod}"), "{.status.phase}{.spec.nodeName}", "Pending");
+    }
+
+    /// Waits until an object exists, and [`Self::field`] returns this text.
+    #[track_caller]
+    pub(crate) fn until_field(&self, object: &str, template: &str, expected: &str) {
+        eventually(&format!("{object} with {template} {expected}"), || match self.try_field(object, template) {
+            Some(found) if found == expected => Ok(()),
+            other => Err(format!("{other:?}")),
         });
     }
 
@@ -318,6 +328,8 @@ fn database_report(list: &Value) -> Value {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
+        // Servers and clients would otherwise use CPU time during their whole grace period.
+        self.kubectl(&["delete", "statefulsets,pods", "--all", "--grace-period=1", "--wait=false"]);
         // The PVs are deleted with their PVCs; no test needs to wait for that.
         run("kubectl", &["delete", "namespace", &self.name, "--wait=false", "--ignore-not-found"]);
     }
