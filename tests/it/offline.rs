@@ -451,7 +451,8 @@ fn too_large_files_are_refused_before_they_fill_the_memory() {
 #[test]
 fn closed_output_is_not_an_error() {
     let home = Home::new();
-    let sets: Vec<String> = (0..3000).map(|at| set(&format!("db-{at}"))).collect();
+    // Even the names are more than the 64 KiB that a pipe holds.
+    let sets: Vec<String> = (0..400).map(|at| set(&format!("db-{at:0>200}"))).collect();
     home.file("dump.json", list(&sets.iter().map(String::as_str).collect::<Vec<_>>()));
     for output in ["name", "json", "yaml", "wide"] {
         let mut bash = home.command(require_program("bash"));

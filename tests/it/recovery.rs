@@ -12,6 +12,7 @@ use kubectl_stateful::plan::{AppliedWhen, Effect, Event, JournalEntry, JournalEv
 use kubectl_stateful::planner::{self, AcceptedLoss, Migrate, Promote, ScaleDown, Situation};
 
 use crate::crashes::{End, annotate_step, run_plan, run_process, stored_run};
+use crate::support::sample::sample;
 use crate::support::simulation::Routing::{self, Endpoint, Label, Selector};
 use crate::support::simulation::{Act, FakeCluster, Fault, World};
 
@@ -236,7 +237,8 @@ async fn sweep(cluster: &FakeCluster, command: Command, before: Act, goal: &str,
         // After the point of no return, both orders are the same case.
         let orders = [[Recovery::Undo, Recovery::Resume], [Recovery::Resume, Recovery::Undo]];
         let orders = &orders[..if run.irreversible_reason().is_some() { 1 } else { 2 }];
-        for acts in MEANWHILE {
+        // Rotated, so that the samples of different points have different acts.
+        for acts in sample(MEANWHILE.iter().cycle().skip(point).take(MEANWHILE.len())) {
             let mut changed = crashed.clone();
             if !acts.iter().all(|act| changed.act(*act)) {
                 continue;

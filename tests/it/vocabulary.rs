@@ -86,7 +86,9 @@ fn search(path: &Path, found: &mut Vec<String>) {
         let words: Vec<&str> =
             line.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty()).collect();
         let line = format!(" {} ", words.join(" ").to_lowercase());
-        for (word, better) in REPLACED.iter().filter(|(word, _)| line.contains(&format!(" {word} "))) {
+        for (word, better) in
+            REPLACED.iter().filter(|(word, _)| line.contains(word) && line.contains(&format!(" {word} ")))
+        {
             found.push(format!("{}:{}: \"{word}\": {better}", path.display(), number + 1));
         }
     }

@@ -175,8 +175,8 @@ impl Cluster {
 
     /// Returns the objects of a resource, sorted by name.
     pub(crate) fn all(&self, resource: &str) -> Vec<&Value> {
-        let is_of_resource = |name: &str| name.split_once('/').is_some_and(|(kind, _)| kind == resource);
-        self.objects.iter().filter(|(name, _)| is_of_resource(name)).map(|(_, object)| object).collect()
+        // `0` is the character after `/`.
+        self.objects.range(format!("{resource}/")..format!("{resource}0")).map(|(_, object)| object).collect()
     }
 
     /// Returns the selected objects of a resource.

@@ -83,6 +83,8 @@ mod resize;
 mod restart;
 mod rollout;
 mod runs;
+#[path = "../it/support/sample.rs"]
+mod sample;
 mod scale_up;
 mod security;
 mod sentinel;

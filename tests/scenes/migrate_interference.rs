@@ -2,7 +2,6 @@
 //! it runs. In the end it must run with every write.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::{Value, json};
 
@@ -12,12 +11,10 @@ use crate::fault::{Fault, When};
 use crate::random::Random;
 use crate::running::Output;
 use crate::scene::Scene;
+use crate::sweep::for_each;
 
-/// The number of cases, unless `KUBECTL_STATEFUL_SEEDS` names others: `make test` adds `12..200`.
-const CASES: u64 = 12;
-
-/// How many cases run at the same time: they mostly wait.
-const PARALLEL: usize = 24;
+/// The number of cases, unless `KUBECTL_STATEFUL_SEEDS` names others: `make test` adds `4..200`.
+const CASES: u64 = 4;
 
 const NODES: [&str; 2] = ["node-1", "node-4"];
 
@@ -226,14 +223,5 @@ fn run_case(seed: u64) {
 fn the_member_runs_with_every_write_after_any_interruption() {
     let seeds = std::env::var("KUBECTL_STATEFUL_SEEDS").unwrap_or_else(|_| format!("0..{CASES}"));
     let (first, end) = seeds.split_once("..").expect("a range");
-    let (next, end) = (AtomicU64::new(first.parse().unwrap()), end.parse::<u64>().unwrap());
-    std::thread::scope(|scope| {
-        for _ in 0..PARALLEL {
-            scope.spawn(|| {
-                std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed))
-                    .take_while(|seed| *seed < end)
-                    .for_each(run_case);
-            });
-        }
-    });
+    for_each(first.parse().unwrap()..end.parse().unwrap(), run_case);
 }

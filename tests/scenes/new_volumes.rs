@@ -7,8 +7,8 @@ use crate::exec::prints;
 use crate::fault::{Fault, When};
 use crate::postgres::postgres;
 use crate::recorded;
-use crate::resize::for_each_change;
 use crate::scene::Scene;
+use crate::sweep::for_each_change;
 
 const SHRINK: [&str; 9] =
     ["migrate", "db-0", "--storage-class", "fast", "--size", "2Gi", "--yes", "--allow", "unknown-role"];

@@ -9,6 +9,7 @@ use crate::report::{codes, finding, suggestion};
 use crate::restart::{add_first_revision, add_revision, change_image, replaced};
 use crate::running::Output;
 use crate::scene::{Scene, stateful_set};
+use crate::sweep::for_each_change;
 
 const RESIZE: [&str; 5] = ["resize", "q", "--size", "20Gi", "--yes"];
 const SET: &str = "statefulsets/q";
@@ -66,16 +67,6 @@ pub(crate) fn resume_elsewhere(scene: &Scene, command: &[&str]) -> Output {
         Some(id) => scene.run(&["resume", command[1], "--yes", "--run", id]),
         None => scene.run(command),
     }
-}
-
-/// Calls `case` with the number of each change that a finished scene has received.
-pub(crate) fn for_each_change(baseline: &Scene, case: impl Fn(usize) + Sync) {
-    let (changes, case) = (baseline.requests().iter().filter(|request| request.is_change()).count(), &case);
-    std::thread::scope(|scope| {
-        for lane in 0..4 {
-            scope.spawn(move || (lane..changes).step_by(4).for_each(case));
-        }
-    });
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::postgres::postgres;
 use crate::recorded;
 use crate::report::{codes, finding, suggestion};
 use crate::scene::Scene;
+use crate::sweep::for_each_change;
 
 const RESTART: [&str; 5] = ["restart", "q", "--allow", "unknown-role", "--yes"];
 const ROLLOUT: [&str; 5] = ["rollout", "q", "--allow", "unknown-role", "--yes"];
@@ -96,8 +97,7 @@ fn a_rollout_that_is_killed_at_any_change_is_resumed_without_a_second_restart() 
     let baseline = changed_template();
     let own = strategy(&baseline);
     baseline.run(&ROLLOUT).expect_exit(0);
-    let changes = baseline.requests().iter().filter(|request| request.is_change()).count();
-    let run_with = |change| {
+    for_each_change(&baseline, |change| {
         let scene = changed_template();
         let first = scene.run_with_fault(&ROLLOUT, change, Fault::Killed(When::BeforeResponse));
         // As on another machine.
@@ -109,11 +109,6 @@ fn a_rollout_that_is_killed_at_any_change_is_resumed_without_a_second_restart() 
         all.extend(replaced(&other));
         assert_eq!((second.code, strategy(&other)), (Some(0), own.clone()), "{change}: {first:?} {second:?}");
         assert_eq!(all, ["q-2", "q-1", "q-0"], "{change}: {first:?} {second:?}");
-    };
-    std::thread::scope(|scope| {
-        for lane in 0..4 {
-            scope.spawn(move || (lane..changes).step_by(4).for_each(run_with));
-        }
     });
 }
 

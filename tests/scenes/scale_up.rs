@@ -10,6 +10,7 @@ use crate::postgres::{on_three_nodes, postgres};
 use crate::recorded;
 use crate::report::finding;
 use crate::scene::Scene;
+use crate::sweep::for_each_change;
 
 const ETCD_UP: [&str; 6] = ["scale-up", "etcd", "--by", "1", "--delete-pvcs", "--yes"];
 
@@ -85,18 +86,18 @@ fn etcd_member_is_added_as_a_learner_on_an_empty_volume_and_promoted() {
 
 #[test]
 fn scale_up_is_resumed_after_a_crash_at_any_change() {
-    for change in 0.. {
+    let (baseline, _) = etcd("existing", 2, 2);
+    baseline.run(&ETCD_UP).expect_exit(0);
+    for_each_change(&baseline, |change| {
         let (scene, members) = etcd("existing", 2, 2);
-        if !scene.try_with_fault(&ETCD_UP, change, Fault::Killed(When::BeforeResponse)).1 {
-            break;
-        }
+        scene.run_with_fault(&ETCD_UP, change, Fault::Killed(When::BeforeResponse));
         let resumed = scene.run(&["resume", "etcd", "--yes", "--take-over"]);
         if scene.names("pods").len() == 3 {
             assert_eq!(members.lock().unwrap()[2]["isLearner"], false, "{change}: {resumed:?}");
         } else {
             assert!(scene.changes().is_empty(), "{change}: {resumed:?}");
         }
-    }
+    });
 }
 
 #[test]

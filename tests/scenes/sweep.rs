@@ -1,17 +1,34 @@
-//! Every changing request of a scale-down fails in every way. The run can then be resumed and undone, and every change of the replicas is
-//! applied exactly once.
+//! Sweeps over many cases. Here, every changing request of a scale-down fails in every way.
 
 use std::sync::Mutex;
 
 use serde_json::Value;
 
 use crate::fault::Fault;
+use crate::sample::sample;
 use crate::scene::Scene;
 
 const SCALE_DOWN: [&str; 7] = ["scale-down", "q", "--replicas", "1", "--allow", "no-drain", "--yes"];
 
 /// How many cases run at the same time: they mostly wait.
-const PARALLEL: usize = 8;
+const PARALLEL: usize = 4;
+
+/// Runs cases in parallel.
+pub(crate) fn for_each<T>(cases: impl Iterator<Item = T> + Send, run: impl Fn(T) + Sync) {
+    let pending = Mutex::new(cases);
+    std::thread::scope(|scope| {
+        for _ in 0..PARALLEL {
+            scope.spawn(|| std::iter::from_fn(|| pending.lock().unwrap().next()).for_each(&run));
+        }
+    });
+}
+
+/// Runs a case for each change that a run has made in `baseline`, or for a sample of them.
+pub(crate) fn for_each_change(baseline: &Scene, case: impl Fn(usize) + Sync) {
+    let changes = baseline.requests().iter().filter(|request| request.is_change()).count();
+    assert!(changes > 4, "changes for steps and the journal: {:#?}", baseline.requests());
+    for_each(sample(0..changes), case);
+}
 
 fn three_replicas() -> Scene {
     Scene::new("q", "busybox:1.37", 3)
@@ -65,22 +82,10 @@ fn run_with(change: usize, fault: Fault, baseline: &Scene) {
     assert_eq!(pvcs(&scene), before, "{}", case(&undone));
 }
 
+/// The run can then be resumed and undone, and every change of the replicas is applied exactly once.
 #[test]
 fn run_survives_every_fault_at_every_change() {
     let baseline = three_replicas();
     baseline.run(&SCALE_DOWN).expect_exit(0);
-    let changes = baseline.requests().iter().filter(|request| request.is_change()).count();
-    assert!(changes > 4, "changes for two steps and the journal: {:#?}", baseline.requests());
-    let cases = (0..changes).flat_map(|change| Fault::ALL.map(|fault| (change, fault)));
-    let pending = Mutex::new(cases);
-    let next = || pending.lock().unwrap().next();
-    std::thread::scope(|scope| {
-        for _ in 0..PARALLEL {
-            scope.spawn(|| {
-                while let Some((change, fault)) = next() {
-                    run_with(change, fault, &baseline);
-                }
-            });
-        }
-    });
+    for_each_change(&baseline, |change| Fault::ALL.into_iter().for_each(|fault| run_with(change, fault, &baseline)));
 }

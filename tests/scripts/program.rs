@@ -207,15 +207,16 @@ impl StatefulSet {
         }
     }
 
-    /// Waits until the engine's checks hold.
+    /// Waits until the engine's checks hold at the same time.
     #[track_caller]
     pub(crate) fn wait_for_checks(&self, checks: &[Check]) {
         // There are no Services.
-        for check in checks.iter().filter(|check| !matches!(check, Check::NoWritesRouted { .. })) {
-            let Check::Engine(engine_check) = check else { panic!("{check:?} is not a check of the engine") };
-            eventually(&engine_check.description, || {
-                let verdict = self.with_answers(|answers| self.engine.judge(engine_check, answers));
-                if verdict == Verdict::Holds { Ok(()) } else { Err(format!("{verdict:?}")) }
+        let checks: Vec<Check> =
+            checks.iter().filter(|check| !matches!(check, Check::NoWritesRouted { .. })).cloned().collect();
+        assert!(checks.iter().all(|check| matches!(check, Check::Engine(_))), "not only of the engine: {checks:?}");
+        if !checks.is_empty() {
+            eventually("checks that hold", || {
+                Some(self.unmet(&checks)).filter(|unmet| unmet != "[]").map_or(Ok(()), Err)
             });
         }
     }

@@ -48,7 +48,7 @@ pub(crate) struct StatefulSet {
     pub(crate) node: Node,
 }
 
-/// Repeats an attempt until it succeeds.
+/// Repeats an attempt until it succeeds. The pause grows, because probes compete with the servers for the CPU.
 #[track_caller]
 pub(crate) fn eventually<T>(description: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
     let start = Instant::now();
@@ -56,7 +56,7 @@ pub(crate) fn eventually<T>(description: &str, mut attempt: impl FnMut() -> Resu
         match attempt() {
             Ok(found) => return found,
             Err(why) if start.elapsed() > TIMEOUT => panic!("{description}: {why}"),
-            Err(_) => thread::sleep(Duration::from_millis(100)),
+            Err(_) => thread::sleep((Duration::from_millis(200) + start.elapsed() / 3).min(Duration::from_secs(2))),
         }
     }
 }

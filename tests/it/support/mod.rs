@@ -2,5 +2,6 @@
 
 pub(crate) mod program;
 pub(crate) mod reports;
+pub(crate) mod sample;
 pub(crate) mod server;
 pub(crate) mod simulation;

@@ -7,6 +7,7 @@ use clap::error::ErrorKind;
 
 use super::{pages, scenes};
 use crate::program::require_program;
+use crate::sample::sample;
 use crate::scene::Scene;
 
 /// Placeholders and names in the pages, and the names that the scenes have for them.
@@ -80,7 +81,7 @@ fn every_complete_command_of_the_plugin_runs() {
     let mut lines = command_lines();
     lines.retain(|line| line.starts_with("kubectl stateful") && !is_fragment(line));
     assert!(lines.len() > 50, "{lines:?}");
-    for written in lines {
+    for written in sample(lines) {
         let scene = scenes.entry(scene_name(&written)).or_insert_with_key(|name| prepared(name));
         let mut line = NAMES.iter().fold(written.clone(), |line, (name, real)| line.replace(name, real));
         if line.contains(RUN_ID) {
@@ -104,7 +105,7 @@ fn every_complete_command_of_the_plugin_runs() {
 #[test]
 fn kubectl_accepts_the_flags_of_its_commands() {
     let all: BTreeSet<Vec<String>> = command_lines().iter().map(|line| arguments(line)).collect();
-    for words in all.iter().filter(|words| !["stateful", "krew"].contains(&words[0].as_str())) {
+    for words in sample(all).filter(|words| !["stateful", "krew"].contains(&words[0].as_str())) {
         let own = words.iter().take_while(|word| *word != "--");
         let output = Command::new(require_program("kubectl")).args(own).arg("--help").output().unwrap();
         assert!(output.status.success(), "kubectl {}: {}", words.join(" "), String::from_utf8_lossy(&output.stderr));
