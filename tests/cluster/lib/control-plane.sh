@@ -84,9 +84,9 @@ kubeconfig_write() { # FILE
   cat >"$1" <<Y
 apiVersion: v1
 kind: Config
-current-context: $NAME
-contexts: [{name: $NAME, context: {cluster: $NAME, user: admin}}]
-clusters: [{name: $NAME, cluster: {server: "https://$HOST:6443", certificate-authority-data: $(base64 -w 0 "$pki/ca.crt")}}]
+current-context: "$NAME"
+contexts: [{name: "$NAME", context: {cluster: "$NAME", user: admin}}]
+clusters: [{name: "$NAME", cluster: {server: "https://$HOST:6443", certificate-authority-data: $(base64 -w 0 "$pki/ca.crt")}}]
 users:
 - {name: certificate, user: {client-certificate-data: $(base64 -w 0 "$pki/admin.crt"), client-key-data: $(base64 -w 0 "$pki/admin.key")}}
 - {name: admin, user: {token: "$(cut -d , -f 1 "$pki/tokens.csv")"}}
