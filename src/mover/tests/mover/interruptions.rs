@@ -49,14 +49,11 @@ fn a_block_that_changed_back_after_a_killed_pass_is_sent_again() {
     fs::write(&path, &before).unwrap();
     pair.live().unwrap();
     fs::write(&path, Random::new(23).bytes(4_000_000)).unwrap();
-    pair.bytes_per_second = Some(4_000_000);
-    let (receiver, mut sender) = pair.start("send", PassKind::Live, Extent::Unverified);
-    std::thread::sleep(Duration::from_millis(700));
+    let (receiver, mut sender) = pair.start_slow_copy("table");
     sender.kill();
     drop((sender, receiver));
     // The index has these hashes, but the killed pass already sent other blocks to the target.
     fs::write(&path, &before).unwrap();
-    pair.bytes_per_second = None;
     let live = pair.live().unwrap();
     assert!(live.bytes_sent > 0, "the killed pass had sent nothing: {live:?}");
     assert_equal(&pair.source, &pair.target, "changed back");

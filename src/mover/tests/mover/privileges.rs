@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use kubectl_stateful_mover::event::{Event, FaultKind};
-use kubectl_stateful_mover::request::{Extent, PassKind};
 
 use crate::support::compare::{allocated, assert_equal};
 use crate::support::pair::{Pair, User};
@@ -60,7 +59,8 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        run("umount", &[self.path().to_str().unwrap()]);
+        // A process that another test is starting has a copy of all open files for a moment.
+        run("umount", &["--lazy", self.path().to_str().unwrap()]);
     }
 }
 
@@ -98,9 +98,7 @@ fn a_disk_that_fills_up_fails_the_copy_and_it_continues_with_free_space() {
     pair.target = disk.path().join("volume");
     fs::create_dir(&pair.target).unwrap();
     fs::write(pair.source.join("a"), Random::new(42).bytes(20 << 20)).unwrap();
-    pair.bytes_per_second = Some(20 << 20);
-    let (receiver, sender) = pair.start("send", PassKind::Live, Extent::Unverified);
-    std::thread::sleep(std::time::Duration::from_millis(300));
+    let (receiver, sender) = pair.start_slow_copy("a");
     let filler = disk.path().join("filler");
     let written = fs::write(&filler, vec![1; 60 << 20]);
     assert!(written.is_err(), "the disk is larger than it should be");
@@ -108,7 +106,6 @@ fn a_disk_that_fills_up_fails_the_copy_and_it_continues_with_free_space() {
     assert!(matches!(ended, Some(Event::Failed { kind: FaultKind::NoSpace, .. })), "{ended:?}");
     assert!(matches!(receiver.end(), Some(Event::Failed { kind: FaultKind::NoSpace, .. })));
     fs::remove_file(filler).unwrap();
-    pair.bytes_per_second = None;
     // The kernel frees the blocks of a deleted file with a delay.
     let mended = (0..100).find_map(|_| match pair.last() {
         Err((FaultKind::NoSpace, _)) => {

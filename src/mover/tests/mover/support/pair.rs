@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use kubectl_stateful_mover::event::{Event, FaultKind, Outcome};
 use kubectl_stateful_mover::key::KeyPair;
@@ -167,6 +168,20 @@ impl Pair {
         let (receiver, port) = self.receiver(&keys).unwrap();
         let request = SendRequest { verify: extent, ..self.send_request(&keys, port, pass) };
         (receiver, Mover::start(word, &request, self.user.as_ref()))
+    }
+
+    /// Starts a live pass that needs a minute for the file `name`, and returns when its first bytes are on the target.
+    pub(crate) fn start_slow_copy(&mut self, name: &str) -> (Mover, Mover) {
+        let content = std::fs::read(self.source.join(name)).unwrap();
+        self.bytes_per_second = Some(content.len() as u64 / 60);
+        let movers = self.start("send", PassKind::Live, Extent::Unverified);
+        self.bytes_per_second = None;
+        let deadline = Instant::now() + Duration::from_secs(50);
+        while !std::fs::read(self.target.join(name)).is_ok_and(|copy| copy.starts_with(&content[..64])) {
+            assert!(Instant::now() < deadline, "the copy of {name} has not started");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        movers
     }
 
     fn session(&self, word: &str, pass: PassKind, extent: Extent) -> Ended<Outcome> {
