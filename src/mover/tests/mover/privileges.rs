@@ -128,7 +128,7 @@ fn another_file_system_inside_the_volume_is_refused() {
     fs::create_dir(&inner).unwrap();
     run("mount", &["-t", "tmpfs", "none", inner.to_str().unwrap()]);
     let refused = pair.live();
-    run("umount", &[inner.to_str().unwrap()]);
+    run("umount", &["--lazy", inner.to_str().unwrap()]);
     let (kind, message) = refused.unwrap_err();
     assert_eq!(kind, FaultKind::Unsupported, "{message}");
     pair.last().unwrap();
