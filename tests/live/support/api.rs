@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::runtime::{Builder, Runtime};
 
-use super::{CommandResult, Namespace};
+use super::{CommandResult, Namespace, eventually};
 
 static RUNTIME: LazyLock<Runtime> =
     LazyLock::new(|| Builder::new_current_thread().enable_all().build().expect("a runtime"));
@@ -21,6 +21,12 @@ static RUNTIME: LazyLock<Runtime> =
 #[track_caller]
 pub(crate) fn field(object: &str, template: &str) -> String {
     fill(template, &get("", object).unwrap_or_else(|| panic!("{object} not found")))
+}
+
+/// Like [`Namespace::until_field`], for nodes and PVs.
+#[track_caller]
+pub(crate) fn until_field(object: &str, template: &str, expected: &str) {
+    wait_for_field("", object, template, expected);
 }
 
 /// Returns phase and reclaim policy of a PV; empty if it does not exist.
@@ -44,6 +50,12 @@ impl Namespace {
         get(&self.name, object).map(|object| fill(template, &object))
     }
 
+    /// Waits until an object exists, and [`Self::field`] returns this text.
+    #[track_caller]
+    pub(crate) fn until_field(&self, object: &str, template: &str, expected: &str) {
+        wait_for_field(&self.name, object, template, expected);
+    }
+
     /// Runs a command in the only container of a pod.
     pub(crate) fn exec(&self, pod: &str, argv: &[&str]) -> CommandResult {
         self.exec_with(pod, &AttachParams::default(), argv)
@@ -59,6 +71,14 @@ impl Namespace {
         let result = RUNTIME.block_on(exec(&self.name, pod, parameters, argv));
         result.unwrap_or_else(|error| CommandResult { code: 1, stdout: String::new(), stderr: error.to_string() })
     }
+}
+
+#[track_caller]
+fn wait_for_field(namespace: &str, object: &str, template: &str, expected: &str) {
+    eventually(&format!("{object} with {template} {expected}"), || {
+        let found = fill(template, &get(namespace, object).ok_or("not found")?);
+        if found == expected { Ok(()) } else { Err(found) }
+    });
 }
 
 #[track_caller]

@@ -5,7 +5,8 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Instant;
 
-use super::{READY, eventually, field, run};
+use super::api::until_field;
+use super::{READY, field, run};
 
 /// The label of all objects of a test run; its value is the process ID.
 const RUN_LABEL: &str = "kubectl-stateful-live";
@@ -121,10 +122,7 @@ impl Node {
     }
 
     fn until_ready_is(&self, status: &str) {
-        eventually(&format!("{} with Ready={status}", self.name), || {
-            let ready = self.field(READY);
-            if ready == status { Ok(()) } else { Err(ready) }
-        });
+        until_field(&format!("node/{}", self.name), READY, status);
     }
 
     /// Reads fields, like [`field`].

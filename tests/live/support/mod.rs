@@ -221,15 +221,6 @@ impl Namespace {
         self.until_field(&format!("pod/{pod}"), "{.status.phase}{.spec.nodeName}", "Pending");
     }
 
-    /// Waits until an object exists, and [`Self::field`] returns this text.
-    #[track_caller]
-    pub(crate) fn until_field(&self, object: &str, template: &str, expected: &str) {
-        eventually(&format!("{object} with {template} {expected}"), || match self.try_field(object, template) {
-            Some(found) if found == expected => Ok(()),
-            other => Err(format!("{other:?}")),
-        });
-    }
-
     /// Applies a JSON merge patch.
     #[track_caller]
     pub(crate) fn patch(&self, object: &str, patch: &str) {
